@@ -101,8 +101,8 @@ class Machine:
                 self._first_node_after += limits.failure_timeout
 
         self._seeds, self._has_seeds = list[str](), True
-        self._joined_at = 0
-        """When a member first accepted this node."""
+        self._joined_at = self._synchronized_at = 0
+        """When a member first accepted this node, and when it had loaded the store."""
         self._has_joined = self.is_synchronized = False
         if config.seeds is not None:
             self._replace_seeds(config.seeds, True)
@@ -171,6 +171,17 @@ class Machine:
     def count_visible(self) -> int:
         """The number of entries that readers see."""
         return self.store.entry_count - sum(not self.is_visible(entry) for entry in self.store.registrations())
+
+    @property
+    def is_loaded(self) -> bool:
+        """Whether it is synchronized, and the writers of its registrations had time to answer.
+
+        Until then, readers do not see the registrations.
+        """
+        has_settled = self._now.mono >= self._synchronized_at + self.config.parameters.gossip_interval
+        return self.is_synchronized and (
+            has_settled or not (self._candidates.are_waiting or self.count_visible() < self.store.entry_count)
+        )
 
     def snapshot(self) -> Snapshot:
         """What this node needs to continue after a restart; the same object until something changes."""
@@ -287,13 +298,20 @@ class Machine:
 
     def _take_answer(self, m: Message, probe_sent: int) -> None:
         self._candidates.discard(m.address)
-        if self.members.has_address(m.address) and not self.members.is_live(m.address):
+        if self.members.has_address(m.address) and not self.members.is_alive(m.address):
             self._sync.prefer(m.address, self._now.mono)
         self.members.answered(m, probe_sent, self._now)
+        self._check_room(m.sender_id, m.address)
         # An answer with heartbeats shows that it has used the entries of the GOSSIP.
         if m.heartbeats is not None:
             self._reach.accepted(self._now.mono)
             self._own_writes.confirmed(probe_sent)
+            self._broadcast.confirm(probe_sent)
+
+    def _check_room(self, node_id: str, address: str) -> None:
+        """Warns if a node that should be a member now is none."""
+        if not self.members.has_address(address):
+            self._reach.refused(node_id, address, self.config.parameters.max_members, self._now.mono)
 
     def _answer(self, m: Message, source: str, udp_source: str, *, is_verified: bool) -> None:
         """A long answer must not go to a forged source; NAT may lose others (MGP1-NET-003)."""
@@ -316,6 +334,7 @@ class Machine:
 
     def _receive_legacy(self, m: Message, source: str, skipped: list[Skip]) -> None:
         self.members.take_legacy(m, source, self._now.mono)
+        self._check_room(m.sender_id, source)
         if m.ping_id is not None:
             pong = legacy_pong(m, self.config.node_id, f"{self._random.getrandbits(64):016x}", self._now.wall)
             self._sent.append((source, pong))
@@ -421,6 +440,8 @@ class Machine:
         self._send_sync_requests()
         self._become_first_node()
         self._reach.check(not self.members.is_alone(), self.is_synchronized, mono)
+        if self.store.free_entries == 0:
+            self._reach.full(self.config.parameters.max_entries, mono)
         return mono + self._quarter
 
     def _partners(self) -> list[str]:
@@ -526,6 +547,7 @@ class Machine:
     def _synchronize(self) -> None:
         if not self.is_synchronized:
             self.is_synchronized = True
+            self._synchronized_at = self._now.mono
             self._events.append(Synchronized())
 
     def _write(

@@ -77,6 +77,11 @@ class Candidates:
         self._since.pop(address, None)
         self._probed.pop(address, None)
 
+    @property
+    def are_waiting(self) -> bool:
+        """Whether one has not answered yet."""
+        return bool(self._since)
+
     def probe(self, probe: Callable[[str], bool], mono: int) -> None:
         """Probes addresses in turn (MGP1-LIV-015). `probe` returns false for one that must wait."""
         half = self._limits.gossip_interval // 2

@@ -13,6 +13,8 @@ from .store import Store
 _REQUESTS_AT_ONCE = 16
 _MOST_INTERVALS = 10
 """An exchange may take that many `syncInterval`, whatever its partner responds."""
+_MOST_PREFERRED = 4
+"""Members that wait for an exchange. Those from one side of a partition have the same entries."""
 
 
 class Sync:
@@ -34,15 +36,15 @@ class Sync:
         self.partner: str | None = None
         self._silent: str | None = None
         """The last partner, if the exchange with it was given up. Another member is preferred."""
-        self._preferred: str | None = None
-        """The next partner: perhaps nobody else has its entries (MGP1-REC-001)."""
+        self._preferred: list[str] = []
+        """The next partners: perhaps nobody else has their entries (MGP1-REC-001)."""
         self._differs_from = 0
 
     def prefer(self, member: str, mono: int) -> None:
-        """Makes a member that was DEAD the next partner."""
-        if self._preferred is None:
-            self._preferred = member
-            self._next_exchange = min(self._next_exchange, mono + self._limits.gossip_interval // 2)
+        """Makes a member that was SUSPECT or DEAD one of the next partners."""
+        if len(self._preferred) < _MOST_PREFERRED and member not in self._preferred:
+            self._preferred.append(member)
+        self._next_exchange = min(self._next_exchange, mono + self._limits.gossip_interval // 2)
 
     def differs(self, member: str, mono: int) -> None:
         """Takes a request whose sender has other entries. It counts once per `syncInterval`."""
@@ -66,13 +68,14 @@ class Sync:
             others = [a for a in alive if a != self._silent] or alive
             if not is_random:
                 self.partner = others[0]
-            elif self._preferred in others:
-                self.partner, self._preferred = self._preferred, None
             else:
-                self.partner, self._preferred = self._random.choice(others), None
+                preferred = self._preferred.pop(0) if self._preferred else None
+                self.partner = preferred if preferred in others else self._random.choice(others)
             self._waiting, self._sent = [""], {}
             self._has_changes, self._last_response = False, mono
             self._next_exchange = mono + self._limits.sync_interval
+            if is_random and self._preferred:
+                self._next_exchange = mono + self._limits.gossip_interval // 2
             self._ends = mono + _MOST_INTERVALS * self._limits.sync_interval
 
     def requests(self, mono: int) -> list[str]:

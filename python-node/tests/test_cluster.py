@@ -10,6 +10,7 @@ from virtual import Cluster, address
 
 from mumbai_gossip.entry import Entry
 from mumbai_gossip.errors import Refused, Rejected
+from mumbai_gossip.event_log import _describe
 from mumbai_gossip.events import ClockSkew, EntryChanged, IdConflict, Restarted, SeedsSilent
 from mumbai_gossip.message import read
 from mumbai_gossip.parameters import Parameters
@@ -24,6 +25,12 @@ class Membership(unittest.TestCase):
         cluster = Cluster(size, **options)
         self.assertLess(cluster.run(10_000, cluster.agree), 10_000, "all nodes have all others ALIVE")
         return cluster
+
+    def test_a_writer_learns_that_a_slow_clock_refuses_its_entries(self) -> None:
+        day = 86_400_000
+        for difference, is_refused in [(-day - 1, True), (-day, False), (day + 1, False)]:
+            _, text = _describe(ClockSkew("b", "127.0.0.1:1", difference))
+            self.assertEqual("refuses what this node writes" in text, is_refused, text)
 
     def test_a_cold_start_takes_seconds(self) -> None:
         cluster = Cluster(60)
@@ -44,6 +51,20 @@ class Membership(unittest.TestCase):
             states = cluster.states(number)
             self.assertEqual(states.pop(address(3)), DEAD)
             self.assertEqual(set(states.values()), {ALIVE})
+
+    def test_a_full_member_list_is_a_warning(self) -> None:
+        cluster = Cluster(3, max_members=1)
+        cluster.run(100_000)
+        (text,) = cluster[0].take_warnings()
+        self.assertRegex(text, r"^the member list is full with 1 members, so n\d at 10.* was refused: .*--max-members$")
+
+    def test_a_full_store_is_a_warning(self) -> None:
+        cluster = Cluster(2, max_entries=1)
+        cluster.run(5_000)
+        cluster.write(0, "k", 1)
+        cluster.run(10_000)
+        (text,) = cluster[1].take_warnings()
+        self.assertRegex(text, "^the store is full with 1 entries, .*--max-entries$")
 
     def test_a_node_that_leaves_is_dead_after_verify_timeout(self) -> None:
         cluster = self.settled(5)

@@ -234,6 +234,33 @@ fn halves_of_a_cluster_find_each_other_after_a_partition() {
 }
 
 #[test]
+fn a_full_member_list_is_a_warning() {
+    let mut net = Network::cluster(5, 12, |config| config.parameters.max_members = 3);
+    let warnings = |net: &mut Network| net.call(host(0), |machine, _| machine.take_warnings());
+    net.run(500_000);
+    let text = warnings(&mut net).join("\n");
+    let expected = "the member list is full with 3 members, so node-";
+    assert!(text.starts_with(expected) && text.contains("larger --max-members"), "{text}");
+    assert_eq!(text.lines().count(), 1, "{text}");
+    net.run(600_000);
+    assert_eq!(warnings(&mut net).len(), 1, "it is still full");
+}
+
+#[test]
+fn a_full_store_is_a_warning() {
+    let mut net = Network::cluster(2, 12, |config| config.parameters.max_entries = 1);
+    net.run(5_000);
+    net.set(host(0), "k", 1);
+    net.run(600_000);
+    for number in 0..2 {
+        let [text] = &net.call(host(number), |machine, _| machine.take_warnings())[..] else {
+            panic!("one warning in ten minutes");
+        };
+        assert!(text.starts_with("the store is full with 1 entries"), "{text}");
+    }
+}
+
+#[test]
 fn wrong_clocks_are_reported_and_do_no_harm() {
     let mut net = Network::new(10);
     for (n, clock) in [0, 3_600_000, -172_800_000].into_iter().enumerate() {
@@ -381,6 +408,25 @@ fn nodes_that_start_together_load_the_store_of_an_older_one() {
             net.until(3_000, |net| net.machine(host(n)).is_synchronized());
             assert!(net.machine(host(n)).get("k").is_some(), "seed {seed}, node {n}");
         }
+    }
+}
+
+#[test]
+fn a_newcomer_is_loaded_once_readers_see_all_registrations() {
+    for seed in 0..10 {
+        let mut net = Network::cluster(6, seed, plain);
+        for n in 0..6 {
+            let key = format!("service/{n}");
+            net.call(host(n), |machine, now| machine.register(now, &key, &json!(1))).unwrap();
+        }
+        net.run(2_000);
+        let mut config = Config::new("newcomer", host(9));
+        config.seeds = vec![host(0)];
+        net.start(config, 0);
+        net.until(2_000, |net| net.machine(host(9)).is_loaded());
+        let newcomer = net.machine(host(9));
+        let hidden = (0..6).filter(|n| newcomer.get(&format!("service/{n}")).is_none());
+        assert_eq!(hidden.count(), 0, "seed {seed}");
     }
 }
 

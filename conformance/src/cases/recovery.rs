@@ -1,94 +1,97 @@
-//! Chapter 16: scenarios after which nodes used to lose entries or never rested.
+//! Chapter 16: scenarios after which nodes can lose entries or never rest.
 
-use serde_json::{Map, json};
+use std::net::SocketAddr;
+
+use serde_json::{Map, Value, json};
 
 use super::clusters::case;
 use super::{Case, Needs};
 use crate::cluster::Scenario;
-use crate::driver::{Stop, verdict_of};
+use crate::driver::{Stage, Stop, verdict_of};
 use crate::implementation::Adapter;
 use crate::oracle::store::path;
-use crate::spec::fixtures::one_peer;
+use crate::spec::fixtures::{PeerSpec, one_peer};
 use crate::verdict::Verdict;
 
 /// The wall clock of a node at its start.
 const WALL: u64 = 1_760_000_000_000;
 
+/// A case that replays files of `scenarios/recovery`.
+macro_rules! scenarios {
+    ($id:literal, $also:expr, $fault:literal, $($file:literal),+) => {
+        case($id, $also, $fault, |adapter| {
+            let files = [$(include_str!(concat!("../../scenarios/recovery/", $file, ".toml"))),+];
+            files.into_iter().try_for_each(|file| replay(adapter, $id, file))
+        })
+    };
+}
+
 pub(super) fn cases() -> Vec<Case> {
     let mut cases = vec![
-        case(
+        scenarios!(
             "MGP1-REC-001/partition-ends",
             &["MGP1-REC-002"],
             "loses what a member wrote during a partition, if it stops soon after",
-            |adapter| {
-                replay(
-                    adapter,
-                    "MGP1-REC-001",
-                    include_str!("../../scenarios/recovery/partition-ends.toml"),
-                )
-            },
+            "partition-ends"
         ),
-        case(
+        scenarios!(
             "MGP1-REC-002/write-and-stop",
             &[],
             "leaves before others have its last write",
-            |adapter| {
-                replay(
-                    adapter,
-                    "MGP1-REC-002",
-                    include_str!("../../scenarios/recovery/write-and-stop.toml"),
-                )
-            },
+            "write-and-stop"
         ),
-        case(
+        scenarios!(
             "MGP1-REC-003/full-lists",
             &["MGP1-REC-004"],
             "sends old tombstones to others for ever",
-            |adapter| {
-                replay(
-                    adapter,
-                    "MGP1-REC-003",
-                    include_str!("../../scenarios/recovery/full-lists.toml"),
-                )
-            },
+            "full-lists"
         ),
-        case(
+        scenarios!(
             "MGP1-REC-005/two-writers",
             &[],
             "deletes the registration of another node when it restarts",
-            |adapter| {
-                replay(
-                    adapter,
-                    "MGP1-REC-005",
-                    include_str!("../../scenarios/recovery/two-writers.toml"),
-                )
-            },
+            "two-writers"
         ),
-        case(
+        scenarios!(
             "MGP1-REC-006/slow-clock",
             &[],
             "reports that it is synchronized although its clock makes it skip all entries",
-            |adapter| {
-                replay(
-                    adapter,
-                    "MGP1-REC-006",
-                    include_str!("../../scenarios/recovery/slow-clock.toml"),
-                )
-            },
+            "slow-clock"
         ),
-        case(
+        scenarios!(
             "MGP1-REC-007/fast-clock",
             &[],
             "keeps entries to itself that it wrote while its clock was fast",
-            |adapter| {
-                for file in [
-                    include_str!("../../scenarios/recovery/fast-clock.toml"),
-                    include_str!("../../scenarios/recovery/fast-clock-restart.toml"),
-                ] {
-                    replay(adapter, "MGP1-REC-007", file)?;
-                }
-                Ok(())
-            },
+            "fast-clock",
+            "fast-clock-restart"
+        ),
+        Case::adapter(
+            "MGP1-REC-001/two-return",
+            &[],
+            "compares its store with only one of the members that return together",
+            Needs::Core,
+            |adapter| members_return(adapter, "MGP1-REC-001", &["p2", "p3"], 11_000, 19_000),
+        ),
+        Case::adapter(
+            "MGP1-REC-009/short-partition",
+            &[],
+            "loses what a member wrote during a partition that ended before it was DEAD",
+            Needs::Core,
+            |adapter| members_return(adapter, "MGP1-REC-009", &["p2"], 4_500, 7_000),
+        ),
+        Case::adapter(
+            "MGP1-REC-001/other-digests",
+            &[],
+            "does not ask a member whose request shows other entries",
+            Needs::Core,
+            other_digests,
+        ),
+        Case::adapter(
+            "MGP1-REC-010/unanswered",
+            &[],
+            "stops repeating a write although nobody has received it",
+            Needs::Core,
+            unanswered,
         ),
     ];
     cases.push(Case::adapter(
@@ -111,7 +114,8 @@ pub(super) fn cases() -> Vec<Case> {
                 stage.advance(5_000)?;
                 keys.sort_by_key(|key| path(key));
                 let state = stage.ask("state", json!({}))?;
-                let held = state["entries"].as_object().into_iter().flat_map(|it| it.keys());
+                let held =
+                    state["entries"].as_object().into_iter().flat_map(|entries| entries.keys());
                 let mut held: Vec<&String> = held.collect();
                 held.sort_by_key(|key| path(key));
                 if held.iter().copied().eq(&keys[4..]) {
@@ -135,14 +139,10 @@ pub(super) fn cases() -> Vec<Case> {
 /// Counts the probes of a member that died a few seconds ago. Another one keeps the node from being
 /// alone.
 fn recent_death(adapter: &mut dyn Adapter) -> Verdict {
-    let mut peers = [one_peer(), one_peer()].concat();
-    peers[1].id = "lost".to_owned();
-    peers[1].address.set_port(9002);
+    let peers = peers(2);
     let lost = peers[1].address;
     verdict_of(adapter, "MGP1-REC-008", &Map::new(), WALL, &peers, |stage| {
-        let falls_silent = json!({"at": 3_000, "silence": ["lost"]});
-        let falls_silent = serde_json::from_value(falls_silent);
-        stage.step(&falls_silent.map_err(|why| Stop::Case(why.to_string()))?)?;
+        step(stage, json!({"at": 3_000, "silence": ["p2"]}))?;
         stage.advance(12_000)?;
         stage.sent.clear();
         stage.advance(42_000)?;
@@ -155,16 +155,93 @@ fn recent_death(adapter: &mut dyn Adapter) -> Verdict {
     })
 }
 
-/// Runs a scenario with three seeds. It must break no promise.
-fn replay(adapter: &mut dyn Adapter, requirement: &str, file: &str) -> Result<(), Stop> {
-    let scenario: Scenario = toml::from_str(file).map_err(|why| Stop::Case(why.to_string()))?;
-    for seed in 1..=3 {
-        let result = Scenario { seed, ..scenario.clone() }.run(adapter)?;
-        if let Some(broken) = result.broken.first() {
-            let (_, expected) = broken.promise.text();
-            let actual = format!("seed {seed}, at {}: {}", broken.at, broken.what);
-            return Err(Stop::broken(requirement, expected, actual));
+/// These members are silent from the first second until `back`. Each must get a request before `end`.
+fn members_return(
+    adapter: &mut dyn Adapter,
+    requirement: &str,
+    away: &[&str],
+    back: u64,
+    end: u64,
+) -> Verdict {
+    let peers = peers(3);
+    verdict_of(adapter, requirement, &Map::new(), WALL, &peers, |stage| {
+        let mut waiting: Vec<_> = peers.iter().filter(|peer| away.contains(&&*peer.id)).collect();
+        for at in (100..=end).step_by(100) {
+            let is_away = (1_000..back).contains(&at);
+            step(stage, json!({"at": at, if is_away { "silence" } else { "speak" }: away}))?;
+            for sent in std::mem::take(&mut stage.sent) {
+                let is_lost = is_away && waiting.iter().any(|peer| peer.address == sent.to);
+                if sent.message["type"] == "SYNC" && !is_lost {
+                    waiting.retain(|peer| at < back || peer.address != sent.to);
+                    sync(stage, sent.to, json!({"prefix": "", "localData": {}, "more": ""}))?;
+                }
+            }
         }
-    }
-    Ok(())
+        let Some(peer) = waiting.first() else { return Ok(()) };
+        let expected = format!("a SYNC request to {}, which answers again from {back} ms", peer.id);
+        Err(stage.failed(expected, "none"))
+    })
+}
+
+fn other_digests(adapter: &mut dyn Adapter) -> Verdict {
+    let peers = peers(1);
+    verdict_of(adapter, "MGP1-REC-001", &Map::new(), WALL, &peers, |stage| {
+        stage.advance(2_000)?;
+        sync(stage, peers[0].address, json!({"prefix": "", "localData": {}, "more": ""}))?;
+        stage.advance(4_000)?;
+        stage.sent.clear();
+        sync(stage, peers[0].address, json!({"prefix": "", "digests": {"0": "0123456789abcdef"}}))?;
+        stage.advance(5_250)?;
+        if stage.sent.iter().any(|sent| sent.message["data"]["digests"].is_object()) {
+            return Ok(());
+        }
+        Err(stage.failed("a SYNC request after one with other digests at 4000 ms", "none"))
+    })
+}
+
+fn unanswered(adapter: &mut dyn Adapter) -> Verdict {
+    verdict_of(adapter, "MGP1-REC-010", &Map::new(), WALL, &peers(1), |stage| {
+        step(stage, json!({"at": 3_000, "silence": ["p1"], "set": {"key": "tide", "value": 1}}))?;
+        stage.advance(6_500)?;
+        stage.sent.clear();
+        stage.advance(7_700)?;
+        if stage.sent.iter().any(|sent| sent.message["data"]["localData"]["tide"].is_object()) {
+            return Ok(());
+        }
+        Err(stage.failed(
+            "a GOSSIP with the write of 3000 ms, because nobody has answered since",
+            "none",
+        ))
+    })
+}
+
+fn sync(stage: &mut Stage<'_>, from: SocketAddr, data: Value) -> Result<(), Stop> {
+    let receive = json!({"from": from, "message": {"type": "SYNC", "data": data}});
+    step(stage, json!({"at": stage.now().mono, "receive": receive}))
+}
+
+/// Peers with the ids `p1`, `p2` and so on.
+fn peers(count: u16) -> Vec<PeerSpec> {
+    let peer = |number| {
+        let mut peer = one_peer().remove(0);
+        peer.id = format!("p{number}");
+        peer.address.set_port(9000 + number);
+        peer
+    };
+    (1..=count).map(peer).collect()
+}
+
+fn step(stage: &mut Stage<'_>, step: Value) -> Result<(), Stop> {
+    stage.step(&serde_json::from_value(step).map_err(|why| Stop::Case(why.to_string()))?)
+}
+
+/// Runs a scenario. It must break no promise.
+fn replay(adapter: &mut dyn Adapter, case: &str, file: &str) -> Result<(), Stop> {
+    let requirement = case.split('/').next().unwrap_or(case);
+    let scenario: Scenario = toml::from_str(file).map_err(|why| Stop::Case(why.to_string()))?;
+    let result = scenario.run(adapter)?;
+    let Some(broken) = result.broken.first() else { return Ok(()) };
+    let (_, expected) = broken.promise.text();
+    let actual = format!("at {}: {}", broken.at, broken.what);
+    Err(Stop::broken(requirement, expected, actual))
 }

@@ -1,4 +1,5 @@
-//! Warnings about networks in which other nodes cannot reach this one, or lose its datagrams.
+//! Warnings about what keeps nodes apart: networks that lose datagrams, a full member list, and a
+//! full store.
 
 use std::net::SocketAddr;
 
@@ -6,8 +7,9 @@ use super::Config;
 
 /// How many `gossipInterval` a node waits for others to accept it, and for their entries.
 const PATIENCE: u64 = 30;
-/// The time between two warnings of one kind, in milliseconds.
-const PAUSE: u64 = 60_000;
+/// The time between two warnings of one kind, in milliseconds: about this node, about others, and
+/// about the member list and the store, which stay full.
+const PAUSES: [u64; 4] = [60_000, 60_000, 600_000, 600_000];
 
 /// Whether others accept this node, and what to tell its operator.
 #[derive(Debug)]
@@ -18,8 +20,10 @@ pub(super) struct Reach {
     alone: u64,
     /// When a member last answered as to a member, or there was none.
     accepted: u64,
-    /// When the next warnings about this node and about others are due.
-    due: [u64; 2],
+    /// When the next warning of each kind is due.
+    due: [u64; 4],
+    max_members: u64,
+    max_entries: u64,
     warnings: Vec<String>,
 }
 
@@ -30,7 +34,9 @@ impl Reach {
             patience: PATIENCE.saturating_mul(config.parameters.gossip_interval),
             alone: now,
             accepted: now,
-            due: [0; 2],
+            due: [0; 4],
+            max_members: config.parameters.max_members,
+            max_entries: config.parameters.max_entries,
             warnings: Vec::new(),
         }
     }
@@ -58,6 +64,30 @@ impl Reach {
         self.warn(1, text, now);
     }
 
+    /// A node answered, but there is no room for it (MGP1-LIV-007).
+    pub(super) fn refused(&mut self, id: &str, address: SocketAddr, now: u64) {
+        let max = self.max_members;
+        let text = || {
+            format!(
+                "the member list is full with {max} members, so {id} at {address} was refused: \
+                 start all nodes with a larger --max-members"
+            )
+        };
+        self.warn(2, text, now);
+    }
+
+    /// No new key fits into the store (MGP1-STO-011).
+    pub(super) fn full(&mut self, now: u64) {
+        let max = self.max_entries;
+        let text = || {
+            format!(
+                "the store is full with {max} entries, so new keys are refused: delete some, or \
+                 start all nodes with a larger --max-entries"
+            )
+        };
+        self.warn(3, text, now);
+    }
+
     pub(super) fn check(&mut self, has_members: bool, is_synchronized: bool, now: u64) {
         if !has_members {
             (self.alone, self.accepted) = (now, now);
@@ -67,7 +97,8 @@ impl Reach {
             let text = || {
                 format!(
                     "the other nodes ignore this one, because they cannot reach it at {address}: \
-                     check --advertise, port mappings and firewalls; if they can, update them"
+                     check --advertise, port mappings and firewalls; if they can, update them or \
+                     raise their --max-members"
                 )
             };
             self.warn(0, text, now);
@@ -80,7 +111,7 @@ impl Reach {
 
     fn warn(&mut self, kind: usize, text: impl FnOnce() -> String, now: u64) {
         if now >= self.due[kind] {
-            self.due[kind] = now + PAUSE;
+            self.due[kind] = now + PAUSES[kind];
             self.warnings.push(text());
         }
     }

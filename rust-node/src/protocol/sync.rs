@@ -1,5 +1,6 @@
 //! Anti-entropy: finding the entries that another node holds and this one lacks (chapter 8).
 
+use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -18,6 +19,8 @@ const MAX_ENTRIES: usize = 348;
 
 /// An exchange may take that many `syncInterval`, whatever its partner responds.
 const MAX_INTERVALS: u64 = 10;
+/// Members that wait for an exchange. Those from one side of a partition have the same entries.
+const MAX_PREFERRED: usize = 4;
 
 /// An exchange with one other node.
 #[derive(Debug)]
@@ -43,23 +46,30 @@ pub(super) struct Sync {
     due: u64,
     /// The last partner, if the exchange with it was given up.
     silent: Option<SocketAddr>,
-    /// The next partner: perhaps nobody else has its entries (MGP1-REC-001).
-    preferred: Option<SocketAddr>,
+    /// The next partners: perhaps nobody else has their entries (MGP1-REC-001).
+    preferred: VecDeque<SocketAddr>,
     /// When a request last showed that its sender has other entries.
     differed: Option<u64>,
 }
 
 impl Sync {
     pub(super) fn new(p: &Parameters) -> Self {
-        Self { exchange: None, p: p.clone(), due: 0, silent: None, preferred: None, differed: None }
+        Self {
+            exchange: None,
+            p: p.clone(),
+            due: 0,
+            silent: None,
+            preferred: VecDeque::new(),
+            differed: None,
+        }
     }
 
-    /// A member is back that was DEAD: the next exchange is with it.
+    /// A member is back that was SUSPECT or DEAD: one of the next exchanges is with it.
     pub(super) fn prefer(&mut self, member: SocketAddr, now: u64) {
-        if self.preferred.is_none() {
-            self.preferred = Some(member);
-            self.due = self.due.min(now + self.p.half());
+        if self.preferred.len() < MAX_PREFERRED && !self.preferred.contains(&member) {
+            self.preferred.push_back(member);
         }
+        self.due = self.due.min(now + self.p.half());
     }
 
     /// The sender of a request has other entries.
@@ -81,9 +91,10 @@ impl Sync {
         if members.len() > 1 {
             members.retain(|member| Some(*member) != self.silent);
         }
+        let is_awaited = random.is_some() && self.preferred.len() > 1;
         let partner = match random {
             Some(random) => {
-                let preferred = self.preferred.take();
+                let preferred = self.preferred.pop_front();
                 let preferred = members.iter().find(|member| Some(**member) == preferred);
                 preferred.or_else(|| members.choose(random))
             }
@@ -93,7 +104,7 @@ impl Sync {
             return;
         };
         self.silent = None;
-        self.due = now + self.p.sync_interval;
+        self.due = now + if is_awaited { self.p.half() } else { self.p.sync_interval };
         self.exchange = Some(Exchange {
             partner: *partner,
             waiting: vec![String::new()],

@@ -63,6 +63,14 @@ impl VisibleEntries {
         self.visible.get(key).map(|ByKey(entry)| entry)
     }
 
+    /// Whether there is a registration that readers do not see.
+    pub(super) fn hide_registrations(&self) -> bool {
+        self.registrations.iter().any(|(writer, own)| {
+            let from = self.writers.get(writer);
+            own.iter().any(|ByKey(entry)| from.is_none_or(|from| entry.timestamp < *from))
+        })
+    }
+
     pub(super) fn len(&self) -> usize {
         self.visible.len()
     }

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::constants::{LEVELS_AROUND_VALUE, MAX_DEPTH};
-use super::jcs::write_json;
+use super::jcs::{changed_integer, write_json};
 use super::json::{self, Json};
 use super::reason::Reason;
 
@@ -39,9 +39,13 @@ impl CanonicalJson {
     /// Takes a value that is nested at most 28 levels deep: a message adds four.
     ///
     /// # Errors
-    /// `json.depth`, where it is deeper.
+    /// `json.depth`, where it is deeper, and `json.number` for an integer with more digits than a
+    /// double keeps: readers would see another one.
     pub fn from_value(value: &serde_json::Value) -> Result<Self, Reason> {
         let text = value.to_string();
+        if changed_integer(&text).is_some() {
+            return Err(Reason::JsonNumber);
+        }
         let value = json::parse_value(&text, MAX_DEPTH - LEVELS_AROUND_VALUE)?;
         Ok(Self::from_json(&value))
     }

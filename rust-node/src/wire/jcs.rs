@@ -60,6 +60,43 @@ pub(super) fn write_double(out: &mut String, value: f64) {
 /// Integers up to here are doubles without loss, and print alike either way.
 const EXACT: u64 = 1 << 53;
 
+/// The first integer in a JSON text that readers would see with other digits, because JSON numbers
+/// are doubles (MGP1-JSN-014).
+pub fn changed_integer(json: &str) -> Option<&str> {
+    let mut rest = json;
+    while let Some(start) = rest.find(|c: char| c == '"' || c == '-' || c.is_ascii_digit()) {
+        rest = &rest[start..];
+        let in_text = |byte: &u8| *byte != b'"';
+        let in_number = |byte: &u8| byte.is_ascii_digit() || b"+-.eE".contains(byte);
+        let bytes = rest.as_bytes();
+        let length = if bytes[0] == b'"' {
+            let mut end = 1;
+            while bytes.get(end).is_some_and(in_text) {
+                end += if bytes[end] == b'\\' { 2 } else { 1 };
+            }
+            end + 1
+        } else {
+            bytes.iter().take_while(|byte| in_number(byte)).count()
+        };
+        let (token, after) = rest.split_at_checked(length)?;
+        let is_integer = token.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-');
+        if is_integer && token.len() > 15 && !is_kept(token) {
+            return Some(token);
+        }
+        rest = after;
+    }
+    None
+}
+
+fn is_kept(integer: &str) -> bool {
+    let value: f64 = integer.parse().unwrap_or(f64::INFINITY);
+    if value.abs() < 1e21 {
+        return ryu_js::Buffer::new().format(value) == integer;
+    }
+    // Readers get an exponent, and compare numbers.
+    format!("{value:.0}") == integer
+}
+
 /// Appends any JSON value in canonical form, or only the beginning of one that is too large for an
 /// entry: the rest is never used.
 #[expect(clippy::cast_precision_loss, reason = "numbers are doubles by chapter 3")]
@@ -101,5 +138,33 @@ pub fn write_json(out: &mut String, value: &Json<'_>) {
             }
             out.push('}');
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::{CanonicalJson, Reason};
+
+    #[test]
+    fn integers_with_too_many_digits_are_found() {
+        for kept in [
+            "9007199254740993.5",
+            "9007199254740992",
+            "-1000000000000000000",
+            "123456789012345670000",
+            "1000000000000000000000",
+            r#"{"9007199254740993":"a\"9007199254740993\\"}"#,
+            r#"["\"#,
+        ] {
+            assert_eq!(changed_integer(kept), None);
+        }
+        for changed in ["9007199254740993", "-9223372036854775808", "123456789012345678901234"] {
+            assert_eq!(changed_integer(changed), Some(changed));
+            let inside = format!(r#"{{"é\"":[1,-2.5e3,{changed}]}}"#);
+            assert_eq!(changed_integer(&inside), Some(changed));
+        }
+        let value = serde_json::json!([9_007_199_254_740_993_u64]);
+        assert_eq!(CanonicalJson::from_value(&value), Err(Reason::JsonNumber));
     }
 }

@@ -9,6 +9,7 @@ import mumbai.gossip.config.Plain;
 import mumbai.gossip.wire.Address;
 import mumbai.gossip.wire.CanonicalJson;
 import mumbai.gossip.wire.Codec;
+import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.Json;
 import mumbai.gossip.wire.Keyring;
 import mumbai.gossip.wire.Names;
@@ -45,8 +46,9 @@ public record Config(String nodeId, String address, String cluster, ObjectNode m
         require(Codec.isMetadata(metadata), "the metadata is longer than " + Codec.MAX_METADATA + " bytes");
         try {
             Json.value(CanonicalJson.text(metadata), Json.MAX_DEPTH - DEPTH_AROUND_METADATA);
+            Entry.checkIntegers(metadata);
         } catch (RefusedException e) {
-            throw new IllegalArgumentException("the metadata is refused: " + e.reason().code(), e);
+            throw new IllegalArgumentException("the metadata is refused: " + e.getMessage(), e);
         }
         for (String seed : seeds == null ? List.<String>of() : seeds) {
             require(Address.isValid(seed), "the seed " + seed + " is not an address such as 127.0.0.1:9100");

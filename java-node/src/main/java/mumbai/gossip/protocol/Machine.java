@@ -58,6 +58,8 @@ public final class Machine {
     private boolean hasSeeds = true;
     /** Whether others skip entries of this node, because its wall clock was ahead. */
     private boolean writesAhead;
+    /** Until then, the writers of the loaded registrations have time to answer. */
+    private long settledAt = Json.MAX_INTEGER;
     /** Until then, the first exchange waits for the seeds. */
     private final long exchangesFrom;
     /** Until then, a node without seeds looks for the members that it remembers. */
@@ -178,10 +180,11 @@ public final class Machine {
             }
             if (message.address().equals(source)) {
                 Member known = members.get(source);
-                if (known != null && !known.isLive()) {
+                if (known != null && known.state() != State.ALIVE) {
                     sync.prefer(source, now.mono());
                 }
                 members.answered(message, probe.sent(), now);
+                checkRoom(message);
                 probes.answered(message, now.mono());
                 if (body.heartbeats() != null) {
                     reach.accepted(now.mono());
@@ -242,6 +245,13 @@ public final class Machine {
         }
     }
 
+    /** Warns if a node that should be a member now is none. */
+    private void checkRoom(Message message) {
+        if (members.get(message.address()) == null) {
+            reach.refused(message, now.mono());
+        }
+    }
+
     private void heartbeat(String address, long heard, boolean inAnswer) {
         Member member = members.get(address);
         if (member == null) {
@@ -260,6 +270,7 @@ public final class Machine {
     /** Messages of version 0 count without verification: their senders cannot answer (chapter 9). */
     private void receiveLegacy(Message message, List<Skip> skipped) {
         members.heardLegacy(message, now.mono());
+        checkRoom(message);
         if (message.type() == Type.PING) {
             outbox.send(message.address(),
                     message.dialect().pong(config.nodeId(), message.body().pingId(), now.wall(), random.token()));
@@ -335,10 +346,16 @@ public final class Machine {
             sync.tick(now.mono());
         }
         reach.check(!members.live().isEmpty(), sync.isSynchronized(), now.mono());
+        if (store.freeEntries() == 0) {
+            reach.full(now.mono());
+        }
         becomeFirstNode();
     }
 
     private void finish() {
+        if (sync.isSynchronized()) {
+            settledAt = Math.min(settledAt, now.mono() + interval());
+        }
         if (shown != members.shown()) {
             shown = members.shown();
             visible.setShown(shown);
@@ -494,6 +511,15 @@ public final class Machine {
     /** The digest of a prefix (chapter 8), or null if there is no entry below it. */
     public String digest(String prefix) {
         return store.digest(prefix);
+    }
+
+    /**
+     * Whether the store is loaded, and the writers of its registrations had time to answer: until
+     * then, readers do not see them.
+     */
+    public boolean isLoaded() {
+        boolean isComplete = sync.isSynchronized() && !probes.hasCandidates() && !visible.hideRegistrations();
+        return isComplete || now.mono() >= settledAt;
     }
 
     /** A copy of the state at the last call. */

@@ -116,6 +116,11 @@ final class Probes {
         probeCandidates(now);
     }
 
+    /** Whether a candidate has not answered yet. */
+    boolean hasCandidates() {
+        return !candidates.isEmpty();
+    }
+
     /** Probes as many candidates as allowed (MGP1-LIV-015). */
     void probeCandidates(Now now) {
         candidates.values().removeIf(named -> now.mono() - named > config.get(Parameter.FAILURE_TIMEOUT));

@@ -2,6 +2,7 @@ package mumbai.gossip.protocol;
 
 import java.util.function.Consumer;
 import mumbai.gossip.config.Parameter;
+import mumbai.gossip.wire.Message;
 
 /** Whether others accept this node, and what to tell its operator. */
 final class Reach {
@@ -9,9 +10,13 @@ final class Reach {
     private static final long PATIENCE = 30;
     /** Milliseconds between two warnings of one kind. */
     private static final long PAUSE = 60_000;
+    /** The same for a member list or a store that stays full. */
+    private static final long LONG_PAUSE = 600_000;
 
     private final String address;
     private final long patience;
+    private final long maxMembers;
+    private final long maxEntries;
     private final Consumer<Event> events;
     /** When this node last had no live member. */
     private long alone;
@@ -19,10 +24,14 @@ final class Reach {
     private long accepted;
     private long ownWarningDue;
     private long otherWarningDue;
+    private long fullWarningDue;
+    private long storeWarningDue;
 
     Reach(Config config, Consumer<Event> events, long now) {
         this.address = config.address();
         this.patience = PATIENCE * config.get(Parameter.GOSSIP_INTERVAL);
+        this.maxMembers = config.get(Parameter.MAX_MEMBERS);
+        this.maxEntries = config.get(Parameter.MAX_ENTRIES);
         this.events = events;
         this.alone = now;
         this.accepted = now;
@@ -51,6 +60,24 @@ final class Reach {
         }
     }
 
+    /** Notes that a node answered for which there is no room (MGP1-LIV-007). */
+    void refused(Message message, long now) {
+        if (now >= fullWarningDue) {
+            fullWarningDue = now + LONG_PAUSE;
+            events.accept(new Event.NetworkWarning("the member list is full with " + maxMembers + " members, so " + message.senderId()
+                    + " at " + message.address() + " was refused: start all nodes with a larger --max-members"));
+        }
+    }
+
+    /** Notes that no new key fits into the store (MGP1-STO-011). */
+    void full(long now) {
+        if (now >= storeWarningDue) {
+            storeWarningDue = now + LONG_PAUSE;
+            events.accept(new Event.NetworkWarning("the store is full with " + maxEntries + " entries, so new keys are refused: "
+                    + "delete some, or start all nodes with a larger --max-entries"));
+        }
+    }
+
     void check(boolean hasMembers, boolean isSynchronized, long now) {
         if (!hasMembers) {
             alone = now;
@@ -61,7 +88,8 @@ final class Reach {
             ownWarningDue = now + PAUSE;
             events.accept(new Event.NetworkWarning(isIgnored
                     ? "the other nodes ignore this one, because they cannot reach it at " + address
-                            + ": check --advertise, port mappings and firewalls; if they can, update them"
+                            + ": check --advertise, port mappings and firewalls;"
+                            + " if they can, update them or raise their --max-members"
                     : "the entries of the cluster do not arrive: the network may lose large datagrams; "
                             + "start all nodes with --max-packet-size 1150"));
         }

@@ -115,6 +115,7 @@ final class Replica {
     /** A member has used the entries of a GOSSIP that was sent then (MGP1-REC-002). */
     void confirmed(long sent) {
         unconfirmed = unconfirmed <= sent ? NEVER : unconfirmed;
+        broadcast.confirm(sent);
     }
 
     /** Whether no member has confirmed the last write. */

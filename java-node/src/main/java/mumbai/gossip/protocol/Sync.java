@@ -24,6 +24,8 @@ final class Sync {
     private static final int MOST_INTERVALS = 10;
     /** More entries never fit: each takes at least 47 of the 16,384 bytes of a text. */
     private static final int MOST_ENTRIES = 348;
+    /** Members that wait for an exchange. Those from one side of a partition have the same entries. */
+    private static final int MOST_PREFERRED = 4;
 
     private final Config config;
     private final Store store;
@@ -40,8 +42,8 @@ final class Sync {
     private long nextExchange;
     private long lastResponse;
     private long started;
-    /** The next partner: perhaps nobody else has its entries (MGP1-REC-001). */
-    private String preferred;
+    /** The next partners: perhaps nobody else has their entries (MGP1-REC-001). */
+    private final Deque<String> preferred = new ArrayDeque<>();
     /** From then on, a request with other digests counts again. */
     private long differsFrom;
 
@@ -87,12 +89,12 @@ final class Sync {
         }
     }
 
-    /** A member is back that was DEAD: the next exchange is with it. */
+    /** A member is back that was SUSPECT or DEAD: one of the next exchanges is with it. */
     void prefer(String member, long now) {
-        if (preferred == null) {
-            preferred = member;
-            nextExchange = Math.min(nextExchange, now + config.halfInterval());
+        if (preferred.size() < MOST_PREFERRED && !preferred.contains(member)) {
+            preferred.add(member);
         }
+        nextExchange = Math.min(nextExchange, now + config.halfInterval());
     }
 
     /** Compares the store again, from the beginning. */
@@ -103,9 +105,8 @@ final class Sync {
 
     /** Members that started together with this node may have no entries either. */
     private Member partner(String avoid) {
-        if (isSynchronized && preferred != null) {
-            Member member = members.get(preferred);
-            preferred = null;
+        if (isSynchronized && !preferred.isEmpty()) {
+            Member member = members.get(preferred.remove());
             if (member != null && member.state() == State.ALIVE && !member.address.equals(avoid)) {
                 return member;
             }
@@ -116,7 +117,8 @@ final class Sync {
     private void start(Member member, long now) {
         if (member != null) {
             peer = member.address;
-            nextExchange = now + config.get(Parameter.SYNC_INTERVAL);
+            boolean isAwaited = isSynchronized && !preferred.isEmpty();
+            nextExchange = now + (isAwaited ? config.halfInterval() : config.get(Parameter.SYNC_INTERVAL));
             lastResponse = now;
             started = now;
             broughtNewEntries = false;

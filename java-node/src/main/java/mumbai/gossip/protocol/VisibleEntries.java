@@ -34,6 +34,11 @@ final class VisibleEntries {
         return Collections.unmodifiableNavigableMap(visible);
     }
 
+    /** Whether there is a registration that readers do not see. */
+    boolean hideRegistrations() {
+        return registrations.values().stream().flatMap(entries -> entries.values().stream()).anyMatch(entry -> !isShown(entry, writers));
+    }
+
     /** Follows a change of what the store holds for a key; either entry can be null. */
     void replace(Entry before, Entry after) {
         if (before != null && before.registered()) {

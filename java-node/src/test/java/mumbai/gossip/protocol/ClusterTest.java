@@ -53,6 +53,34 @@ class ClusterTest {
     }
 
     @Test
+    void aFullMemberListIsAWarning() {
+        network.parameters.put(Parameter.MAX_MEMBERS, 3L);
+        Node node = network.cluster(5).get(0);
+        for (int milliseconds : new int[] {500_000, 600_000}) {
+            node.events.clear();
+            network.run(milliseconds);
+            List<Event> warnings = node.events.stream().filter(Event.NetworkWarning.class::isInstance).toList();
+            assertEquals(1, warnings.size(), warnings::toString);
+            String text = ((Event.NetworkWarning) warnings.get(0)).text();
+            assertTrue(text.matches("the member list is full with 3 members, so n\\d at 10.* was refused: .* --max-members"), text);
+        }
+    }
+
+    @Test
+    void aFullStoreIsAWarning() throws Exception {
+        network.parameters.put(Parameter.MAX_ENTRIES, 1L);
+        List<Node> nodes = joined(2);
+        nodes.get(0).write("k", 1);
+        nodes.forEach(node -> node.events.clear());
+        network.run(MINUTE);
+        for (Node node : nodes) {
+            List<Event> warnings = node.events.stream().filter(Event.NetworkWarning.class::isInstance).toList();
+            assertEquals(1, warnings.size(), warnings::toString);
+            assertTrue(((Event.NetworkWarning) warnings.get(0)).text().startsWith("the store is full with 1 entries"));
+        }
+    }
+
+    @Test
     void noMemberIsSuspectWithoutFaults() {
         List<Node> nodes = joined(30);
         nodes.forEach(node -> node.events.clear());
