@@ -30,7 +30,7 @@
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <project.build.outputTimestamp>2026-11-23T00:00:00Z</project.build.outputTimestamp>
-    <jackson.version>2.21.8</jackson.version>
+    <jackson.version>2.23.1</jackson.version>
     <junit.version>5.14.4</junit.version>
   </properties>
 

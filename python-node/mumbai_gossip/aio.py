@@ -30,6 +30,10 @@ class AsyncNode:
         """Leaves the cluster."""
         await asyncio.to_thread(self.node.stop)
 
+    async def wait_until_loaded(self, timeout: float = 5.0) -> bool:
+        """Waits until readers see all entries of the cluster, for at most `timeout` seconds."""
+        return await asyncio.to_thread(self.node.wait_until_loaded, timeout)
+
     async def set_local_data(self, key: str, value: Any) -> None:
         """Writes a JSON value for all nodes."""
         await asyncio.to_thread(self.node.set_local_data, key, value)

@@ -9,6 +9,7 @@ import argparse
 import os
 import sys
 from collections.abc import Sequence
+from difflib import get_close_matches
 from typing import Any, NoReturn
 
 from . import __version__
@@ -26,7 +27,11 @@ class _Parser(argparse.ArgumentParser):
         super().__init__(allow_abbrev=False, **options)
 
     def error(self, message: str) -> NoReturn:
-        raise ValueError(f"{message}; see --help")
+        given = next((word.strip(":") for word in message.split() if word.startswith("--")), "")
+        # Misspelt names, for which `argparse` has no advice.
+        similar = get_close_matches(given, ["--" + name.replace("_", "-") for name in OPTIONS], 1, 0.75)
+        meant = f"; did you mean {similar[0]}?" if similar and similar != [given] else ""
+        raise ValueError(f"{message}{meant}; see --help")
 
 
 def main(arguments: Sequence[str] | None = None) -> int:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from .errors import Rejected
 from .identifiers import is_address, is_cluster, is_id
-from .json_text import NOT_JSON, Object, canonical, parse
+from .json_text import NOT_JSON, Object, canonical, changed_integer, parse
 from .message import MAX_METADATA
 from .parameters import ConfigError, Parameters
 
@@ -57,6 +57,9 @@ def _checked(metadata: Any) -> Object:
         copy = parse(text.encode())["data"]["metadata"]
     except (*NOT_JSON, Rejected) as why:
         raise ConfigError(f"metadata is not valid JSON: {why}") from None
+    changed = changed_integer(metadata)
+    if changed is not None:
+        raise ConfigError(f"metadata: {changed} has more digits than a JSON number keeps; write it as text")
     size = len(canonical(copy).encode())
     if type(copy) is not dict or size > MAX_METADATA:
         raise ConfigError(f"metadata must be an object of at most {MAX_METADATA} bytes, not of {size}")

@@ -8,7 +8,7 @@ from typing import Any
 
 from .errors import Refused, Rejected
 from .identifiers import is_id, is_integer
-from .json_text import NOT_JSON, Object, TooLong, canonical, parse, quote
+from .json_text import NOT_JSON, Object, TooLong, canonical, changed_integer, parse, quote
 
 _MAX_KEY = 256
 _MAX_ENTRY = 640
@@ -107,4 +107,7 @@ def local_entry(
         item = parse(text.encode())["data"]["localData"][key]
     except (*NOT_JSON, Rejected):
         raise Refused("entry.shape") from None
+    changed = changed_integer(value)
+    if changed is not None:
+        raise Refused("entry.shape", f"{changed} has more digits than a JSON number keeps; write it as text")
     return Entry(key, item)

@@ -10,6 +10,7 @@ from collections import Counter
 from collections.abc import Iterable
 
 from .events import ClockSkew, EntryChanged, Event, IdConflict, MemberChanged, Missed, Restarted, SeedsSilent
+from .parameters import Parameters
 from .subscription import Subscription
 
 _log = logging.getLogger("mumbai_gossip")
@@ -138,8 +139,11 @@ def _describe(event: Event) -> tuple[int, str]:
         return logging.ERROR, f"the node at {event.address} has the same id: change the id of one of them"
     if isinstance(event, ClockSkew):
         difference = f"{event.difference / 1000:+.1f} s"
+        # The limit of that member is probably the default.
+        is_refused = -event.difference > Parameters().max_future_skew
+        effect = ", so it refuses what this node writes" if is_refused else ""
         return logging.WARNING, (
-            f"the clock of {event.id} at {event.address} differs by {difference}: correct one of them"
+            f"the clock of {event.id} at {event.address} differs by {difference}{effect}: correct one of them"
         )
     if isinstance(event, SeedsSilent):
         return logging.WARNING, (

@@ -135,6 +135,14 @@ def canonical(value: object, most: float = inf) -> str:
     return f"{{{text}}}" if isinstance(value, dict) else f"[{text}]"
 
 
+def changed_integer(value: object) -> int | None:
+    """An integer that readers would see changed, because the numbers of JSON are doubles."""
+    if isinstance(value, int) and not -_EXACT <= value <= _EXACT:
+        return None if json.loads(canonical(value)) == value else value
+    items = value.values() if isinstance(value, dict) else value if isinstance(value, (list, tuple)) else ()
+    return next((found for found in map(changed_integer, items) if found is not None), None)
+
+
 def in_order(names: Object) -> list[str]:
     """Names in the order of RFC 8785: by their UTF-16 code units."""
     if all(map(str.isascii, names)):

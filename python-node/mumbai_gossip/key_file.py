@@ -51,7 +51,7 @@ class KeyFile:
             data = text_file.read(self._path)
             self._check_access(os.stat(self._path).st_mode)
         except OSError as why:
-            error = OSError if os.path.isfile(self._path) else ConfigError
+            error = OSError if text_file.may_pass(self._path, why) else ConfigError
             raise error(f"{self._path}: {why.strerror}: provide a key file that this node can read") from None
         if text_file.has_mark(data):
             raise ConfigError(

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from .config import Config
 from .entry import Entry
+from .errors import Refused
 from .event_log import EventLog
 from .events import EntryChanged, Event, MemberChanged
 from .identifiers import address_of
@@ -34,6 +35,8 @@ if TYPE_CHECKING:
     from .state_file import StateFile
 
 _T = TypeVar("_T")
+_LOOK_AGAIN = 0.01
+"""Pause of a caller that waits for the node, in seconds."""
 
 
 class StartError(Exception):
@@ -45,7 +48,9 @@ class NodeStopped(RuntimeError):
 
 
 class ProductionGossipProtocol:
-    """A node over UDP. Every method may be called from any thread; none waits for the network.
+    """A node over UDP. Every method may be called from any thread.
+
+    Only `stop` and `wait_until_loaded` wait for the network.
 
     Also a context manager that starts and stops the node. A node that still runs when the process
     ends leaves then.
@@ -107,7 +112,7 @@ class ProductionGossipProtocol:
     @property
     def address(self) -> str:
         """`host:port` as it was given, with the real port once the node has started."""
-        return address_of(self.host, self.port)
+        return address_of(self.host.strip("[]"), self.port)
 
     @property
     def running(self) -> bool:
@@ -118,6 +123,18 @@ class ProductionGossipProtocol:
     def is_synchronized(self) -> bool:
         """Whether the node has loaded the entries that the cluster held when it joined."""
         return self._runtime is not None and self._runtime.is_running and self._runtime.machine.is_synchronized
+
+    def wait_until_loaded(self, timeout: float = 5.0) -> bool:
+        """Waits until readers see all entries of the cluster, also registrations.
+
+        Returns false after `timeout` seconds: a node whose seeds are all away may wait forever.
+        """
+        end = time.monotonic() + timeout
+        while not self._call(lambda machine: machine.is_loaded):
+            if time.monotonic() >= end:
+                return False
+            time.sleep(_LOOK_AGAIN)
+        return True
 
     @property
     def parameters(self) -> Parameters:
@@ -181,7 +198,11 @@ class ProductionGossipProtocol:
             if state_file is not None:
                 state_file.write(machine.snapshot())
             for key, (value, registered) in self._pending.items():
-                machine.write(read_clocks(), key, value, registered=registered)
+                try:
+                    machine.write(read_clocks(), key, value, registered=registered)
+                except Refused as why:
+                    why.key = key
+                    raise
         except BaseException:
             sockets.close()
             event_log.close()
@@ -207,10 +228,12 @@ class ProductionGossipProtocol:
         To follow a set of keys, first call this, then read `entries`. After `Missed`, read them again. For a
         stopped node, the subscription ends at once.
         """
+        self._check_process()
         return self._subscribe(lambda event: isinstance(event, EntryChanged) and event.key.startswith(prefix))
 
     def watch_members(self) -> Subscription[MemberChanged]:
         """The changes of the states of members from now on. For a stopped node, it ends at once."""
+        self._check_process()
         return self._subscribe(lambda event: isinstance(event, MemberChanged))
 
     def _subscribe(self, accepts: Callable[[Event], bool]) -> Subscription[Any]:
@@ -294,7 +317,7 @@ class ProductionGossipProtocol:
     def set_local_data(self, key: str, value: Any) -> None:
         """Writes a JSON value for all nodes. Before `start`, the node keeps it and writes it then.
 
-        Raises Refused for an invalid entry: a key has up to 256 bytes, an entry up to 640.
+        Raises Refused for an invalid entry: a key has up to 256 bytes, and key, value and node id together up to 585.
         """
         self._write(key, value, registered=False)
 

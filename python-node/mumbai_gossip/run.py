@@ -13,8 +13,9 @@ from typing import Any
 
 from .errors import Refused
 from .production import ProductionGossipProtocol
-from .run_options import gather
+from .run_options import gather, nearly_json
 
+_log = logging.getLogger("mumbai_gossip")
 _LEVELS = {
     "off": logging.CRITICAL + 1, "error": logging.ERROR, "warn": logging.WARNING, "info": logging.INFO,
     "debug": logging.DEBUG, "trace": 1,
@@ -27,7 +28,7 @@ _LEVEL_NAMES = {number: name for name, number in _LEVELS.items()}
 def run(options: dict[str, Any]) -> None:
     """Runs a node until SIGINT, SIGTERM or SIGHUP, then leaves; raises StartError, OSError or ValueError."""
     settings = gather(options)
-    level = settings.get("log", "info")
+    level = str(settings.get("log", "info")).lower()
     if "id" not in settings:
         raise ValueError("--id is missing")
     node_id = socket.gethostname() if settings["id"] == "@hostname" else settings["id"]
@@ -49,6 +50,8 @@ def run(options: dict[str, Any]) -> None:
     logging.basicConfig(level=_LEVELS[level], format="%(asctime)s %(levelname)-7s %(message)s")
     if log_format == "json":
         logging.root.handlers[0].setFormatter(JsonLines(node.node_id))
+    for text in nearly_json(options):
+        _log.warning("%s: `%s` is stored as text: it is not JSON", node.node_id, text)
     # Installed before the node starts, so that no signal is missed. Each writes a byte, because
     # `Event.wait` would miss one that comes just before it blocks.
     signals, sender = socket.socketpair()
@@ -67,7 +70,7 @@ def run(options: dict[str, Any]) -> None:
     try:
         node.start()
     except Refused as why:
-        raise ValueError(f"--set or --register: refused, {why}") from None
+        raise ValueError(f"key `{why.key}` was refused: {why}") from None
     # A closed output does not stop the node.
     with contextlib.suppress(OSError):
         print(f"mumbai-gossip {node.node_id} listening on {node.address}", flush=True)

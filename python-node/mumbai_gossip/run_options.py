@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import argparse
 import os
+import re
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from datetime import date, time
 from math import isfinite
 from typing import Any, NamedTuple
@@ -14,6 +15,11 @@ from . import text_file
 from .errors import Rejected
 from .json_text import canonical, parse
 from .parameters import RANGES, ConfigError, Parameters, wire_name
+
+_KINDS = {
+    str: "text in quotes", int: "a number", bool: "true or false", list: 'a list such as ["HOST:PORT"]',
+    dict: "a table such as {key = 1}",
+}
 
 
 class Option(NamedTuple):
@@ -47,7 +53,9 @@ def _number(text: str) -> int:
 def _json_or_text(text: str) -> Any:
     try:
         found = parse(f'{{"":{text}}}'.encode())
-    except (Rejected, UnicodeEncodeError):
+    except (Rejected, UnicodeEncodeError) as why:
+        if isinstance(why, Rejected) and why.reason == "json.duplicate":
+            raise ValueError(f"`{text}` has a name twice; keep one of them") from None
         return text
     value = found[""] if len(found) == 1 else text
     # A number that would change stays text, such as the version 1.10.
@@ -135,26 +143,48 @@ def _read_flag(option: Option, given: Any, before: Any) -> Any:
     return values
 
 
+def nearly_json(options: dict[str, Any]) -> Iterator[str]:
+    """The texts in flags that begin like JSON: some shells take the quotes out of it."""
+    for name, option in OPTIONS.items():
+        for pair in options[name] or () if option.kind is dict else ():
+            value = pair.partition("=")[2].lstrip()
+            if value.startswith(("{", "[")) and option.read(value) == value:
+                yield value
+
+
 def _read_file(path: str) -> dict[str, Any]:
     if sys.version_info < (3, 11):
         raise ValueError(f"cannot read {path}: TOML needs Python 3.11 or newer")
     import tomllib
 
     try:
-        settings = tomllib.loads(text_file.decode(text_file.read(path)))
+        text = text_file.decode(text_file.read(path))
+        settings = tomllib.loads(text)
     except OSError as why:
-        error = OSError if os.path.isfile(path) else ValueError
+        error = OSError if text_file.may_pass(path, why) else ValueError
         raise error(f"cannot read {path}: {why.strerror}") from None
+    except UnicodeError:
+        raise ValueError(f"cannot read {path}: it is neither UTF-8 nor UTF-16; save it as UTF-8") from None
     except ValueError as why:
-        raise ValueError(f"{path}: {why}") from None
+        at = re.search(r"at line (\d+)", str(why))
+        faulty = text.split("\n")[int(at[1]) - 1 if at else -1]
+        remedy = "; write a path with \\ in single quotes" if "\\" in faulty else ""
+        raise ValueError(f"{path}: {why}{remedy}") from None
+
+    def place(key: str) -> str:
+        found = re.search(rf"(?m)^[ \t\[]*([\"']?){re.escape(key)}\1[ \t]*[=.\]]", text)
+        line = text.count("\n", 0, found.start()) + 1 if found else 1
+        return f"{path}: line {line}"
+
     for name, value in settings.items():
         if name not in OPTIONS:
-            raise ValueError(f"{path}: unknown key `{name}`")
-        if type(value) is not OPTIONS[name].kind:
-            raise ValueError(f"{path}: `{name}` cannot be this {type(value).__name__}")
+            raise ValueError(f"{place(name)}: unknown key `{name}`")
+        kind = OPTIONS[name].kind
+        if type(value) is not kind:
+            raise ValueError(f"{place(name)}: `{name}` must be {_KINDS[kind]}, not {value!r}")
         for key, entry in value.items() if isinstance(value, dict) else ():
             if _has_no_json(entry):
-                raise ValueError(f"{path}: write `{key}` in quotes: JSON has no {entry}")
+                raise ValueError(f"{place(key)}: write `{key}` in quotes: JSON has no {entry}")
     return settings
 
 

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import codecs
+import errno
+import os
 
 _MAX_BYTES = 1 << 20
 _MARKS = {codecs.BOM_UTF8: "utf-8", codecs.BOM_UTF16_LE: "utf-16-le", codecs.BOM_UTF16_BE: "utf-16-be"}
@@ -13,8 +15,13 @@ def read(path: str) -> bytes:
     with open(path, "rb") as file:
         data = file.read(_MAX_BYTES + 1)
     if len(data) > _MAX_BYTES:
-        raise OSError(0, "it has more than 1 MB, so it is probably another file")
+        raise OSError(errno.EFBIG, "it has more than 1 MB, so it is probably another file")
     return data
+
+
+def may_pass(path: str, why: OSError) -> bool:
+    """Whether an error of `read` is one of this host, rather than the wrong file."""
+    return os.path.isfile(path) and why.errno != errno.EFBIG
 
 
 def has_mark(data: bytes) -> bool:

@@ -33,15 +33,16 @@ class Usage(unittest.TestCase):
             ("--suspect-timeout-ms must be greater than --gossip-interval-ms (1000)", "--suspect-timeout-ms", "5"),
             ("--failure-timeout-ms", "--suspect-timeout-ms", "9000"), ("HOST:PORT", "--seed", "127.0.0.1"),
             ("KEY=VALUE", "--set", "k"), ("entry.size", "--register", f"k={'x' * 700}"), ("loud", "--log", "loud"),
-            ("xml", "--log-format", "xml"),
+            ("xml", "--log-format", "xml"), ("did you mean --seed?", "--seeds", "127.0.0.1:9100"),
             ("cluster", "--cluster", "a b"), ("/none", "--config", "/none"), ("512", "--metadata", f"k={'x' * 600}"),
-            ("reach", "--host", "0.0.0.0"), ("node id", "--id", "a b"),
+            ("reach", "--host", "0.0.0.0"), ("node id", "--id", "a b"), ("twice", "--set", 'k={"a":1,"a":2}'),
+            ("key `k` was refused: entry.size: key, value and", "--set", f"k={'x' * 590}"),
         ]:
             self.expect_line(2, said, "--id", "a", *arguments)
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as taken:
             taken.bind(("127.0.0.1", 0))
             port = str(taken.getsockname()[1])
-            self.expect_line(1, port, "--id", "a", "--port", port)
+            self.expect_line(1, port, "--id", "a", "--port", port, "--log", "INFO")
 
     def test_errors_that_can_end_by_themselves_are_status_1(self) -> None:
         for flag in ("--host", "--advertise"):
@@ -156,6 +157,12 @@ class Run(unittest.TestCase):
             eventually(here.members, "it joins")
             self.assertEqual(here.members()[0][:2], ("pod-1", process.address.replace("0.0.0.0", "127.0.0.1")))
 
+    def test_a_value_that_is_nearly_json_is_reported(self) -> None:
+        flags = ["--metadata", "m=[x]", "--set", 's={"d":[1]}', "--register", "r={port: 8080}"]
+        log = self.start("a", *flags).read_log("started")
+        said = [line.partition("a: ")[2] for line in log if "WARNING" in line]
+        self.assertEqual(said, [f"`{text}` is stored as text: it is not JSON\n" for text in ("[x]", "{port: 8080}")])
+
     def test_metadata_is_json_or_text(self) -> None:
         with ProductionGossipProtocol("here", "127.0.0.1", 0) as here:
             given = [argument for pair in ("n=5", "b=true", "t=x") for argument in ("--metadata", pair)]
@@ -176,8 +183,13 @@ class Run(unittest.TestCase):
             self.start("flag", "--config", str(file))
             self.expect_value(here, "k", [1, 2])
             self.assertEqual(here.get_cluster_status()["cluster_nodes"]["flag"]["metadata"], {"zone": "bkc"})
-            for text, said in [("port = ", "Invalid"), ("fan = 1", "`fan`"), ("port = 'x'", "`port`")]:
-                file.write_text(text)
+            for text, said in [
+                ("port = ", "Invalid"), ("fanout = 3\nfan = 1", "line 2: unknown key `fan`"),
+                ("port = 'x'", "line 1: `port` must be a number"), ("[set]\nk = inf", "line 2: write `k`"),
+                ("# café", "save it as UTF-8"), ('key_file = "C:\\Users\\a"\n', "in single quotes"),
+                ("seed = 'x:1'", '`seed` must be a list such as ["HOST:PORT"]'), ("#" * (2 << 20), "more than 1 MB"),
+            ]:
+                file.write_text(text, encoding="cp1252")
                 got = run("run", "--id", "a", "--config", str(file))
                 self.assertEqual((got.returncode, got.stderr.count("\n")), (2, 1), got.stderr)
                 self.assertIn(said, got.stderr)

@@ -22,7 +22,7 @@ from unittest import mock
 from process import ENVIRONMENT
 from support import eventually, vectors
 
-from mumbai_gossip import NodeStopped, Parameters, ProductionGossipProtocol, Refused, StartError
+from mumbai_gossip import ConfigError, NodeStopped, Parameters, ProductionGossipProtocol, Refused, StartError
 from mumbai_gossip.demo import mumbai_distributed_system_demo
 from mumbai_gossip.entry import Entry
 from mumbai_gossip.events import EntryChanged, Event, IdConflict, MemberChanged, Missed, Synchronized
@@ -49,6 +49,24 @@ def state(of: ProductionGossipProtocol, name: str) -> str | None:
 
 
 class PublishedSurface(unittest.TestCase):
+    def test_brackets_around_a_host_are_not_doubled(self) -> None:
+        self.assertEqual([node.address for node in (
+            ProductionGossipProtocol("a", "::1", 1), ProductionGossipProtocol("a", "[::1]", 1),
+        )], ["[::1]:1"] * 2)
+
+    def test_integers_that_readers_would_not_see_are_refused(self) -> None:
+        with node("a") as a:
+            value: object
+            for value in (2**53 + 1, [{"id": -1234567890123456789}], (10**30,), -2**63):
+                with self.assertRaisesRegex(Refused, "^entry.shape: .* write it as text$"):
+                    a.set_local_data("id", value)
+            with self.assertRaisesRegex(ConfigError, "^metadata: .* write it as text$"):
+                node("b", metadata={"id": 2**53 + 1}).start()
+            for value in (10**18, 123456789012345670000, 10**21, 1e300, 2**53, True):
+                a.set_local_data("id", value)
+                self.assertEqual(a.get_cluster_data("id"), value)
+                a.set_local_data("id", a.get_cluster_data("id"))
+
     def test_two_nodes_share_members_and_data(self) -> None:
         with node("a") as a, node("b", a) as b:
             a.set_local_data("k", {"nested": [1, 2.5, None, "ü"]})
@@ -161,6 +179,25 @@ class PublishedSurface(unittest.TestCase):
             mine["list"].append(2)
             a.get_cluster_data("k")["list"].append(3)
             self.assertEqual(a.get_cluster_data("k"), {"list": [1]})
+
+    def test_a_caller_can_wait_until_a_new_node_shows_all_registrations(self) -> None:
+        with contextlib.ExitStack() as stack:
+            cluster: list[ProductionGossipProtocol] = []
+            for name in "abcdef":
+                cluster.append(stack.enter_context(node(name, *cluster[:1])))
+                cluster[-1].register(f"service/{name}", 1)
+            eventually(lambda: len(cluster[0].entries()) == 6, "the first node shows all")
+            # The others have one `gossip_interval` to answer, and that of `FAST` is short for a busy machine.
+            seeds = [(cluster[0].host, cluster[0].port)]
+            newcomer = stack.enter_context(ProductionGossipProtocol("newcomer", "127.0.0.1", 0, seeds))
+            self.assertTrue(newcomer.wait_until_loaded(timeout=20))
+            self.assertEqual(sorted(newcomer.entries()), [f"service/{name}" for name in "abcdef"])
+            with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as silent:
+                silent.bind(("127.0.0.1", 0))
+                alone = stack.enter_context(ProductionGossipProtocol("alone", "127.0.0.1", 0, [silent.getsockname()]))
+                self.assertFalse(alone.wait_until_loaded(timeout=0.05))
+        with self.assertRaises(NodeStopped):
+            newcomer.wait_until_loaded()
 
     def test_add_node_joins_by_an_address_and_ping_node_probes_a_member(self) -> None:
         with node("a") as a, node("b") as b:
@@ -376,13 +413,16 @@ class Robustness(unittest.TestCase):
             child = os.fork()
             if child == 0:
                 failed = 0
-                for call in (lambda: node.set_local_data("k", 2), lambda: node.get_cluster_data("k"), node.members):
+                for call in (
+                    lambda: node.set_local_data("k", 2), lambda: node.get_cluster_data("k"), node.members,
+                    node.watch_keys, node.watch_members,
+                ):
                     try:
                         call()
                     except NodeStopped as why:
                         failed += "after the fork" in str(why)
                 os._exit(failed)
-            self.assertEqual(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]), 3)
+            self.assertEqual(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]), 5)
             self.assertEqual(node.get_cluster_data("k"), 1)
 
     @unittest.skipUnless(hasattr(os, "fork"), "this system has no fork")

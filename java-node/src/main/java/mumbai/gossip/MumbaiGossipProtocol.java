@@ -72,6 +72,9 @@ public class MumbaiGossipProtocol implements AutoCloseable {
     private static final TypeReference<Map<String, Object>> JSON_OBJECT = new TypeReference<>() { };
     private static final TypeReference<Object> JSON_VALUE = new TypeReference<>() { };
 
+    /** Pause of a caller that waits for the node, in milliseconds. */
+    private static final long LOOK_AGAIN = 10;
+
     private final String nodeId;
     private final InetSocketAddress listen;
     private final GossipConfig config;
@@ -207,6 +210,29 @@ public class MumbaiGossipProtocol implements AutoCloseable {
     /** Whether the node has loaded the entries of the cluster. */
     public boolean isSynchronized() {
         return statistics().isSynchronized();
+    }
+
+    /**
+     * Waits until readers see all entries of the cluster, also registrations.
+     *
+     * @return false after the timeout: a node whose seeds are all away may wait forever
+     * @throws IllegalStateException when the node is not running
+     */
+    public boolean awaitLoaded(Duration timeout) throws InterruptedException {
+        long end = System.nanoTime() + timeout.toNanos();
+        while (true) {
+            UdpNode current = node;
+            if (current == null || !current.isRunning()) {
+                throw new IllegalStateException("the node " + nodeId + " is not running: start it before you wait");
+            }
+            if (current.call((machine, now) -> machine.isLoaded())) {
+                return true;
+            }
+            if (System.nanoTime() - end >= 0) {
+                return false;
+            }
+            Thread.sleep(LOOK_AGAIN);
+        }
     }
 
     /** The address that the node listens on. */
@@ -536,7 +562,7 @@ public class MumbaiGossipProtocol implements AutoCloseable {
     /** The log message of an event, or null. */
     private static String describe(Event event) {
         if (event instanceof Event.EntryChanged changed) {
-            return "entry " + CanonicalJson.text(new TextNode(changed.key())) + " was " + (changed.deleted() ? "deleted" : "changed");
+            return "entry " + CanonicalJson.printable(new TextNode(changed.key())) + " was " + (changed.deleted() ? "deleted" : "changed");
         } else if (event instanceof Event.MemberChanged changed) {
             String member = "member " + changed.id() + " at " + changed.address();
             return changed.to() == null ? member + " was removed from the list" : member + " is " + changed.to();
@@ -545,8 +571,11 @@ public class MumbaiGossipProtocol implements AutoCloseable {
         } else if (event instanceof Event.IdConflict conflict) {
             return "the node at " + conflict.address() + " has the same id; give one of the two another id";
         } else if (event instanceof Event.ClockSkew clock) {
-            return String.format("the clock of %s at %s differs by %+.1f seconds from the clock of this host; set the wrong one",
-                    clock.id(), clock.address(), clock.difference() / 1_000.0);
+            // The limit of that member is probably the default.
+            boolean isRefused = -clock.difference() > Parameter.MAX_FUTURE_SKEW.defaultValue();
+            return String.format("the clock of %s at %s differs by %+.1f seconds from the clock of this host%s; set the wrong one",
+                    clock.id(), clock.address(), clock.difference() / 1_000.0,
+                    isRefused ? ", so it refuses what this node writes" : "");
         }
         if (event instanceof Event.SeedSilent seed) {
             return "the seed " + seed.address() + " does not answer; check its address, cluster and keys, and the firewall";
@@ -613,8 +642,18 @@ public class MumbaiGossipProtocol implements AutoCloseable {
         private final String reason;
 
         RefusedWriteException(String key, RefusedException cause) {
-            super("the entry " + key + " was refused: " + cause.reason().code(), cause);
+            super("the entry " + CanonicalJson.printable(new TextNode(key)) + " was refused: " + cause.getMessage() + advice(cause), cause);
             this.reason = cause.reason().code();
+        }
+
+        private static String advice(RefusedException cause) {
+            return switch (cause.reason()) {
+                case ENTRY_KEY -> ": a key must have 1 to 256 bytes";
+                case ENTRY_SIZE -> ": key, value and the id of the node must fit into 585 bytes, or 567 in a registration; "
+                        + "keep large data elsewhere, and write its address";
+                case ENTRY_CAPACITY -> ": the store is full; delete keys, or raise --max-entries on all nodes";
+                default -> "";
+            };
         }
 
         /** The reason code of the specification, such as {@code entry.size}. */

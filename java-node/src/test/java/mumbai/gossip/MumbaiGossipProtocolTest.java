@@ -13,15 +13,19 @@ import com.fasterxml.jackson.databind.node.JsonNodeFactory;
 import com.fasterxml.jackson.databind.util.RawValue;
 import java.io.IOException;
 import java.io.PrintStream;
+import java.math.BigInteger;
 import java.net.DatagramPacket;
 import java.net.DatagramSocket;
+import java.net.InetAddress;
 import java.net.InetSocketAddress;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.CountDownLatch;
@@ -32,6 +36,7 @@ import java.util.function.BooleanSupplier;
 import mumbai.gossip.MumbaiGossipProtocol.GossipConfig;
 import mumbai.gossip.MumbaiGossipProtocol.GossipMessage;
 import mumbai.gossip.MumbaiGossipProtocol.MumbaiNode.NodeState;
+import mumbai.gossip.MumbaiGossipProtocol.RefusedWriteException;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.config.Plain;
 import mumbai.gossip.runtime.UdpNode;
@@ -91,6 +96,34 @@ class MumbaiGossipProtocolTest {
     }
 
     @Test
+    void whatReadersWouldNotSeeIsRefused(@TempDir Path folder) throws Exception {
+        MumbaiGossipProtocol node = node("a", 0, fast().stateDir(folder));
+        for (int start = 0; start < 2; start++) {
+            for (Object value : List.of(1_234_567_890_123_456_789L, List.of(Map.of("id", Long.MIN_VALUE)), BigInteger.TEN.pow(30))) {
+                RefusedWriteException refused = assertThrows(RefusedWriteException.class, () -> node.setLocalData("id", value));
+                assertTrue(refused.getMessage().endsWith("has more digits than a JSON number keeps; write it as text"), refused::getMessage);
+            }
+            Map<String, Object> metadata = Map.of("id", Long.MAX_VALUE);
+            assertThrows(IllegalArgumentException.class, () -> node("b", 0, fast().metadata(metadata)).start());
+            node.setLocalData("exact", List.of(1_000_000_000_000_000_000L, -1, 1e300, BigInteger.TEN.pow(21)));
+            for (String half : List.of("\uD83D", "a\uDE00\uD83D", "\uD83D\uD83D\uDE00")) {
+                for (Object value : List.of(half, List.of(half), Map.of(half, 1), JsonNodeFactory.instance.textNode(half))) {
+                    assertThrows(RefusedWriteException.class, () -> node.setLocalData("k", value));
+                }
+                RefusedWriteException refused = assertThrows(RefusedWriteException.class, () -> node.setLocalData(half, 1));
+                assertTrue(refused.getMessage().contains("half a surrogate pair"), refused::getMessage);
+            }
+            if (start == 0) {
+                node.start();
+            }
+        }
+        node.stop();
+        assertTrue(Files.readString(folder.resolve("state.json")).contains("\"exact\""));
+        node.start();
+        assertEquals(Set.of("exact"), node.getAll("").keySet());
+    }
+
+    @Test
     void nodesFindEachOtherShareDataAndNoticeACrash() throws Exception {
         for (String id : List.of("a", "b", "c")) {
             started(id);
@@ -100,6 +133,7 @@ class MumbaiGossipProtocolTest {
         await(() -> nodes.get(2).getClusterData("k") != null);
         assertEquals(Map.of("n", List.of(1, 1e300)), nodes.get(2).getClusterData("k"));
         assertEquals("b", nodes.get(2).getClusterEntry("k").sourceNode);
+        await(() -> nodes.get(0).getClusterData("k") != null);
         assertTrue(nodes.get(0).deleteLocalData("k"));
         assertFalse(nodes.get(0).deleteLocalData("k"));
         await(() -> nodes.get(2).getClusterData("k") == null);
@@ -311,6 +345,30 @@ class MumbaiGossipProtocolTest {
         assertEquals(65_536, b.getAll("").size());
         IllegalArgumentException full = assertThrows(IllegalArgumentException.class, () -> b.setLocalData("one more", 1));
         assertTrue(full.getMessage().contains("entry.capacity"));
+    }
+
+    @Test
+    void aCallerCanWaitUntilANewNodeShowsAllRegistrations() throws Exception {
+        Set<String> keys = Set.of("service/a", "service/b", "service/c", "service/d", "service/e", "service/f");
+        for (String key : keys) {
+            started(key.replace('/', '.')).register(key, 1);
+        }
+        MumbaiGossipProtocol first = nodes.get(0);
+        await(() -> first.getAll("").keySet().equals(keys));
+        // The others have one `gossipInterval` to answer, which is too short here for a busy machine.
+        MumbaiGossipProtocol newcomer = node("newcomer", 0, GossipConfig.builder());
+        newcomer.addNode("first", "localhost", first.getLocalAddress().getPort());
+        newcomer.start();
+        assertTrue(newcomer.awaitLoaded(Duration.ofSeconds(DEADLINE_SECONDS)));
+        assertEquals(keys, newcomer.getAll("").keySet());
+
+        MumbaiGossipProtocol alone = node("alone", 0);
+        assertThrows(IllegalStateException.class, () -> alone.awaitLoaded(Duration.ZERO));
+        try (DatagramSocket silent = new DatagramSocket(0, InetAddress.getLoopbackAddress())) {
+            alone.addNode("silent", "127.0.0.1", silent.getLocalPort());
+            alone.start();
+            assertFalse(alone.awaitLoaded(Duration.ofMillis(50)));
+        }
     }
 
     @Test

@@ -2,6 +2,7 @@ package mumbai.gossip.cli;
 
 import com.fasterxml.jackson.core.JsonProcessingException;
 import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.node.TextNode;
 import com.fasterxml.jackson.dataformat.toml.TomlMapper;
 import com.fasterxml.jackson.dataformat.toml.TomlReadFeature;
@@ -15,10 +16,13 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.runtime.TextFile;
 import mumbai.gossip.wire.CanonicalJson;
 import mumbai.gossip.wire.Json;
+import mumbai.gossip.wire.Reason;
 import mumbai.gossip.wire.RefusedException;
 
 /**
@@ -26,8 +30,6 @@ import mumbai.gossip.wire.RefusedException;
  * {@code _} for {@code -}.
  */
 final class Options {
-    /** It keeps dates, which JSON does not have, apart from texts. */
-    private static final TomlMapper TOML = TomlMapper.builder().enable(TomlReadFeature.PARSE_JAVA_TIME).build();
     private static final List<String> PAIRS = List.of("metadata", "set", "register");
     private static final List<String> FROM_ENVIRONMENT = List.of("id", "advertise");
     private static final Map<String, Option> TABLE = new LinkedHashMap<>();
@@ -59,6 +61,10 @@ final class Options {
     }
 
     private final Map<String, List<String>> values = new HashMap<>();
+    /** The tables of the file, with the types that it gives their values. */
+    private final Map<String, Map<String, JsonNode>> tables = new HashMap<>();
+    /** Where settings stand in the file, for errors. */
+    private final Map<String, String> places = new HashMap<>();
 
     private Options() {
     }
@@ -78,7 +84,7 @@ final class Options {
             int equals = argument.indexOf('=');
             String flag = equals < 0 ? argument : argument.substring(0, equals);
             if (!flag.startsWith("--") || !TABLE.containsKey(flag.substring(2))) {
-                throw new UsageException("unknown flag " + flag + "; see --help");
+                throw new UsageException("unknown flag " + flag + meant(flag) + "; see --help");
             }
             boolean last = i + 1 == arguments.size();
             if (equals >= 0) {
@@ -98,38 +104,60 @@ final class Options {
                 options.values.put(name, List.of(value));
             }
         }
-        flags.values.forEach((name, given) -> options.values.merge(name, given, (inFile, onLine) -> {
-            List<String> both = new ArrayList<>(PAIRS.contains(name) ? inFile : List.of());
-            both.addAll(onLine);
-            return both;
-        }));
+        options.values.putAll(flags.values);
+        options.places.keySet().removeAll(flags.values.keySet());
         return options;
+    }
+
+    /** Advice for a flag that is cut off or too long, such as `--seeds`. */
+    private static String meant(String flag) {
+        return TABLE.keySet().stream().map(name -> "--" + name)
+                .filter(known -> flag.length() > 4 && (flag.startsWith(known) || known.startsWith(flag)))
+                .findFirst().map(known -> "; did you mean " + known + "?").orElse("");
     }
 
     /** Whether a value is a date, or no finite number. */
     private static boolean hasNoJson(JsonNode value) {
-        boolean isOne = value.isPojo() || value.isDouble() && !Double.isFinite(value.doubleValue());
+        boolean isOne = value.isPojo() || value.isFloatingPointNumber() && !Double.isFinite(value.doubleValue());
         for (JsonNode part : value) {
             isOne |= hasNoJson(part);
         }
         return isOne;
     }
 
+    private static String place(String path, String text, String key) {
+        Matcher found = Pattern.compile("(?m)^[ \t\\[]*([\"']?)" + Pattern.quote(key) + "\\1[ \t]*[=.\\]]").matcher(text);
+        long before = found.find() ? text.substring(0, found.start()).lines().count() : 0;
+        return path + ": line " + (before + 1) + ": `" + key + "`";
+    }
+
+    private static String kind(String name) {
+        if (PAIRS.contains(name)) {
+            return "a table such as {key = 1}";
+        }
+        return name.equals("seed") ? "a list such as [\"HOST:PORT\"]" : "a single value";
+    }
+
     private static Options file(String path) throws UsageException, IOException {
         Options options = new Options();
+        // Not a constant: few nodes need it, and it loads slowly. It keeps dates apart from texts.
+        TomlMapper toml = TomlMapper.builder().enable(TomlReadFeature.PARSE_JAVA_TIME).build();
+        String text = "";
         try {
-            for (Map.Entry<String, JsonNode> setting : TOML.readTree(TextFile.decode(TextFile.read(path))).properties()) {
+            text = TextFile.decode(TextFile.read(path));
+            for (Map.Entry<String, JsonNode> setting : toml.readTree(text).properties()) {
                 String name = setting.getKey().replace('_', '-');
                 JsonNode value = setting.getValue();
                 boolean known = TABLE.containsKey(name) && !name.equals("config") && setting.getKey().indexOf('-') < 0;
                 if (!known || PAIRS.contains(name) != value.isObject() || name.equals("seed") != value.isArray()) {
-                    throw new UsageException(path + ": " + setting.getKey() + (known ? " has a value of the wrong type" : " is unknown"));
+                    throw new UsageException(place(path, text, setting.getKey()) + (known ? " must be " + kind(name) : " is unknown"));
                 }
+                options.places.put(name, place(path, text, setting.getKey()));
                 for (Map.Entry<String, JsonNode> pair : value.properties()) {
                     if (hasNoJson(pair.getValue())) {
-                        throw new UsageException(path + ": write `" + pair.getKey() + "` in quotes: JSON has no " + pair.getValue().asText());
+                        throw new UsageException(place(path, text, pair.getKey()) + " needs quotes: JSON has no " + pair.getValue().asText());
                     }
-                    options.add(name, pair.getKey() + "=" + pair.getValue());
+                    options.tables.computeIfAbsent(name, any -> new LinkedHashMap<>()).put(pair.getKey(), pair.getValue());
                 }
                 for (JsonNode element : value.isArray() ? value : List.of(value)) {
                     if (!value.isObject()) {
@@ -140,9 +168,13 @@ final class Options {
             return options;
         } catch (JsonProcessingException e) {
             int line = e.getLocation() == null ? 0 : e.getLocation().getLineNr();
-            throw new UsageException(path + " line " + line + ": " + e.getOriginalMessage().lines().findFirst().orElse("not TOML"));
+            boolean hasPath = text.lines().skip(Math.max(0, line - 1)).findFirst().orElse("").contains("\\");
+            throw new UsageException(path + ": line " + line + ": " + e.getOriginalMessage().lines().findFirst().orElse("not TOML")
+                    + (hasPath ? "; write a path with \\ in single quotes" : ""));
         } catch (CharacterCodingException e) {
-            throw new UsageException(path + " is not UTF-8");
+            throw new UsageException(path + " is neither UTF-8 nor UTF-16; save it as UTF-8");
+        } catch (IllegalArgumentException e) {
+            throw new UsageException(path + ": " + e.getMessage());
         } catch (IOException e) {
             if (Files.isRegularFile(Path.of(path))) {
                 throw new IOException("cannot read " + path + ": " + e.getMessage(), e);
@@ -174,21 +206,21 @@ final class Options {
         try {
             return Long.parseLong(text);
         } catch (NumberFormatException e) {
-            throw new UsageException("--" + name + " must be a number, not " + text);
+            throw new UsageException(places.getOrDefault(name, "--" + name) + " must be a number, not " + text);
         }
     }
 
     boolean flag(String name) throws UsageException {
         String text = text(name, "false");
         if (!text.equals("true") && !text.equals("false")) {
-            throw new UsageException("--" + name + " must be true or false, not " + text);
+            throw new UsageException(places.getOrDefault(name, "--" + name) + " must be true or false, not " + text);
         }
         return text.equals("true");
     }
 
-    /** The values {@code KEY=VALUE} of a flag, each VALUE as JSON or else as text. */
+    /** A table of the file, and the values {@code KEY=VALUE} of its flag as JSON or else text. */
     Map<String, JsonNode> pairs(String name) throws UsageException {
-        Map<String, JsonNode> pairs = new LinkedHashMap<>();
+        Map<String, JsonNode> pairs = new LinkedHashMap<>(tables.getOrDefault(name, Map.of()));
         for (String pair : all(name)) {
             int equals = pair.indexOf('=');
             if (equals < 1) {
@@ -207,8 +239,20 @@ final class Options {
                 // Such as the version 1.10.
                 boolean changes = json.isNumber() && !CanonicalJson.text(json).equals(value.strip());
                 json = changes ? new TextNode(value) : json;
-            } catch (RefusedException e) {
+                if (json.isContainerNode() && value.matches("(?s).*\\d{16}.*")) {
+                    // Keeps all digits, so that the node can refuse them. It loads slowly.
+                    json = new ObjectMapper().readTree(value);
+                }
+            } catch (RefusedException | JsonProcessingException e) {
+                if (e instanceof RefusedException refused && refused.reason() == Reason.JSON_DUPLICATE) {
+                    throw new UsageException("--" + name + " `" + value + "` has a name twice; keep one of them");
+                }
                 json = new TextNode(value);
+                if (value.startsWith("{") || value.startsWith("[")) {
+                    // Some shells take its quotes out. The log starts after this class loads.
+                    System.getLogger(Options.class.getName())
+                            .log(System.Logger.Level.WARNING, "`" + value + "` is stored as text: it is not JSON");
+                }
             }
             pairs.put(key, json);
         }

@@ -1,6 +1,7 @@
 package mumbai.gossip.cli;
 
 import java.io.UnsupportedEncodingException;
+import java.util.Locale;
 import java.util.Map;
 import java.util.logging.Handler;
 import java.util.logging.Level;
@@ -20,7 +21,7 @@ public final class ProcessLog {
 
     /** Starts the log. Must come before all use of logging. */
     static void start(String nodeId, String levelName, String format) throws UsageException, UnsupportedEncodingException {
-        Level level = LEVELS.get(levelName);
+        Level level = LEVELS.get(levelName.toLowerCase(Locale.ROOT));
         if (level == null) {
             throw new UsageException("--log must be off, error, warn, info, debug or trace, not " + levelName);
         }

@@ -13,6 +13,7 @@ import java.util.Locale;
 import java.util.Map;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.BiFunction;
+import java.util.regex.Pattern;
 import mumbai.gossip.MumbaiGossipProtocol;
 import mumbai.gossip.MumbaiGossipProtocol.GossipConfig;
 import mumbai.gossip.config.Parameter;
@@ -23,6 +24,8 @@ import mumbai.gossip.wire.Address;
 /** {@code run}: one node until SIGINT or SIGTERM. */
 final class RunCommand {
     private static final long LOOK_AGAIN = 1_000;
+    /** A name, an IPv4 address, or an IPv6 address with or without brackets. */
+    private static final Pattern HOST = Pattern.compile("[^\\s:/,\\[\\]]+|\\[?[0-9A-Fa-f]*:[0-9A-Fa-f]*:[0-9A-Fa-f:.]*(%\\w+)?]?");
 
     private RunCommand() {
     }
@@ -166,7 +169,11 @@ final class RunCommand {
     private static void address(String text, BiFunction<String, Integer, Object> use) throws UsageException {
         int colon = text.lastIndexOf(':');
         try {
-            use.apply(text.substring(0, colon), Integer.parseInt(text.substring(colon + 1)));
+            String host = text.substring(0, colon);
+            if (!HOST.matcher(host).matches()) {
+                throw new NumberFormatException();
+            }
+            use.apply(host, Integer.parseInt(text.substring(colon + 1)));
         } catch (IndexOutOfBoundsException | NumberFormatException e) {
             throw new UsageException(text + " is not HOST:PORT such as 127.0.0.1:9100 or [::1]:9100");
         }

@@ -107,7 +107,7 @@ public final class KeyFile {
         }
         byte[] text = TextFile.read(path.toString());
         if (TextFile.hasMark(text)) {
-            throw new IOException(path + " is UTF-16, or begins with a byte-order mark; save it as plain UTF-8");
+            throw new IllegalArgumentException("it is UTF-16, or begins with a byte-order mark; save it as plain UTF-8");
         }
         return new String(text, StandardCharsets.UTF_8);
     }

@@ -216,7 +216,7 @@ public final class StateFile implements Closeable {
     }
 
     private static String described(JsonNode name, Reason reason) {
-        return String.format("%.80s (%s)", CanonicalJson.text(name), reason.code());
+        return String.format("%.80s (%s)", CanonicalJson.printable(name), reason.code());
     }
 
     /** Keeps what the next write loses. */

@@ -18,13 +18,14 @@ public final class TextFile {
     /**
      * Reads a file.
      *
-     * @throws IOException when it cannot be read or is too large; the message says why in words
+     * @throws IOException when it cannot be read; the message says why in words
+     * @throws IllegalArgumentException when it is too large
      */
     public static byte[] read(String path) throws IOException {
         try (InputStream in = new FileInputStream(path)) {
             byte[] bytes = in.readNBytes(MAX_BYTES + 1);
             if (bytes.length > MAX_BYTES) {
-                throw new IOException(path + " has more than 1 MB, so it is probably another file");
+                throw new IllegalArgumentException("it has more than 1 MB, so it is probably another file");
             }
             return bytes;
         }

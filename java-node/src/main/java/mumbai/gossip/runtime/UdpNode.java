@@ -29,7 +29,7 @@ import mumbai.gossip.wire.Reason;
 public final class UdpNode {
     private static final System.Logger LOGGER = new BackgroundLogger(UdpNode.class);
     private static final int MAX_DATAGRAM = 65_507;
-    /** Datagrams that are received between two ticks. */
+    /** Datagrams that are received in a row, unless a tick is due. */
     private static final int BATCH = 16;
     /** An error that repeats must not take a whole processor. */
     private static final long PAUSE_AFTER_ERROR = 20;
@@ -329,8 +329,8 @@ public final class UdpNode {
         long wake = leavesBy == 0 ? due : Math.min(due, leavesBy);
         selector.select(Math.max(1, wake - now().mono()));
         selector.selectedKeys().clear();
-        for (int i = 0; i < BATCH && receive(); i++) {
-            // receive() does the work.
+        for (int i = 0; i < BATCH && receive() && now().mono() < due; i++) {
+            // A tick that waited for a slow batch would mark silent members too late.
         }
         underLock(() -> {
             if (now().mono() >= due) {

@@ -10,10 +10,13 @@ import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.regex.Pattern;
 
 /** Writes JSON in canonical form (RFC 8785). */
 public final class CanonicalJson {
     private static final String ESCAPED = "\"\\\b\t\n\f\r";
+    private static final Pattern UNPRINTABLE =
+            Pattern.compile("[\\x7F-\\x9F\\u061C\\u200E\\u200F\\u2028-\\u202E\\u2066-\\u2069]");
 
     private final StringBuilder out = new StringBuilder(256);
     private final int most;
@@ -71,6 +74,11 @@ public final class CanonicalJson {
                 out.append(text.rawValue());
             }
         }
+    }
+
+    /** For a log: escapes what controls a terminal or turns the direction of a line. */
+    public static String printable(JsonNode value) {
+        return UNPRINTABLE.matcher(text(value)).replaceAll(found -> String.format("\\\\u%04x", (int) found.group().charAt(0)));
     }
 
     private void object(JsonNode object) {

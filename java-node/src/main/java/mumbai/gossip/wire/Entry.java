@@ -4,6 +4,7 @@ import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.JsonNodeFactory;
 import com.fasterxml.jackson.databind.node.NullNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.math.BigDecimal;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 
@@ -69,9 +70,33 @@ public record Entry(String key, String valueText, long timestamp, String sourceN
     public static JsonNode checked(String key, JsonNode value) throws RefusedException {
         try {
             String text = CanonicalJson.text(JsonNodeFactory.instance.objectNode().set(key, value));
-            return Json.value(text, Json.MAX_DEPTH - DEPTH_AROUND_VALUE + 1).get(key);
+            JsonNode read = Json.value(text, Json.MAX_DEPTH - DEPTH_AROUND_VALUE + 1).get(key);
+            checkIntegers(value);
+            return read;
         } catch (RefusedException e) {
-            throw e.reason() == Reason.JSON_DEPTH ? new RefusedException(Reason.ENTRY_SHAPE) : e;
+            throw switch (e.reason()) {
+                case JSON_DEPTH -> new RefusedException(Reason.ENTRY_SHAPE);
+                case JSON_SURROGATE -> new RefusedException(e.reason(), "it has half a surrogate pair, which is not a character; remove it");
+                default -> e;
+            };
+        }
+    }
+
+    /**
+     * Checks that readers would see the same integers: the numbers of JSON are doubles.
+     *
+     * @throws RefusedException when one has more digits than a double keeps
+     */
+    public static void checkIntegers(JsonNode value) throws RefusedException {
+        if (value.isIntegralNumber()) {
+            String text = CanonicalJson.text(value);
+            BigDecimal read = text.indexOf('e') < 0 ? new BigDecimal(text) : new BigDecimal(Double.parseDouble(text));
+            if (read.compareTo(value.decimalValue()) != 0) {
+                throw new RefusedException(Reason.ENTRY_SHAPE, value.asText() + " has more digits than a JSON number keeps; write it as text");
+            }
+        }
+        for (JsonNode item : value) {
+            checkIntegers(item);
         }
     }
 

@@ -15,6 +15,12 @@ public final class RefusedException extends Exception {
         this.reason = reason;
     }
 
+    /** A refusal that says what to do. */
+    RefusedException(Reason reason, String advice) {
+        super(reason.code() + ": " + advice, null, false, false);
+        this.reason = reason;
+    }
+
     /** The rule that was broken. */
     public Reason reason() {
         return reason;

@@ -2,9 +2,11 @@ package mumbai.gossip.cli;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
+import com.fasterxml.jackson.databind.JsonNode;
 import java.io.ByteArrayInputStream;
 import java.io.ByteArrayOutputStream;
 import java.io.IOException;
@@ -16,8 +18,11 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
+import mumbai.gossip.MumbaiGossipProtocol;
+import mumbai.gossip.RecordedLog;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.config.Plain;
+import mumbai.gossip.wire.CanonicalJson;
 import mumbai.gossip.wire.Keyring;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
@@ -43,7 +48,8 @@ class CommandLineTest {
         "run --id a stray", "run --id b@d", "run --id a --fanout 0", "run --id a --seed nowhere", "run --id a --metadata x",
         "run --id a --config /nonexistent.toml", "decode me", "run --id a --suspect-timeout-ms 5", "run --id a --log loud",
         "run --id a --legacy maybe", "run --id a --key-file /nonexistent", "run --id a --plain accept",
-        "run --id a --key-file /dev/null --plain maybe", "decode --legacy me", "run --id a --seed 127.0.0.1:0"})
+        "run --id a --key-file /dev/null --plain maybe", "decode --legacy me", "run --id a --seed 127.0.0.1:0",
+        "run --id a --seed a:1,b:2", "run --id a --seed http://h:1", "run --id a --seed a:1:2"})
     void wrongUsageIsOneLineAndStatus2(String line) {
         assertEquals(2, run("", line.isEmpty() ? new String[0] : line.split(" ")));
         String text = err.toString(StandardCharsets.UTF_8);
@@ -53,7 +59,7 @@ class CommandLineTest {
     @Test
     void aTakenPortIsStatus1() throws IOException {
         try (DatagramSocket taken = new DatagramSocket(0, InetAddress.getLoopbackAddress())) {
-            assertEquals(1, run("", "run", "--id", "a", "--log", "off", "--port", Integer.toString(taken.getLocalPort())));
+            assertEquals(1, run("", "run", "--id", "a", "--log", "OFF", "--port", Integer.toString(taken.getLocalPort())));
             String expected = "mumbai-gossip: cannot listen on 127.0.0.1:" + taken.getLocalPort() + ": Address already in use";
             assertTrue(err.toString(StandardCharsets.UTF_8).startsWith(expected), err.toString(StandardCharsets.UTF_8));
         }
@@ -112,6 +118,13 @@ class CommandLineTest {
         assertEquals("mumbai-gossip: " + fault + ", not " + value, err.toString(StandardCharsets.UTF_8).strip());
     }
 
+    @ParameterizedTest
+    @CsvSource({"--seeds, ; did you mean --seed?", "--regist, ; did you mean --register?", "--colour, ''"})
+    void aMisspeltFlagIsExplained(String flag, String advice) {
+        assertEquals(2, run("", "run", flag, "x"));
+        assertEquals("mumbai-gossip: unknown flag " + flag + advice + "; see --help", err.toString(StandardCharsets.UTF_8).strip());
+    }
+
     @Test
     void aFileSaysWhatFlagsSayAndFlagsWin(@TempDir Path folder) throws Exception {
         Path file = folder.resolve("node.toml");
@@ -122,6 +135,35 @@ class CommandLineTest {
         assertEquals("7", options.pairs("metadata").get("zone").textValue());
         assertEquals(3, options.pairs("set").get("k").intValue());
         assertEquals(2, options.pairs("set").get("l").intValue());
+    }
+
+    @Test
+    void aFileKeepsKeysAndNumbers(@TempDir Path folder) throws Exception {
+        Path file = Files.writeString(folder.resolve("node.toml"), "[set]\n'a=b' = 1766484000000000000\nc = 1234e56");
+        Map<String, JsonNode> pairs = Options.parse(List.of("--config", file.toString()), Map.of()).pairs("set");
+        assertEquals(1766484000000000000L, pairs.get("a=b").longValue());
+        assertEquals("1.234e+59", CanonicalJson.text(pairs.get("c")));
+    }
+
+    @Test
+    void anIntegerThatWouldChangeIsRefused(@TempDir Path folder) throws Exception {
+        Path file = Files.writeString(folder.resolve("node.toml"), "set.k = 1234567890123456789");
+        MumbaiGossipProtocol node = new MumbaiGossipProtocol("a", "127.0.0.1", 0);
+        for (String flag : List.of("--config=" + file, "--set=k={\"id\":1234567890123456789}")) {
+            Map<String, JsonNode> pairs = Options.parse(List.of(flag), Map.of()).pairs("set");
+            String fault = assertThrows(IllegalArgumentException.class, () -> pairs.forEach(node::setLocalData), flag).getMessage();
+            assertTrue(fault.contains("1234567890123456789 has more digits than a JSON number keeps; write it as text"), fault);
+        }
+    }
+
+    @Test
+    void aValueThatIsNearlyJsonIsReported() throws Exception {
+        try (RecordedLog log = new RecordedLog(Options.class)) {
+            Options options = Options.parse(List.of("--set", "b={port: 8080}", "--set", "c=text"), Map.of());
+            assertEquals("{port: 8080}", options.pairs("set").get("b").textValue());
+            assertTrue(log.contains("`{port: 8080}` is stored as text: it is not JSON"));
+            assertFalse(log.contains("`text`"));
+        }
     }
 
     @Test
@@ -141,6 +183,37 @@ class CommandLineTest {
         Files.writeString(file, line);
         assertEquals(2, run("", "run", "--id", "a", "--config", file.toString()));
         assertTrue(err.toString(StandardCharsets.UTF_8).startsWith("mumbai-gossip: " + file), err.toString(StandardCharsets.UTF_8));
+    }
+
+    @ParameterizedTest
+    @CsvSource({"fan = 1, `fan` is unknown", "port = \"1s\", '`port` must be a number, not 1s'",
+        "k = inf, `k` needs quotes: JSON has no Infinity"})
+    void aFaultInAFileHasALine(String line, String fault, @TempDir Path folder) throws Exception {
+        Path file = folder.resolve("node.toml");
+        Files.writeString(file, (line.startsWith("k") ? "[set]" : "fanout = 3") + "\n  " + line);
+        assertEquals(2, run("", "run", "--id", "a", "--config", file.toString()));
+        assertEquals("mumbai-gossip: " + file + ": line 2: " + fault, err.toString(StandardCharsets.UTF_8).strip());
+    }
+
+    private void assertAdvises(String advice, String flag, Object value) {
+        err.reset();
+        assertEquals(2, run("", "run", "--id", "a", "--log", "off", flag, value.toString()));
+        String error = err.toString(StandardCharsets.UTF_8);
+        assertTrue(error.contains(advice) && error.lines().count() == 1, error);
+    }
+
+    @Test
+    void wrongInputIsStatus2WithAdvice(@TempDir Path folder) throws IOException {
+        Path file = folder.resolve("file");
+        assertAdvises("has a name twice", "--set", "k={\"a\":1,\"a\":2}");
+        assertAdvises("must fit into 585 bytes", "--set", "k=" + "x".repeat(590));
+        assertAdvises("`seed` must be a list such as", "--config", Files.writeString(file, "seed = 'x:1'"));
+        assertAdvises("in single quotes", "--config", Files.writeString(file, "id = 'a'\nkey_file = \"C:\\Users\\a\"\n"));
+        assertAdvises("save it as UTF-8", "--config", Files.writeString(file, "# caf\u00e9", StandardCharsets.ISO_8859_1));
+        assertAdvises("save it as plain UTF-8", "--key-file", Files.writeString(file, Keyring.generate(), StandardCharsets.UTF_16));
+        Files.write(file, new byte[2 << 20]);
+        assertAdvises("more than 1 MB", "--config", file);
+        assertAdvises("more than 1 MB", "--key-file", file);
     }
 
     @Test

@@ -3,6 +3,7 @@ package mumbai.gossip.wire;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import com.fasterxml.jackson.databind.node.DoubleNode;
+import com.fasterxml.jackson.databind.node.TextNode;
 import java.util.SplittableRandom;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -27,6 +28,11 @@ class CanonicalJsonTest {
                 assertEquals(value + 0.0, back + 0.0, () -> "for " + value);
             }
         }
+    }
+
+    @Test
+    void logsHaveNoCharactersThatControlATerminal() {
+        assertEquals("\"a\\u2028\\u202e\\u009b\\u001b$1é\"", CanonicalJson.printable(new TextNode("a\u2028\u202E\u009B\u001B$1é")));
     }
 
     @Test
