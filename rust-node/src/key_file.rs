@@ -75,8 +75,10 @@ fn read(path: &Path) -> Result<Vec<u8>, KeyFileError> {
 }
 
 fn parse(path: &Path, text: &[u8]) -> Result<Keyring, KeyFileError> {
-    if let [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, ..] | [0xfe, 0xff, ..] = text {
-        let why = "it is UTF-16, or begins with a byte-order mark; save it as plain UTF-8";
+    let has_mark = matches!(text, [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, ..] | [0xfe, 0xff, ..]);
+    // PowerShell appends UTF-16 to any file.
+    if has_mark || text.contains(&0) {
+        let why = "it has UTF-16, or begins with a byte-order mark; save it as plain UTF-8";
         let why = io::Error::new(io::ErrorKind::InvalidData, why);
         return Err(KeyFileError::Read { path: path.to_owned(), why });
     }

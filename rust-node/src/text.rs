@@ -5,13 +5,12 @@ use std::fmt;
 use std::fs::File;
 use std::io::Read;
 
+use mumbai_gossip::wire::{CanonicalJson, changed_integer};
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value};
 
 /// No file that a node reads at its start is longer.
 const MAX_FILE: u64 = 1 << 20;
-/// Beyond this, a double skips integers.
-const MAX_EXACT: u64 = 1 << 53;
 
 /// The text of a small file, without the byte-order mark that some editors write.
 pub(crate) fn read(path: &str) -> Result<String, String> {
@@ -22,7 +21,7 @@ pub(crate) fn read(path: &str) -> Result<String, String> {
     if bytes.len() as u64 > MAX_FILE {
         return Err(fault(&"it has more than 1 MB, so it is probably another file"));
     }
-    decode(&bytes).ok_or_else(|| fault(&"it is neither UTF-8 nor UTF-16"))
+    decode(&bytes).ok_or_else(|| fault(&"it is neither UTF-8 nor UTF-16; save it as UTF-8"))
 }
 
 /// UTF-8, or UTF-16 with a byte-order mark.
@@ -41,21 +40,44 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<String> {
 }
 
 /// A value that somebody typed: JSON, or else text. A number that would change stays text, such as
-/// the version 1.10.
-pub(crate) fn json_or_text(typed: &str) -> Value {
-    match json(typed) {
-        Ok(Value::Number(number)) if number.to_string() != typed.trim() => typed.into(),
-        Ok(value) => value,
-        Err(_) => typed.into(),
+/// the version 1.0. Says so if it looks like JSON: some shells take the quotes out of it.
+/// JSON of which a part would be lost is an error.
+pub(crate) fn json_or_text(typed: &str) -> Result<Value, String> {
+    let is_kept = |value: &Value| {
+        CanonicalJson::from_value(value).is_ok_and(|kept| kept.as_str() == typed.trim())
+    };
+    match serde_json::from_str::<Value>(typed) {
+        Ok(value) if value.is_number() && !is_kept(&value) => Ok(typed.into()),
+        Ok(_) => json(typed),
+        Err(why) => {
+            if typed.starts_with(['{', '[']) {
+                eprintln!("mumbai-gossip: `{typed}` is stored as text: it is not JSON: {why}");
+            }
+            Ok(typed.into())
+        }
     }
 }
 
-/// A JSON value that nodes can keep as it is.
+/// A JSON value that nodes can keep as it is, or what is wrong with it.
 pub(crate) fn json(text: &str) -> Result<Value, String> {
-    serde_json::from_str(text).map(|Exact(value)| value).map_err(|why| why.to_string())
+    let Exact(value) = serde_json::from_str(text).map_err(|why| {
+        if why.is_data() {
+            format!("in the value, {why}; keep one of them")
+        } else {
+            format!("the value is not JSON: {why}; a text needs quotes, as in \"text\"")
+        }
+    })?;
+    check_integers(text).map(|()| value)
 }
 
-/// A value without repeated names, and without integers that a double cannot hold.
+/// Names the first integer of a JSON text that nodes would change.
+pub(crate) fn check_integers(json: &str) -> Result<(), String> {
+    changed_integer(json).map_or(Ok(()), |number| {
+        Err(format!("{number} has more digits than a JSON number keeps, so write it as text"))
+    })
+}
+
+/// A value without repeated names.
 struct Exact(Value);
 
 impl<'de> Deserialize<'de> for Exact {
@@ -86,16 +108,11 @@ impl<'de> Visitor<'de> for ExactVisitor {
     }
 
     fn visit_u64<E: Error>(self, value: u64) -> Result<Value, E> {
-        match value <= MAX_EXACT {
-            true => Ok(value.into()),
-            false => Err(E::custom(format!(
-                "{value} has more digits than a JSON number keeps; write it as text, in quotes"
-            ))),
-        }
+        Ok(value.into())
     }
 
     fn visit_i64<E: Error>(self, value: i64) -> Result<Value, E> {
-        self.visit_u64(value.unsigned_abs()).map(|_| value.into())
+        Ok(value.into())
     }
 
     fn visit_f64<E: Error>(self, value: f64) -> Result<Value, E> {
@@ -147,19 +164,20 @@ mod tests {
             ("-5", json!(-5)),
             ("0.5", json!(0.5)),
             ("1.10", json!("1.10")),
+            ("1.0", json!("1.0")),
             ("1234e56", json!("1234e56")),
             ("1234567890123456789", json!("1234567890123456789")),
             ("{port: 8080}", json!("{port: 8080}")),
             (r#"{"port": 8080}"#, json!({"port": 8080})),
         ] {
-            assert_eq!(json_or_text(typed), value);
+            assert_eq!(json_or_text(typed), Ok(value));
         }
     }
 
     #[test]
     fn json_that_would_change_is_an_error() {
-        assert!(json(r#"{"a":1,"a":2}"#).unwrap_err().contains("`a` is there twice"));
-        assert!(json("[1234567890123456789]").unwrap_err().contains("in quotes"));
-        assert_eq!(json("9007199254740992"), Ok(json!(9_007_199_254_740_992_u64)));
+        assert!(json_or_text(r#"{"a":1,"a":2}"#).unwrap_err().contains("`a` is there twice"));
+        assert!(json_or_text("[1234567890123456789]").unwrap_err().contains("write it as text"));
+        assert_eq!(json("1000000000000000000"), Ok(json!(1_000_000_000_000_000_000_u64)));
     }
 }

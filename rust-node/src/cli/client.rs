@@ -10,10 +10,11 @@ use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::client::conn::http1::{SendRequest, handshake};
-use hyper::{Method, Request, StatusCode, header};
+use hyper::{Method, Request, Response, StatusCode, header};
 use hyper_util::rt::TokioIo;
 use percent_encoding::{NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
 use serde_json::Value;
+use tokio::io::AsyncReadExt;
 use tokio::net::{TcpStream, ToSocketAddrs};
 use tokio::time::timeout;
 
@@ -28,6 +29,11 @@ use mumbai_gossip::wire::Reason;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time in which a node responds.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The same if another node can answer: a registration lasts for 15 seconds without one.
+const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(6);
+/// Silence after which `watch` gives up: the node sends a comment every 10 seconds.
+const SILENCE: Duration = Duration::from_secs(30);
+
 #[derive(Debug, Subcommand)]
 enum Action {
     /// Lists the members of the cluster
@@ -142,12 +148,8 @@ impl Client {
             Action::Set { key, value, register, ttl } => {
                 let ttl = ttl.map(|ttl| format!("&ttl={ttl}")).unwrap_or_default();
                 let path = format!("{}?register={register}{ttl}", path(&key));
-                let json = json_or_text(&value);
-                if json.is_string() && value.starts_with(['{', '[']) {
-                    // Some shells take the quotes out of JSON.
-                    eprintln!("mumbai-gossip: `{value}` is not JSON, so it is stored as text");
-                }
-                drop(self.request(Method::PUT, &path, json.to_string()).await?);
+                let json = json_or_text(&value).map_err(CliError::usage)?.to_string();
+                drop(self.request(Method::PUT, &path, json).await?);
                 return Ok(Ok(()));
             }
             Action::Delete { key, .. } => {
@@ -164,33 +166,68 @@ impl Client {
         Ok(writeln!(output, "{}", printable(&text)).and_then(|()| output.flush()))
     }
 
-    async fn get(&self, path: &str) -> Result<Value, CliError> {
-        let body = self.request(Method::GET, path, String::new()).await?;
+    pub(super) async fn get(&self, path: &str) -> Result<Value, CliError> {
+        self.json(self.request(Method::GET, path, String::new()).await?).await
+    }
+
+    /// The value of a key, if there is one.
+    pub(super) async fn value(&self, key: &str) -> Result<Option<Value>, CliError> {
+        let response = self.response(Method::GET, &path(key), String::new()).await?;
+        if response.status() == StatusCode::NOT_FOUND {
+            return Ok(None);
+        }
+        self.json(self.read(response).await?).await.map(Some)
+    }
+
+    async fn json(&self, body: Incoming) -> Result<Value, CliError> {
         let text = timeout(RESPONSE_TIMEOUT, body.collect()).await;
         let text = text.map_err(|_| self.failure("the response did not end"))?;
         let text = text.map_err(|why| self.failure(why))?.to_bytes();
         serde_json::from_slice(&text).map_err(|why| self.failure(why))
     }
 
-    fn address(&self) -> SocketAddr {
+    pub(super) fn address(&self) -> SocketAddr {
         self.addresses[self.current.get()]
     }
 
-    /// Sends a request to the first node that can be reached. Returns the body of the response, unless
-    /// it is an error.
+    /// Uses the next node from now on.
+    pub(super) fn turn(&self) {
+        self.current.set((self.current.get() + 1) % self.addresses.len());
+    }
+
+    /// Returns when the node refuses or ends an idle connection, as it does when it stops.
+    pub(super) async fn disconnected(&self) {
+        if let Ok(mut stream) = TcpStream::connect(self.address()).await {
+            // A node sends nothing unasked.
+            let _ = stream.read_u8().await;
+        }
+    }
+
+    /// Sends a request to the first node that answers. Returns the body of the response, unless it
+    /// is an error.
     pub(super) async fn request(
         &self,
         method: Method,
         path: &str,
         body: String,
     ) -> Result<Incoming, CliError> {
+        self.read(self.response(method, path, body).await?).await
+    }
+
+    /// The response of the first node that answers, whatever its status.
+    pub(super) async fn response(
+        &self,
+        method: Method,
+        path: &str,
+        body: String,
+    ) -> Result<Response<Incoming>, CliError> {
         let mut first_error = None;
         for _ in 0..self.addresses.len() {
-            match self.connect().await {
-                Ok(sender) => return self.send(sender, method, path, body).await,
+            match self.send(&method, path, &body).await {
+                Ok(response) => return Ok(response),
                 Err(why) => {
                     first_error.get_or_insert(why);
-                    self.current.set((self.current.get() + 1) % self.addresses.len());
+                    self.turn();
                 }
             }
         }
@@ -211,27 +248,38 @@ impl Client {
 
     async fn send(
         &self,
-        mut sender: SendRequest<Body>,
-        method: Method,
+        method: &Method,
         path: &str,
-        body: String,
-    ) -> Result<Incoming, CliError> {
+        body: &str,
+    ) -> Result<Response<Incoming>, CliError> {
+        let mut sender = self.connect().await?;
         let mut request = Request::builder().method(method).uri(path);
         request = request.header(header::HOST, self.address().to_string());
         if let Some(token) = &self.token {
             let authorization = format!("Bearer {}", token.as_str());
             request = request.header(header::AUTHORIZATION, authorization);
         }
-        let request = request.body(Body::from(body)).map_err(CliError::failure)?;
-        let response = timeout(RESPONSE_TIMEOUT, sender.send_request(request)).await;
+        let request = request.body(Body::from(body.to_owned())).map_err(CliError::failure)?;
+        let has_others = self.addresses.len() > 1;
+        let limit = if has_others { FIRST_RESPONSE_TIMEOUT } else { RESPONSE_TIMEOUT };
+        let response = timeout(limit, sender.send_request(request)).await;
         let response = response.map_err(|_| self.failure("no response"))?;
-        let response = response.map_err(|why| self.failure(why))?;
+        response.map_err(|why| self.failure(why))
+    }
+
+    pub(super) async fn read(&self, response: Response<Incoming>) -> Result<Incoming, CliError> {
         let (status, body) = (response.status(), response.into_body());
         if status.is_success() {
             return Ok(body);
         }
         let text = body.collect().await.map_err(|why| self.failure(why))?.to_bytes();
         let error: Value = serde_json::from_slice(&text).unwrap_or_default();
+        if status == StatusCode::UNAUTHORIZED {
+            return Err(CliError::failure(match self.token {
+                Some(_) => "the node has another token: use the file of its --http-token-file",
+                None => "the node needs its token: add --http-token-file FILE",
+            }));
+        }
         // Other servers also answer with status 404.
         if let Some(status) = self.missing_status
             && error["reason"] == Reason::EntryUnknown.code()
@@ -251,7 +299,7 @@ impl Client {
         mut output: impl Write,
     ) -> Result<io::Result<()>, CliError> {
         let path = format!("/events?prefix={}", encoded(prefix));
-        let mut lines = Lines::new(self.request(Method::GET, &path, String::new()).await?);
+        let mut lines = Lines::new(self.request(Method::GET, &path, String::new()).await?, SILENCE);
         while let Some(text) = lines.next().await.map_err(|why| self.failure(why))? {
             for data in text.lines().filter_map(|line| line.strip_prefix("data: ")) {
                 if let Err(why) = writeln!(output, "{}", printable(data)) {
@@ -291,14 +339,16 @@ pub(super) fn path(key: &str) -> String {
 }
 
 /// JSON in which no character controls the terminal. Those below U+0020 are escaped already.
-fn printable(json: &str) -> String {
+pub(super) fn printable(json: &str) -> String {
     let mut text = String::with_capacity(json.len());
     for c in json.chars() {
         match c {
             // Also those that break lines or turn the direction of the text.
-            '\u{7f}'..='\u{9f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => {
-                text.push_str(&format!("\\u{:04x}", u32::from(c)))
-            }
+            '\u{7f}'..='\u{9f}'
+            | '\u{61c}'
+            | '\u{200e}'..='\u{200f}'
+            | '\u{2028}'..='\u{202e}'
+            | '\u{2066}'..='\u{2069}' => text.push_str(&format!("\\u{:04x}", u32::from(c))),
             _ => text.push(c),
         }
     }

@@ -12,9 +12,9 @@ use serde::Serialize;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::CliError;
 use super::client::{Client, encoded};
 use super::lines::Lines;
+use super::{CliError, report};
 use crate::http::address;
 
 /// Changes that come together are written together.
@@ -23,7 +23,17 @@ const QUIET: Duration = Duration::from_millis(100);
 const LATEST: Duration = Duration::from_secs(1);
 /// Pause before the next attempt to reach a node.
 const RETRY: Duration = Duration::from_millis(500);
+/// A node that has just started lacks registrations until their programs renew them.
+const RENEWED: Duration = Duration::from_secs(10);
+/// Pause before a command that failed runs again.
+const COMMAND_RETRY: Duration = Duration::from_secs(5);
+/// Silence after which a node hangs: it sends a comment every 10 seconds.
+const SILENCE: Duration = Duration::from_secs(15);
+/// As many symbolic links in a row as Linux follows.
+const MAX_LINKS: usize = 40;
 const TEMPLATE: &str = "template";
+/// What a template gets.
+const VARIABLES: [&str; 3] = ["addresses", "entries", "prefix"];
 
 #[derive(Debug, Args)]
 pub(super) struct Options {
@@ -60,6 +70,12 @@ struct Follower {
     entries: Option<BTreeMap<String, Value>>,
     /// When the first and the last change came that are not written yet.
     changed: Option<(Instant, Instant)>,
+    /// Keys that the node did not list when it was reached again, and until when they stay.
+    absent: Option<(Instant, BTreeSet<String>)>,
+    /// Until then, the file of an earlier run stays: which keys it lists is not known.
+    inherited_until: Option<Instant>,
+    /// Whether the command failed after the last change.
+    has_failed: bool,
 }
 
 /// Runs until a signal ends the process.
@@ -73,16 +89,27 @@ pub(super) async fn run(client: &Client, options: Options) -> Result<(), CliErro
     templates.set_lstrip_blocks(true);
     let added = templates.add_template_owned(TEMPLATE, text);
     added.map_err(|why| CliError::usage(format!("{path}: {why:#}").replace('\n', " ")))?;
-    let mut follower = Follower { options, templates, entries: None, changed: None };
+    let mut follower = Follower {
+        options,
+        templates,
+        entries: None,
+        changed: None,
+        absent: None,
+        inherited_until: None,
+        has_failed: false,
+    };
     // A mistake in the template is reported at once.
-    follower.text(&BTreeMap::new()).map_err(|why| CliError::usage(format!("{path}: {why}")))?;
+    follower.check().map_err(|why| CliError::usage(format!("{path}: {why}")))?;
     let mut is_reported = false;
     loop {
         let path = format!("/events?prefix={}", encoded(&follower.options.prefix));
         match client.request(Method::GET, &path, String::new()).await {
             Ok(body) => {
                 is_reported = false;
-                follower.follow(Lines::new(body)).await?;
+                let why = follower.follow(Lines::new(body, SILENCE)).await?;
+                let lost = client.address();
+                client.turn();
+                report(&format!("lost the node at {lost}: {why}; trying {}", client.address()));
             }
             Err(why) if !std::mem::replace(&mut is_reported, true) => {
                 report(&format!(
@@ -96,13 +123,14 @@ pub(super) async fn run(client: &Client, options: Options) -> Result<(), CliErro
     }
 }
 
-fn report(line: &str) {
-    eprintln!("mumbai-gossip: {line}");
-}
-
 impl Follower {
-    /// Takes the events of one node until it stops.
-    async fn follow(&mut self, mut lines: Lines) -> Result<(), CliError> {
+    /// Takes the events of one node. Returns why they ended.
+    async fn follow(&mut self, mut lines: Lines) -> Result<String, CliError> {
+        // Nobody could renew anything while the node was away, so the waits begin again.
+        self.absent = None;
+        if self.inherited_until.take().is_some() {
+            self.entries = None;
+        }
         let mut event = String::new();
         loop {
             let due = self.changed.map(|(first, last)| (last + QUIET).min(first + LATEST));
@@ -112,8 +140,23 @@ impl Follower {
                     None => std::future::pending().await,
                 }
             };
+            let absent_until = self.absent.as_ref().map(|(until, _)| *until);
+            let renewed = async {
+                match absent_until {
+                    Some(until) => sleep_until(until).await,
+                    None => std::future::pending().await,
+                }
+            };
             let text = tokio::select! {
                 text = lines.next() => text,
+                () = renewed => {
+                    let (_, absent) = self.absent.take().unwrap_or((Instant::now(), BTreeSet::new()));
+                    if let Some(entries) = &mut self.entries {
+                        entries.retain(|key, _| !absent.contains(key));
+                    }
+                    self.write().await?;
+                    continue;
+                }
                 () = write => {
                     self.changed = None;
                     self.write().await?;
@@ -122,7 +165,10 @@ impl Follower {
             };
             let Ok(Some(text)) = text else {
                 // What has arrived is written, even if the node is gone.
-                return if self.changed.take().is_some() { self.write().await } else { Ok(()) };
+                if self.changed.take().is_some() {
+                    self.write().await?;
+                }
+                return Ok(text.err().unwrap_or_else(|| "it has stopped".to_owned()));
             };
             for line in text.lines() {
                 if let Some(name) = line.strip_prefix("event: ") {
@@ -137,12 +183,28 @@ impl Follower {
     fn take(&mut self, event: &str, mut data: Value) {
         let before = self.entries.clone();
         match event {
-            // A starting node does not have all entries yet.
-            "state" if data["complete"] != false => {
-                self.entries = serde_json::from_value(data["entries"].take()).ok();
+            // Another `state` follows when it has them.
+            "state" if data["complete"] == false => {
+                report("waiting for the node to load the entries of the cluster; check its seeds");
+            }
+            "state" => {
+                let Ok(mut entries) = serde_json::from_value(data["entries"].take()) else {
+                    return;
+                };
+                if self.entries.is_none()
+                    && self.options.output.metadata().is_ok_and(|file| file.len() > 0)
+                {
+                    let uptime = Duration::from_secs(data["uptime"].as_u64().unwrap_or(0));
+                    self.inherited_until = Some(Instant::now() + RENEWED.saturating_sub(uptime));
+                }
+                self.keep_absent(&mut entries);
+                self.entries = Some(entries);
             }
             "key" => {
                 let key = data["key"].as_str().unwrap_or_default().to_owned();
+                if let Some((_, absent)) = &mut self.absent {
+                    absent.remove(&key);
+                }
                 if let Some(entries) = &mut self.entries {
                     match data.get_mut("after") {
                         Some(value) => entries.insert(key, value.take()),
@@ -159,6 +221,33 @@ impl Follower {
         }
     }
 
+    /// Adds the entries that are missing now that a node was reached again.
+    fn keep_absent(&mut self, entries: &mut BTreeMap<String, Value>) {
+        let mut absent = BTreeSet::new();
+        for (key, value) in self.entries.iter().flatten() {
+            if !entries.contains_key(key) {
+                entries.insert(key.clone(), value.clone());
+                absent.insert(key.clone());
+            }
+        }
+        self.absent = (!absent.is_empty()).then(|| (Instant::now() + RENEWED, absent));
+    }
+
+    fn check(&self) -> Result<(), String> {
+        self.text(&BTreeMap::new())?;
+        let template = self.templates.get_template(TEMPLATE).map_err(|why| why.to_string())?;
+        // With a misspelt name, the file would have no services.
+        let is_known = |name: &String| {
+            VARIABLES.contains(&name.as_str())
+                || self.templates.globals().any(|(global, _)| global == name)
+                || assigned(template.source()).any(|assigned| assigned == name)
+        };
+        match template.undeclared_variables(false).into_iter().find(|name| !is_known(name)) {
+            Some(name) => Err(format!("`{name}` is not a variable; use {}", VARIABLES.join(", "))),
+            None => Ok(()),
+        }
+    }
+
     fn text(&self, entries: &BTreeMap<String, Value>) -> Result<String, String> {
         let item = |(key, value)| {
             let key: &String = key;
@@ -166,14 +255,20 @@ impl Follower {
             Item { key, name, value, address: address(value) }
         };
         let entries: Vec<_> = entries.iter().map(item).collect();
-        let addresses: BTreeSet<_> = entries.iter().filter_map(|it| it.address.clone()).collect();
+        let addresses: BTreeSet<_> =
+            entries.iter().filter_map(|item| item.address.clone()).collect();
         let template = self.templates.get_template(TEMPLATE).map_err(|why| why.to_string())?;
         let prefix = &self.options.prefix;
         template.render(context! { prefix, entries, addresses }).map_err(|why| why.to_string())
     }
 
     /// Writes the file if its text changes, and runs the command.
-    async fn write(&self) -> Result<(), CliError> {
+    async fn write(&mut self) -> Result<(), CliError> {
+        self.inherited_until.take_if(|until| *until <= Instant::now());
+        if let Some(until) = self.inherited_until {
+            self.changed = Some((until, until));
+            return Ok(());
+        }
         let Some(entries) = &self.entries else { return Ok(()) };
         let text = match self.text(entries) {
             Ok(text) => text,
@@ -188,7 +283,7 @@ impl Follower {
         let path = &self.options.output;
         let fault = |why| CliError::failure(format!("cannot write {}: {why}", path.display()));
         match std::fs::read_to_string(path) {
-            Ok(before) if before == text => return Ok(()),
+            Ok(before) if before == text && !self.has_failed => return Ok(()),
             Err(why)
                 if why.kind() != ErrorKind::NotFound && why.kind() != ErrorKind::InvalidData =>
             {
@@ -199,18 +294,38 @@ impl Follower {
         replace(path, &text).map_err(fault)?;
         if let Some(command) = &self.options.exec {
             let status = tokio::process::Command::new("sh").args(["-c", command]).status().await;
-            match status {
-                Ok(status) if status.success() => {}
-                Ok(status) => report(&format!("`{command}` failed after a change: {status}")),
-                Err(why) => report(&format!("cannot run `{command}`: {why}")),
+            let why = match status {
+                Ok(status) if status.success() => None,
+                Ok(status) => Some(format!("`{command}` failed after a change: {status}")),
+                Err(why) => Some(format!("cannot run `{command}`: {why}")),
+            };
+            if let Some(why) = &why {
+                if !self.has_failed {
+                    report(&format!("{why}; trying again every 5 seconds"));
+                }
+                let next = Instant::now() + COMMAND_RETRY;
+                self.changed = Some((next, next));
             }
+            self.has_failed = why.is_some();
         }
         Ok(())
     }
 }
 
-/// No reader sees half of the file. It keeps its mode.
+/// The names in the `set` tags of a template. The library takes those in a branch for undeclared.
+fn assigned(source: &str) -> impl Iterator<Item = &str> {
+    let tags =
+        source.split("{%").skip(1).map(|tag| tag.trim_start_matches(['-', '+']).trim_start());
+    let targets = tags.filter_map(|tag| tag.strip_prefix("set")?.split(['=', '|', '%']).next());
+    targets.flat_map(|names| names.split(|letter: char| !letter.is_alphanumeric() && letter != '_'))
+}
+
+/// No reader sees half of the file. It keeps its mode, and symbolic links to it stay.
 fn replace(path: &Path, text: &str) -> std::io::Result<()> {
+    // `canonicalize` fails for a link whose file does not exist yet.
+    let target = |link: &PathBuf| Some(link.parent()?.join(link.read_link().ok()?));
+    let file = std::iter::successors(Some(path.to_owned()), target).take(MAX_LINKS + 1).last();
+    let path = file.as_deref().unwrap_or(path);
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(".new");
     let new = path.with_file_name(name);

@@ -6,25 +6,24 @@ use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use tokio::time::timeout;
 
-/// Silence after which a stream of events is dead: the node sends a comment every 10 seconds.
-const SILENCE: Duration = Duration::from_secs(30);
-
 /// The whole lines of a response, as they arrive.
 pub(super) struct Lines {
     body: Incoming,
+    /// After so long without data, the response is dead.
+    silence: Duration,
     /// The beginning of the next line.
     waiting: Vec<u8>,
 }
 
 impl Lines {
-    pub(super) fn new(body: Incoming) -> Self {
-        Self { body, waiting: Vec::new() }
+    pub(super) fn new(body: Incoming, silence: Duration) -> Self {
+        Self { body, silence, waiting: Vec::new() }
     }
 
     /// The next lines, at least one. `None` at the end.
     pub(super) async fn next(&mut self) -> Result<Option<String>, String> {
         loop {
-            let frame = timeout(SILENCE, self.body.frame()).await;
+            let frame = timeout(self.silence, self.body.frame()).await;
             let frame = frame.map_err(|_| "it has fallen silent".to_owned())?;
             let Some(frame) = frame.transpose().map_err(|why| why.to_string())? else {
                 return Ok(None);

@@ -4,6 +4,7 @@
 //! port, a full disk or a name service that fails.
 //! Errors are one line on standard error. `--missing-status` chooses a status for a missing key.
 
+mod child;
 mod client;
 mod follow;
 mod lines;
@@ -49,12 +50,16 @@ pub fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(CliError { status, line }) => {
             if !line.is_empty() {
-                // Standard error may be closed.
-                let _ = writeln!(io::stderr(), "mumbai-gossip: {line}");
+                report(&line);
             }
             ExitCode::from(status)
         }
     }
+}
+
+fn report(line: &str) {
+    // Standard error may be closed.
+    let _ = writeln!(io::stderr(), "mumbai-gossip: {line}");
 }
 
 fn command() -> Command {
@@ -126,12 +131,14 @@ fn dispatch() -> Result<(), CliError> {
     }
 }
 
-/// The first paragraph of a longer message, without its label.
+/// The first paragraph of a longer message, without its label, and the first tip.
 fn one_line(message: &str) -> String {
     let lines = message.lines().map(str::trim);
+    let tip = lines.clone().find_map(|line| line.strip_prefix("tip: "));
+    let tip = tip.map(|tip| format!("; {tip}")).unwrap_or_default();
     let first: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
     let line = first.join(" ");
-    format!("{}; see --help", line.trim_start_matches("error: "))
+    format!("{}{tip}; see --help", line.trim_start_matches("error: "))
 }
 
 /// Answers each line of hexadecimal digits with one line (MGP1-ERR-005).

@@ -1,27 +1,36 @@
 //! `register`: runs a service and registers it while it is healthy.
 
+use std::convert::Infallible;
 use std::process::ExitStatus;
 use std::time::Duration;
 
 use clap::Args;
-use hyper::Method;
+use hyper::{Method, StatusCode};
 use serde_json::Value;
-use tokio::process::{Child, Command};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
-use super::client::{Client, path};
-use super::{CliError, run::signals};
+use super::child::{Child, End, Signal, Signals};
+use super::client::{Client, path, printable};
+use super::{CliError, report};
+use crate::http::address;
 use crate::text::json_or_text;
+use mumbai_gossip::wire::CanonicalJson;
 
-/// Time between two checks.
+/// Time between two checks. Each renews the registration, which causes no traffic between nodes.
 const CHECK: Duration = Duration::from_secs(1);
 /// Time in which a service answers a check.
 const ANSWER: Duration = Duration::from_secs(2);
 /// After so many checks in a row that fail, the service is no longer registered.
 const FAILURES: u32 = 2;
+/// After so many checks in a row that fail, a service that never passed one is reported.
+const SLOW_START: u32 = 10;
+/// A node that restarts can end a registration after this time.
+const NODE_RESTARTS: Duration = Duration::from_secs(3);
+const RETRY: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Args)]
 pub(super) struct Options {
+    #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     key: String,
     /// Often the address of the service; a value that is not JSON is a string
     value: String,
@@ -46,50 +55,66 @@ struct Registration<'a> {
     value: Value,
     check: Option<Url>,
     failures: u32,
-    /// When the node last took the registration.
-    renewed: Option<Instant>,
-    /// Whether an error was reported since then.
+    state: State,
+    /// Whether an error was reported since the last renewal.
     is_reported: bool,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum State {
+    /// No node has taken the registration yet.
+    New,
+    Registered,
+    /// Another program has written the key since, such as the successor of this one.
+    Replaced,
+    Ended,
 }
 
 /// Runs the service. The program ends with its status.
 pub(super) async fn run(client: &Client, options: Options) -> Result<(), CliError> {
-    let check = options.check.as_deref().map(Url::parse).transpose()?;
-    let signal = signals().map_err(CliError::failure)?;
+    let mut registration = Registration {
+        client,
+        value: canonical(json_or_text(&options.value).map_err(CliError::usage)?),
+        options: &options,
+        check: options.check.as_deref().map(Url::parse).transpose()?,
+        failures: 0,
+        state: State::New,
+        is_reported: false,
+    };
+    let signals = Signals::new().map_err(CliError::failure)?;
     let [program, arguments @ ..] = &options.command[..] else {
         return Err(CliError::usage("the command of the service is missing"));
     };
-    let mut service =
-        Command::new(program).args(arguments).kill_on_drop(true).spawn().map_err(|why| {
-            CliError { status: 127, line: format!("cannot run {program}: {why}") }
-        })?;
-    let mut registration = Registration {
-        client,
-        value: json_or_text(&options.value),
-        options: &options,
-        check,
-        failures: 0,
-        renewed: None,
-        is_reported: false,
-    };
-    let status = tokio::select! {
-        status = service.wait() => status,
-        () = signal => {
-            // First the others learn it, then the service.
-            if registration.end().await {
-                sleep(Duration::from_secs(options.drain.into())).await;
-            }
-            terminate(&mut service);
-            service.wait().await
+    let mut service = Child::start(program, arguments, signals)
+        .map_err(|why| CliError { status: 127, line: format!("cannot run {program}: {why}") })?;
+    let end = tokio::select! {
+        end = service.run() => end,
+        Err(refusal) = registration.keep() => {
+            service.stop(Signal::TERM).await.map_err(CliError::failure)?;
+            return Err(refusal);
         }
-        () = registration.keep() => unreachable!("it is kept for ever"),
     };
-    registration.end().await;
-    let status = status.map_err(CliError::failure)?;
-    match code(status) {
+    // First the others learn it, then the service.
+    let had_callers = registration.end().await;
+    let status = match end {
+        End::Exited(status) => status,
+        End::Asked(signal) => {
+            let drain = Duration::from_secs(if had_callers { options.drain.into() } else { 0 });
+            // Some supervisors send their signal twice, which must not shorten the drain.
+            let exited = async { while let End::Asked(_) = service.run().await {} };
+            let _ = timeout(drain, exited).await;
+            service.stop(signal).await
+        }
+    };
+    match code(status.map_err(CliError::failure)?) {
         0 => Ok(()),
         status => Err(CliError { status, line: String::new() }),
     }
+}
+
+/// The value as nodes return it: 1 for 1.0.
+fn canonical(value: Value) -> Value {
+    CanonicalJson::from_value(&value).map_or(value, |json| json.to_value())
 }
 
 /// The status that a shell would show.
@@ -101,63 +126,123 @@ fn code(status: ExitStatus) -> u8 {
     u8::try_from(status.code().or(signal).unwrap_or(1)).unwrap_or(1)
 }
 
-fn terminate(service: &mut Child) {
-    #[cfg(unix)]
-    if let Some(pid) = service.id().and_then(|id| rustix::process::Pid::from_raw(id.cast_signed()))
-    {
-        // It may have ended.
-        let _ = rustix::process::kill_process(pid, rustix::process::Signal::TERM);
-    }
-    #[cfg(not(unix))]
-    let _ = service.start_kill();
-}
-
 impl Registration<'_> {
-    /// Registers the service while it is healthy, and renews that in time.
-    async fn keep(&mut self) {
+    /// Registers the service while it is healthy. Ends only if no node would ever take the entry.
+    async fn keep(&mut self) -> Result<Infallible, CliError> {
         let mut checks = interval(CHECK);
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let renewal = Duration::from_secs(self.options.ttl.into()) / 3;
         loop {
-            checks.tick().await;
-            let is_healthy = match &self.check {
-                Some(url) => timeout(ANSWER, url.answers()).await.unwrap_or(false),
-                None => true,
-            };
-            self.failures = if is_healthy { 0 } else { self.failures + 1 };
-            if is_healthy && self.renewed.is_none_or(|at| at.elapsed() >= renewal) {
-                self.renew().await;
-            } else if self.failures >= FAILURES && self.renewed.is_some() {
-                eprintln!(
-                    "mumbai-gossip: the service does not pass its check, so others do not see it"
-                );
-                self.end().await;
+            tokio::select! {
+                _ = checks.tick() => self.check().await,
+                // A node that restarts alone has forgotten the service.
+                () = self.client.disconnected(), if self.has_callers() => sleep(RETRY).await,
+            }
+            if self.failures == 0 || self.has_callers() {
+                self.renew().await?;
             }
         }
     }
 
-    async fn renew(&mut self) {
-        let path = format!("{}?register&ttl={}", path(&self.options.key), self.options.ttl);
-        match self.client.request(Method::PUT, &path, self.value.to_string()).await {
-            Ok(_) => (self.renewed, self.is_reported) = (Some(Instant::now()), false),
+    fn has_callers(&self) -> bool {
+        matches!(self.state, State::Registered | State::Replaced)
+    }
+
+    async fn check(&mut self) {
+        let Some(url) = &self.check else { return };
+        let Some(why) = url.fault().await else {
+            self.failures = 0;
+            return;
+        };
+        self.failures += 1;
+        let url = self.options.check.as_deref().unwrap_or_default();
+        if self.failures >= FAILURES && self.has_callers() {
+            report(&format!("{url} fails ({why}), so others no longer see the service"));
+            self.end().await;
+        } else if self.failures == SLOW_START {
+            report(&format!("the service is not registered: {url} fails ({why})"));
+        }
+    }
+
+    /// The value that another program has given the key.
+    async fn other(&self) -> Result<Option<Value>, CliError> {
+        Ok(self.client.value(&self.options.key).await?.filter(|found| *found != self.value))
+    }
+
+    /// Whether the key belongs to a later program. Otherwise the two would take turns.
+    async fn is_replaced(&mut self) -> bool {
+        let other = match self.state {
+            State::New | State::Ended => return false,
+            State::Replaced => return !matches!(self.other().await, Ok(None)),
+            // A node that still loads its entries would delay the renewal.
+            State::Registered => timeout(RETRY, self.other()).await,
+        };
+        let Ok(Ok(Some(other))) = other else { return false };
+        let (key, text) = (&self.options.key, printable(&other.to_string()));
+        report(&format!("another program registers {key}, as {text}: give each its own key"));
+        self.state = State::Replaced;
+        true
+    }
+
+    async fn renew(&mut self) -> Result<(), CliError> {
+        if self.is_replaced().await {
+            return Ok(());
+        }
+        let key = &self.options.key;
+        let path = format!("{}?register&ttl={}", path(key), self.options.ttl);
+        let response = self.client.response(Method::PUT, &path, self.value.to_string()).await;
+        let is_invalid = response.as_ref().is_ok_and(|response| {
+            matches!(response.status(), StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE)
+        });
+        match async { self.client.read(response?).await }.await {
+            Ok(_) => {
+                if self.state != State::Registered {
+                    let no_address = match address(&self.value) {
+                        Some(_) => "",
+                        None => "; it is not HOST:PORT, so proxies and DNS leave it out",
+                    };
+                    report(&format!("registered {key} as {}{no_address}", self.value));
+                }
+                (self.state, self.is_reported) = (State::Registered, false);
+            }
+            // Later, only a node with a longer id refuses it: no reason to stop the service.
+            Err(why) if is_invalid && self.state == State::New => {
+                return Err(CliError::usage(format!("cannot register {key}: {}", why.line)));
+            }
             // Other nodes show the service for `ttl`, and its own is often back before that.
             Err(why) if !std::mem::replace(&mut self.is_reported, true) => {
-                eprintln!("mumbai-gossip: cannot register the service: {}; trying again", why.line);
+                report(&format!("cannot register the service: {}; trying again", why.line));
             }
             Err(_) => {}
         }
+        Ok(())
     }
 
-    /// Deletes the key. Returns whether it was registered.
+    /// Ends the registration. Returns whether there was one.
     async fn end(&mut self) -> bool {
-        let was_registered = self.renewed.take().is_some();
-        if was_registered
-            && let Err(why) =
-                self.client.request(Method::DELETE, &path(&self.options.key), String::new()).await
-        {
-            eprintln!("mumbai-gossip: cannot end the registration: {}", why.line);
+        if !self.has_callers() {
+            return false;
         }
-        was_registered
+        let last = Instant::now() + NODE_RESTARTS;
+        while self.state == State::Registered
+            && let Err(why) = self.delete().await
+        {
+            if Instant::now() >= last {
+                report(&format!("cannot end the registration: {}", why.line));
+                break;
+            }
+            sleep(RETRY).await;
+        }
+        self.state = State::Ended;
+        true
+    }
+
+    /// Deletes the key, unless it belongs to another program by now.
+    async fn delete(&self) -> Result<(), CliError> {
+        if self.other().await?.is_none() {
+            let path = path(&self.options.key);
+            drop(self.client.request(Method::DELETE, &path, String::new()).await?);
+        }
+        Ok(())
     }
 }
 
@@ -186,8 +271,13 @@ impl Url {
         Ok(Self { host, path })
     }
 
-    async fn answers(&self) -> bool {
-        let answer = super::client::get(&self.host, &self.path).await;
-        answer.is_ok_and(|status| status.as_u16() < 400)
+    /// Why the check fails, if it does.
+    async fn fault(&self) -> Option<String> {
+        match timeout(ANSWER, super::client::get(&self.host, &self.path)).await {
+            Ok(Ok(status)) if status.as_u16() < 400 => None,
+            Ok(Ok(status)) => Some(format!("status {}", status.as_u16())),
+            Ok(Err(why)) => Some(why.to_string()),
+            Err(_) => Some(format!("no answer within {} s", ANSWER.as_secs())),
+        }
     }
 }

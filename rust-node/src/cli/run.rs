@@ -9,7 +9,8 @@ use std::time::Duration;
 use super::log::Log;
 use super::settings::{Settings, with_flags};
 use super::{CliError, service};
-use crate::http::{LEASE, Server};
+use crate::dns::Sockets;
+use crate::http::{LEASE, Server, refusal};
 use mumbai_gossip::protocol::ConfigError;
 use mumbai_gossip::wire::Reason;
 use mumbai_gossip::{Config, Node, NodeError, StartError, StateError};
@@ -41,10 +42,17 @@ fn run_node(settings: Settings, listen: SocketAddr, config: Config) -> Result<()
         listener.map(|listener| (listener, access))
     });
     let http = http.transpose()?;
+    let dns = settings.dns()?;
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     let runtime = runtime.worker_threads(2).enable_all().build();
     runtime.map_err(CliError::failure)?.block_on(async {
         let signal = signals().map_err(CliError::failure)?;
+        let dns = match dns {
+            Some(address) => Some(Sockets::bind(address).await.map_err(|why| {
+                CliError::failure(format!("cannot answer DNS queries at {address}: {why}"))
+            })?),
+            None => None,
+        };
         let id = config.node_id.clone();
         let mut node = Node::builder(config).listen(listen);
         for seed in &settings.seed {
@@ -88,6 +96,11 @@ fn run_node(settings: Settings, listen: SocketAddr, config: Config) -> Result<()
         if let Some(server) = &server {
             let _ = writeln!(io::stdout(), "serving http://{}", server.address());
         }
+        if let Some(sockets) = dns {
+            let address = sockets.address().map_err(CliError::failure)?;
+            let _ = writeln!(io::stdout(), "answering DNS queries at {address}");
+            tokio::spawn(sockets.serve(Arc::clone(&node)));
+        }
         tokio::select! {
             () = signal => {}
             () = node.stopped() => return Err(CliError::failure("the node stopped after an error")),
@@ -123,7 +136,11 @@ fn run_node(settings: Settings, listen: SocketAddr, config: Config) -> Result<()
 
 async fn write(node: &Node, settings: Settings) -> Result<(), CliError> {
     let error = |key: &str, why: NodeError| {
-        let line = format!("key `{key}`: {why}");
+        let advice = match why {
+            NodeError::Refused(reason) => format!(": {}", refusal(reason)),
+            NodeError::Stopped => String::new(),
+        };
+        let line = format!("key `{key}`: {why}{advice}");
         match why {
             // Somebody may delete keys, and the next start succeeds.
             NodeError::Stopped | NodeError::Refused(Reason::EntryCapacity) => {
@@ -143,7 +160,7 @@ async fn write(node: &Node, settings: Settings) -> Result<(), CliError> {
 
 /// Completes with the first signal that ends the process. Signals count from this call on.
 #[cfg(unix)]
-pub(super) fn signals() -> io::Result<impl Future<Output = ()>> {
+fn signals() -> io::Result<impl Future<Output = ()>> {
     use tokio::signal::unix::{SignalKind, signal};
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
@@ -165,7 +182,7 @@ pub(super) fn signals() -> io::Result<impl Future<Output = ()>> {
 
 /// Whether this process was started with `nohup`. Only Linux tells this without unsafe code.
 #[cfg(unix)]
-fn ignores_hangup() -> bool {
+pub(super) fn ignores_hangup() -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     let ignored = ignored.and_then(|signals| u64::from_str_radix(signals.trim(), 16).ok());
@@ -174,7 +191,7 @@ fn ignores_hangup() -> bool {
 }
 
 #[cfg(not(unix))]
-pub(super) fn signals() -> io::Result<impl Future<Output = ()>> {
+fn signals() -> io::Result<impl Future<Output = ()>> {
     let mut interrupt = tokio::signal::windows::ctrl_c()?;
     Ok(async move {
         interrupt.recv().await;

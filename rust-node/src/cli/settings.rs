@@ -13,7 +13,7 @@ use tracing::level_filters::LevelFilter;
 use super::CliError;
 use super::log::Format;
 use crate::http::{Access, Token};
-use crate::text::json_or_text;
+use crate::text::{check_integers, json_or_text};
 use mumbai_gossip::protocol::{Config, ParameterError, Parameters};
 use mumbai_gossip::sealed::Keyring;
 use mumbai_gossip::wire::CanonicalJson;
@@ -64,7 +64,7 @@ pub(super) struct Settings {
     /// Serves programs without a library by HTTP, at this port of 127.0.0.1 or at HOST:PORT
     #[arg(long, value_name = "ADDRESS")]
     http: Option<String>,
-    /// File with the token that HTTP clients must send, see `keygen`; needed for other addresses
+    /// File with the token that HTTP clients must send, see `token`; needed for other addresses
     /// than those of this host [default: the one in MUMBAI_GOSSIP_HTTP_TOKEN]
     #[arg(long, value_name = "FILE")]
     http_token_file: Option<String>,
@@ -72,6 +72,9 @@ pub(super) struct Settings {
     /// [default: 0]
     #[arg(long, value_name = "SECONDS")]
     http_drain: Option<u16>,
+    /// Answers DNS queries of this host, for example for `api.gossip`, at this port
+    #[arg(long, value_name = "PORT")]
+    dns: Option<String>,
     /// Directory of this node alone, from which it continues after a restart
     #[arg(long, value_name = "DIR")]
     pub(super) state_dir: Option<String>,
@@ -153,12 +156,22 @@ impl Settings {
             return Ok(self);
         };
         let text = crate::text::read(&path).map_err(CliError::usage)?;
-        check_keys(&text).map_err(|why| CliError::usage(format!("{path}: {why}")))?;
-        let file: Self = toml::from_str(&text).map_err(|why| {
-            let line = why.span().map_or(1, |at| text[..at.start].matches('\n').count() + 1);
-            CliError::usage(format!("{path}: line {line}: {}", why.message()))
-        })?;
+        let file =
+            Self::from_toml(&text).map_err(|why| CliError::usage(format!("{path}: {why}")))?;
         Ok(self.over(file))
+    }
+
+    fn from_toml(text: &str) -> Result<Self, String> {
+        check_keys(text)?;
+        toml::from_str(text).map_err(|why| {
+            let before = why.span().and_then(|at| text.get(..at.start)).unwrap_or_default();
+            let at = before.matches('\n').count();
+            let remedy = match text.lines().nth(at) {
+                Some(line) if line.contains('\\') => r"; write a path with \ in single quotes",
+                _ => "",
+            };
+            format!("line {}: {}{remedy}", at + 1, why.message())
+        })
     }
 
     fn over(self, file: Self) -> Self {
@@ -185,6 +198,7 @@ impl Settings {
             http: self.http.or(file.http),
             http_token_file: self.http_token_file.or(file.http_token_file),
             http_drain: self.http_drain.or(file.http_drain),
+            dns: self.dns.or(file.dns),
             state_dir: self.state_dir.or(file.state_dir),
             log: self.log.or(file.log),
             log_format: self.log_format.or(file.log_format),
@@ -203,10 +217,10 @@ impl Settings {
 
     /// Where to serve HTTP, and to whom; `None` without `--http`.
     pub(super) fn http(&self) -> Result<Option<(SocketAddr, Access)>, CliError> {
-        let token = Token::find(self.http_token_file.as_deref()).map_err(CliError::usage)?;
         let Some(http) = &self.http else {
             return Ok(None);
         };
+        let token = Token::find(self.http_token_file.as_deref()).map_err(CliError::usage)?;
         let address = http_address(http)?;
         if token.is_none() && !address.ip().is_loopback() {
             return Err(CliError::usage(format!(
@@ -218,6 +232,17 @@ impl Settings {
 
     pub(super) fn http_drain(&self) -> Duration {
         Duration::from_secs(self.http_drain.unwrap_or(0).into())
+    }
+
+    /// Where to answer DNS queries; `None` without `--dns`.
+    pub(super) fn dns(&self) -> Result<Option<SocketAddr>, CliError> {
+        let address = self.dns.as_deref().map(http_address).transpose()?;
+        match address {
+            Some(address) if !address.ip().is_loopback() => Err(CliError::usage(format!(
+                "DNS has no token, so other hosts must not reach {address}: use an address of this host only"
+            ))),
+            _ => Ok(address),
+        }
     }
 
     pub(super) fn log_format(&self) -> Result<Format, CliError> {
@@ -242,7 +267,8 @@ impl Settings {
         config.cluster = self.cluster.clone().unwrap_or_default();
         config.legacy = self.legacy.unwrap_or(false);
         let metadata: Map<_, _> = self.metadata.iter().cloned().collect();
-        let metadata = CanonicalJson::from_value(&Value::Object(metadata));
+        let metadata = Value::Object(metadata);
+        let metadata = CanonicalJson::from_value(&metadata);
         config.metadata = metadata.map_err(|why| CliError::usage(format!("metadata: {why}")))?;
         if let Some(path) = &self.key_file {
             config.keyring = Some(Keyring::from_file(path).map_err(CliError::usage)?);
@@ -263,12 +289,15 @@ impl Settings {
     }
 }
 
-/// Names the first key of a file that no flag has, or whose value JSON does not have.
+/// Names the first key of a file that no flag has, or whose value does not fit.
 fn check_keys(text: &str) -> Result<(), String> {
     // `from_str` reports what is no TOML.
     let Ok(table) = text.parse::<toml::Table>() else { return Ok(()) };
     let line = |key: &str| {
-        let is_at = |line: &str| line.trim_start_matches([' ', '\t', '"', '[']).starts_with(key);
+        let is_at = |line: &str| {
+            let line = line.trim_start_matches([' ', '\t', '"', '[']).strip_prefix(key);
+            line.is_some_and(|rest| rest.starts_with([' ', '\t', '"', ']', '=', '.']))
+        };
         text.lines().position(is_at).map_or(1, |at| at + 1)
     };
     let command = Settings::arguments(Command::new(""));
@@ -290,14 +319,38 @@ fn check_keys(text: &str) -> Result<(), String> {
                     line(name)
                 ));
             }
+            let json = serde_json::to_string(value).unwrap_or_default();
+            check_integers(&json).map_err(|why| format!("line {}: `{name}`: {why}", line(name)))?;
         }
         let is_parameter =
             Parameters::TABLE.iter().any(|(parameter, ..)| self::key(parameter) == *key);
-        if is_parameter && !value.is_integer() {
-            return Err(format!("line {}: `{key}` must be a number, not {value}", line(key)));
+        if is_parameter && value.as_integer().is_none_or(i64::is_negative) {
+            let expected = "a number of 0 or more";
+            return Err(format!("line {}: `{key}` must be {expected}, not {value}", line(key)));
+        }
+        if let Some(expected) = other_kind(key, value) {
+            return Err(format!("line {}: `{key}` must be {expected}, not {value}", line(key)));
         }
     }
     Ok(())
+}
+
+/// What a key takes, if not this value. It tries each kind, so no second list of keys is needed.
+fn other_kind(key: &str, value: &toml::Value) -> Option<&'static str> {
+    let takes = |value: &toml::Value| {
+        toml::Table::from_iter([(key.to_owned(), value.clone())]).try_into::<Settings>().is_ok()
+    };
+    if takes(value) {
+        return None;
+    }
+    let kinds = [
+        ("".into(), "text in quotes"),
+        (0.into(), "a number from 0 to 65535"),
+        (true.into(), "true or false"),
+        (toml::Table::new().into(), "a table such as {key = 1}"),
+        (toml::Value::Array(Vec::new()), r#"a list such as ["HOST:PORT"]"#),
+    ];
+    kinds.into_iter().find(|(sample, _)| takes(sample)).map(|(_, kind)| kind)
 }
 
 fn has_no_json(value: &toml::Value) -> bool {
@@ -318,7 +371,7 @@ fn pair(text: &str) -> Result<(String, Value), String> {
         Some(key) => (key.trim_end(), value.trim_start()),
         None => (key, value),
     };
-    Ok((key.to_owned(), json_or_text(value)))
+    Ok((key.to_owned(), json_or_text(value)?))
 }
 
 fn table<'de, D: serde::Deserializer<'de>>(source: D) -> Result<Vec<(String, Value)>, D::Error> {
@@ -392,6 +445,24 @@ mod tests {
         assert!(parse("id = 'a'\nport = 70000").is_err());
         assert!(parse("id = 'a'\nfanout = -1").is_err());
         assert!(parse("port = 1").unwrap_err().contains("--id"));
+    }
+
+    #[test]
+    fn an_error_in_a_file_says_where_and_what_to_write() {
+        for (line, said) in [
+            ("http = 7100", "`http` must be text in quotes, not 7100"),
+            ("seed = 'x:1'", r#"`seed` must be a list such as ["HOST:PORT"]"#),
+            ("port = '1'", "`port` must be a number from 0 to 65535"),
+            ("legacy = 1", "`legacy` must be true or false"),
+            ("set = ['a=1']", "`set` must be a table"),
+            ("[set]\na = 1234567890123456789", "`a`: 1234567890123456789 has more digits"),
+            ("[metadata]\na = [1234567890123456789]", "write it as text"),
+            (r#"key_file = "C:\Users\a""#, "in single quotes"),
+        ] {
+            let error = Settings::from_toml(&format!("id = 'a'\n{line}")).unwrap_err();
+            let place = format!("line {}: ", 1 + line.lines().count());
+            assert!(error.starts_with(&place) && error.contains(said), "{error}");
+        }
     }
 
     #[test]

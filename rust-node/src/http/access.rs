@@ -55,9 +55,9 @@ impl fmt::Debug for Token {
     }
 }
 
-/// The first word. A line of `keygen` has a comment after it.
+/// The first word. A line of `keygen` has a comment after it, and a file of an editor a mark before.
 fn without_comment(token: &str) -> &str {
-    token.split_whitespace().next().unwrap_or_default()
+    token.trim_start_matches('\u{feff}').split_whitespace().next().unwrap_or_default()
 }
 
 /// Which requests are answered.
@@ -78,7 +78,7 @@ impl Access {
     }
 
     fn check(&self, headers: &HeaderMap) -> Result<(), Failure> {
-        let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
+        let text = |name| headers.get(name).and_then(|value| str::from_utf8(value.as_bytes()).ok());
         match self {
             Self::Token(expected) => {
                 let (scheme, given) = text(header::AUTHORIZATION)

@@ -35,6 +35,8 @@ struct Changes {
     members: Subscription<MemberChange>,
     /// Changes are missing, or none has been sent yet.
     is_incomplete: bool,
+    /// Whether the node had loaded the entries of the cluster at the last `state` event.
+    was_loaded: bool,
     /// The rest of a `state` event.
     snapshot: Parts,
     _place: OwnedSemaphorePermit,
@@ -48,6 +50,7 @@ pub(super) fn stream(shared: Arc<Shared>, prefix: String, place: OwnedSemaphoreP
         shared,
         prefix,
         is_incomplete: true,
+        was_loaded: false,
         snapshot: Box::new(iter::empty()),
         _place: place,
     };
@@ -64,13 +67,18 @@ impl Changes {
                 return Some(part);
             }
             if self.is_incomplete {
-                self.snapshot = snapshot(&self.shared, &self.prefix).await.ok()?;
+                self.was_loaded = self.shared.loaded().await.ok()?;
+                self.snapshot = snapshot(&self.shared, &self.prefix, self.was_loaded).await.ok()?;
                 self.is_incomplete = false;
                 continue;
             }
             let event = tokio::select! {
                 change = self.members.next() => change?.map(member),
                 change = self.keys.next() => change?.map(key),
+                Ok(()) = self.shared.node.loaded(), if !self.was_loaded => {
+                    self.is_incomplete = true;
+                    continue;
+                }
                 () = sleep(KEEP_ALIVE) => Ok(":\n\n".to_owned()),
             };
             match event {
@@ -82,10 +90,13 @@ impl Changes {
 }
 
 /// The parts of a `state` event: all members and entries.
-async fn snapshot(shared: &Shared, prefix: &str) -> Result<Parts, NodeError> {
-    let incomplete = if shared.loaded().await? { "" } else { "\"complete\":false," };
+async fn snapshot(shared: &Shared, prefix: &str, is_loaded: bool) -> Result<Parts, NodeError> {
+    let incomplete = if is_loaded { "" } else { "\"complete\":false," };
     let members = text(&members::list(&shared.node, &shared.own).await?);
-    let begin = format!("event: state\ndata: {{{incomplete}\"members\":{members},\"entries\":");
+    let uptime = shared.serves_since.elapsed().as_secs();
+    let begin = format!(
+        "event: state\ndata: {{{incomplete}\"members\":{members},\"uptime\":{uptime},\"entries\":"
+    );
     let entries = EntriesText::new(shared.node.visible_entries(prefix).await?);
     Ok(Box::new(iter::once(begin).chain(entries).chain(iter::once("}\n\n".to_owned()))))
 }

@@ -26,24 +26,31 @@ impl From<NodeError> for Failure {
         let NodeError::Refused(reason) = why else {
             return Self::new(StatusCode::SERVICE_UNAVAILABLE, why.to_string());
         };
-        let (status, error) = match reason {
-            Reason::EntryUnknown => (StatusCode::NOT_FOUND, "there is no such key"),
-            Reason::EntryKey => (StatusCode::BAD_REQUEST, "a key must have 1 to 256 bytes"),
-            Reason::EntryShape => {
-                (StatusCode::BAD_REQUEST, "the value must be nested at most 28 levels deep")
-            }
-            Reason::EntrySize => (
-                StatusCode::PAYLOAD_TOO_LARGE,
-                "key, value and the id of the node must fit into 640 bytes; keep large data \
-                 elsewhere, and write its address",
-            ),
-            Reason::EntryCapacity => (
-                StatusCode::INSUFFICIENT_STORAGE,
-                "the store is full; delete keys, or raise --max-entries on all nodes",
-            ),
-            _ => (StatusCode::CONFLICT, "the node refused the entry"),
+        let status = match reason {
+            Reason::EntryUnknown => StatusCode::NOT_FOUND,
+            Reason::EntryKey | Reason::EntryShape => StatusCode::BAD_REQUEST,
+            Reason::EntrySize => StatusCode::PAYLOAD_TOO_LARGE,
+            Reason::EntryCapacity => StatusCode::INSUFFICIENT_STORAGE,
+            _ => StatusCode::CONFLICT,
         };
-        Self { status, error: error.to_owned(), reason: Some(reason) }
+        Self { status, error: refusal(reason).to_owned(), reason: Some(reason) }
+    }
+}
+
+/// Why a node refuses a write, for whoever wrote.
+pub(crate) fn refusal(reason: Reason) -> &'static str {
+    match reason {
+        Reason::EntryUnknown => "there is no such key",
+        Reason::EntryKey => "a key must have 1 to 256 bytes",
+        Reason::EntryShape => "the value must be nested at most 28 levels deep",
+        Reason::EntrySize => {
+            "key, value and the id of the node must fit into 585 bytes, or 567 in a registration; \
+             keep large data elsewhere, and write its address"
+        }
+        Reason::EntryCapacity => {
+            "the store is full; delete keys, or raise --max-entries on all nodes"
+        }
+        _ => "the node refused the entry",
     }
 }
 

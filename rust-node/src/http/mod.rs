@@ -39,6 +39,7 @@ use mumbai_gossip::{Node, NodeError};
 use renewals::Renewals;
 
 pub(crate) use access::{Access, Token};
+pub(crate) use failure::refusal;
 pub(crate) use renewals::LEASE;
 pub(crate) use targets::address;
 
@@ -60,8 +61,6 @@ const STOP_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A starting node lets requests wait for the entries of the cluster, until this time.
 const LOADING: Duration = Duration::from_secs(5);
-/// Pause between two looks whether they are there.
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
 
 /// What all requests use.
 #[derive(Debug)]
@@ -74,8 +73,7 @@ struct Shared {
     renewals: Renewals,
     /// The node will stop soon.
     is_draining: AtomicBool,
-    /// Until then, requests wait for the entries of the cluster.
-    loads_until: Instant,
+    serves_since: Instant,
 }
 
 impl Shared {
@@ -84,19 +82,19 @@ impl Shared {
         let streams = Arc::new(Semaphore::new(MAX_STREAMS));
         let own = Member::own(&node).await?;
         let (renewals, is_draining) = (Renewals::default(), AtomicBool::new(false));
-        let loads_until = Instant::now() + LOADING;
-        Ok(Self { node, own, started, streams, renewals, is_draining, loads_until })
+        let serves_since = Instant::now();
+        Ok(Self { node, own, started, streams, renewals, is_draining, serves_since })
     }
 
     /// Waits until the node has the entries of the cluster, but not for long. Returns whether it has.
     async fn loaded(&self) -> Result<bool, NodeError> {
-        while !self.node.is_loaded().await? {
-            if Instant::now() >= self.loads_until {
-                return Ok(false);
-            }
-            tokio::time::sleep(LOOK_AGAIN).await;
+        let until = self.serves_since + LOADING;
+        let loaded = tokio::time::timeout_at(until.into(), self.node.loaded()).await;
+        match loaded {
+            Ok(loaded) => loaded.map(|()| true),
+            // After that time, `timeout_at` has not even waited for the node's first answer.
+            Err(_) => self.node.is_loaded().await,
         }
-        Ok(true)
     }
 }
 
@@ -229,5 +227,23 @@ async fn connection(
     };
     if let Err(why) = ended {
         tracing::trace!(%why, "a connection ended early");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use mumbai_gossip::Config;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_node_that_started_long_ago_is_loaded_at_each_request() {
+        let config = Config::new("old", "127.0.0.1:0".parse().unwrap());
+        let node = Arc::new(Node::start(config).await.unwrap());
+        node.loaded().await.unwrap();
+        let mut shared = Shared::new(node).await.unwrap();
+        shared.serves_since -= LOADING;
+        for _ in 0..100 {
+            assert!(shared.loaded().await.unwrap());
+        }
     }
 }

@@ -242,11 +242,10 @@ async fn value(body: Body) -> Result<Value, Failure> {
     })?;
     // The client has gone, or sends too much.
     let text = text.map_err(|_| NodeError::Refused(Reason::EntrySize))?;
-    let text = crate::text::decode(&text).unwrap_or_default();
-    crate::text::json(&text).map_err(|why| {
-        let error = format!("the value is not JSON: {why}; a text needs quotes, as in \"text\"");
-        Failure::new(StatusCode::BAD_REQUEST, error)
-    })
+    let not_text =
+        || Failure::new(StatusCode::BAD_REQUEST, "the value is neither UTF-8 nor UTF-16");
+    let text = crate::text::decode(&text).ok_or_else(not_text)?;
+    crate::text::json(&text).map_err(|why| Failure::new(StatusCode::BAD_REQUEST, why))
 }
 
 /// The key in the path.

@@ -38,12 +38,14 @@ fn target(key: &str, value: &Value) -> Option<Target> {
 /// The address in the value of a service: `"HOST:PORT"`, or an object with `address`, or with `host`
 /// and `port`. Anything else has none: the text goes into the configuration of other programs.
 pub(crate) fn address(value: &Value) -> Option<String> {
+    // A port from the environment is often text.
+    let port = value["port"].as_str().map_or_else(|| value["port"].to_string(), str::to_owned);
     let text = match value {
         Value::String(text) => text.clone(),
-        Value::Object(_) => match (&value["address"], value["host"].as_str(), &value["port"]) {
-            (Value::String(address), ..) => address.clone(),
-            (_, Some(host), port) if host.contains(':') => format!("[{host}]:{port}"),
-            (_, Some(host), port) => format!("{host}:{port}"),
+        Value::Object(_) => match (&value["address"], value["host"].as_str()) {
+            (Value::String(address), _) => address.clone(),
+            (_, Some(host)) if host.contains(':') => format!("[{host}]:{port}"),
+            (_, Some(host)) => format!("{host}:{port}"),
             _ => return None,
         },
         _ => return None,
@@ -73,6 +75,7 @@ mod tests {
             json!("10.0.0.1:80"),
             json!({"address": "10.0.0.1:80", "zone": 1}),
             json!({"host": "10.0.0.1", "port": 80}),
+            json!({"host": "10.0.0.1", "port": "80"}),
         ] {
             assert_eq!(address(&value).as_deref(), Some("10.0.0.1:80"), "{value}");
         }
@@ -90,6 +93,7 @@ mod tests {
             json!("fd00::1:80"),
             json!({"port": 80}),
             json!({"host": "a"}),
+            json!({"host": "a", "port": "80;"}),
         ] {
             assert_eq!(address(&value), None, "{value}");
         }

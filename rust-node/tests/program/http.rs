@@ -211,6 +211,9 @@ fn programs_without_a_library_use_the_cluster() {
     let metrics = b.request("GET /metrics", &[], "").body;
     assert!(metrics.contains(&format!("\nmumbai_gossip_entries {visible}\n")), "{metrics}");
 
+    // Only a node that still loads sends this field.
+    let mut state = state;
+    state["complete"] = false.into();
     let schemas = &b.get("/openapi.json")["components"]["schemas"];
     for (name, object) in [
         ("Member", find("a")),
@@ -230,7 +233,8 @@ fn the_description_is_complete() {
         program().args(["run", "--id", "b", "--http", "0"]).env("MUMBAI_GOSSIP_HTTP_TOKEN", TOKEN),
     );
     let lost = Node::start("c", &["--seed", "127.0.0.1:9"]);
-    let large = format!("\"{}\"", "x".repeat(640));
+    // With the quotes, the key and the id of the node: 585 and 586 bytes.
+    let [largest, large] = [581, 582].map(|length| format!("\"{}\"", "x".repeat(length)));
     let deep = "[".repeat(29) + &"]".repeat(29);
     let huge = " ".repeat(1 << 17);
     let long = format!("/keys/{}", "k".repeat(257));
@@ -283,11 +287,11 @@ fn the_description_is_complete() {
     check(&free, "PUT", "/keys/a?register&ttl=0", "1", 400, "seconds from 1 to 86400, not `0`");
     check(&free, "PUT", "/keys/a", &deep, 400, r#""reason":"entry.shape""#);
     check(&free, "PUT", &long, "1", 400, r#""reason":"entry.key""#);
-    check(&free, "PUT", "/keys/a", &large, 413, r#""reason":"entry.size""#);
+    check(&free, "PUT", "/keys/a", &large, 413, "must fit into 585 bytes");
     check(&free, "PUT", "/keys/a", &huge, 413, r#""reason":"entry.size""#);
     check(&free, "GET", "/keys/a", "", 404, r#""reason":"entry.unknown""#);
     check(&free, "DELETE", "/keys/a", "", 404, r#""reason":"entry.unknown""#);
-    check(&free, "PUT", "/keys/a", "1", 204, "");
+    check(&free, "PUT", "/keys/a", &largest, 204, "");
     check(&free, "PUT", "/keys/b", "1", 507, r#""reason":"entry.capacity""#);
     for path in ["/members", "/keys", "/keys/a", "/targets", "/metrics"] {
         check(&free, "GET", path, "", 200, "");
@@ -324,6 +328,7 @@ fn a_token_opens_the_interface() {
         (format!("authorization: Bearer {TOKEN}"), 200),
         (format!("authorization: bearer {TOKEN}"), 200),
         (format!("authorization: Bearer {TOKEN} # comment"), 200),
+        (format!("authorization: Bearer \u{feff}{TOKEN}"), 200),
         (format!("authorization: Basic {TOKEN}"), 401),
         (format!("authorization: Bearer {TOKEN}0"), 401),
         ("authorization: Bearer ".to_owned(), 401),
@@ -341,7 +346,7 @@ fn a_token_opens_the_interface() {
     assert!(members(&["--http-token-file", path]).status.success());
     let refused = members(&[]);
     assert_eq!(refused.status.code(), Some(1));
-    assert!(line(&refused).contains("send the token of this node"), "{}", line(&refused));
+    assert!(line(&refused).contains("add --http-token-file FILE"), "{}", line(&refused));
 }
 
 #[test]

@@ -5,6 +5,8 @@ mod key_file;
 mod operation;
 mod process;
 mod restart;
+#[cfg(unix)]
+mod services;
 
 use std::time::{Duration, Instant};
 

@@ -37,7 +37,7 @@ fn a_log_that_nobody_reads_does_not_stop_a_node() {
 }
 
 /// Whether a process ignores SIGHUP, as far as the system tells.
-fn ignores_hangup(process: &str) -> bool {
+pub fn ignores_hangup(process: &str) -> bool {
     let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     ignored.is_some_and(|signals| signals.ends_with(['1', '3', '5', '7', '9', 'b', 'd', 'f']))
@@ -78,6 +78,7 @@ fn only_wrong_usage_ends_with_status_2() {
         (["--state-dir", state], 1, "state.json"),
         (["--advertise", "nowhere.invalid:9100"], 1, "`nowhere.invalid:9100` has no address"),
         (["--host", "nowhere.invalid"], 1, "`nowhere.invalid` has no address"),
+        (["--seeds", "127.0.0.1:9100"], 2, "a similar argument exists: '--seed'"),
         (["--advertise", "nowhere.invalid:x"], 2, "`nowhere.invalid:x` is not a valid address"),
         (
             ["--suspect-timeout-ms", "5"],
