@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use conformance::cases::{self, Case, Needs, Procedure};
 use conformance::implementation::{Adapter, Implementation, built_in};
 use conformance::report::console;
-use conformance::run::{Status, judge, reason_to_skip, udp_verdict};
+use conformance::run::{judge, reason_to_skip, udp_verdict};
 use conformance::spec::groups;
 use conformance::udp::Nodes;
 use conformance::verdict::Verdict;
@@ -118,14 +118,8 @@ fn trial(reached: &Arc<Reached>, case: &Arc<Case>, seed: u64) -> Trial {
                 outcome
             }
         };
-        match console::problem(&outcome, seed) {
-            Some(problem) if outcome.status() == Status::Warning => {
-                eprintln!("{problem}");
-                Ok(())
-            }
-            Some(problem) => Err(Failed::from(problem)),
-            None => Ok(()),
-        }
+        // The nodes of this repository also follow every SHOULD.
+        console::problem(&outcome, seed).map_or(Ok(()), |problem| Err(Failed::from(problem)))
     })
     .with_kind(kind)
     .with_ignored_flag(is_skipped)

@@ -8,7 +8,7 @@ import (
 )
 
 // The conformance suite tests itself with broken copies of this node. Each has one text replaced, and
-// this text must still be there (docs/audit.md).
+// this text must still be there (conformance/audit/README.md).
 func TestEachFaultStillReplacesOneTextOfThisNode(t *testing.T) {
 	const faults = "../../conformance/audit/faults.toml"
 	collection, err := os.ReadFile(faults)

@@ -82,6 +82,6 @@ fn runs(adapter: &mut dyn Adapter) -> Verdict {
 }
 
 fn is_run(text: &str) -> bool {
-    let is_allowed = |it: u8| it.is_ascii_alphanumeric() || b"._:-".contains(&it);
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._:-".contains(&byte);
     (11..=36).contains(&text.len()) && text.bytes().all(is_allowed)
 }

@@ -56,6 +56,7 @@ pub(super) fn main(explain: &Explain) -> Result<u8, String> {
         &console::Ticker::default(),
     );
     results.not_run.extend(missing);
+    cases.sort_by_key(|case| !results.outcomes.iter().any(|outcome| outcome.case == case.id));
     for case in &cases {
         let outcomes = results.outcomes.iter().filter(|outcome| outcome.case == case.id);
         let verdicts: Vec<String> = outcomes

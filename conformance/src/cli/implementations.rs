@@ -60,9 +60,9 @@ pub(super) struct ImplementationOptions {
     /// Begin no more cases after that many failures of an implementation [default: 20 over UDP]
     #[arg(long, value_name = "N")]
     max_failures: Option<usize>,
-    /// Run at most N implementations at once, and at most N cases over UDP of each. These cases
-    /// mostly wait, so N can be far above the number of processors. The verdicts are the same for
-    /// every N
+    /// Run at most N implementations at once, never more than one above the number of processors,
+    /// and at most N cases over UDP of each. These cases mostly wait, so N can be large. The
+    /// verdicts are the same for every N
     #[arg(long, value_name = "N", default_value_t = Limits::default().jobs as u64,
         value_parser = value_parser!(u64).range(1..=1024))]
     jobs: u64,
@@ -114,7 +114,7 @@ impl ImplementationOptions {
                 is_shared: false,
             };
         }
-        let mut names: Vec<&str> = selected.iter().map(|it| it.name.as_str()).collect();
+        let mut names: Vec<&str> = selected.iter().map(|node| node.name.as_str()).collect();
         names.sort_unstable();
         if let Some(pair) = names.windows(2).find(|pair| pair[0] == pair[1]) {
             return Err(format!(
@@ -171,7 +171,7 @@ impl ImplementationOptions {
                 let base = base.unwrap_or_else(|| "node".to_owned());
                 let numbered = (2..).map(|number| format!("{base}-{number}"));
                 let mut names = std::iter::once(base.clone()).chain(numbered);
-                let is_free = |name: &String| found.iter().all(|it| it.name != *name);
+                let is_free = |name: &String| found.iter().all(|node| node.name != *name);
                 names.find(is_free).unwrap_or(base.clone())
             });
             found.push(self.given_by(&name, wire, adapter)?);
@@ -214,7 +214,8 @@ impl ImplementationOptions {
                 format!("--target {target}: {error}; expected HOST:PORT, such as 127.0.0.1:9100")
             })?;
             // The suite uses IPv4 on its own host.
-            implementation.target = addresses.find(|it| it.is_ipv4() || !it.ip().is_loopback());
+            implementation.target =
+                addresses.find(|address| address.is_ipv4() || !address.ip().is_loopback());
             if implementation.target.is_none() {
                 return Err(format!(
                     "--target {target}: the suite reaches nodes on its own host over IPv4 only; \
@@ -237,10 +238,10 @@ impl ImplementationOptions {
 
 /// The implementation with that name or in that file.
 fn named(wanted: &str) -> Result<Implementation, String> {
-    if let Some(known) = built_in().into_iter().find(|it| it.name == wanted) {
+    if let Some(known) = built_in().into_iter().find(|node| node.name == wanted) {
         return Ok(known);
     }
-    if let Some(absent) = absent().into_iter().find(|it| it.name == wanted) {
+    if let Some(absent) = absent().into_iter().find(|node| node.name == wanted) {
         return Err(format!("--impl {wanted}: {}", absent.why));
     }
     let path = Path::new(wanted);

@@ -26,6 +26,8 @@ pub(super) struct Observe {
     /// A pcap or pcapng file of tcpdump or Wireshark, also compressed by gzip; `-` reads standard
     /// input
     capture: PathBuf,
+    #[arg(hide = true)]
+    more: Vec<PathBuf>,
     /// Check only datagrams from or to this UDP port (repeatable)
     #[arg(long = "port", value_name = "PORT")]
     ports: Vec<u16>,
@@ -33,12 +35,18 @@ pub(super) struct Observe {
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
     /// `maxPacketSize` of the cluster, in bytes
-    #[arg(long, value_name = "BYTES", default_value_t = parameters::default("maxPacketSize"))]
+    #[arg(long, value_name = "BYTES", default_value_t = parameters::default("maxPacketSize"),
+        value_parser = clap::value_parser!(u64).range(1_150..=65_507))]
     max_packet_size: u64,
 }
 
 pub(super) fn main(options: &Observe) -> Result<u8, String> {
     let path = &options.capture;
+    if !options.more.is_empty() {
+        let files = [path].into_iter().chain(&options.more);
+        let files = Vec::from_iter(files.map(|file| file.display().to_string())).join(" ");
+        return Err(format!("one file at a time: join them with `mergecap -w all.pcapng {files}`"));
+    }
     let in_file = |why: String| format!("{}: {why}", path.display());
     let source: Box<dyn Read> = if path == Path::new("-") {
         Box::new(io::stdin())
@@ -59,10 +67,15 @@ pub(super) fn main(options: &Observe) -> Result<u8, String> {
 
 /// The message never repeats the contents of the file.
 fn read_keys(path: &Path) -> Result<Keyring, String> {
-    let text = std::fs::read_to_string(path)
-        .map_err(|why| format!("--key-file {}: {why}", path.display()))?;
-    Keyring::read(&text).ok_or_else(|| {
-        let expected = "1 to 8 different keys, one per line as 64 hex digits";
-        format!("--key-file {}: no key file; expected {expected}", path.display())
-    })
+    let fault = |why: &str| format!("--key-file {}: {why}", path.display());
+    let bytes = crate::read_bytes(path).map_err(|why| fault(&why.to_string()))?;
+    // Nodes refuse it, too.
+    if bytes.starts_with(&[0xef, 0xbb, 0xbf]) || bytes.contains(&0) {
+        return Err(fault(
+            "it has UTF-16, or begins with a byte-order mark; save it as plain UTF-8",
+        ));
+    }
+    let expected =
+        "not a valid key file; expected 1 to 8 different keys, one per line as 64 hex digits";
+    Keyring::read(&String::from_utf8_lossy(&bytes)).ok_or_else(|| fault(expected))
 }

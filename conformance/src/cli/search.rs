@@ -19,7 +19,7 @@ pub(super) struct SearchOptions {
     /// The adapter of the nodes (`spec adapter`) [default: the nodes of this repository]
     #[arg(long, value_name = "COMMAND", conflicts_with = "mix", value_parser = CommandLine::parse)]
     adapter: Option<CommandLine>,
-    /// The nodes, in turn: rust; in a checkout also java and python [default: all]
+    /// The nodes, in turn, for example rust,java,python [default: all that this program finds]
     #[arg(long, value_delimiter = ',')]
     mix: Vec<String>,
     /// Ends the search
@@ -77,7 +77,7 @@ fn summary(found: &Found, mix: &[String], seed: u64) -> String {
         Some(finding) => format!("number {} broke a promise", finding.number),
     };
     format!(
-        "{} schedules ({}), seed {seed}: {result}\nAfter the last fault, 99 % of the clusters agreed within {}, all within {}\n",
+        "{} schedules ({}), seed {seed}: {result}\nAfter the end of their schedule, 99 % of the clusters agreed within {}, all within {}\n",
         found.schedules,
         mix.join(", "),
         share(99),

@@ -27,6 +27,8 @@ const LAST_WRITES: Micros = Micros::seconds(5);
 const ONE_HOP: usize = 10;
 /// Three hops, each with a `broadcastInterval`.
 const AT_ONCE: Micros = Micros::millis(200);
+/// Heartbeats can come too late by chance, but not so often in a row.
+const DETOURS: usize = 4;
 /// Clocks and timers may differ by this much from the true time, in milliseconds.
 const MARGIN: u64 = 10_000;
 
@@ -49,6 +51,8 @@ pub enum Promise {
     Registered,
     /// News spreads at once.
     Spread,
+    /// Signs of life take a detour.
+    Detour,
 }
 
 impl Promise {
@@ -79,6 +83,10 @@ impl Promise {
             Self::Spread => {
                 ("MGP1-DIS-003", "in a calm cluster, a write reaches nearly all nodes at once")
             }
+            Self::Detour => (
+                "MGP1-LIV-011",
+                "two nodes whose link breaks stay members while a third one reaches both",
+            ),
         }
     }
 }
@@ -192,8 +200,9 @@ impl Ledger {
             others.push(held(cluster, other)?);
         }
         for (key, entry) in all {
-            let is_held = |it: &Held| it.get(&key).is_some_and(|it| covers(it, &entry, &key));
-            let is_known = self.lost.get(&key).is_some_and(|it| covers(it, &entry, &key));
+            let is_held =
+                |entries: &Held| entries.get(&key).is_some_and(|held| covers(held, &entry, &key));
+            let is_known = self.lost.get(&key).is_some_and(|held| covers(held, &entry, &key));
             if !is_known && !others.iter().any(is_held) {
                 self.lost.insert(key, entry);
             }
@@ -235,7 +244,8 @@ impl Ledger {
     /// Looks at what the nodes reported since the last call.
     pub(super) fn look(&mut self, cluster: &mut Cluster<'_>, rules: &Rules) -> Result<(), Stop> {
         let new = cluster.reports[self.seen..].iter();
-        let ready = new.filter(|it| it.event["event"] == "synchronized").map(|it| it.node);
+        let ready =
+            new.filter(|report| report.event["event"] == "synchronized").map(|report| report.node);
         let ready: Vec<usize> = ready.collect();
         self.seen = cluster.reports.len();
         for node in ready {
@@ -249,10 +259,11 @@ impl Ledger {
             }
             let (held, wall) = (held(cluster, node)?, cluster.wall());
             // With a wrong clock, others may have written an entry again, with a smaller timestamp.
-            let has =
-                |it: &Entry, entry: &Entry, key: &str| rules.is_skewed() || covers(it, entry, key);
+            let has = |held: &Entry, entry: &Entry, key: &str| {
+                rules.is_skewed() || covers(held, entry, key)
+            };
             let lacks = |(key, entry): &(&String, &Entry)| {
-                !held.get(*key).is_some_and(|it| has(it, entry, key))
+                !held.get(*key).is_some_and(|held| has(held, entry, key))
                     && !rules.may_expire(entry, wall)
                     // Two wrong clocks can differ by more than `maxFutureSkew`.
                     && entry.timestamp <= wall + MARGIN
@@ -265,17 +276,17 @@ impl Ledger {
         }
         for departure in std::mem::take(&mut cluster.departures) {
             let others = running(cluster);
-            let is_last = |it: &&Accepted| {
-                it.node == departure.node && cluster.now().since(it.at) < LAST_WRITES
+            let is_last = |accepted: &&Accepted| {
+                accepted.node == departure.node && cluster.now().since(accepted.at) < LAST_WRITES
             };
             let is_large = self.writes.iter().filter(is_last).count() > ONE_DATAGRAM;
             let is_calm = (rules.loses_nothing || !is_large)
                 && departure.told_at >= self.unsettled_until
                 && !cluster.is_separated()
                 && others.len() + 1 == cluster.nodes().len()
-                && others.iter().all(|it| {
-                    let node = &cluster.nodes()[*it];
-                    node.is_up() && node.is_synchronized && !cluster.is_stopping(*it)
+                && others.iter().all(|number| {
+                    let node = &cluster.nodes()[*number];
+                    node.is_up() && node.is_synchronized && !cluster.is_stopping(*number)
                 });
             if !is_calm {
                 self.loses(cluster, departure.node, read(&departure.entries))?;
@@ -323,10 +334,39 @@ impl Ledger {
         if !rules.has_twins {
             self.judge_registrations(cluster, rules, &held)?;
         }
-        if cluster.nodes().len() > ONE_HOP && rules.loses_nothing {
+        if cluster.nodes().len() > ONE_HOP && rules.is_swift {
             self.judge_spread(cluster, first)?;
         }
+        if let [a, b, c] = running(cluster)[..]
+            && rules.is_swift
+            && cluster.nodes().iter().all(|node| node.is_up())
+        {
+            for link in [[a, b], [a, c], [b, c]] {
+                self.judge_detour(cluster, link)?;
+            }
+        }
         Ok(self.broken)
+    }
+
+    /// Breaks a link. Only then do nodes depend on heartbeats, and on the clock of their sender.
+    fn judge_detour(&mut self, cluster: &mut Cluster<'_>, [a, b]: [usize; 2]) -> Result<(), Stop> {
+        let time = cluster.detection_time();
+        for _ in 0..DETOURS {
+            let seen = cluster.reports.len();
+            cluster.network().cut(&[a], &[b]);
+            cluster.network().cut(&[b], &[a]);
+            cluster.run(time)?;
+            cluster.network().heal(&[a], &[b]);
+            cluster.network().heal(&[b], &[a]);
+            if cluster.reports.drain(seen..).all(|report| report.event["to"] != "DEAD") {
+                return Ok(());
+            }
+            cluster.run(time)?;
+        }
+        let [a, b] = [a, b].map(|node| &cluster.nodes()[node].id);
+        let what = format!("without the link between {a} and {b}, a member is called DEAD");
+        self.breaks(cluster, Promise::Detour, what);
+        Ok(())
     }
 
     fn judge_spread(&mut self, cluster: &mut Cluster<'_>, writer: usize) -> Result<(), Stop> {
@@ -355,7 +395,7 @@ impl Ledger {
         let mut found: BTreeMap<&str, (Promise, String)> = BTreeMap::new();
         for Accepted { key, entry, node, start, at } in &self.writes {
             let (now, lost) = (held.get(key), self.lost.get(key));
-            if now.into_iter().chain(lost).any(|it| covers(it, entry, key)) {
+            if now.into_iter().chain(lost).any(|held| covers(held, entry, key)) {
                 continue;
             }
             let has_expired = rules.may_expire(newest[key.as_str()], cluster.wall());
@@ -371,7 +411,7 @@ impl Ledger {
                 _ if has_expired || is_gone => continue,
                 _ => Promise::Kept,
             };
-            let now = now.map_or("nothing".to_owned(), |it| it.canonical(key));
+            let now = now.map_or("nothing".to_owned(), |held| held.canonical(key));
             let id = &cluster.nodes()[*node].id;
             let what = format!("{id} accepted {} at {at}; now {now}", entry.canonical(key));
             found.insert(key, (promise, what));
@@ -390,15 +430,15 @@ impl Ledger {
     ) -> Result<(), Stop> {
         let mut found = Vec::new();
         for (key, entry) in held.iter().filter(|(_, it)| it.registered) {
-            let is_same = |it: &&Accepted| {
-                let (id, value) = (&it.entry.source_node, &it.entry.value);
-                it.key == *key && *id == entry.source_node && *value == entry.value
+            let is_same = |accepted: &&Accepted| {
+                let (id, value) = (&accepted.entry.source_node, &accepted.entry.value);
+                accepted.key == *key && *id == entry.source_node && *value == entry.value
             };
             let of = self.writes.iter().rev().find(is_same);
-            if of.is_some_and(|it| !cluster.nodes()[it.node].is_up()) {
+            if of.is_some_and(|accepted| !cluster.nodes()[accepted.node].is_up()) {
                 continue;
             }
-            if of.is_none_or(|it| it.start != cluster.nodes()[it.node].starts) {
+            if of.is_none_or(|accepted| accepted.start != cluster.nodes()[accepted.node].starts) {
                 // A full list drops the tombstone that replaces it.
                 if !rules.is_limited {
                     found.push(format!("{} of an earlier start", entry.canonical(key)));
@@ -423,10 +463,12 @@ impl Ledger {
                 continue;
             }
             let now = held.get(key);
-            let is_own = now.is_some_and(|it| it.registered && it.value == write.entry.value);
+            let is_own = now.is_some_and(|held| held.registered && held.value == write.entry.value);
             // Another node replaced or deleted it, and the tombstone may have expired.
-            let others = self.writes.iter().filter(|it| it.node != node && it.key == key);
-            let is_replaced = others.clone().any(|it| covers(&it.entry, &write.entry, key));
+            let others =
+                self.writes.iter().filter(|accepted| accepted.node != node && accepted.key == key);
+            let is_replaced =
+                others.clone().any(|accepted| covers(&accepted.entry, &write.entry, key));
             // A node that was away renews its own registration, over this one.
             let is_renewed = rules.has_absences
                 && now.is_some_and(|now| {
@@ -438,7 +480,7 @@ impl Ledger {
                     })
                 });
             if !is_own && !is_replaced && !is_renewed {
-                let now = now.map_or("nothing".to_owned(), |it| it.canonical(key));
+                let now = now.map_or("nothing".to_owned(), |held| held.canonical(key));
                 found.push(format!("{} is lost; now {now}", write.entry.canonical(key)));
             }
         }
@@ -456,7 +498,7 @@ pub(super) struct Rules {
     pub(super) is_limited: bool,
     /// Whether two nodes have one id.
     pub(super) has_twins: bool,
-    /// Whether nodes went for good before all had joined.
+    /// Whether the seeds of a node went for good before it had joined.
     pub(super) has_lost_seeds: bool,
     /// Whether nodes are paused or separated.
     pub(super) has_absences: bool,
@@ -464,6 +506,8 @@ pub(super) struct Rules {
     pub(super) is_ordered: bool,
     /// Whether all datagrams arrive.
     pub(super) loses_nothing: bool,
+    /// Whether the network and the parameters let news take several hops in time.
+    pub(super) is_swift: bool,
     /// Whether faults last so long that tombstones expire meanwhile.
     pub(super) has_long_faults: bool,
     /// By how much clocks are wrong at most, in milliseconds.

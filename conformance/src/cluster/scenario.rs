@@ -1,5 +1,6 @@
 //! Scenario files: a cluster, events, and results (docs/scenarios.md).
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::Path;
 
@@ -11,13 +12,16 @@ use simulation::time::Micros;
 
 use super::promises::{Broken, Ledger, Rules};
 use super::steps::steps;
-use super::{Cluster, Report, Setup};
+use super::{Cluster, Report, SEEDS, Setup};
 use crate::driver::Stop;
 use crate::implementation::Adapter;
 use crate::spec::parameters;
 
 /// Seconds after the end of a scenario in which the nodes must agree.
 const AGREE_WITHIN: u64 = 120;
+
+/// The name that `toml` gives to a date for other formats.
+const TOML_DATE: &str = "$__toml_private_datetime";
 
 /// Writes a time as scenario files have it.
 fn as_text<S: Serializer>(time: &Micros, serializer: S) -> Result<S::Ok, S::Error> {
@@ -163,6 +167,16 @@ impl ScenarioEvent {
         }
         match &self.write {
             Some(write) if write.key.is_empty() => Err("its key is empty".to_owned()),
+            Some(Write { keys: Some(0), .. }) => Err("it writes 0 `keys`".to_owned()),
+            // Dates and infinite numbers of TOML.
+            Some(Write { value: Some(value), .. })
+                if value.is_null() || value.get(TOML_DATE).is_some() =>
+            {
+                Err("JSON has no such value; write it in quotes".to_owned())
+            }
+            Some(_) if self.at == Micros::ZERO => {
+                Err("it writes before any node runs; add a time such as `at = \"2s\"`".to_owned())
+            }
             _ => Ok(()),
         }
     }
@@ -183,6 +197,8 @@ pub struct ScenarioResult {
     joined: Option<Micros>,
     /// How long each write took to reach all nodes.
     writes: Vec<Option<Micros>>,
+    /// Why some of them did not happen, one line each.
+    missed: Vec<String>,
     /// How long after the end all nodes had the same entries.
     agreed: Option<Micros>,
     wrong_deaths: usize,
@@ -197,14 +213,12 @@ impl Scenario {
     /// Reads a JSON file (`.json`) or a TOML file.
     pub fn read(file: &Path) -> Result<Self, String> {
         let fault = |error: &dyn fmt::Display| format!("{}: {error}", file.display());
-        let text = std::fs::read_to_string(file).map_err(|error| fault(&error))?;
-        // Some editors write a byte-order mark.
-        let text = text.trim_start_matches('\u{feff}');
-        let is_json = file.extension().is_some_and(|extension| extension == "json");
+        let text = crate::read_text(file).map_err(|error| fault(&error))?;
+        let is_json = file.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("json"));
         let scenario: Self = if is_json {
-            serde_json::from_str(text).map_err(|error| fault(&error))?
+            serde_json::from_str(&text).map_err(|error| fault(&error))?
         } else {
-            toml::from_str(text).map_err(|error| fault(&error))?
+            toml::from_str(&text).map_err(|error| fault(&error))?
         };
         scenario.check().map_err(|why| fault(&why))?;
         Ok(scenario)
@@ -215,10 +229,21 @@ impl Scenario {
         if self.nodes == 0 || self.mix.is_empty() {
             return Err("`nodes` and `mix` must not be empty".to_owned());
         }
+        if self.duration == Micros(0) {
+            return Err("`duration` is 0; write a time such as \"30s\"".to_owned());
+        }
         for (name, share) in [("loss", self.loss), ("duplicate", self.duplicate)] {
             if !(0.0..1.0).contains(&share) {
                 return Err(format!("`{name}` is {share}; it must be from 0 to below 1"));
             }
+        }
+        let is_known =
+            |name: &str| parameters::all().iter().any(|parameter| parameter.name == name);
+        let mut numbers = self.parameters.iter().filter(|(_, value)| value.is_number());
+        if let Some((name, _)) = numbers.find(|(name, _)| !is_known(name)) {
+            return Err(format!(
+                "there is no parameter `{name}`; see `mumbai-conformance spec 11`"
+            ));
         }
         for (number, event) in self.events.iter().enumerate() {
             event.check(self.duration).map_err(|why| format!("event {}: {why}", number + 1))?;
@@ -256,6 +281,10 @@ impl Scenario {
         let mut setup = Setup::new(self.nodes, self.seed);
         setup.link =
             Link { latency, loss: probability(self.loss), duplicate: probability(self.duplicate) };
+        if !is_checked {
+            // What fits without compression also fits with it, so the nodes say the same, sooner.
+            setup = setup.with("compressionThreshold", 1_100);
+        }
         setup.config.extend(self.parameters.clone());
         (setup.is_checked, setup.in_order) = (is_checked, self.in_order);
         let mut cluster = Cluster::new(adapter, setup)?;
@@ -264,7 +293,13 @@ impl Scenario {
         {
             last.id.clone_from(&first.id);
         }
-        let mut run = Run { joined: None, ledger: Ledger::default(), rules: self.rules() };
+        let mut run = Run {
+            joined: None,
+            gone: BTreeSet::new(),
+            ledger: Ledger::default(),
+            rules: self.rules(),
+            missed: Vec::new(),
+        };
         let mut steps: Vec<(Micros, bool, &ScenarioEvent)> = Vec::new();
         for event in &self.events {
             steps.push((event.at, true, event));
@@ -290,12 +325,13 @@ impl Scenario {
         let writes = self.events.iter().filter_map(|event| Some((event.at, event.write.as_ref()?)));
         let writes = writes.map(|(at, write)| cluster.spread(at, write.node, &write.key)).collect();
         let wrong_deaths = cluster.wrong_deaths.len();
-        let Run { joined, ledger, rules } = run;
+        let Run { joined, ledger, rules, missed, .. } = run;
         let broken = ledger.judge(&mut cluster, &rules, agreed.is_some())?;
         Ok(ScenarioResult {
             scenario: self.clone(),
             joined,
             writes,
+            missed,
             agreed,
             wrong_deaths,
             bytes,
@@ -311,15 +347,28 @@ impl Scenario {
         let retention = retention.unwrap_or_else(|| parameters::default("tombstoneRetention"));
         let steps = self.events.iter().filter_map(|event| event.clock);
         let clock_error: u64 = steps.map(|step| step.by_ms.unsigned_abs()).sum();
-        let faults = self.events.iter().filter_map(|it| Some(it.until?.since(it.at).as_millis()));
+        let faults =
+            self.events.iter().filter_map(|event| Some(event.until?.since(event.at).as_millis()));
         let long = faults.sum::<u64>() + clock_error + 30_000;
+        let writes = self.events.iter().filter_map(|event| event.write.as_ref());
+        let keys: BTreeSet<String> = writes.flat_map(Write::keys).collect();
         Rules {
-            is_limited: parameter("maxEntries").or(parameter("maxTombstones")).is_some(),
+            is_limited: ["maxEntries", "maxTombstones"]
+                .into_iter()
+                .filter_map(parameter)
+                .any(|limit| keys.len() as u64 > limit),
             has_twins: self.twins,
             has_lost_seeds: false,
-            has_absences: self.events.iter().any(|it| !it.cut.is_empty() || !it.pause.is_empty()),
+            has_absences: self
+                .events
+                .iter()
+                .any(|event| !event.cut.is_empty() || !event.pause.is_empty()),
             is_ordered: self.in_order,
             loses_nothing: self.loss == 0.0,
+            is_swift: self.loss == 0.0
+                && self.latency <= Micros::millis(30)
+                && self.parameters.keys().all(|name| name == "fanout")
+                && self.events.iter().all(|event| event.cut.is_empty() || event.until.is_some()),
             has_long_faults: long > retention,
             clock_error,
             retention,
@@ -331,8 +380,11 @@ impl Scenario {
 struct Run {
     /// When all nodes had first joined.
     joined: Option<Micros>,
+    /// The nodes that never start again.
+    gone: BTreeSet<usize>,
     ledger: Ledger,
     rules: Rules,
+    missed: Vec<String>,
 }
 
 impl Run {
@@ -353,9 +405,13 @@ impl Run {
             cluster.separate(&event.cut);
         }
         event.pause.iter().for_each(|node| cluster.pause(*node));
+        if event.until.is_none() {
+            self.gone.extend(event.kill.iter().chain(&event.leave));
+        }
         // The others may not have learned of each other yet.
         self.rules.has_lost_seeds |= !event.kill.is_empty()
             && event.until.is_none()
+            && (0..SEEDS).all(|seed| self.gone.contains(&seed))
             && (self.joined.is_none()
                 || cluster.was_disturbed_since(cluster.detection_time(), usize::MAX));
         for node in &event.kill {
@@ -370,6 +426,9 @@ impl Run {
         let mut accepted = Vec::new();
         for key in write.keys() {
             if !cluster.nodes()[write.node].is_up() {
+                let (node, at) = (write.node, event.at);
+                self.missed
+                    .push(format!("node {node} did not write {key:?}: it did not run at {at}"));
                 return Ok(());
             }
             let refused = match &write.value {
@@ -379,7 +438,12 @@ impl Run {
                 }
                 None => cluster.command(write.node, "delete", json!({"key": key}))?,
             };
-            accepted.extend(refused.is_none().then_some(key));
+            match refused {
+                Some(why) => {
+                    self.missed.push(format!("node {} refused {key:?}: {why}", write.node))
+                }
+                None => accepted.push(key),
+            }
         }
         self.ledger.wrote(cluster, write.node, accepted)
     }
@@ -398,6 +462,9 @@ impl Run {
             }
             self.ledger.starts(cluster, *node)?;
             cluster.start(*node)?;
+            // A node that starts knows nothing but its seeds.
+            let mut seeds = (0..SEEDS).filter(|seed| seed != node);
+            self.rules.has_lost_seeds |= seeds.all(|seed| self.gone.contains(&seed));
         }
         Ok(())
     }
@@ -433,13 +500,13 @@ impl fmt::Display for ScenarioResult {
             self.writes.iter().flatten().map(|time| time.as_seconds() * 1e3).collect();
         if !self.writes.is_empty() {
             write!(f, "  writes everywhere   {} of {}", times.len(), self.writes.len())?;
-            let mean = times.iter().sum::<f64>() / times.len().max(1) as f64;
-            writeln!(
-                f,
-                ", in {mean:.0} ms, {:.0} at most",
-                times.iter().fold(0.0, |a: f64, b| a.max(*b))
-            )?;
+            if let Some(most) = times.iter().copied().reduce(f64::max) {
+                let mean = times.iter().sum::<f64>() / times.len() as f64;
+                write!(f, ", in {mean:.0} ms, {most:.0} at most")?;
+            }
+            writeln!(f)?;
         }
+        self.missed.iter().try_for_each(|missed| writeln!(f, "  {missed}"))?;
         let rate = self.bytes as f64 / *nodes as f64 / duration.as_seconds();
         writeln!(f, "  traffic             {rate:.0} bytes per node and second")?;
         writeln!(f, "  live members DEAD   {}", self.wrong_deaths)?;
@@ -460,8 +527,51 @@ mod tests {
         assert!(error.to_string().contains("unknown field `kil`"), "{error}");
         let error = toml::from_str::<Scenario>("duration = \"5 weeks\"").unwrap_err();
         assert!(error.to_string().contains("line 1"), "{error}");
+        let scenario: Scenario = toml::from_str("duration = \"0s\"").unwrap();
+        assert!(scenario.check().unwrap_err().starts_with("`duration` is 0"));
         let scenario: Scenario =
             serde_json::from_value(json!({"events": [{"kill": [7]}]})).unwrap();
         assert_eq!(scenario.check().unwrap_err(), "an event names node 7; there are 0 to 4");
+    }
+
+    fn read(name: &str, bytes: &[u8]) -> Result<Scenario, String> {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join(name);
+        std::fs::write(&file, bytes).unwrap();
+        Scenario::read(&file)
+    }
+
+    #[test]
+    fn a_file_is_read_as_people_and_windows_save_it() {
+        let utf_16: Vec<u8> =
+            "\u{feff}nodes = 3\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for (name, bytes) in [
+            ("a.toml", &b"nodes = 3"[..]),
+            ("a.TOML", b"\xef\xbb\xbfnodes = 3\r\n"),
+            ("a.toml", &utf_16),
+            ("a.JSON", br#"{"nodes": 3}"#),
+        ] {
+            assert_eq!(read(name, bytes).map(|scenario| scenario.nodes), Ok(3), "{name}");
+        }
+    }
+
+    #[test]
+    fn what_could_not_happen_is_refused() {
+        let event = |write: &str| {
+            format!("[[events]]\nat = '1s'\nwrite = {{ node = 0, key = 'k', {write} }}")
+        };
+        for (text, why) in [
+            (event("value = 2026-12-23"), "event 1: JSON has no such value"),
+            (event("value = inf"), "event 1: JSON has no such value"),
+            (event("value = 1, keys = 0"), "event 1: it writes 0 `keys`"),
+            (
+                event("value = 1").replace("at = '1s'", ""),
+                "event 1: it writes before any node runs",
+            ),
+            ("parameters = { fanOut = 4 }".to_owned(), "there is no parameter `fanOut`"),
+        ] {
+            let fault = read("a.toml", text.as_bytes()).unwrap_err();
+            assert!(fault.contains(why), "{fault}");
+        }
     }
 }

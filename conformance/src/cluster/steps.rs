@@ -14,7 +14,10 @@ pub(super) fn steps(events: &[ScenarioEvent], reports: &[Report], ids: &[String]
         let mut add = |what: String, end: &str| {
             steps.push((event.at, what.clone()));
             steps.extend(
-                event.until.filter(|_| !end.is_empty()).map(|it| (it, format!("{what}: {end}"))),
+                event
+                    .until
+                    .filter(|_| !end.is_empty())
+                    .map(|until| (until, format!("{what}: {end}"))),
             );
         };
         for (nodes, what, end) in [

@@ -78,7 +78,6 @@ pub fn java_jar(jdk: &Jdk) -> Result<PathBuf, BuildError> {
         maven.env("JAVA_HOME", &jdk.home);
     }
     run(maven, "mvn package in java-node", |e| BuildError::NoMaven(e.to_string()))?;
-    remove_class_archives(&target)?;
     std::fs::write(&stamp, sources).map_err(|e| io(&stamp, &e))?;
     Ok(jar)
 }
@@ -91,17 +90,6 @@ pub(super) fn lock_java() -> Result<File, BuildError> {
     let lock = File::create(&path).map_err(|e| io(&path, &e))?;
     lock.lock().map_err(|e| io(&path, &e))?;
     Ok(lock)
-}
-
-/// Each archive belongs to one jar.
-fn remove_class_archives(target: &Path) -> Result<(), BuildError> {
-    for entry in std::fs::read_dir(target).map_err(|e| io(target, &e))? {
-        let path = entry.map_err(|e| io(target, &e))?.path();
-        if path.extension().is_some_and(|extension| extension == "jsa") {
-            std::fs::remove_file(&path).map_err(|e| io(&path, &e))?;
-        }
-    }
-    Ok(())
 }
 
 /// Builds the Rust node in the profile of this suite, and returns the path of its binary.

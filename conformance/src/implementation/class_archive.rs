@@ -1,5 +1,5 @@
 //! A class-data archive of the Java node. It halves the processor time of each start, and a run
-//! starts about a hundred nodes.
+//! starts dozens of nodes.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -8,6 +8,7 @@ use super::{Launcher, Limits, NodeSettings, SetupClock};
 use crate::implementation::build;
 use crate::implementation::command::CommandLine;
 use crate::implementation::jdk::Jdk;
+use crate::implementation::node::key_file::KeyFile;
 use crate::implementation::node::process::ProcessLauncher;
 
 /// Time limit for the node to leave and write the archive.
@@ -19,7 +20,9 @@ pub fn of(jdk: &Jdk, jar: &Path, node: &CommandLine) -> Option<PathBuf> {
     let _lock = build::lock_java().ok()?;
     let version = jdk.release("JAVA_VERSION").unwrap_or_default();
     let archive = jar.with_file_name(format!("classes-{version}.jsa"));
-    if archive.is_file() {
+    let modified = |path: &Path| path.metadata().and_then(|data| data.modified()).ok();
+    // Java ignores the archive of an earlier jar. The adapter's jar refers to that of the node.
+    if modified(&archive) > modified(jar).max(modified(&jar.with_file_name("mumbai-gossip.jar"))) {
         return Some(archive);
     }
     let unfinished = archive.with_extension("unfinished");
@@ -31,7 +34,9 @@ pub fn of(jdk: &Jdk, jar: &Path, node: &CommandLine) -> Option<PathBuf> {
         SetupClock::default(),
     )
     .ok()?;
-    let mut node = launcher.launch(&NodeSettings::default()).ok()?;
+    // With keys, it also loads the ciphers, which take as long as the rest.
+    let settings = NodeSettings { key_file: Some(KeyFile::new(&[0])), ..NodeSettings::default() };
+    let mut node = launcher.launch(&settings).ok()?;
     node.terminate(WRITE_TIMEOUT)?;
     std::fs::rename(unfinished, &archive).ok()?;
     Some(archive)

@@ -61,7 +61,7 @@ impl fmt::Display for Mistake {
 /// Reads an implementation file.
 pub fn read(path: &Path) -> Result<Implementation, Mistake> {
     let shown = path.display().to_string();
-    let text = std::fs::read_to_string(path).map_err(|error| Mistake {
+    let text = crate::read_text(path).map_err(|error| Mistake {
         file: shown.clone(),
         line: None,
         what: format!("{error}; `mumbai-conformance init {}` writes one", quote(&shown)),

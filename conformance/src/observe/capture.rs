@@ -1,24 +1,37 @@
 //! Reads the UDP datagrams in a packet capture: pcap or pcapng, as tcpdump and Wireshark write it.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{Chain, Cursor, Read};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use etherparse::{EtherType, IpNumber, LaxNetSlice, LaxSlicedPacket, UdpSlice};
 use flate2::read::MultiGzDecoder;
 use pcap_file::DataLink;
-use pcap_file::pcap::PcapReader;
+use pcap_file::pcap::{PcapHeader, PcapReader};
 use pcap_file::pcapng::PcapNgReader;
 use pcap_file::pcapng::blocks::block_common::Block;
 
+use super::packet::{self, Packet, Unread};
+use super::{Content, content};
 use crate::oracle::sealed::{self, Keyring};
 
-/// The first two bytes of a gzip file.
-const GZIP: [u8; 2] = [0x1F, 0x8B];
-/// The first four bytes of a pcapng file.
-const PCAPNG: [u8; 4] = [0x0A, 0x0D, 0x0D, 0x0A];
+/// How a gzip file begins.
+const GZIP: &[u8] = &[0x1F, 0x8B];
+/// How a pcapng file begins.
+const PCAPNG: &[u8] = &[0x0A, 0x0D, 0x0D, 0x0A];
+/// How a pcap file begins, as a number.
+const PCAP: u64 = 0xA1B2_C3D4;
+/// How other compressed files begin, and the program that unpacks them.
+const PACKED: [(&[u8], &str, &str); 5] = [
+    (&[0x28, 0xB5, 0x2F, 0xFD], "zstd", "zstd -d"),
+    (&[0xFD, b'7', b'z', b'X'], "xz", "xz -d"),
+    (&[0x04, 0x22, 0x4D, 0x18], "lz4", "lz4 -d"),
+    (b"BZh", "bzip2", "bzip2 -d"),
+    (b"PK\x03\x04", "zip", "unzip"),
+];
+/// Bytes of datagrams after which those of other protocols are dropped for the first time.
+const MAX_BYTES: usize = 32 << 20;
 /// A capture on several interfaces has the copies of a datagram within this time.
 const COPY_WINDOW: Duration = Duration::from_secs(1);
 
@@ -76,6 +89,12 @@ pub struct Capture {
     pub truncated: Omitted,
     /// Packets of a link type that this reader does not know.
     pub unknown_links: Omitted,
+    /// The name of that link type.
+    pub unknown_link: String,
+    /// Packets without a UDP datagram, by the name of their protocol.
+    pub other_packets: BTreeMap<String, u64>,
+    /// Datagrams of other protocols that were dropped to save memory.
+    pub dropped: Omitted,
     /// Sealed datagrams for which no key was given.
     pub sealed: Omitted,
     /// Whether keys were given.
@@ -94,30 +113,41 @@ impl Capture {
     ///
     /// # Errors
     /// Why this is not a capture, in one line.
-    pub fn read(mut source: impl Read, ports: &[u16]) -> Result<Self, String> {
-        let mut magic = Vec::new();
-        source.by_ref().take(2).read_to_end(&mut magic).map_err(|e| e.to_string())?;
-        let is_compressed = magic == GZIP;
-        let source = Cursor::new(magic).chain(source);
-        match is_compressed {
+    pub fn read(source: impl Read, ports: &[u16]) -> Result<Self, String> {
+        let (magic, source) = peek(source)?;
+        match magic.starts_with(GZIP) {
             true => Self::read_plain(MultiGzDecoder::new(source), ports),
             false => Self::read_plain(source, ports),
         }
     }
 
-    fn read_plain(mut source: impl Read, ports: &[u16]) -> Result<Self, String> {
-        let mut magic = Vec::new();
-        source.by_ref().take(4).read_to_end(&mut magic).map_err(|e| e.to_string())?;
-        let is_pcapng = magic == PCAPNG;
-        let source = Cursor::new(magic).chain(source);
-        let mut reader = CaptureReader { capture: Self::default(), ports, seen: HashMap::new() };
-        let end = if is_pcapng { reader.read_pcapng(source) } else { reader.read_pcap(source) };
+    fn read_plain(source: impl Read, ports: &[u16]) -> Result<Self, String> {
+        let (magic, source) = peek(source)?;
+        if let Some((_, name, command)) = PACKED.iter().find(|format| magic.starts_with(format.0)) {
+            return Err(format!("compressed by {name}: unpack it with `{command}`"));
+        }
+        let mut reader = CaptureReader {
+            capture: Self::default(),
+            ports,
+            seen: HashMap::new(),
+            bytes: 0,
+            max_bytes: MAX_BYTES,
+        };
+        let end = match magic == PCAPNG {
+            true => reader.read_pcapng(source),
+            false => reader.read_pcap(source),
+        };
         let mut capture = reader.capture;
         match end {
             Err(why) if capture.packets == 0 => {
-                return Err(format!("no pcap or pcapng file: {why}; `tcpdump -w` writes one"));
+                return Err(format!("not a pcap or pcapng file: {why}; `tcpdump -w` writes one"));
             }
             end => capture.broken_end = end.err(),
+        }
+        // What broke the file can be in the packet before.
+        if capture.broken_end.is_some() {
+            let last = capture.packets;
+            capture.datagrams.pop_if(|datagram| datagram.number == last);
         }
         // Captures on several interfaces are not always in order.
         capture.datagrams.sort_by_key(|datagram| datagram.at);
@@ -148,19 +178,38 @@ impl Capture {
     }
 }
 
+/// The first four bytes, and everything with them.
+fn peek<R: Read>(mut source: R) -> Result<(Vec<u8>, CaptureStream<R>), String> {
+    let mut magic = Vec::new();
+    source.by_ref().take(4).read_to_end(&mut magic).map_err(|e| e.to_string())?;
+    Ok((magic.clone(), Cursor::new(magic).chain(source)))
+}
+
 struct CaptureReader<'a> {
     capture: Capture,
     ports: &'a [u16],
     /// The place of the last datagram with this hash of what copies have in common.
     seen: HashMap<u64, usize>,
+    /// The memory that the datagrams need.
+    bytes: usize,
+    /// When to look for datagrams that nobody needs.
+    max_bytes: usize,
 }
 
 impl CaptureReader<'_> {
     fn read_pcap<R: Read>(&mut self, source: CaptureStream<R>) -> Result<(), String> {
         let mut reader = PcapReader::new(source).map_err(|e| text_of(&e))?;
-        let link = reader.header().datalink;
-        while let Some(packet) = reader.next_packet() {
+        let PcapHeader { datalink: link, ts_resolution, .. } = reader.header();
+        while let Some(packet) = reader.next_raw_packet() {
             let packet = packet.map_err(|e| text_of(&e))?;
+            // Some programs write 0 as the greatest length, or a smaller one than they use.
+            let packet = packet.try_into_pcap_packet(ts_resolution, u32::MAX);
+            let packet = packet.map_err(|e| text_of(&e))?;
+            if packet.data().is_empty() && packet.timestamp().as_secs() == PCAP {
+                return Err(
+                    "another capture begins there; join captures with `mergecap`".to_owned()
+                );
+            }
             self.add(link, packet.timestamp(), packet.orig_len(), packet.data());
         }
         Ok(())
@@ -195,49 +244,28 @@ impl CaptureReader<'_> {
             capture.start = at;
         }
         capture.end = capture.end.max(at);
-        let packet = match link {
-            DataLink::ETHERNET => LaxSlicedPacket::from_ethernet(data).ok(),
-            DataLink::LINUX_SLL => after_header(data, 16, 14),
-            DataLink::LINUX_SLL2 => after_header(data, 20, 0),
-            // Four bytes name the address family, differently on each system.
-            DataLink::NULL | DataLink::LOOP => {
-                data.get(4..).and_then(|ip| LaxSlicedPacket::from_ip(ip).ok())
+        let Packet { from, to, id, payload, is_cut } = match packet::read(link, data) {
+            Ok(packet) => packet,
+            Err(Unread::Link(link)) => {
+                capture.unknown_link = format!("{link:?}");
+                return capture.unknown_links.add(number);
             }
-            DataLink::RAW | DataLink::IPV4 | DataLink::IPV6 => LaxSlicedPacket::from_ip(data).ok(),
-            _ => return capture.unknown_links.add(number),
-        };
-        let Some(net) = packet.and_then(|packet| packet.net) else { return };
-        let (source, destination, id) = match &net {
-            LaxNetSlice::Ipv4(ip) => {
-                let header = ip.header();
-                let id = header.identification();
-                (header.source_addr().into(), header.destination_addr().into(), id)
+            Err(Unread::Fragment) => return capture.fragments.add(number),
+            Err(Unread::Cut) => return capture.truncated.add(number),
+            Err(Unread::Protocol(name)) => {
+                *capture.other_packets.entry(name).or_default() += 1;
+                return;
             }
-            LaxNetSlice::Ipv6(ip) => {
-                (ip.header().source_addr().into(), ip.header().destination_addr().into(), 0)
-            }
-            LaxNetSlice::Arp(_) => return,
         };
-        let Some(ip) = net.ip_payload_ref().filter(|ip| ip.ip_number == IpNumber::UDP) else {
-            return;
-        };
-        if ip.fragmented {
-            return capture.fragments.add(number);
-        }
-        let Ok(udp) = UdpSlice::from_slice_lax(ip.payload) else {
-            return capture.truncated.add(number);
-        };
-        let ports = [udp.source_port(), udp.destination_port()];
-        if !self.ports.is_empty() && !ports.iter().any(|port| self.ports.contains(port)) {
-            *capture.other_ports.entry(udp.destination_port()).or_default() += 1;
+        if !self.ports.is_empty()
+            && ![from, to].iter().any(|address| self.ports.contains(&address.port()))
+        {
+            *capture.other_ports.entry(to.port()).or_default() += 1;
             return;
         }
-        if ip.incomplete || length as usize > data.len() {
+        if is_cut || length as usize > data.len() {
             return capture.truncated.add(number);
         }
-        let [from, to] =
-            [SocketAddr::new(source, ports[0]), SocketAddr::new(destination, ports[1])];
-        let payload = udp.payload();
         let identity = identity(id, from, to, payload);
         if let Some(place) = self.seen.get(&identity)
             && at.abs_diff(capture.datagrams[*place].at) < COPY_WINDOW
@@ -255,13 +283,37 @@ impl CaptureReader<'_> {
             payload: payload.to_vec(),
             copies: 0,
         });
+        self.bytes += payload.len() + size_of::<Datagram>();
+        if self.bytes > self.max_bytes {
+            self.drop_others();
+        }
     }
-}
 
-/// A packet after a Linux cooked header, which has the EtherType at an offset.
-fn after_header(data: &[u8], length: usize, offset: usize) -> Option<LaxSlicedPacket<'_>> {
-    let kind = u16::from_be_bytes(data.get(offset..offset + 2)?.try_into().ok()?);
-    Some(LaxSlicedPacket::from_ether_type(EtherType(kind), data.get(length..)?))
+    /// Keeps only what a node sent or received: a capture can have gigabytes of other protocols.
+    fn drop_others(&mut self) {
+        let capture = &mut self.capture;
+        let is_message = |datagram: &&Datagram| {
+            sealed::is_sealed(&datagram.payload)
+                || !matches!(content(datagram, |_| false), Content::Other)
+        };
+        let nodes: HashSet<SocketAddr> =
+            capture.datagrams.iter().filter(is_message).map(|datagram| datagram.from).collect();
+        let (mut places, mut kept) = (HashMap::new(), Vec::new());
+        for (place, datagram) in std::mem::take(&mut capture.datagrams).into_iter().enumerate() {
+            if nodes.contains(&datagram.from) || nodes.contains(&datagram.to) {
+                places.insert(place, kept.len());
+                kept.push(datagram);
+            } else {
+                capture.dropped.add(datagram.number);
+            }
+        }
+        let seen = std::mem::take(&mut self.seen).into_iter();
+        self.seen = seen.filter_map(|(id, place)| Some((id, *places.get(&place)?))).collect();
+        self.bytes =
+            kept.iter().map(|datagram| datagram.payload.len() + size_of::<Datagram>()).sum();
+        self.max_bytes = MAX_BYTES.max(2 * self.bytes);
+        capture.datagrams = kept;
+    }
 }
 
 /// What the copies of a datagram have in common. The addresses can be translated on the way, but

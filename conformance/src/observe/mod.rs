@@ -8,6 +8,7 @@ pub mod capture;
 mod entries;
 mod habits;
 mod hints;
+mod packet;
 pub mod report;
 
 use std::cmp::Reverse;
@@ -151,7 +152,7 @@ pub fn observe(capture: &Capture, max_packet_size: usize) -> Observation {
         seen: HashSet::new(),
         rejected: HashMap::new(),
     };
-    let (mut legacy, mut others) = (Omitted::default(), Omitted::default());
+    let (mut legacy, mut others) = (Omitted::default(), capture.dropped);
     for datagram in &capture.datagrams {
         match content(datagram, |source| survey.sources.contains(source)) {
             Content::Message(message) => observer.message(datagram, &message),

@@ -1,6 +1,7 @@
 //! An observation as text for a terminal.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::time::Duration;
 
@@ -9,10 +10,15 @@ use comfy_table::{CellAlignment, Table, presets};
 
 use super::capture::{Capture, Omitted};
 use super::{Finding, Observation, ObservedNode};
+use crate::report::printable;
 use crate::spec::requirements;
 
 /// The whole report. Times are seconds since the first packet, as Wireshark shows them.
 pub fn render(capture: &Capture, observation: &Observation) -> String {
+    printable(&text_of(capture, observation))
+}
+
+fn text_of(capture: &Capture, observation: &Observation) -> String {
     let mut text = String::new();
     for finding in &observation.findings {
         describe(finding, &mut text);
@@ -27,10 +33,12 @@ pub fn render(capture: &Capture, observation: &Observation) -> String {
         true => "sealed datagrams: none of the keys in --key-file opens them",
         false => "sealed datagrams: give their keys with --key-file",
     };
+    let unknown_link =
+        format!("packets of link type {}: capture with `tcpdump -i any`", capture.unknown_link);
     let omitted = [
         (capture.fragments, "IP fragments: datagrams larger than the network allows"),
         (capture.truncated, "truncated datagrams: capture whole packets, `tcpdump -s 0`"),
-        (capture.unknown_links, "packets of an unknown link type"),
+        (capture.unknown_links, &*unknown_link),
         (capture.sealed, sealed),
         (observation.legacy, "datagrams of version 0"),
         (observation.others, "datagrams of other protocols"),
@@ -39,17 +47,23 @@ pub fn render(capture: &Capture, observation: &Observation) -> String {
         let _ = writeln!(text, "not checked: {count} {what} (the first is packet {first})");
     }
     if capture.datagrams.is_empty() && !capture.other_ports.is_empty() {
-        let mut ports: Vec<_> = capture.other_ports.iter().collect();
-        ports.sort_by_key(|(_, count)| Reverse(**count));
-        let most = ports.iter().take(5).map(|(port, _)| port.to_string()).collect::<Vec<_>>();
-        let _ = writeln!(text, "no datagram has a port of --port; most go to {}", most.join(", "));
+        let most = most(&capture.other_ports);
+        let _ = writeln!(text, "no datagram has a port of --port; most go to {most}");
+    }
+    if observation.nodes.is_empty() && !capture.other_packets.is_empty() {
+        let count: u64 = capture.other_packets.values().sum();
+        let most = most(&capture.other_packets);
+        let _ = writeln!(
+            text,
+            "not checked: {count} packets without UDP, most of {most}: if these carry the datagrams of nodes, capture on the host of a node, `tcpdump -i any`"
+        );
     }
     if capture.packets == 0 {
         text.push_str("the capture is empty\n");
         return text;
     }
     if let Some(why) = &capture.broken_end {
-        let _ = writeln!(text, "the capture ends within a packet: {why}");
+        let _ = writeln!(text, "the capture was not read to its end: {why}");
     }
     let start = DateTime::<Utc>::UNIX_EPOCH + capture.start;
     let _ = writeln!(
@@ -66,6 +80,13 @@ pub fn render(capture: &Capture, observation: &Observation) -> String {
         }
     );
     text
+}
+
+/// The five most frequent ones.
+fn most<T: ToString>(counts: &BTreeMap<T, u64>) -> String {
+    let mut counts: Vec<_> = counts.iter().collect();
+    counts.sort_by_key(|(_, count)| Reverse(**count));
+    Vec::from_iter(counts.iter().take(5).map(|(name, _)| name.to_string())).join(", ")
 }
 
 fn describe(finding: &Finding, text: &mut String) {

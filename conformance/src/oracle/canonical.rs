@@ -74,7 +74,8 @@ impl Form {
             Value::Number(number) => (self.number)(number),
             Value::String(string) => self.string(string),
             Value::Array(elements) => {
-                let elements: Vec<String> = elements.iter().map(|it| self.text(it)).collect();
+                let elements: Vec<String> =
+                    elements.iter().map(|element| self.text(element)).collect();
                 format!("[{}]", elements.join(","))
             }
             Value::Object(members) => {

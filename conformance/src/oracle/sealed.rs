@@ -111,7 +111,9 @@ impl Keyring {
             if line.is_empty() {
                 continue;
             }
-            let key = Key::new(&hex::decode(line).ok()?.try_into().ok()?);
+            // The decoder would accept `0x` before the digits.
+            let digits = Some(line).filter(|line| line.len() == 64)?;
+            let key = Key::new(&hex::decode(digits).ok()?.try_into().ok()?);
             if keys.iter().any(|other| other.id() == key.id()) {
                 return None;
             }

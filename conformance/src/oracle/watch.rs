@@ -33,8 +33,8 @@ pub struct Watch {
     unanswered: Vec<(SocketAddr, Value)>,
     /// Probes that it has answered, by source and `pingId`.
     closed: BTreeSet<(SocketAddr, String)>,
-    /// The `pingId`s of messages that it must reject, and the requirement that demands it.
-    rejected: BTreeMap<String, &'static str>,
+    /// Source and `pingId` of messages that it must reject, and the requirement that demands it.
+    rejected: BTreeMap<(SocketAddr, String), &'static str>,
     /// Its own probes, by `pingId`.
     probes: BTreeMap<String, SocketAddr>,
     /// The times of its probes to each address, and whether they were PINGs.
@@ -125,7 +125,7 @@ impl Watch {
                 .then_some("MGP1-ENV-006")
         };
         if let Some(requirement) = rejected_by {
-            self.rejected.extend(ping_id.map(|id| (id.to_owned(), requirement)));
+            self.rejected.extend(ping_id.map(|id| ((from, id.to_owned()), requirement)));
             return;
         }
         match (message["type"].as_str(), ping_id) {
@@ -234,7 +234,7 @@ impl Watch {
             probe["data"]["pingId"] == id && (*from == to || is_home())
         };
         let Some(place) = self.unanswered.iter().position(answers) else {
-            let (requirement, expected) = match self.rejected.get(id) {
+            let (requirement, expected) = match self.rejected.get(&(to, id.to_owned())) {
                 Some(requirement) => (*requirement, "no answer to a message that must be rejected"),
                 None if !self.is_complete && !self.closed.contains(&(to, id.to_owned())) => {
                     return Ok(());

@@ -7,13 +7,16 @@ use std::path::Path;
 
 use console::Style;
 
-use super::{common_causes, datagram, evidence, in_order, matrix};
+use super::{common_causes, datagram, evidence, in_order, matrix, printable};
 use crate::implementation::command::quote;
 use crate::run::{self, Counts, NotRun, Outcome, Results};
 use crate::spec::requirements::{self, Requirement};
 use crate::verdict::{Failure, LoggedDatagram, Verdict};
 
 pub use super::progress::Ticker;
+
+/// Problems that a terminal shows in full. Hundreds can have one cause, which is among the first.
+const MAX_SHOWN: usize = 20;
 
 /// Describes an outcome that did not pass: the requirement, what it demands, what happened, the
 /// datagrams, and the command that runs only this case. `None` if it passed or was skipped.
@@ -30,13 +33,18 @@ pub fn problem(outcome: &Outcome, seed: u64) -> Option<String> {
             }
             line(&mut text, "to do", &gap.advice);
         }
-        Verdict::Error(why) => line(&mut text, "error", why),
+        Verdict::Error(why) => {
+            line(&mut text, "error", why);
+            if let Some(last) = outcome.transcript.last() {
+                let _ = writeln!(text, "  {}", datagram::line(last));
+            }
+        }
     }
     if let Some(reason) = &outcome.known_failure {
         line(&mut text, "known", reason);
     }
     line(&mut text, "replay", &replay(&outcome.arguments, &outcome.case, seed));
-    Some(text)
+    Some(printable(&text))
 }
 
 /// The command that runs one case again on the implementation that `arguments` select.
@@ -96,11 +104,15 @@ pub fn render(results: &Results, seed: u64, colours: bool) -> String {
     for cause in common_causes(results) {
         let _ = writeln!(text, "{cause}\n");
     }
-    for problem in in_order(results).into_iter().filter_map(|outcome| problem(outcome, seed)) {
+    let mut problems = in_order(results)
+        .into_iter()
+        .filter_map(|outcome| problem(outcome, seed).map(|problem| (outcome, problem)));
+    for (_, problem) in problems.by_ref().take(MAX_SHOWN) {
         let _ = writeln!(text, "{problem}");
     }
+    text.push_str(&others(problems.map(|(outcome, _)| outcome)));
     for (implementation, description) in &results.descriptions {
-        let _ = writeln!(text, "{implementation}: {description}");
+        let _ = writeln!(text, "{implementation}: {}", printable(description));
     }
     let _ = writeln!(text, "{}", matrix::render(results, colours));
     text.push_str(&not_run(results));
@@ -112,6 +124,9 @@ pub fn render(results: &Results, seed: u64, colours: bool) -> String {
     }
     text.push_str(&skipped(results));
     let _ = writeln!(text, "{}", coverage(results));
+    for cause in common_causes(results) {
+        let _ = writeln!(text, "{}: start with {}", cause.implementation, cause.first_case);
+    }
     let counts = Counts::of(results);
     let known = match counts.known {
         0 => String::new(),
@@ -133,6 +148,25 @@ pub fn render(results: &Results, seed: u64, colours: bool) -> String {
     text
 }
 
+/// Problems that are not shown: how many each requirement has.
+fn others<'a>(outcomes: impl Iterator<Item = &'a Outcome>) -> String {
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    for outcome in outcomes {
+        let requirement = match &outcome.verdict {
+            Verdict::Fail(failure) => &failure.requirement,
+            _ => outcome.requirements.first().unwrap_or(&outcome.case),
+        };
+        *counts.entry(requirement).or_default() += 1;
+    }
+    let all: usize = counts.values().sum();
+    if all == 0 {
+        return String::new();
+    }
+    let counts: Vec<String> =
+        counts.iter().map(|(requirement, count)| format!("{requirement} ({count})")).collect();
+    format!("{all} more, which --html FILE and --json FILE show: {}\n\n", counts.join(", "))
+}
+
 /// What was not tested, one line each. What the user left out is only a hint.
 pub fn not_run(results: &Results) -> String {
     let describe = |part: &NotRun| {
@@ -142,7 +176,7 @@ pub fn not_run(results: &Results) -> String {
             false => format!("NOT RUN {implementation} {what}: {why}\n"),
         }
     };
-    results.not_run.iter().map(describe).collect()
+    printable(&results.not_run.iter().map(describe).collect::<String>())
 }
 
 /// The reasons for skipped cases, the most frequent first. Empty if none was skipped.
@@ -176,7 +210,8 @@ fn coverage(results: &Results) -> String {
     };
     let all = requirements::all();
     let tested: Vec<&Requirement> = all.iter().filter(is_tested).collect();
-    let profiles: BTreeSet<&str> = tested.iter().map(|it| it.profile.as_str()).collect();
+    let profiles: BTreeSet<&str> =
+        tested.iter().map(|requirement| requirement.profile.as_str()).collect();
     let profiles: Vec<&str> = profiles.into_iter().collect();
     let others = match tested.len() < all.len() {
         true => "; `mumbai-conformance list --requirements` lists all",

@@ -30,7 +30,8 @@ pub fn select(failure: &Failure, datagrams: &[LoggedDatagram]) -> Vec<usize> {
     }
     let addresses: Vec<SocketAddr> =
         text.split([' ', ',', ';']).filter_map(|word| word.parse().ok()).collect();
-    let named = places(datagrams, |logged| logged.peer.is_some_and(|it| addresses.contains(&it)));
+    let named =
+        places(datagrams, |logged| logged.peer.is_some_and(|address| addresses.contains(&address)));
     if !named.is_empty() {
         return last(named);
     }

@@ -1,4 +1,4 @@
-//! Decides the verdict of a case and how it counts. Nothing else does.
+//! Decides the verdict of a case and how it counts. `udp` only repeats an attempt that failed.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;

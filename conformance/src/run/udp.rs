@@ -23,10 +23,12 @@ const MAX_SLOWDOWN: u64 = 8;
 /// The cases of this process that passed only when they were repeated.
 static REPEATED: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
-/// Runs the cases against processes of the implementation, if it starts at all.
+/// Runs the cases against processes of the implementation, if it starts at all. Their times are
+/// longer by the factor `slowdown`.
 pub(super) fn run(
     implementation: &Implementation,
     cases: &[&Case],
+    slowdown: u64,
     ends: Instant,
     progress: &dyn Progress,
     results: &mut Results,
@@ -35,7 +37,7 @@ pub(super) fn run(
         let nodes = if implementation.limits.is_shared {
             Nodes::with_slowdown(launcher.into(), 1).starting_at_once()
         } else {
-            Nodes::new(launcher.into())
+            Nodes::with_slowdown(launcher.into(), slowdown)
         };
         let nodes = nodes.of_profiles(&implementation.profiles);
         let nodes = if implementation.is_sealed { nodes.with_keys() } else { nodes };
@@ -109,7 +111,8 @@ pub(super) fn run(
         results.not_run.push(out_of_time(implementation, "wire", left));
     }
     if let Some((basic, true)) = failed_basic.get() {
-        let is_skipped = |it: &&(usize, Outcome)| matches!(it.1.verdict, Verdict::Skipped(_));
+        let is_skipped =
+            |numbered: &&(usize, Outcome)| matches!(numbered.1.verdict, Verdict::Skipped(_));
         let count = outcomes.iter().filter(is_skipped).count();
         let why = format!("{count} cases need {basic}, which is a known failure; correct it first");
         results.not_run.push(NotRun::failed(implementation, "wire", why));
@@ -136,12 +139,13 @@ fn describe_speed(implementation: &Implementation, nodes: &Nodes) -> String {
     .map(|(name, _, _)| name)
     .collect();
     let mut text = implementation.transport(Needs::Wire).to_owned();
-    if !missing.is_empty() && implementation.target.is_none() {
-        text += ", with the default timeouts (slow). To speed it up, add ";
-        text += &format!("{} to the command", missing.join(", "));
-    }
     if slowdown > 1 {
         text += &format!(", at 1/{slowdown} of the speed because this machine is busy");
+    }
+    if !missing.is_empty() && implementation.target.is_none() {
+        text += ", with the default timeouts (slow; to speed it up, give the command the flags of \
+                 your node for ";
+        text += &format!("{})", missing.join(", "));
     }
     text
 }

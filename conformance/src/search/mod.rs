@@ -72,9 +72,10 @@ pub struct Found {
 /// What a schedule broke, with the details.
 fn judge(result: Result<&ScenarioResult, &Stop>) -> Result<Option<(Fault, String)>, AdapterError> {
     match result {
-        Ok(result) => {
-            Ok(result.broken.first().map(|it| (Fault::Promise(it.promise), it.to_string())))
-        }
+        Ok(result) => Ok(result
+            .broken
+            .first()
+            .map(|broken| (Fault::Promise(broken.promise), broken.to_string()))),
         Err(Stop::Broken { requirement, expected, actual }) => {
             let what = format!("{requirement}: expected {expected}\n  got {actual}");
             Ok(Some((Fault::Requirement(requirement.clone()), what)))
@@ -99,7 +100,7 @@ impl Search {
         let began = Instant::now();
         let (next, is_over) = (AtomicU64::new(0), AtomicBool::new(false));
         let found = Mutex::new(Found::default());
-        let lock = || found.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let lock = || crate::lock(&found);
         let work = || -> Result<(), String> {
             let mut adapter = adapter()?;
             while began.elapsed() < self.time && !is_over.load(Ordering::Relaxed) {
@@ -109,12 +110,13 @@ impl Search {
                 }
                 let mut tree = self.schedule(number)?;
                 let scenario = tree.current();
+                scenario.check().map_err(|why| format!("schedule {}: {why}", number + 1))?;
                 let is_checked = number.is_multiple_of(CHECKED);
                 let result = scenario.run_with(&mut *adapter, is_checked);
                 let fault = judge(result.as_ref()).map_err(|error| error.to_string())?;
                 let mut all = lock();
                 all.schedules += 1;
-                all.agreed.extend(result.ok().and_then(|it| it.agreed()));
+                all.agreed.extend(result.ok().and_then(|result| result.agreed()));
                 let Some((fault, what)) = fault else { continue };
                 if is_over.swap(true, Ordering::Relaxed) {
                     break;
@@ -178,7 +180,9 @@ fn shrink(
     {
         let seeds = (0..SEEDS).map(|seed| if seed == 0 { smaller.seed } else { seed });
         let mut tries = seeds.map(|seed| Scenario { seed, ..smaller.clone() });
-        if let Some((scenario, what)) = tries.find_map(|it| fails(&it).map(|what| (it, what))) {
+        if let Some((scenario, what)) =
+            tries.find_map(|scenario| fails(&scenario).map(|what| (scenario, what)))
+        {
             (best, why) = (scenario, what);
             steps = schedules::simpler(&best).into_iter();
         }

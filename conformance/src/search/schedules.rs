@@ -54,6 +54,10 @@ pub(super) fn schedules(number: u64, mix: Vec<String>) -> impl Strategy<Value = 
             events.prop_map(move |events| {
                 let mut events = events.concat();
                 events.sort_by_key(|event| event.at);
+                // A scenario file has no event after its end.
+                for event in &mut events {
+                    event.at = event.at.min(Micros::seconds(seconds));
+                }
                 Scenario {
                     nodes,
                     mix: mix.clone(),
@@ -80,7 +84,7 @@ fn parameters(kind: usize) -> BoxedStrategy<Map<String, serde_json::Value>> {
     };
     match kind {
         RETENTION => (60_000u64..120_000)
-            .prop_map(move |it| map(vec![("tombstoneRetention", Some(it))]))
+            .prop_map(move |time| map(vec![("tombstoneRetention", Some(time))]))
             .boxed(),
         LIMITS => (prop::option::of(2u64..12), prop::option::of(2u64..8))
             .prop_map(move |(entries, tombstones)| {
@@ -95,7 +99,7 @@ fn parameters(kind: usize) -> BoxedStrategy<Map<String, serde_json::Value>> {
 /// One event, or a few that belong together.
 fn event(kind: usize, nodes: usize, duration: u64) -> BoxedStrategy<Vec<ScenarioEvent>> {
     let Weights([writes, registrations, cuts, pauses, restarts, clocks]) = KINDS[kind];
-    let (at, node) = (0..duration, 0..nodes);
+    let (at, node) = (1..duration, 0..nodes);
     let lasts = prop_oneof![100u64..3_000, 2_000u64..30_000];
     let key = prop::sample::select(&KEYS[..]);
     let by_ms = match kind {
@@ -197,14 +201,30 @@ fn event(kind: usize, nodes: usize, duration: u64) -> BoxedStrategy<Vec<Scenario
                 })
                 .boxed(),
         ),
-        // The seeds are gone for good.
+        // The seeds are gone for good, so after a partition the others have only their memory.
         (
             cuts,
-            (at.clone(), 1usize..=3)
-                .prop_map(move |(at, seeds)| {
+            (at.clone(), 1usize..=3, any::<bool>())
+                .prop_map(move |(at, seeds, separates)| {
                     let kill = (0..seeds.min(nodes - 2)).collect();
+                    let cut = ScenarioEvent { cut: vec![nodes - 1], ..ScenarioEvent::default() };
+                    let mut events = fault(at + 1, 10_000, cut);
+                    events.retain(|_| separates);
                     let at = Micros::millis(at);
-                    vec![ScenarioEvent { at, kill, ..ScenarioEvent::default() }]
+                    events.push(ScenarioEvent { at, kill, ..ScenarioEvent::default() });
+                    events
+                })
+                .boxed(),
+        ),
+        // A node writes while it is alone, and stops soon after.
+        (
+            cuts * 2,
+            (at.clone(), prop_oneof![2_500u64..4_000, 100u64..15_000], node.clone(), key.clone())
+                .prop_map(move |(at, lasts, node, key)| {
+                    let cut = ScenarioEvent { cut: vec![node], ..ScenarioEvent::default() };
+                    let leave = ScenarioEvent { leave: vec![node], ..ScenarioEvent::default() };
+                    let write = single(at + 1, write(node, key, Some(at)));
+                    [fault(at, lasts, cut), write, fault(at + lasts + 2_000, 3_000, leave)].concat()
                 })
                 .boxed(),
         ),
@@ -258,37 +278,38 @@ pub(super) fn simpler(of: &Scenario) -> Vec<Scenario> {
         }
     };
     for at in 0..of.events.len() {
-        add(&|it| drop(it.events.remove(at)));
+        add(&|scenario| drop(scenario.events.remove(at)));
         // A clock that is never wrong needs no correction.
         if let Some(ClockStep { node, by_ms }) = of.events[at].clock {
             let is_correction = |event: &ScenarioEvent| {
-                event.clock.is_some_and(|it| it.node == node && it.by_ms == -by_ms)
+                event.clock.is_some_and(|step| step.node == node && step.by_ms == -by_ms)
             };
             if let Some(end) = of.events.iter().skip(at + 1).position(is_correction) {
-                add(&|it| {
-                    it.events.remove(at + 1 + end);
-                    it.events.remove(at);
+                add(&|scenario| {
+                    scenario.events.remove(at + 1 + end);
+                    scenario.events.remove(at);
                 });
             }
         }
     }
-    add(&|it| it.nodes = (it.nodes - 1).max(2));
-    add(&|it| it.loss = 0.0);
-    add(&|it| it.duplicate = 0.0);
-    add(&|it| it.latency = Micros::millis(5));
-    add(&|it| it.in_order = true);
-    add(&|it| it.twins = false);
+    add(&|scenario| scenario.nodes = (scenario.nodes - 1).max(2));
+    add(&|scenario| scenario.loss = 0.0);
+    add(&|scenario| scenario.duplicate = 0.0);
+    add(&|scenario| scenario.latency = Micros::millis(5));
+    add(&|scenario| scenario.in_order = true);
+    add(&|scenario| scenario.twins = false);
     let round = |time: Micros| {
         let step = [10_000_000, 1_000_000, 100_000].into_iter().find(|step| time.0 >= 2 * step);
         Micros(step.map_or(time.0, |step| time.0 / step * step))
     };
-    let last = of.events.iter().map(|it| it.until.unwrap_or(it.at)).max().unwrap_or_default();
-    add(&|it| it.duration = round(last + Micros::seconds(1)).min(it.duration));
+    let last =
+        of.events.iter().map(|event| event.until.unwrap_or(event.at)).max().unwrap_or_default();
+    add(&|scenario| scenario.duration = round(last + Micros::seconds(1)).min(scenario.duration));
     for at in 0..of.events.len() {
-        add(&|it| it.events[at].at = round(it.events[at].at));
-        add(&|it| it.events[at].until = it.events[at].until.map(round));
-        add(&|it| {
-            if let Some(Write { keys: Some(keys), .. }) = &mut it.events[at].write {
+        add(&|scenario| scenario.events[at].at = round(scenario.events[at].at));
+        add(&|scenario| scenario.events[at].until = scenario.events[at].until.map(round));
+        add(&|scenario| {
+            if let Some(Write { keys: Some(keys), .. }) = &mut scenario.events[at].write {
                 *keys = *keys / 2 + 1;
             }
         });

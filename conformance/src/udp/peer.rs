@@ -166,11 +166,11 @@ impl Peer {
     /// Whether the node sent an entry with that message. A node with keys sends it right after the
     /// message, in a GOSSIP of its own (MGP1-SEA-002).
     pub fn has_entry(&self, message: &Received, key: &str) -> bool {
-        let follows = |it: &Received| {
-            it.follows(message)
-                && it.kind() == "GOSSIP"
-                && !it.is_probe()
-                && it.entry(key).is_some()
+        let follows = |received: &Received| {
+            received.follows(message)
+                && received.kind() == "GOSSIP"
+                && !received.is_probe()
+                && received.entry(key).is_some()
         };
         message.entry(key).is_some()
             || self.has_keys() && self.wait_within(0, self.timeout / 4, follows).is_some()
@@ -181,8 +181,9 @@ impl Peer {
         change(&mut lock(&self.shared.behaviour));
     }
 
-    /// Answers no more probes.
+    /// Answers no more probes. An answer that it has begun is sent before this returns.
     pub fn stop_answering(&self) {
+        let _inbox = lock(&self.shared.inbox);
         self.change(|behaviour| behaviour.answers = false);
     }
 
@@ -223,19 +224,31 @@ impl Peer {
     /// # Errors
     /// MGP1-LIV-001 after a timeout.
     pub fn answer(&self, id: &str) -> Result<Received, Verdict> {
-        let is_answer = |it: &Received| it.kind() == "PONG" && it.get("data/pingId") == id;
+        let is_answer =
+            |received: &Received| received.kind() == "PONG" && received.get("data/pingId") == id;
         self.wait_since(0, is_answer).ok_or_else(|| {
             let expected = format!("a PONG with the pingId {id:?} within {:?}", self.timeout);
-            Verdict::fail("MGP1-LIV-001", expected, "no answer")
+            let other =
+                self.received_since(0).into_iter().rfind(|received| received.kind() == "PONG");
+            let actual = other.map_or("no answer".to_owned(), |received| {
+                format!(
+                    "no such answer; the last PONG has the pingId {}",
+                    received.get("data/pingId")
+                )
+            });
+            Verdict::fail("MGP1-LIV-001", expected, actual)
         })
     }
 
     /// Sends a PING or GOSSIP and returns the answer. Datagrams can be lost, so it sends up to four.
     pub fn probe(&self, kind: &str, data: Value) -> Result<Received, Verdict> {
         for _ in 0..3 {
+            let mark = self.mark();
             let id = self.send_probe(kind, data.clone());
-            let is_answer = |it: &Received| it.kind() == "PONG" && it.get("data/pingId") == &*id;
-            if let Some(answer) = self.wait_within(0, self.timeout / 4, is_answer) {
+            let is_answer = |received: &Received| {
+                received.kind() == "PONG" && received.get("data/pingId") == &*id
+            };
+            if let Some(answer) = self.wait_within(mark, self.timeout / 4, is_answer) {
                 return Ok(answer);
             }
         }
@@ -271,11 +284,29 @@ impl Peer {
     /// # Errors
     /// MGP1-SYN-002 after a timeout.
     pub fn entry(&self, key: &str, prefix: &str, mark: usize) -> Result<Option<Value>, Verdict> {
-        let response = self.response(prefix, mark, self.timeout).ok_or_else(|| {
-            let expected = format!("a SYNC response for {prefix:?} within {:?}", self.timeout);
-            Verdict::fail("MGP1-SYN-002", expected, "no response")
-        })?;
-        Ok(response.entry(key).cloned())
+        let response = self.response(prefix, mark, self.timeout);
+        Ok(response.ok_or_else(|| self.no_response(prefix))?.entry(key).cloned())
+    }
+
+    fn no_response(&self, prefix: &str) -> Verdict {
+        let expected = format!("a SYNC response for {prefix:?} within {:?}", self.timeout);
+        Verdict::fail("MGP1-SYN-002", expected, "no response")
+    }
+
+    /// Repeats a SYNC request until a response comes: datagrams can be lost, and a busy machine can
+    /// make this peer DEAD for a moment. `request` sends it, and returns its prefix.
+    ///
+    /// # Errors
+    /// MGP1-SYN-002 after a timeout.
+    pub fn ask(&self, request: impl Fn() -> String) -> Result<Received, Verdict> {
+        for _ in 0..3 {
+            let (mark, prefix) = (self.mark(), request());
+            if let Some(response) = self.response(&prefix, mark, self.timeout / 4) {
+                return Ok(response);
+            }
+        }
+        let (mark, prefix) = (self.mark(), request());
+        self.response(&prefix, mark, self.timeout).ok_or_else(|| self.no_response(&prefix))
     }
 
     /// Waits for the response to a SYNC request for that prefix.
@@ -290,15 +321,7 @@ impl Peer {
 
     /// The entry that the node holds for a key, tombstones included.
     pub fn read(&self, key: &str) -> Result<Option<Value>, Verdict> {
-        // Datagrams can be lost, and a busy machine can make this peer DEAD for a moment.
-        for _ in 0..3 {
-            let (mark, prefix) = (self.mark(), self.request_entry(key));
-            if let Some(response) = self.response(&prefix, mark, self.timeout / 4) {
-                return Ok(response.entry(key).cloned());
-            }
-        }
-        let mark = self.mark();
-        self.entry(key, &self.request_entry(key), mark)
+        Ok(self.ask(|| self.request_entry(key))?.entry(key).cloned())
     }
 
     /// The number of datagrams received so far, for the methods that take a mark.
@@ -406,7 +429,8 @@ impl Shared {
         let decoded = oracle::decode(&sealed::readable(&bytes));
         if from != self.node {
             // Nodes of other cases may send to this address, too.
-            if decoded.message().is_some_and(|it| it["address"] == self.node.to_string()) {
+            if decoded.message().is_some_and(|message| message["address"] == self.node.to_string())
+            {
                 let expected = format!("all datagrams of {0} from {0}", self.node);
                 let actual = format!("one from {from}");
                 self.log.add_breach(Breach::new("MGP1-ENV-002", expected, actual));
@@ -415,6 +439,7 @@ impl Shared {
         }
         self.log.sent(self.node, self.address, &bytes, &decoded);
         let received = Received { decoded, bytes };
+        let mut inbox = lock(&self.inbox);
         let Behaviour { answers, heartbeats, clock, .. } = lock(&self.behaviour).clone();
         if received.is_probe() && answers {
             let mut data = json!({"pingId": received.get("data/pingId"), "metadata": {}});
@@ -426,7 +451,7 @@ impl Shared {
             let answer = message::with(self.message("PONG", data), "timestamp", timestamp);
             self.send(answer.to_string().as_bytes());
         }
-        lock(&self.inbox).push(received);
+        inbox.push(received);
         self.arrived.notify_all();
     }
 }

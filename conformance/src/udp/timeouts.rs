@@ -1,6 +1,5 @@
 //! Timeouts that last longer while the machine is busy.
 
-use std::hint::black_box;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -55,20 +54,26 @@ impl Timeout {
     }
 }
 
-/// How many times slower than on an idle machine a program runs at the moment: 1 where it gets at
-/// least half of a processor. It takes a while to find out: schedulers favour a new thread.
+/// How many times slower nodes should be than on an idle machine, because other programs run.
 pub fn slowdown() -> u64 {
+    const SLOWEST: u64 = 6;
+    let share = processor_share();
+    // A node that shares its processor is late now and then, so it gets twice the time.
+    if share > 0.9 { 1 } else { SLOWEST.min((2.0 / share).ceil() as u64) }
+}
+
+/// The part of a processor that this thread gets. It takes a while to find out: schedulers favour a
+/// new thread.
+fn processor_share() -> f64 {
     const MEASURED: Duration = Duration::from_millis(300);
-    const SLOWEST: u64 = 5;
-    let (mut fastest, mut count) = (Duration::MAX, 0);
+    // Only gaps count: the speed of an idle processor varies too.
+    const GAP: Duration = Duration::from_micros(200);
     let started = Instant::now();
-    while started.elapsed() < MEASURED {
-        let step = Instant::now();
-        black_box((0..50_000_u64).fold(0, |sum, number| black_box(sum ^ number)));
-        fastest = fastest.min(step.elapsed());
-        count += 1;
+    let (mut passed, mut ran) = (Duration::ZERO, Duration::ZERO);
+    while passed < MEASURED {
+        let step = started.elapsed().saturating_sub(passed);
+        passed += step;
+        ran += if step < GAP { step } else { Duration::ZERO };
     }
-    let undisturbed = fastest.as_secs_f64() * f64::from(count);
-    let share = undisturbed / started.elapsed().as_secs_f64();
-    (1..SLOWEST).find(|slowdown| share * 2.0 * *slowdown as f64 >= 1.0).unwrap_or(SLOWEST)
+    ran.div_duration_f64(passed)
 }

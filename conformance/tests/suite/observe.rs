@@ -4,12 +4,13 @@ mod trial;
 
 use std::io::Write;
 use std::net::SocketAddr;
+use std::process::Command;
 use std::time::Duration;
 
 use conformance::audit::{self, Copy, Fault, in_parallel};
 use conformance::implementation::build::checkout;
 use conformance::observe::capture::Capture;
-use conformance::observe::{Observation, observe};
+use conformance::observe::{Observation, observe, report};
 use conformance::oracle::sealed::{self, Keyring};
 use conformance::spec::message;
 use etherparse::PacketBuilder;
@@ -117,6 +118,122 @@ fn every_link_type_and_ip_version_is_read() {
             assert_eq!(read(&writer.into_inner()).datagrams, capture.datagrams, "{link:?}");
         }
     }
+}
+
+#[test]
+fn tunnels_are_opened() {
+    let inner = packet(7, node(9_000), node(9_001), b"text");
+    let datagram =
+        |content: &[u8]| packet(1, address("10.0.0.1:1"), address("10.0.0.2:2"), content);
+    let outer = |protocol: u8, content: Vec<u8>| {
+        let mut packet = datagram(&content);
+        // The protocol, instead of a UDP header.
+        packet[9] = protocol;
+        packet.drain(20..28);
+        let length = u16::try_from(packet.len()).unwrap();
+        packet[2..4].copy_from_slice(&length.to_be_bytes());
+        packet
+    };
+    let ether = |kind: u16, content: &[u8]| [&[0; 12], &kind.to_be_bytes()[..], content].concat();
+    let frame = ether(0x0800, &inner);
+    let after = |header: &[u8], content: &[u8]| [header, content].concat();
+    let ppp = after(&[0x11, 0, 0, 1, 0, 0, 0, 0x21], &inner);
+    let labels = [0, 1, 0, 64, 0, 2, 1, 64];
+    let gre_with_key = after(&[0x20, 0, 8, 0, 1, 2, 3, 4], &inner);
+    let vxlan = datagram(&after(&[8, 0, 0, 0, 0, 0, 5, 0], &frame));
+    for (name, link, packet) in [
+        ("IP in IP", 101, outer(4, inner.clone())),
+        ("GRE", 101, outer(47, gre_with_key)),
+        ("GRE with Ethernet", 101, outer(47, after(&[0, 0, 0x65, 0x58], &frame))),
+        ("VXLAN", 101, vxlan.clone()),
+        ("VXLAN in IP in IP", 101, outer(4, vxlan)),
+        ("Geneve", 101, datagram(&after(&[1, 0, 0x65, 0x58, 0, 0, 5, 0, 1, 1, 0, 0], &frame))),
+        ("PPPoE", 1, ether(0x8864, &ppp)),
+        ("PPP", 9, after(&[0xFF, 3, 0, 0x21], &inner)),
+        ("MPLS", 1, ether(0x8847, &after(&labels, &inner))),
+        ("Ethernet in MPLS", 1, ether(0x8847, &after(&after(&labels, &[0; 4]), &frame))),
+        ("Ethernet with checksums", 0x1400_0001, after(&frame, &[1, 2, 3, 4])),
+        ("raw IP of a system", 12, inner.clone()),
+    ] {
+        let capture = read(&pcap(link.into(), &[whole(0, packet.clone())]));
+        let found = capture.datagrams.iter().map(|it| (it.from, it.to, &*it.payload));
+        let expected = (node(9_000), node(9_001), &b"text"[..]);
+        assert_eq!(Vec::from_iter(found), [expected], "{name}");
+        // No part of a packet stops the reader.
+        for length in 0..packet.len() {
+            read(&pcap(link.into(), &[(0, packet[..length].to_vec(), packet.len())]));
+        }
+    }
+    let capture = read(&pcap(DataLink::RAW, &[whole(0, outer(50, vec![1; 99]))]));
+    let text = report::render(&capture, &observe(&capture, 1_400));
+    assert!(text.contains("1 packets without UDP, most of ESP"), "{text}");
+    let capture = read(&pcap(DataLink::IEEE802_11, &[whole(0, inner)]));
+    let text = report::render(&capture, &observe(&capture, 1_400));
+    assert!(text.contains("1 packets of link type IEEE802_11: capture with"), "{text}");
+}
+
+#[test]
+fn a_wrong_greatest_length_is_ignored() {
+    let mut file = pcap(DataLink::RAW, &[whole(0, packet(1, node(1), node(2), b"text"))]);
+    for length in [0, 20] {
+        file[16..20].copy_from_slice(&u32::to_ne_bytes(length));
+        assert_eq!(read(&file).datagrams.len(), 1);
+    }
+}
+
+#[test]
+fn a_second_capture_in_a_file_is_not_passed_over() {
+    let file = pcap(DataLink::RAW, &[whole(0, packet(1, node(1), node(2), b"text"))]);
+    assert!(read(&[&file[..], &file].concat()).broken_end.unwrap().contains("`mergecap`"));
+}
+
+#[test]
+fn gigabytes_of_other_protocols_need_no_memory() {
+    let probe = sent(0, 1, 2, "PING", json!({"pingId": "the-first-probe"})).3.to_string();
+    let mut packets = vec![
+        whole(0, packet(1, node(1), node(2), b"what a faulty node sends")),
+        whole(0, packet(2, node(1), node(2), probe.as_bytes())),
+    ];
+    let size = 60_000;
+    packets.extend((3..1_000).map(|id| whole(1, packet(id, node(3), node(4), &vec![1; size]))));
+    // A copy of the first one.
+    packets.push(packets[1].clone());
+    let capture = read(&pcap(DataLink::RAW, &packets));
+    assert!(capture.datagrams.len() * size < 33 << 20, "{}", capture.datagrams.len());
+    assert_eq!(capture.datagrams[1].copies, 1);
+    let observation = observe(&capture, 1_400);
+    assert_eq!((observation.others.count, observation.others.first), (997, 3));
+    assert_eq!(observation.findings.len(), 1);
+}
+
+/// What the program says about wrong arguments.
+fn fault(arguments: &[&str]) -> String {
+    let program = env!("CARGO_BIN_EXE_mumbai-conformance");
+    let output = Command::new(program).args(arguments).output().unwrap();
+    assert_eq!(output.status.code(), Some(2));
+    let text = String::from_utf8(output.stderr).unwrap();
+    text.trim_end().trim_start_matches("mumbai-conformance: ").to_owned()
+}
+
+#[cfg(unix)]
+#[test]
+fn a_file_without_an_end_is_an_error() {
+    let why = "/dev/zero: it has more than 16 MB, so it is probably another file";
+    assert_eq!(fault(&["simulate", "replay", "/dev/zero"]), why);
+    assert!(fault(&["run", "--impl", "/dev/zero"]).contains(why));
+    assert!(fault(&["replay", "/dev/zero"]).starts_with(why));
+}
+
+#[test]
+fn messages_say_how_to_get_a_capture() {
+    let why = |file: &[u8]| Capture::read(file, &[]).unwrap_err();
+    let zstd = why(&[0x28, 0xB5, 0x2F, 0xFD, 0, 0]);
+    assert_eq!(zstd, "compressed by zstd: unpack it with `zstd -d`");
+    assert!(why(b"12:00:01.5 IP a.9100 > b.9100: UDP").contains("`tcpdump -w` writes one"));
+    assert_eq!(
+        fault(&["observe", "a.pcap", "b.pcap"]),
+        "one file at a time: join them with `mergecap -w all.pcapng a.pcap b.pcap`"
+    );
 }
 
 #[test]
@@ -299,6 +416,7 @@ fn sealed_datagrams_are_checked_with_their_key() {
     let breaches = observation.findings.iter().map(|it| (it.breach.requirement, it.number));
     assert_eq!(breaches.collect::<Vec<_>>(), [("MGP1-SEA-002", 2)]);
 
+    assert!(Keyring::read(&format!("0x{}", sealed::key_line(0))).is_none(), "MGP1-SEA-012");
     for other in [None, Keyring::read(&sealed::key_line(1))] {
         let mut capture = read(&file);
         capture.unseal(other.as_ref());

@@ -149,8 +149,34 @@ fn hostile_text_is_never_markup() {
 }
 
 #[test]
+fn no_text_of_a_node_controls_the_terminal_or_breaks_the_xml() {
+    let all: String = (0..=0xFFFF).filter_map(char::from_u32).collect();
+    let verdict = Verdict::Error(format!("\u{1b}[31mred\u{1b}[0m {all}"));
+    let outcomes = vec![outcome("MGP1-FRM-004/a", Needs::Codec, verdict)];
+    let results = Results { outcomes, ..Results::default() };
+    roxmltree::Document::parse(&junit::report(&results, &about()).unwrap()).unwrap();
+    let text = console::render(&results, 1, false);
+    assert!(text.contains("red ") && text.contains("\\u{202e}"));
+    let is_harmful =
+        |it: char| (it.is_control() && !"\n\t".contains(it)) || "\u{2028}\u{202e}".contains(it);
+    assert_eq!(text.find(is_harmful), None);
+}
+
+#[test]
 fn the_console_begins_with_the_cause_and_shows_what_proves_each_failure() {
     insta::assert_snapshot!(console::render(&results(), 1, false));
+}
+
+#[test]
+fn the_console_counts_failures_that_hardly_anybody_would_read() {
+    let fail = || Verdict::fail("MGP1-STO-006", "the greater one", "the other one");
+    let failure = |number| outcome(&format!("MGP1-STO-006/{number}"), Needs::Core, fail());
+    let results = Results { outcomes: (0..50).map(failure).collect(), ..Results::default() };
+    let text = console::render(&results, 1, false);
+    assert_eq!(text.matches("FAIL ").count(), 20);
+    assert!(
+        text.contains("\n30 more, which --html FILE and --json FILE show: MGP1-STO-006 (30)\n")
+    );
 }
 
 #[test]

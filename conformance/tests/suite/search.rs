@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
+use conformance::audit::Copy;
+use conformance::cluster::{Promise, Scenario};
 use conformance::implementation::adapter::in_process::RustInProcess;
+use conformance::implementation::build::checkout;
 use conformance::implementation::{Adapter, AdapterError};
 use conformance::oracle;
 use conformance::search::{Fault, Found, Search};
@@ -37,6 +40,22 @@ fn no_schedule_breaks_a_promise_of_correct_nodes() {
 }
 
 #[test]
+fn nodes_whose_seeds_are_gone_for_good_need_not_find_each_other() {
+    let scenario: Scenario = toml::from_str(
+        r#"
+        nodes = 5
+        duration = "240s"
+        events = [
+            { at = "100s", until = "220s", leave = [3, 4] },
+            { at = "200s", kill = [0, 1, 2] },
+        ]"#,
+    )
+    .expect("a scenario");
+    let result = scenario.run(&mut RustInProcess::default()).expect("an adapter that works");
+    assert!(result.agreed().is_none() && result.holds(), "{:?}", result.broken);
+}
+
+#[test]
 fn a_node_without_anti_entropy_is_found_and_its_schedule_gets_small() {
     let found = search(200, || Box::new(Deaf::default()));
     let finding = found.finding.expect("a finding");
@@ -51,4 +70,32 @@ fn a_node_without_anti_entropy_is_found_and_its_schedule_gets_small() {
     }
     let file = toml::to_string(&finding.scenario).expect("TOML");
     assert_eq!(toml::from_str(&file), Ok(finding.scenario), "{file}");
+}
+
+#[test]
+fn a_node_that_keeps_an_old_clock_difference_loses_members_when_a_link_breaks() {
+    let scenario: Scenario = toml::from_str(
+        r#"
+        nodes = 3
+        duration = "15s"
+        events = [{ at = "10s", clock = { node = 0, by_ms = -60000 } }]"#,
+    )
+    .expect("a scenario");
+    let fault = toml::from_str(
+        r#"
+        name = "keeps the first clock difference"
+        breaks = "MGP1-LIV-011"
+        file = "members.py"
+        old = "None, probe_sent - answer.timestamp"
+        new = "None, member.clock or probe_sent - answer.timestamp""#,
+    )
+    .expect("a fault");
+    let broken = |fault| {
+        let node = Copy::new(&checkout().expect("a checkout"), fault).expect("a node");
+        let mut adapter = node.implementation.adapter().expect("its adapter");
+        let result = scenario.run(&mut *adapter).expect("an adapter that works");
+        result.broken.iter().map(|broken| broken.promise).collect::<Vec<_>>()
+    };
+    assert_eq!(broken(None), []);
+    assert_eq!(broken(Some(&fault)), [Promise::Detour]);
 }

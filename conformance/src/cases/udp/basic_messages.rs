@@ -71,7 +71,8 @@ fn plain_gossip(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         if peer.read(key)?.is_some() {
             continue;
         }
-        let response = peer.wait_since(mark, |it| it.kind() == "SYNC" && !is_request(it));
+        let response =
+            peer.wait_since(mark, |received| received.kind() == "SYNC" && !is_request(received));
         let data = response.map(|response| response.get("data").clone()).unwrap_or_default();
         // An answer has the entries that the node took lately.
         let broken = match peer.has_entry(&peer.probe("GOSSIP", json!({}))?, key) {

@@ -73,9 +73,11 @@ fn send_reversed(peer: &Peer, key: &str, entry: &Value) {
 fn has_digest(peer: &Peer, key: &str, digest: &str, attempt: usize) -> Result<bool, Verdict> {
     let path = path(key);
     let (prefix, rest) = path.split_at(16 + attempt);
-    let mark = peer.mark();
-    peer.send("SYNC", json!({"prefix": prefix, "digests": {&rest[..1]: digest}}));
-    Ok(peer.entry(key, prefix, mark)?.is_none())
+    let response = peer.ask(|| {
+        peer.send("SYNC", json!({"prefix": prefix, "digests": {&rest[..1]: digest}}));
+        prefix.to_owned()
+    })?;
+    Ok(response.entry(key).is_none())
 }
 
 /// The digest in the SYNC requests of a node that holds only this entry, if it sends any.
@@ -83,7 +85,9 @@ fn shown_digest(testbed: &Testbed<'_>, key: &str, entry: &Value) -> Option<Strin
     let node = testbed.start_node(NodeSettings::default()).ok()?;
     let peer = testbed.member("digests", &node).ok()?;
     send_reversed(&peer, key, entry);
-    let shown = |it: &Received| Some(it.get("data/digests").as_object()?.values().next()?.clone());
+    let shown = |received: &Received| {
+        Some(received.get("data/digests").as_object()?.values().next()?.clone())
+    };
     peer.wait_since(0, |message| shown(message).is_some())
         .and_then(|request| shown(&request)?.as_str().map(str::to_owned))
 }

@@ -83,26 +83,33 @@ fn periodic_gossip(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     let peers = ["first", "second", "third", "fourth"].map(|id| testbed.member(id, &node));
     let peers = peers.into_iter().collect::<Result<Vec<_>, _>>()?;
     let started = wall_ms() + interval;
-    let mut gossips = Vec::new();
-    let is_random = (1..=40).any(|rounds| {
+    let (mut gaps, mut is_random) = (Vec::new(), false);
+    // A busy machine changes the least and the greatest gap.
+    let most_gaps = |gaps: &[u64]| (gaps[gaps.len() / 4], gaps[gaps.len() * 3 / 4]);
+    for rounds in 1..=40 {
         // Members that are not silent get no other probes.
         peers.iter().for_each(|peer| peer.send("GOSSIP", json!({})));
         testbed.sleep_until(started + rounds * interval);
-        let recipients;
-        (recipients, gossips) = gossips_since(&peers, started);
+        let (recipients, gossips) = gossips_since(&peers, started);
+        gaps = sorted_gaps(&gossips);
         // In turn, nearly each goes to the same member as the fourth one before.
         let is_other = |turn: &&[&Peer]| turn[0].address() != turn[4].address();
-        rounds >= 24 && recipients.windows(5).filter(is_other).count() >= 12
-    });
-    let gaps = sorted_gaps(&gossips);
+        is_random = recipients.windows(5).filter(is_other).count() >= 12;
+        // Few gaps can be alike by chance.
+        if rounds >= 24 && is_random && gaps.len() >= 12 {
+            let (least, most) = most_gaps(&gaps);
+            if most - least >= interval / 25 {
+                break;
+            }
+        }
+    }
     let expected = format!("a GOSSIP every {interval} ms, ± 10 %, to a random one of 4 members");
     let median = gaps.get(gaps.len() / 2).copied().unwrap_or_default();
     if !(interval * 9 / 10 - 3..=interval * 6 / 5).contains(&median) {
-        let actual = format!("{} GOSSIPs with a median gap of {median} ms", gossips.len());
+        let actual = format!("{} gaps between GOSSIPs, with a median of {median} ms", gaps.len());
         return fail("MGP1-DIS-001", expected, actual);
     }
-    // A busy machine changes the least and the greatest gap.
-    let (least, most) = (gaps[gaps.len() / 4], gaps[gaps.len() * 3 / 4]);
+    let (least, most) = most_gaps(&gaps);
     if !(interval / 25..=interval / 4).contains(&(most - least)) {
         return fail("MGP1-DIS-001", expected, format!("most gaps are from {least} to {most} ms"));
     }

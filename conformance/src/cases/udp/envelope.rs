@@ -36,15 +36,18 @@ pub(super) fn cases() -> Vec<Case> {
 /// Whether the node answers a PING of a peer with another behaviour.
 fn is_answered(peer: &Peer, change: impl FnOnce(&mut Behaviour)) -> Result<bool, Verdict> {
     let (mut usual, mark) = (None, peer.mark());
-    peer.change(|it| {
-        usual = Some(it.clone());
-        change(it);
+    peer.change(|behaviour| {
+        usual = Some(behaviour.clone());
+        change(behaviour);
     });
     let ping_id = peer.send_probe("PING", json!({}));
     peer.change(|behaviour| *behaviour = usual.take().unwrap_or_else(|| behaviour.clone()));
     // Once it answers this one, it has read the other.
     peer.probe("PING", json!({}))?;
-    Ok(peer.received_since(mark).iter().any(|it| it.get("data/pingId") == ping_id.as_str()))
+    Ok(peer
+        .received_since(mark)
+        .iter()
+        .any(|received| received.get("data/pingId") == ping_id.as_str()))
 }
 
 fn clusters(testbed: &Testbed<'_>) -> Result<(), Verdict> {

@@ -64,17 +64,32 @@ pub(super) fn latest(time: u64, gossip_interval: u64) -> u64 {
 /// to a peer that probed it again and again. It does not count a long pause as silence
 /// (MGP1-LIV-013), and a short one delays only what is due by then.
 pub(super) fn pauses(prober: &Peer, since: u64, limit: u64, gossip_interval: u64) -> u64 {
-    let mut times: Vec<u64> = prober.received_since(0).iter().map(Received::sent).collect();
-    times.retain(|sent| *sent >= since);
-    let gaps = times.windows(2).map(|it| (it[1] > since + limit, it[1].saturating_sub(it[0])));
+    let sent = prober.received_since(0);
+    let sent = sent.iter().map(Received::sent).filter(|sent| *sent >= since);
+    // It may be paused at the start, too.
+    let times: Vec<u64> = std::iter::once(since).chain(sent).collect();
+    let gaps =
+        times.windows(2).map(|pair| (pair[1] > since + limit, pair[1].saturating_sub(pair[0])));
     let shortest = |is_due| if is_due { gossip_interval / 2 } else { gossip_interval };
     gaps.filter(|(is_due, gap)| *gap > shortest(*is_due)).map(|(_, gap)| gap).sum()
 }
 
 fn silent_member(testbed: &Testbed<'_>) -> Result<(), Verdict> {
+    // On a busy machine, the node may send nothing while the member is SUSPECT.
+    for attempt in 0..3 {
+        match member_falls_silent(testbed, attempt) {
+            Err(Verdict::Inconclusive(_)) => {}
+            seen => return seen,
+        }
+    }
+    member_falls_silent(testbed, 3)
+}
+
+fn member_falls_silent(testbed: &Testbed<'_>, attempt: usize) -> Result<(), Verdict> {
     let node = testbed.shared_node()?;
     let (interval, limit) = (node.timing.gossip_interval, node.timing.suspect_timeout);
-    let (watcher, lost) = (testbed.member("watcher", &node)?, testbed.member("lost", &node)?);
+    let watcher = testbed.member(&format!("watcher-{attempt}"), &node)?;
+    let lost = testbed.member(&format!("lost-{attempt}"), &node)?;
     // Its last sign of life comes between these two answers.
     let joins = watcher.heartbeats()?.sent();
     testbed.join(&lost)?;
@@ -90,10 +105,12 @@ fn silent_member(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     }
     let mut answers = watcher.received_since(mark);
     answers.retain(|answer| answer.kind() == "PONG" && !answer.get("data/heartbeats").is_null());
-    let age = |it: &Received| it.heartbeat(lost.address());
-    let (alive, silent): (Vec<_>, Vec<_>) = answers.into_iter().partition(|it| age(it).is_some());
-    if let Some(it) =
-        alive.iter().find(|it| age(it) > Some(it.sent().saturating_sub(joins) / 100 + 2))
+    let age = |received: &Received| received.heartbeat(lost.address());
+    let (alive, silent): (Vec<_>, Vec<_>) =
+        answers.into_iter().partition(|received| age(received).is_some());
+    if let Some(it) = alive
+        .iter()
+        .find(|received| age(received) > Some(received.sent().saturating_sub(joins) / 100 + 2))
     {
         let expected = "the tenths of a second since the last sign of life of a member";
         let actual = format!("{} after {} ms", it.get("data/heartbeats"), since(it.sent()));
@@ -119,7 +136,8 @@ fn silent_member(testbed: &Testbed<'_>) -> Result<(), Verdict> {
 
     let limit = node.timing.failure_timeout;
     let probes = lost.probes_since(first);
-    let (gossips, pings): (Vec<_>, Vec<_>) = probes.iter().partition(|it| it.kind() == "GOSSIP");
+    let (gossips, pings): (Vec<_>, Vec<_>) =
+        probes.iter().partition(|received| received.kind() == "GOSSIP");
     let last = gossips.last().map_or(0, |gossip| since(gossip.sent()));
     if last > latest(limit) {
         let expected = format!("DEAD after {limit} ms of silence (failureTimeout): no GOSSIPs");
@@ -203,7 +221,10 @@ fn signs_of_life(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     let new_heartbeat = |peer: &Peer| json!({"heartbeats": {peer.address().to_string(): 1}});
     let (started, mut missing) = (wall_ms(), [0; 2]);
     let end = started + latest(node.timing.failure_timeout, node.timing.gossip_interval);
-    while wall_ms() < end {
+    let silent = started + node.timing.suspect_timeout + node.timing.gossip_interval;
+    // On a busy machine, answers are rare.
+    let mut answers_left = 8;
+    while wall_ms() < end || answers_left > 0 {
         let (valid, invalid) = (vouched_for.address(), misnamed.address());
         let heartbeats = json!({valid.to_string(): 1, invalid.to_string(): 0});
         watcher.send("GOSSIP", json!({"heartbeats": heartbeats}));
@@ -212,6 +233,7 @@ fn signs_of_life(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         replayed.send_bytes(old_message.as_bytes());
         not_a_member.send("GOSSIP", new_heartbeat(&rumoured));
         let answer = watcher.heartbeats()?;
+        answers_left -= usize::from(answers_left > 0 && wall_ms() > silent);
         let signs = [
             (&vouched_for, "whose heartbeats another member sends"),
             (&sender, "that sends GOSSIPs, with a clock that is an hour behind,"),
@@ -354,7 +376,7 @@ fn paused_process(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     let resumed = Instant::now();
     while resumed.elapsed() < Duration::from_millis(node.timing.suspect_timeout / 2) {
         let is_alive = members[0].sees_alive(&members[1])?;
-        let is_ping = |it: &Received| it.kind() == "PING";
+        let is_ping = |received: &Received| received.kind() == "PING";
         let is_dead =
             members.iter().zip(marks).any(|(it, mark)| it.probes_since(mark).iter().any(is_ping));
         if is_dead || !is_alive {

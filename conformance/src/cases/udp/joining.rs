@@ -117,13 +117,20 @@ fn no_members_left(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         for count in 0..3 {
             let left = Duration::from_millis(end.saturating_sub(wall_ms()));
             let mark = if count == 0 { 0 } else { peer.mark() };
-            let is_late_probe = |it: &Received| it.is_probe() && it.sent() > removed;
+            let is_late_probe =
+                |received: &Received| received.is_probe() && received.sent() > removed;
             if peer.wait_within(mark, left.max(testbed.timeout()), is_late_probe).is_none() {
                 let expected =
                     format!("a PING to {name} every {interval} ms while no member answers");
                 // A node that only forgets the address probes it while the member is DEAD.
                 let requirement = match count {
-                    0 if peer.probes_since(silent).iter().any(|it| it.kind() == "PING") => without,
+                    0 if peer
+                        .probes_since(silent)
+                        .iter()
+                        .any(|received| received.kind() == "PING") =>
+                    {
+                        without
+                    }
                     0 => "MGP1-LIV-017",
                     _ => "MGP1-LIV-018",
                 };
@@ -192,7 +199,9 @@ fn candidates(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         let is_near = |other: &u64| (time..time + interval / 5).contains(other);
         sent.iter().filter(|times| times.iter().any(is_near)).count()
     };
-    if let Some(count) = sent.iter().flatten().map(|at| at_once(*at)).find(|it| *it > AT_A_TIME) {
+    if let Some(count) =
+        sent.iter().flatten().map(|at| at_once(*at)).find(|count| *count > AT_A_TIME)
+    {
         let expected = format!("PINGs to at most {AT_A_TIME} new addresses at a time");
         return fail("MGP1-LIV-015", expected, format!("{count} addresses at a time"));
     }
@@ -237,7 +246,7 @@ fn leaves(testbed: &Testbed<'_>, signal: &str) -> Result<(), Verdict> {
     let Some(status) = status else {
         return fail("MGP1-LIV-020", format!("exit status 0 after {signal}"), "it still runs");
     };
-    let is_leave = |it: &Received| it.kind() == "MEMBERSHIP";
+    let is_leave = |received: &Received| received.kind() == "MEMBERSHIP";
     let name =
         |peer: &Peer| if peer.address() == alive.address() { "an ALIVE" } else { "a SUSPECT" };
     let mut left = u64::MAX;

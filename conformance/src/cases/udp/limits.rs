@@ -188,7 +188,8 @@ fn full_lists(testbed: &Testbed<'_>) -> Result<(), Verdict> {
 
     let named = (0..4 * MAX_MEMBERS).map(|_| testbed.silent_peer("candidate", node.address));
     let named = named.collect::<Result<Vec<_>, _>>()?;
-    let heartbeats: Value = named.iter().map(|it| (it.address().to_string(), json!(1))).collect();
+    let heartbeats: Value =
+        named.iter().map(|peer| (peer.address().to_string(), json!(1))).collect();
     let mark = former[0].mark();
     former[0].change(|behaviour| behaviour.heartbeats = heartbeats);
     former[0].wait_since(mark, Received::is_probe);

@@ -26,9 +26,15 @@ pub(super) fn cases() -> Vec<Case> {
     vec![
         Case::udp(
             "MGP1-SEA-013/key-rotation",
-            &["MGP1-SEA-001", "MGP1-SEA-002", "MGP1-SEA-005", "MGP1-SEA-014", "MGP1-SEA-016"],
-            "loses members while its keys change, or uses a key file that is half written",
+            &["MGP1-SEA-001", "MGP1-SEA-002", "MGP1-SEA-005", "MGP1-SEA-016"],
+            "loses members while its keys change",
             key_rotation,
+        ),
+        Case::udp(
+            "MGP1-SEA-014/unusable-key-file",
+            &["MGP1-SEA-013"],
+            "loses its keys, or members, while its key file is half written or missing",
+            unusable_key_file,
         ),
         Case::udp(
             "MGP1-SEA-012/invalid-key-files",
@@ -144,9 +150,13 @@ fn answered(peer: &Peer, datagrams: &[(String, Change)]) -> Result<Option<String
     peer.probe("PING", json!({}))?;
     let received = peer.received_since(mark);
     let is_answered = |index: usize| {
-        received.iter().any(|it| it.kind() == "PONG" && *it.get("data/pingId") == ping_id(index))
+        received.iter().any(|received| {
+            received.kind() == "PONG" && *received.get("data/pingId") == ping_id(index)
+        })
     };
-    Ok((0..datagrams.len()).find(|it| is_answered(*it)).map(|index| datagrams[index].0.clone()))
+    Ok((0..datagrams.len())
+        .find(|index| is_answered(*index))
+        .map(|index| datagrams[index].0.clone()))
 }
 
 /// Fails if the node answers a PING in one of these datagrams.
@@ -295,10 +305,10 @@ fn message_types(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         let expected = "a member that stays verified after a plain MEMBERSHIP message";
         return fail("MGP1-SEA-003", expected, "an answer without heartbeats");
     }
-    let is_answer = |it: &&Received| {
-        it.get("data/prefix") == "abc"
-            || it.kind() == "PONG"
-                && it.get("data/pingId").as_str().is_some_and(|id| id.starts_with("plain-"))
+    let is_answer = |received: &&Received| {
+        received.get("data/prefix") == "abc"
+            || received.kind() == "PONG"
+                && received.get("data/pingId").as_str().is_some_and(|id| id.starts_with("plain-"))
     };
     if let Some(answer) = peer.received_since(mark).iter().find(is_answer) {
         return fail(
@@ -338,7 +348,7 @@ fn forged_datagrams(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         let expected = "nothing sent to hosts that only plain datagrams come from or name";
         return fail("MGP1-SEA-003", expected, format!("a {}", received.kind()));
     }
-    let changes = |it: &Received| it.entry("numbers").is_some();
+    let changes = |received: &Received| received.entry("numbers").is_some();
     if network.watcher.received_since(mark).iter().any(changes) {
         return fail("MGP1-SEA-003", "no entry of a plain datagram", "an entry");
     }
@@ -355,7 +365,8 @@ fn flood(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         datagram[11..19].copy_from_slice(&count.to_be_bytes());
         attacker.send_unsealed(&datagram);
         if count % 100 == 0 {
-            std::thread::sleep(Duration::from_millis(10));
+            // Slower on a busy machine: a full socket would drop the answers of the members.
+            std::thread::sleep(Duration::from_millis(node.timing.gossip_interval.min(600) / 10));
         }
         if count % 5_000 == 0 && !(peer.sees_alive(&other)? && other.sees_alive(&peer)?) {
             let expected = "all members to stay ALIVE in a flood of datagrams with wrong tags";
@@ -379,7 +390,10 @@ fn reflected_datagram(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     peer.send_unsealed(&probe.bytes);
     peer.probe("PING", json!({}))?;
     let id = probe.get("data/pingId");
-    if peer.received_since(mark).iter().any(|it| it.kind() == "PONG" && it.get("data/pingId") == id)
+    if peer
+        .received_since(mark)
+        .iter()
+        .any(|received| received.kind() == "PONG" && received.get("data/pingId") == id)
     {
         return fail("MGP1-ENV-006", "no answer to a probe of the node itself", "a PONG");
     }
@@ -448,7 +462,7 @@ fn replayed_datagrams(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         [("attacker", &attacker, 4), ("attacker", &other_attacker, 2), ("sender", &sender, 7)]
     {
         let received = peer.received_since(0);
-        let is_small = |it: &Received| matches!(it.kind(), "PING" | "PONG");
+        let is_small = |received: &Received| matches!(received.kind(), "PING" | "PONG");
         if received.len() > most || !received.iter().all(is_small) {
             let kinds: Vec<&str> = received.iter().map(Received::kind).collect();
             let expected =
@@ -536,14 +550,38 @@ fn plain(testbed: &Testbed<'_>) -> Result<(), Verdict> {
 }
 
 /// The operator replaces key 0 with key 1, as chapter 15 says, and makes mistakes in between.
-fn key_rotation(testbed: &Testbed<'_>) -> Result<(), Verdict> {
-    let node = testbed.start_node(with_keys(&[0]))?;
-    let peers = [testbed.member("rotation-1", &node)?, testbed.member("rotation-2", &node)?];
-    let [peer, other] = &peers;
-    let seal_with = |key: u8| peers.iter().for_each(|it| it.change(|it| it.key = Some(key)));
-    seal_with(0);
-    // Members write all the time, and none may become SUSPECT.
-    let wait = |time: Duration, while_: &str, condition: &dyn Fn() -> Result<bool, Verdict>| {
+/// A node with a key file, and two members that must stay ALIVE while the file changes.
+struct Rotation<'a> {
+    testbed: &'a Testbed<'a>,
+    node: Arc<Node>,
+    peers: [Peer; 2],
+}
+
+impl<'a> Rotation<'a> {
+    fn start(testbed: &'a Testbed<'a>) -> Result<Self, Verdict> {
+        let node = testbed.start_node(with_keys(&[0]))?;
+        let peers = [testbed.member("rotation-1", &node)?, testbed.member("rotation-2", &node)?];
+        let rotation = Self { testbed, node, peers };
+        rotation.seal_with(0);
+        Ok(rotation)
+    }
+
+    fn seal_with(&self, key: u8) {
+        self.peers.iter().for_each(|peer| peer.change(|behaviour| behaviour.key = Some(key)));
+    }
+
+    fn change_keys(&self, text: &str) {
+        self.testbed.change_keys(&self.node, text);
+    }
+
+    /// Waits for a condition while members write all the time, and none may become SUSPECT.
+    fn wait(
+        &self,
+        time: Duration,
+        while_: &str,
+        condition: impl Fn() -> Result<bool, Verdict>,
+    ) -> Result<bool, Verdict> {
+        let [peer, other] = &self.peers;
         let timeout = Timeout::after(time);
         loop {
             let now = wall_ms();
@@ -555,7 +593,7 @@ fn key_rotation(testbed: &Testbed<'_>) -> Result<(), Verdict> {
                 match peer.sees_alive(other).and_then(|sees| Ok(sees && other.sees_alive(peer)?)) {
                     Ok(true) => None,
                     Ok(false) => Some("an answer without one of them"),
-                    Err(Verdict::Fail(_)) if !node.process().is_running() => {
+                    Err(Verdict::Fail(_)) if !self.node.process().is_running() => {
                         return fail("MGP1-SEA-014", expected, "the process ended");
                     }
                     Err(Verdict::Fail(failure)) if failure.requirement == "MGP1-LIV-001" => {
@@ -574,46 +612,56 @@ fn key_rotation(testbed: &Testbed<'_>) -> Result<(), Verdict> {
             }
             std::thread::sleep(Duration::from_millis(20));
         }
-    };
-    let stay = |time: Duration, while_: &str| wait(time, while_, &|| Ok(false));
-    let opens = |key: u8| {
+    }
+
+    /// Whether the node opens datagrams that are sealed with that key.
+    fn opens(&self, key: u8) -> Result<bool, Verdict> {
         let datagram = datagram_of("", move |text| seal(&own_key(key), text));
-        answered(peer, &[datagram]).map(|answered| answered.is_some())
-    };
-    let seals_with = |key: u8| {
-        let pong = peer.probe("PING", json!({}))?;
+        answered(&self.peers[0], &[datagram]).map(|answered| answered.is_some())
+    }
+
+    fn seals_with(&self, key: u8) -> Result<bool, Verdict> {
+        let pong = self.peers[0].probe("PING", json!({}))?;
         Ok(pong.bytes.get(1..5) == Some(&own_key(key).id()[..]))
-    };
+    }
+}
 
-    let log = node.process().log_tail();
-    testbed.change_keys(&node, &format!("{}{}", key_line(0), &key_line(1)[..40]));
-    let warns = || Ok(node.process().log_tail() != log);
-    let has_warned = wait(KEY_CHANGE / 2, "the key file is half written", &warns)?;
-    // No two reads find the same text, so it must not be used, although it is valid.
-    wait(KEY_CHANGE / 2, "the key file changes all the time", &|| {
-        testbed.change_keys(&node, &format!("{}# {}", key_line(UNKNOWN), rand::random::<u64>()));
-        Ok(false)
-    })?;
-
-    testbed.change_keys(&node, &[0, 1].map(key_line).concat());
-    if !wait(KEY_CHANGE, "a key is added", &|| opens(1))? {
+fn key_rotation(testbed: &Testbed<'_>) -> Result<(), Verdict> {
+    let rotation = Rotation::start(testbed)?;
+    rotation.change_keys(&[0, 1].map(key_line).concat());
+    if !rotation.wait(KEY_CHANGE, "a key is added", || rotation.opens(1))? {
         let expected = "a node that opens datagrams with a key 5 s after it was added to the file";
         return fail("MGP1-SEA-013", expected, "no answer");
     }
-    if !has_warned {
-        return fail("MGP1-SEA-014", "a warning about an invalid key file", "no output");
-    }
-    testbed.change_keys(&node, &[1, 0].map(key_line).concat());
-    if !wait(KEY_CHANGE, "the first key changes", &|| seals_with(1))? {
+    rotation.change_keys(&[1, 0].map(key_line).concat());
+    if !rotation.wait(KEY_CHANGE, "the first key changes", || rotation.seals_with(1))? {
         let expected = "a node that seals with the first key 5 s after the file changed";
         return fail("MGP1-SEA-013", expected, "another key id");
     }
-    seal_with(1);
-    testbed.change_keys(&node, &key_line(1));
-    if !wait(KEY_CHANGE, "a key is removed", &|| opens(0).map(|opens| !opens))? {
+    rotation.seal_with(1);
+    rotation.change_keys(&key_line(1));
+    let is_removed = || rotation.opens(0).map(|opens| !opens);
+    if !rotation.wait(KEY_CHANGE, "a key is removed", is_removed)? {
         let expected = "no answer to datagrams with a key 5 s after it was removed from the file";
         return fail("MGP1-SEA-005", expected, "a PONG");
     }
-    node.key_file.iter().for_each(KeyFile::delete);
-    stay(KEY_CHANGE / 2, "the key file is missing").map(drop)
+    Ok(())
+}
+
+fn unusable_key_file(testbed: &Testbed<'_>) -> Result<(), Verdict> {
+    let rotation = Rotation::start(testbed)?;
+    let log = || rotation.node.process().log_tail();
+    let before = log();
+    rotation.change_keys(&format!("{}{}", key_line(0), &key_line(1)[..40]));
+    let warns = || Ok(log() != before);
+    if !rotation.wait(KEY_CHANGE, "the key file is half written", warns)? {
+        return fail("MGP1-SEA-014", "a warning about an invalid key file", "no output");
+    }
+    // No two reads find the same text, so it must not be used, although it is valid.
+    rotation.wait(KEY_CHANGE / 2, "the key file changes all the time", || {
+        rotation.change_keys(&format!("{}# {}", key_line(UNKNOWN), rand::random::<u64>()));
+        Ok(false)
+    })?;
+    rotation.node.key_file.iter().for_each(KeyFile::delete);
+    rotation.wait(KEY_CHANGE / 2, "the key file is missing", || Ok(false)).map(drop)
 }

@@ -73,8 +73,9 @@ fn registrations(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     testbed.sleep_until(wall_ms() + 2 * node.timing.gossip_interval);
     peer.change(|behaviour| behaviour.answers = true);
     testbed.join(&peer)?;
-    let is_broadcast =
-        |it: &Received| it.kind() == "GOSSIP" && !it.is_probe() && it.entry("plain").is_some();
+    let is_broadcast = |received: &Received| {
+        received.kind() == "GOSSIP" && !received.is_probe() && received.entry("plain").is_some()
+    };
     if peer.wait_since(0, is_broadcast).is_none() {
         let expected = "a broadcast of the entries of the command as soon as there is a member";
         return fail("MGP1-DIS-004", expected, "none");

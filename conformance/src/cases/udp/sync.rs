@@ -50,7 +50,8 @@ impl Store {
     /// Tombstones, and entries of different sizes with values that hardly compress.
     fn random() -> Self {
         let entries = (0..ENTRIES).map(|index| {
-            let random = || char::from(rand::rng().random_range(b'#'..b'['));
+            let text = (b'#'..=b'~').filter(|byte| *byte != b'\\').collect::<Vec<_>>();
+            let random = || char::from(text[rand::rng().random_range(0..text.len())]);
             let value: String = (0..100 + index * 5).map(|_| random()).collect();
             let key = format!("key-{index}");
             let sent = match index % 10 {
@@ -197,7 +198,8 @@ fn responses(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     // A response to an earlier request can be late.
     let names_none = || {
         let response = request("", &Value::Object(store.digests("")));
-        Ok(response.is_some_and(|it| it.get("data/more").as_str().is_none_or(str::is_empty)))
+        Ok(response
+            .is_some_and(|received| received.get("data/more").as_str().is_none_or(str::is_empty)))
     };
     if testbed.wait_until(names_none)? {
         return Ok(());
@@ -211,11 +213,16 @@ fn loads_store(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     let listen = testbed.free_address()?;
     // One never responds to SYNC. The other loses the first request for each prefix.
     let (mute, lossy) = (testbed.peer("mute", listen)?, testbed.peer("lossy", listen)?);
+    lossy.stop_answering();
     let seeds = vec![mute.address(), lossy.address()];
     let node = testbed.start_node(NodeSettings { listen, seeds, ..NodeSettings::default() })?;
+    let interval = node.timing.sync_interval;
+    // Its first exchange is with the mute one, so that it has to give one up.
+    let is_asked = || Ok(mute.received_since(0).iter().any(is_request));
+    testbed.wait_longer(Duration::from_millis(interval), is_asked)?;
+    lossy.change(|behaviour| behaviour.answers = true);
     // The node ignores requests of a sender that is not a member yet.
     testbed.join(&lossy)?;
-    let interval = node.timing.sync_interval;
     let store = Store::random();
     let keys: Vec<&String> = store.0.keys().collect();
     let (mut read, mut lost, mut held) = (0, BTreeSet::new(), 0);
@@ -227,8 +234,7 @@ fn loads_store(testbed: &Testbed<'_>) -> Result<(), Verdict> {
             }
         }
     };
-    // It may start with the one that is mute, and only after `syncInterval`.
-    let is_loaded = testbed.wait_longer(Duration::from_millis(6 * interval), || {
+    let is_loaded = testbed.wait_longer(Duration::from_millis(5 * interval), || {
         respond();
         while held < keys.len() && lossy.read(keys[held])?.is_some() {
             held += 1;
@@ -248,7 +254,9 @@ fn loads_store(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     }
     let first_requests = |peer: &Peer| -> Vec<u64> {
         let all = peer.received_since(0).into_iter();
-        all.filter(|it| is_request(it) && it.get("data/prefix") == "").map(|it| it.sent()).collect()
+        all.filter(|received| is_request(received) && received.get("data/prefix") == "")
+            .map(|received| received.sent())
+            .collect()
     };
     let [lost, repeated, ..] = first_requests(&lossy)[..] else {
         let expected = "an exchange that begins with a request for the empty prefix";
@@ -260,11 +268,6 @@ fn loads_store(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         let expected = format!("a request without a response to be repeated after {half} ms");
         return fail("MGP1-SYN-005", expected, format!("after {} ms", repeated - lost));
     }
-    // At some time it chooses the one that is mute. Then it must go on with the other.
-    testbed.wait_longer(Duration::from_millis(5 * interval), || {
-        respond();
-        Ok(!first_requests(&mute).is_empty())
-    })?;
     let now = wall_ms();
     // The next one follows new entries or silence, and only the one after it shows `syncInterval`.
     let goes_on = || {
@@ -272,7 +275,7 @@ fn loads_store(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         Ok(first_requests(&lossy).iter().filter(|sent| **sent > now).count() >= 2)
     };
     if !testbed.wait_longer(Duration::from_millis(9 * interval), goes_on)? {
-        let is_mute_tried = !first_requests(&mute).is_empty();
+        let is_mute_tried = first_requests(&mute).iter().any(|sent| *sent > now);
         let requirement = if is_mute_tried { "MGP1-SYN-006" } else { "MGP1-SYN-001" };
         let expected = format!(
             "a SYNC exchange every {interval} ms (syncInterval), also after one without a response"

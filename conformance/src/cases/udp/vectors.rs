@@ -225,10 +225,10 @@ impl<'a> VectorSender<'a> {
             if has_entry {
                 return check(vector, true, true, "new entry of this SYNC response");
             }
-            let is_response = |it: &Received| {
-                it.kind() == "SYNC"
-                    && it.get("data/digests").is_null()
-                    && it.get("data/prefix") != request.as_str()
+            let is_response = |received: &Received| {
+                received.kind() == "SYNC"
+                    && received.get("data/digests").is_null()
+                    && received.get("data/prefix") != request.as_str()
             };
             let is_request = !message["data"]["digests"].is_null();
             let has_response = peer.received_since(0).iter().any(is_response);
@@ -283,7 +283,8 @@ impl<'a> VectorSender<'a> {
                 let mut sent = Map::new();
                 for (key, entry) in entries.as_object().into_iter().flatten() {
                     let mut entry = entry.clone();
-                    if let Some(time) = entry["timestamp"].as_u64().filter(|it| *it > TIME / 2) {
+                    if let Some(time) = entry["timestamp"].as_u64().filter(|time| *time > TIME / 2)
+                    {
                         entry["timestamp"] = json!(now + time - vector.data.wall);
                     }
                     let key = if key.is_empty() { key.clone() } else { format!("{key}-{suffix}") };

@@ -46,6 +46,43 @@ pub fn unwrap(op: &str, id: u64, answer: Value) -> Result<Value, AdapterError> {
     }
 }
 
+/// Reads an answer. Some JSON libraries accept what is not JSON, and write it again: `NaN`, or half
+/// of a surrogate pair. The cases then show that the node accepted it.
+///
+/// # Errors
+/// If it is not even nearly JSON.
+pub fn parse(answer: &[u8]) -> serde_json::Result<Value> {
+    serde_json::from_slice(answer).or_else(|why| {
+        let text = String::from_utf8_lossy(answer);
+        let text = ["-Infinity", "Infinity", "NaN"]
+            .iter()
+            .fold(text.into_owned(), |text, number| text.replace(number, "null"));
+        serde_json::from_str(&without_half_pairs(&text)).map_err(|_| why)
+    })
+}
+
+/// JSON text with U+FFFD for each half of a surrogate pair.
+fn without_half_pairs(text: &str) -> String {
+    let unit = |at: usize| {
+        let digits = text.get(at..at + 6)?.strip_prefix("\\u")?;
+        u16::from_str_radix(digits, 16).ok()
+    };
+    let (mut read, mut at) = (String::new(), 0);
+    while let Some(found) = text[at..].find('\\') {
+        let start = at + found;
+        let (length, is_half) = match (unit(start), unit(start + 6)) {
+            (Some(0xD800..=0xDBFF), Some(0xDC00..=0xDFFF)) => (12, false),
+            (Some(0xD800..=0xDFFF), _) => (6, true),
+            _ => (2, false),
+        };
+        let Some(escape) = text.get(start..start + length) else { break };
+        read += &text[at..start];
+        read += if is_half { "\\ufffd" } else { escape };
+        at = start + length;
+    }
+    read + &text[at..]
+}
+
 fn garbage(op: &str, got: &Value, expected: &str) -> AdapterError {
     AdapterError::Garbage { op: op.to_owned(), got: short(got), expected: expected.to_owned() }
 }
@@ -61,5 +98,12 @@ mod tests {
         }
         let answer = json!({"id": 1, "error": {"code": "unknown-op", "message": "no"}});
         assert!(unwrap("x", 1, answer).unwrap_err().is_unknown_op());
+    }
+
+    #[test]
+    fn an_answer_may_repeat_what_a_node_should_not_have_accepted() {
+        let read = parse(br#"{"a":[NaN,-Infinity],"b":"\uD83d \ud7ff \ud83d\ude00 \\"}"#).unwrap();
+        assert_eq!(read, json!({"a": [null, null], "b": "\u{fffd} \u{d7ff} 😀 \\"}));
+        assert!(parse(b"debug: ready").is_err());
     }
 }

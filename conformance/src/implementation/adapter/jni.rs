@@ -123,7 +123,7 @@ impl Adapter for JavaJni {
         let id = self.next_id;
         self.next_id += 1;
         let answer = self.call(request.to_string().as_bytes(), &op)?;
-        let answer = serde_json::from_slice(&answer).map_err(|e| AdapterError::Garbage {
+        let answer = envelope::parse(&answer).map_err(|e| AdapterError::Garbage {
             op: op.clone(),
             got: excerpt(&String::from_utf8_lossy(&answer)),
             expected: format!("one JSON object ({e})"),

@@ -6,6 +6,7 @@
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{ChildStdin, ChildStdout, Stdio};
+use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::time::Duration;
 
@@ -21,6 +22,8 @@ use crate::oracle::pattern::excerpt;
 
 /// Maximum length of a line in bytes; many times the largest state in a case.
 const MAX_LINE: usize = 16 * 1024 * 1024;
+/// A line that fits into an empty pipe on every system.
+const SHORT_LINE: usize = 4096;
 /// Time limit for the end of the process after the end of its input.
 const END_WITHIN: Duration = Duration::from_secs(5);
 
@@ -99,8 +102,7 @@ enum Line {
 /// A running process. Dropping it kills it.
 struct RunningAdapter {
     child: Group,
-    /// A thread writes the lines, so that a process that does not read cannot block the suite.
-    input: Option<Sender<Vec<u8>>>,
+    input: Option<Arc<ChildStdin>>,
     lines: Receiver<Line>,
     errors: Tail,
 }
@@ -110,15 +112,12 @@ impl RunningAdapter {
         let mut child = command.spawn(words, Stdio::piped())?;
         let errors = Tail::default();
         errors.follow(child.stderr.take());
-        let (input, to_write) = mpsc::channel();
+        let input = child.stdin.take().map(Arc::new);
         let (found, lines) = mpsc::channel();
-        if let Some(stdin) = child.stdin.take() {
-            std::thread::spawn(move || write_lines(stdin, &to_write));
-        }
         if let Some(stdout) = child.stdout.take() {
             std::thread::spawn(move || read_lines(stdout, &found));
         }
-        Ok(Self { child, input: Some(input), lines, errors })
+        Ok(Self { child, input, lines, errors })
     }
 
     /// Sends one request, and returns the line that answers it.
@@ -133,10 +132,9 @@ impl RunningAdapter {
         }
         let mut line = request.to_string().into_bytes();
         line.push(b'\n');
-        // If the process has ended, the missing answer shows it.
-        let _ = self.input.as_ref().map(|input| input.send(line));
+        self.send(line);
         match self.lines.recv_timeout(within) {
-            Ok(Line::Text(line)) => serde_json::from_slice(&line).map_err(|_| {
+            Ok(Line::Text(line)) => envelope::parse(&line).map_err(|_| {
                 no_answer(
                     op,
                     &line,
@@ -157,6 +155,20 @@ impl RunningAdapter {
                 op: op.to_owned(),
                 why: self.end(),
             }),
+        }
+    }
+
+    /// If the process has ended, the missing answer shows it.
+    fn send(&self, line: Vec<u8>) {
+        let Some(input) = self.input.clone() else { return };
+        let is_short = line.len() <= SHORT_LINE;
+        let write = move || (&*input).write_all(&line);
+        // The pipe is empty, because the last answer has come. A longer line could block the suite
+        // if the process does not read.
+        if is_short {
+            let _ = write();
+        } else {
+            std::thread::spawn(write);
         }
     }
 
@@ -186,14 +198,6 @@ impl RunningAdapter {
 impl Drop for RunningAdapter {
     fn drop(&mut self) {
         self.child.kill();
-    }
-}
-
-fn write_lines(mut stdin: ChildStdin, lines: &Receiver<Vec<u8>>) {
-    for line in lines {
-        if stdin.write_all(&line).and_then(|()| stdin.flush()).is_err() {
-            return;
-        }
     }
 }
 

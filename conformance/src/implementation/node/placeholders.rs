@@ -142,7 +142,9 @@ fn ascii(value: &Value) -> String {
         letter.encode_utf16(&mut units).iter().map(|unit| format!("\\u{unit:04x}")).collect()
     };
     let text = value.to_string();
-    text.chars().map(|it| if it.is_ascii() { it.to_string() } else { escaped(it) }).collect()
+    text.chars()
+        .map(|letter| if letter.is_ascii() { letter.to_string() } else { escaped(letter) })
+        .collect()
 }
 
 /// The values of all placeholders.
@@ -169,7 +171,10 @@ pub fn values(settings: &NodeSettings, timing: Timing) -> Values {
         ("set", pairs(&settings.set)),
         ("register", pairs(&settings.register)),
         ("metadata", pairs(&settings.metadata)),
-        ("key_file", settings.key_file.iter().map(|it| it.path().display().to_string()).collect()),
+        (
+            "key_file",
+            settings.key_file.iter().map(|file| file.path().display().to_string()).collect(),
+        ),
         (
             "plain",
             match settings.plain {

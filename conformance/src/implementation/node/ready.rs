@@ -90,7 +90,7 @@ impl Probe {
         static SAID: Once = Once::new();
         SAID.call_once(|| {
             eprintln!(
-                "  no PONG from {} after {} s{}\n  waiting for up to {} s (--start-timeout)",
+                "  no PONG from {} after {} s{}\n  waiting for up to {} s until it listens (--start-timeout)",
                 self.address,
                 REPORT_AFTER.as_secs(),
                 self.diagnosis(settings),

@@ -1,0 +1,162 @@
+//! Finds the UDP datagram in a packet, also if a tunnel carries it.
+
+use std::net::{IpAddr, SocketAddr};
+
+use etherparse::{EtherType, IpNumber, LaxNetSlice, LaxSlicedPacket, UdpSlice};
+use pcap_file::DataLink;
+
+/// The datagram in the innermost envelope.
+pub(super) struct Packet<'a> {
+    pub(super) from: SocketAddr,
+    pub(super) to: SocketAddr,
+    /// What the copies of an IPv4 packet have in common; 0 without.
+    pub(super) id: u16,
+    pub(super) payload: &'a [u8],
+    /// Whether the capture lacks a part of it.
+    pub(super) is_cut: bool,
+}
+
+/// Why a packet shows no datagram.
+pub(super) enum Unread {
+    /// Its link type, which this reader does not know.
+    Link(DataLink),
+    Fragment,
+    /// Not even the ports were captured.
+    Cut,
+    /// The protocol in which the search ended.
+    Protocol(String),
+}
+
+/// Opens all envelopes of a packet.
+pub(super) fn read(link: DataLink, data: &[u8]) -> Result<Packet<'_>, Unread> {
+    // The upper half says whether a checksum follows each packet, which the IP length leaves out.
+    let link = DataLink::from(u32::from(link) & 0xFFFF);
+    let mut next = match link {
+        DataLink::ETHERNET => ethernet(data),
+        DataLink::LINUX_SLL => after_header(data, 16, 14),
+        DataLink::LINUX_SLL2 => after_header(data, 20, 0),
+        // Four bytes name the address family, differently on each system.
+        DataLink::NULL | DataLink::LOOP => data.get(4..).and_then(ip),
+        // 12 and 14 are what systems themselves call raw IP.
+        DataLink::RAW | DataLink::IPV4 | DataLink::IPV6 | DataLink::Unknown(12 | 14) => ip(data),
+        DataLink::PPP | DataLink::PPP_HDLC => ppp(data),
+        DataLink::PPP_ETHER => data.get(6..).and_then(ppp),
+        _ => return Err(Unread::Link(link)),
+    };
+    let mut is_cut = false;
+    // Each envelope is shorter than the one around it.
+    while let Some(packet) = next {
+        let (source, destination, id) = match &packet.net {
+            Some(LaxNetSlice::Ipv4(ip)) => {
+                let header = ip.header();
+                let id = header.identification();
+                (IpAddr::from(header.source_addr()), IpAddr::from(header.destination_addr()), id)
+            }
+            Some(LaxNetSlice::Ipv6(ip)) => {
+                (ip.header().source_addr().into(), ip.header().destination_addr().into(), 0)
+            }
+            Some(LaxNetSlice::Arp(_)) => return Err(Unread::Protocol("ARP".to_owned())),
+            None => {
+                let Some(inner) = packet.ether_payload() else { break };
+                next = match inner.ether_type.0 {
+                    // PPPoE
+                    0x8864 => inner.payload.get(6..).and_then(ppp),
+                    0x8847 | 0x8848 => mpls(inner.payload),
+                    other => return Err(Unread::Protocol(format!("EtherType 0x{other:04X}"))),
+                };
+                continue;
+            }
+        };
+        let Some(content) = packet.ip_payload() else { break };
+        if content.fragmented {
+            return Err(Unread::Fragment);
+        }
+        is_cut |= content.incomplete;
+        next = match content.ip_number {
+            IpNumber::UDP => {
+                let udp = UdpSlice::from_slice_lax(content.payload).map_err(|_| Unread::Cut)?;
+                let payload = udp.payload();
+                match vxlan(payload).or_else(|| geneve(payload)) {
+                    None => {
+                        let from = SocketAddr::new(source, udp.source_port());
+                        let to = SocketAddr::new(destination, udp.destination_port());
+                        return Ok(Packet { from, to, id, payload, is_cut });
+                    }
+                    inner => inner,
+                }
+            }
+            IpNumber::IPV4 | IpNumber::IPV6 => ip(content.payload),
+            IpNumber::GRE => gre(content.payload),
+            other => {
+                let name = other.keyword_str().map(ToOwned::to_owned);
+                let name = name.unwrap_or_else(|| format!("IP protocol {}", other.0));
+                return Err(Unread::Protocol(name));
+            }
+        };
+    }
+    Err(Unread::Cut)
+}
+
+fn ethernet(data: &[u8]) -> Option<LaxSlicedPacket<'_>> {
+    LaxSlicedPacket::from_ethernet(data).ok()
+}
+
+fn ip(data: &[u8]) -> Option<LaxSlicedPacket<'_>> {
+    LaxSlicedPacket::from_ip(data).ok()
+}
+
+/// What follows a header of some length that has the EtherType at an offset.
+fn after_header(data: &[u8], length: usize, offset: usize) -> Option<LaxSlicedPacket<'_>> {
+    /// An Ethernet frame in GRE or Geneve.
+    const BRIDGED: u16 = 0x6558;
+    let content = data.get(length..)?;
+    match u16::from_be_bytes([*data.get(offset)?, *data.get(offset + 1)?]) {
+        BRIDGED => ethernet(content),
+        kind => Some(LaxSlicedPacket::from_ether_type(EtherType(kind), content)),
+    }
+}
+
+fn ppp(data: &[u8]) -> Option<LaxSlicedPacket<'_>> {
+    match data.strip_prefix(&[0xFF, 0x03]).unwrap_or(data) {
+        [0x00, 0x21 | 0x57, content @ ..] | [0x21 | 0x57, content @ ..] => ip(content),
+        control => after_header(control, 2, 0),
+    }
+}
+
+/// The last label has the lowest bit of its third byte set.
+fn mpls(data: &[u8]) -> Option<LaxSlicedPacket<'_>> {
+    let last = data.chunks_exact(4).position(|label| label[2] & 1 == 1)?;
+    let content = &data[4 * (last + 1)..];
+    match content.first()? >> 4 {
+        4 | 6 => ip(content),
+        // An Ethernet frame after a control word.
+        _ => ethernet(content.get(4..)?),
+    }
+}
+
+fn gre(data: &[u8]) -> Option<LaxSlicedPacket<'_>> {
+    // A checksum, a key and a sequence number can follow.
+    let options = (data.first()? & 0b1011_0000).count_ones() as usize;
+    after_header(data, 4 + 4 * options, 2)
+}
+
+/// No datagram of a node begins like VXLAN or Geneve, so any port can have them.
+fn vxlan(payload: &[u8]) -> Option<LaxSlicedPacket<'_>> {
+    match payload {
+        [0x08, 0, 0, 0, _, _, _, 0, content @ ..] => ethernet(content),
+        _ => None,
+    }
+}
+
+fn geneve(payload: &[u8]) -> Option<LaxSlicedPacket<'_>> {
+    match payload {
+        [options @ 0..0x40, flags, 0x65, 0x58, _, _, _, 0, ..]
+        | [options @ 0..0x40, flags, 0x08, 0x00, _, _, _, 0, ..]
+        | [options @ 0..0x40, flags, 0x86, 0xDD, _, _, _, 0, ..]
+            if flags & 0x3F == 0 =>
+        {
+            after_header(payload, 8 + 4 * usize::from(*options), 2)
+        }
+        _ => None,
+    }
+}
