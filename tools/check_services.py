@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import argparse
 import json
+import random
 import shutil
 import signal
 import socket
@@ -23,18 +24,32 @@ import urllib.error
 import urllib.request
 from collections import Counter
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 RATE = 25
 PATIENCE = 30.0
+HAPROXY = """
+defaults
+  mode http
+  timeout connect 1s
+  timeout client 5s
+  timeout server 5s
+frontend front
+  bind 127.0.0.1:{port}
+  default_backend api
+"""
 
 
 def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        port: int = probe.getsockname()[1]
-        return port
+    """A free port below those of clients: one of them could take it while an agent is away."""
+    for port in random.sample(range(10_000, 30_000), 100):
+        with socket.socket() as tcp, socket.socket(type=socket.SOCK_DGRAM) as udp, suppress(OSError):
+            for probe in (tcp, udp):
+                probe.bind(("127.0.0.1", port))
+            return port
+    raise SystemExit("no free port from 10000 to 29999")
 
 
 def get(url: str) -> str:
@@ -43,8 +58,8 @@ def get(url: str) -> str:
         return text
 
 
-def wait_until(what: str, is_so: Callable[[], bool]) -> None:
-    end = time.monotonic() + PATIENCE
+def wait_until(what: str, is_so: Callable[[], bool], patience: float = PATIENCE) -> None:
+    end = time.monotonic() + patience
     while time.monotonic() < end:
         try:
             if is_so():
@@ -52,7 +67,7 @@ def wait_until(what: str, is_so: Callable[[], bool]) -> None:
         except (OSError, ValueError):
             pass
         time.sleep(0.05)
-    raise SystemExit(f"not within {PATIENCE:.0f} s: {what}")
+    raise SystemExit(f"not within {patience:.0f} s: {what}")
 
 
 class Caller(threading.Thread):
@@ -99,6 +114,7 @@ class Site:
         self.node = node
         self.directory = directory
         self.agents = [(free_port(), free_port()) for _ in range(3)]
+        self.dns = [free_port() for _ in self.agents]
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
         self.commands: dict[str, list[str]] = {}
 
@@ -126,7 +142,7 @@ class Site:
         (udp, http), (other, _) = self.agents[number], self.agents[0 if number else 1]
         self.start(
             f"agent-{number}", self.node, "run", f"--id=agent-{number}", f"--port={udp}", f"--seed=127.0.0.1:{other}",
-            f"--http={http}", *options,
+            f"--http={http}", f"--dns={self.dns[number]}", *options,
         )  # fmt: skip
 
     def keys(self, agent: int) -> dict[str, str]:
@@ -164,15 +180,22 @@ class Site:
             urls["nginx"] = f"http://127.0.0.1:{port}/"
         if shutil.which("haproxy"):
             port = free_port()
-            (self.directory / "haproxy.cfg").write_text(
-                f"defaults\n  mode http\n  timeout connect 1s\n  timeout client 5s\n  timeout server 5s\n"
-                f"frontend front\n  bind 127.0.0.1:{port}\n  default_backend api\n"
-            )
+            (self.directory / "haproxy.cfg").write_text(HAPROXY.format(port=port))
             reload = "test ! -s haproxy.pid || kill -USR2 $(head -n 1 haproxy.pid)"
             self.follow("follow-haproxy", "haproxy.cfg", "api.cfg", reload)
             self.start("haproxy", "haproxy", "-W", "-p", "haproxy.pid", "-f", "haproxy.cfg", "-f", "api.cfg")
             urls["haproxy"] = f"http://127.0.0.1:{port}/"
+            urls["haproxy by DNS"] = self.start_haproxy_with_dns()
         return urls
+
+    def start_haproxy_with_dns(self) -> str:
+        port = free_port()
+        config = (ROOT / "deploy/follow/haproxy-dns.cfg").read_text()
+        one = "    nameserver agent 127.0.0.1:5300\n"
+        both = "".join(f"    nameserver agent-{n} 127.0.0.1:{dns}\n" for n, dns in enumerate(self.dns[:2]))
+        (self.directory / "dns.cfg").write_text(HAPROXY.format(port=port) + config.replace(one, both))
+        self.start("haproxy-dns", "haproxy", "-W", "-f", "dns.cfg")
+        return f"http://127.0.0.1:{port}/"
 
     def close(self) -> None:
         for process in reversed(self.processes.values()):
@@ -196,6 +219,22 @@ def services(directory: Path) -> dict[str, list[str]]:
     return commands
 
 
+def stop_node_with_registration(site: Site) -> None:
+    site.start_agent_with(2, "--register", "last/1=1")
+    wait_until("a node with a registration joins", lambda: "last/1" in get(site.url(0, "/keys")))
+    site.start("watch", site.node, "watch", "last/", f"--http={site.agents[0][1]}")
+    log = site.directory / "watch.log"
+    wait_until("`watch` shows the registration", lambda: "last/1" in log.read_text())
+    stopping = time.monotonic()
+    site.processes["agent-2"].terminate()
+    wait_until("its registration ends", lambda: "last/1" not in get(site.url(0, "/keys")))
+    print(f"others hid a registration {(time.monotonic() - stopping) * 1000:.0f} ms after SIGTERM to its node")
+    wait_until("`watch` shows its end", lambda: '{"key":"last/1"' in log.read_text())
+    earlier = map(json.loads, log.read_text().split('{"key":"last/1"')[0].splitlines())
+    if any((event.get("id"), event.get("after")) == ("agent-2", "DEAD") for event in earlier):
+        raise SystemExit("a registration ended only after its node was DEAD: a clean stop must delete it first")
+
+
 def check(site: Site) -> bool:
     commands = services(site.directory)
     for number in (0, 1):
@@ -210,12 +249,13 @@ def check(site: Site) -> bool:
         caller.start()
     listed: set[int] = set()
 
-    def call_for(seconds: int, other: int) -> None:
-        """Waits until each proxy got the requests of so many seconds. The other agent lists the services."""
+    def call_for(seconds: int, other: int | None = None) -> None:
+        """Waits until each proxy got the requests of so many seconds."""
         goals = [(caller, caller.sent() + seconds * RATE) for caller in callers]
 
         def are_sent() -> bool:
-            listed.add(len(site.keys(other)))
+            if other is not None:
+                listed.add(len(site.keys(other)))
             return all(caller.sent() >= goal for caller, goal in goals)
 
         wait_until("the requests are sent", are_sent)
@@ -243,23 +283,42 @@ def check(site: Site) -> bool:
         site.start_again(f"agent-{agent}")
         loads(agent)
         call_for(6, 1 - agent)
+    phase("all agents restart together, and know nothing")
+    for agent in (0, 1):
+        site.stop(f"agent-{agent}")
+    for agent in (0, 1):
+        site.start_again(f"agent-{agent}")
+    call_for(12)
+    wait_until("all are registered again", lambda: len(site.keys(0)) == len(site.keys(1)) == len(commands))
     for name in commands:
         phase(f"the service in {name} restarts")
         site.stop(name)
         site.start_again(name)
         wait_until(f"{name} is back", lambda: len(site.keys(0)) == len(site.keys(1)) == len(commands))
-    site.start_agent_with(2, "--register", "last/1=1")
-    wait_until("a node with a registration joins", lambda: "last/1" in get(site.url(0, "/keys")))
-    stopping = time.monotonic()
-    site.processes["agent-2"].terminate()
-    wait_until("its registration ends", lambda: "last/1" not in get(site.url(0, "/keys")))
-    print(f"others hid a registration {(time.monotonic() - stopping) * 1000:.0f} ms after SIGTERM to its node")
+    stop_node_with_registration(site)
     for caller in callers:
         caller.end()
     print(f"services in the first answers of starting agents: {dict(lacking)} of {len(commands)}")
     print(f"services that the other agent listed meanwhile: {', '.join(map(str, sorted(listed)))} of {len(commands)}")
     has_all = listed == {len(commands)} and list(lacking) == [str(len(commands))]
     return bool(callers) and not any(caller.failures for caller in callers) and has_all
+
+
+def on_site(node: str, check: Callable[[Site], bool]) -> int:
+    """The status of a check with these processes. If it fails, it shows what they printed."""
+    with tempfile.TemporaryDirectory() as directory:
+        site = Site(str(Path(node).resolve()), Path(directory))
+        is_well = False
+        try:
+            is_well = check(site)
+        except SystemExit as why:
+            print(why)
+        finally:
+            site.close()
+        if not is_well:
+            for log in sorted(Path(directory).glob("*.log")):
+                print(f"--- {log.name}\n{log.read_text(errors='replace')[-1500:]}")
+    return int(not is_well)
 
 
 def main() -> int:
@@ -269,16 +328,7 @@ def main() -> int:
     missing = [program for program in ("nginx", "haproxy", "node", "go", "javac") if shutil.which(program) is None]
     if missing:
         print(f"not installed, and not tested: {', '.join(missing)}")
-    with tempfile.TemporaryDirectory() as directory:
-        site = Site(str(Path(options.node).resolve()), Path(directory))
-        try:
-            is_well = check(site)
-        finally:
-            site.close()
-        if not is_well:
-            for log in sorted(Path(directory).glob("*.log")):
-                print(f"--- {log.name}\n{log.read_text(errors='replace')[-1500:]}")
-    return int(not is_well)
+    return on_site(options.node, check)
 
 
 if __name__ == "__main__":

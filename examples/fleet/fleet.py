@@ -2,8 +2,7 @@
 """Starts Rust routers, Python workers and a Java service that find each other by gossip, kills and
 restarts some of them again and again, and shows on a web page who knows what.
 
-    cargo build -p fleet-router
-    mvn -q -f java-node/pom.xml package -DskipTests
+    cargo build -p fleet-router -p mumbai-gossip
     python3 examples/fleet/fleet.py            # then open http://127.0.0.1:8080
 """
 
@@ -28,8 +27,9 @@ from typing import Any
 
 FOLDER = Path(__file__).resolve().parent
 REPOSITORY = FOLDER.parent.parent
-ROUTER = Path(os.environ.get("CARGO_TARGET_DIR", REPOSITORY / "target")) / "debug/fleet-router"
-JAR = REPOSITORY / "java-node/target/mumbai-gossip.jar"
+PROGRAMS = Path(os.environ.get("CARGO_TARGET_DIR", REPOSITORY / "target")) / "debug"
+ROUTER = PROGRAMS / "fleet-router"
+AGENT = PROGRAMS / "mumbai-gossip"
 LOGS = REPOSITORY / "target/fleet"
 MODELS = ("llama", "mistral", "qwen", "gemma")
 
@@ -51,10 +51,10 @@ class Part:
 
     def start(self) -> None:
         if not self.is_running():
-            environment = {**os.environ, "PYTHONPATH": str(REPOSITORY / "python-node")}
             with open(LOGS / f"{self.name}.log", "ab") as log:
+                # A signal to its group reaches `register` and the worker that it runs.
                 self._process = subprocess.Popen(
-                    self._command, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log
+                    self._command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True
                 )
             self._has_failed = False
 
@@ -66,7 +66,7 @@ class Part:
 
     def end(self, number: signal.Signals) -> None:
         if self._process is not None and self.is_running():
-            self._process.send_signal(number)
+            os.killpg(self._process.pid, number)
 
     def wait(self, seconds: float) -> None:
         if self._process is not None:
@@ -90,25 +90,34 @@ class Fleet:
     """All processes, and what has happened to them."""
 
     def __init__(self, workers: int, routers: int, gossip_port: int) -> None:
-        http = free_ports(routers + 1)
+        agent, chat, *http = free_ports(2 + routers + workers)
         gossip = [f"127.0.0.1:{gossip_port + i}" for i in range(routers)]
+        seeds = [f"--seed={address}" for address in gossip]
+        register = [str(AGENT), "register", f"--http={agent}"]
+        chat_status = f"http://127.0.0.1:{chat}/status"
+        known_routers = LOGS / "routers.txt"
+        known_routers.write_text("")
         self.parts = [
+            Part("agent", "agent", [str(AGENT), "run", "--id=agent", f"--http={agent}", *seeds]),
+            Part("follower", "follower", [str(AGENT), "follow", "router/", f"--http={agent}",
+                                          f"--template={FOLDER / 'routers.txt'}", f"--output={known_routers}"]),
+            Part("service", "chat", [*register, "service/chat", chat_status, "--", "java",
+                                     str(FOLDER / "ChatService.java"), str(chat), str(known_routers)], chat_status),
+        ]
+        self.parts += [
             Part("router", f"router-{i + 1}",
                  [str(ROUTER), "--id", f"router-{i + 1}", "--gossip", gossip[i], "--http", f"127.0.0.1:{http[i]}",
                   "--seed", *gossip],
                  f"http://127.0.0.1:{http[i]}/status")
             for i in range(routers)
         ]
-        self.parts.append(
-            Part("service", "chat", ["java", "-cp", str(JAR), str(FOLDER / "ChatService.java"), "chat", str(http[-1]),
-                                     *gossip], f"http://127.0.0.1:{http[-1]}/status")
-        )
-        self.parts += [
-            Part("worker", f"worker-{i + 1}",
-                 [sys.executable, str(FOLDER / "worker.py"), "--id", f"worker-{i + 1}", "--model",
-                  MODELS[i % len(MODELS)], "--seed", *gossip])
-            for i in range(workers)
-        ]
+        for i, port in enumerate(http[routers:]):
+            name, model = f"worker-{i + 1}", MODELS[i % len(MODELS)]
+            value = json.dumps({"model": model, "address": f"127.0.0.1:{port}"})
+            self.parts.append(
+                Part("worker", name, [*register, f"worker/{name}", value, "--", sys.executable,
+                                      str(FOLDER / "worker.py"), name, model, str(port)])
+            )
         self._lock = threading.Lock()
         self._log: deque[str] = deque(maxlen=30)
         self._began = time.monotonic()
@@ -280,10 +289,9 @@ def main() -> None:
     parser.add_argument("--calm", action="store_true", help="kill nothing, except with the buttons of the page")
     parser.add_argument("--check", action="store_true", help="kill and restart parts once, then end")
     arguments = parser.parse_args()
-    for file, command in ((ROUTER, "cargo build -p fleet-router"),
-                          (JAR, "mvn -q -f java-node/pom.xml package -DskipTests")):
+    for file in (ROUTER, AGENT):
         if not file.exists():
-            parser.error(f"{file} does not exist; run `{command}` first")
+            parser.error(f"{file} does not exist; run `cargo build -p fleet-router -p mumbai-gossip` first")
 
     LOGS.mkdir(parents=True, exist_ok=True)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))

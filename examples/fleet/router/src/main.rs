@@ -85,9 +85,6 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let arguments = Arguments::parse();
     let mut config = Config::new(arguments.id.as_str(), arguments.gossip);
     config.seeds = arguments.seed;
-    // The timeouts that the specification recommends for up to 200 nodes.
-    config.parameters.suspect_timeout = 6_000;
-    config.parameters.failure_timeout = 12_000;
     let node = Node::start(config).await?;
     let key = format!("router/{}", arguments.id);
     node.register(key, json!(format!("http://{}/", arguments.http))).await?;

@@ -1,0 +1,77 @@
+#!/usr/bin/env python3
+"""Lets Prometheus find two agents by `GET /targets` and by the template of `follow`.
+
+    tools/check_prometheus.py --prometheus PROGRAM [--node NODE]
+
+The program is in Debian's package `prometheus`.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import sys
+import urllib.request
+from pathlib import Path
+
+from check_services import ROOT, Site, free_port, get, on_site, wait_until
+
+
+def write(site: Site, agent: int, method: str) -> None:
+    """Registers an agent as a service, or deletes it."""
+    address = json.dumps(f"127.0.0.1:{site.agents[agent][1]}").encode()
+    body = address if method == "PUT" else None
+    request = urllib.request.Request(site.url(0, f"/keys/api/agent-{agent}"), body, method=method)
+    urllib.request.urlopen(request, timeout=10).close()
+
+
+def configuration(site: Site) -> str:
+    """What docs/services.md shows, and the same with the file that `follow` writes."""
+    page = (ROOT / "docs/services.md").read_text()
+    asked = page.split("```yaml\nhttp_sd_configs")[1].split("```")[0].replace("\n", "\n    ")
+    return f"""
+global: {{scrape_interval: 200ms, scrape_timeout: 200ms}}
+scrape_configs:
+  - job_name: asked
+    http_sd_configs{asked.replace("localhost:7100", f"127.0.0.1:{site.agents[0][1]}")}
+  - job_name: written
+    file_sd_configs: [{{files: [targets.json]}}]
+"""
+
+
+def check(site: Site, prometheus: str) -> bool:
+    for agent in (0, 1):
+        site.start_agent(agent)
+    wait_until("agents are ready", lambda: all(site.keys(agent) == {} for agent in (0, 1)))
+    for agent in (0, 1):
+        write(site, agent, "PUT")
+    site.follow("follow-prometheus", "prometheus.json", "targets.json", "true")
+    (site.directory / "prometheus.yml").write_text(configuration(site))
+    port = free_port()
+    listen = f"--web.listen-address=127.0.0.1:{port}"
+    site.start("prometheus", prometheus, "--config.file=prometheus.yml", "--storage.tsdb.path=data", listen)
+
+    def read() -> set[tuple[str, str]]:
+        """The agents that Prometheus reads, each with the job that found it."""
+        targets = json.loads(get(f"http://127.0.0.1:{port}/api/v1/targets?state=active"))["data"]["activeTargets"]
+        return {(target["labels"]["job"], target["labels"]["key"]) for target in targets if target["health"] == "up"}
+
+    agents = ["api/agent-0", "api/agent-1"]
+    expected = {(job, key) for job in ("asked", "written") for key in agents}
+    wait_until("Prometheus reads both", lambda: read() == expected)
+    write(site, 1, "DELETE")
+    wait_until("it forgets one", lambda: ("written", agents[1]) not in read())
+    print("Prometheus found both agents by GET /targets and by the file of `follow`, and forgot one without its key")
+    return True
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--prometheus", required=True, type=Path)
+    parser.add_argument("--node", default=str(ROOT / "target/debug/mumbai-gossip"))
+    given = parser.parse_args()
+    return on_site(given.node, lambda site: check(site, str(given.prometheus.resolve())))
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,142 @@
+#!/usr/bin/env python3
+"""Runs the recipes of docs/services.md, and stops each service while it answers slow requests.
+
+    tools/check_recipes.py [--node NODE]
+
+An agent on loopback lists the services. No request to them may fail, also just after they are gone from the list.
+Programs that are not installed are left out, and named.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+import time
+from concurrent.futures import Future, ThreadPoolExecutor
+from pathlib import Path
+
+from check_services import PATIENCE, ROOT, Site, free_port, get, on_site, wait_until
+
+SERVICES = ROOT / "tools/services"
+LIBRARY = "gunicorn with the library"
+PAUSE = 0.25
+"""Seconds between two requests to a service."""
+REQUESTS = 8
+"""So many, and the services are told to stop. Each takes longer than `register` then waits."""
+
+
+def recipes() -> dict[str, str]:
+    """The whole command for each framework, as the page shows it."""
+    page = (ROOT / "docs/services.md").read_text()
+    section = page.split("\n## Recipes\n")[1].split("\n## ")[0]
+    register = section.split("```\n")[1].strip()
+    rows = re.findall(r"^\| ([^|`]+) \| `([^`]+)` \|(.*)\|$", section, re.MULTILINE)
+    for name, _, note in rows:
+        for code, file in re.findall(r"\[`(.+?)`\]\(\.\./(.+?)\)", note):
+            if code not in (ROOT / file).read_text():
+                raise SystemExit(f"docs/services.md shows `{code}` for {name}, and {file} lacks it")
+    return {name: register.replace("COMMAND", command) for name, command, _ in rows}
+
+
+def build(directory: Path) -> None:
+    """Puts the programs of the recipes into their working directory."""
+    for source in SERVICES.glob("*.*"):
+        shutil.copy(source, directory)
+    if shutil.which("go"):
+        subprocess.run(["go", "build", "-o", "service", "service.go"], cwd=directory, check=True)
+    if shutil.which("mvn"):
+        jar = ROOT / "target/spring/service.jar"
+        changed = max(source.stat().st_mtime for source in (SERVICES / "spring").iterdir())
+        if not jar.exists() or jar.stat().st_mtime < changed:
+            subprocess.run(["mvn", "-q", "-B", "-f", SERVICES / "spring/pom.xml", "package"], check=True)
+        shutil.copy(jar, directory)
+
+
+def start(site: Site, name: str, recipe: str, key: str) -> None:
+    port = str(free_port())
+    used = {"api/host-0": key, "192.0.2.10": "127.0.0.1", "0.0.0.0": "127.0.0.1", "8000": port}
+    for shown, value in used.items():
+        recipe = recipe.replace(shown, value)
+    _, *arguments = shlex.split(recipe)
+    at = arguments.index("--")
+    site.start(name, site.node, *arguments[:at], f"--http={site.agents[0][1]}", *arguments[at:])
+
+
+def start_with_library(site: Site) -> str:
+    """Runs gunicorn with the hooks that the page shows. Returns its address."""
+    section = (ROOT / "docs/services.md").read_text().split("\n### A node in each worker\n")[1]
+    hooks = section.split("```python\n")[1].split("```")[0]
+    address = f"127.0.0.1:{free_port()}"
+    seed = f'"127.0.0.1", {site.agents[0][0]}'
+    used = {"192.0.2.10:8000": address, "192.0.2.10": "127.0.0.1", '"gossip.example.org", 9100': seed}
+    for shown, value in used.items():
+        hooks = hooks.replace(shown, value)
+    (site.directory / "hooks.py").write_text(hooks)
+    command = re.findall(r"`(gunicorn .+?)`", section)[0].replace("0.0.0.0:8000", address)
+    site.start(LIBRARY, "env", f"PYTHONPATH={ROOT / 'python-node'}", *shlex.split(command))
+    wait_until("both workers are registered", lambda: list(site.keys(0).values()).count(address) == 2)
+    return address
+
+
+def check(site: Site) -> bool:
+    # Spring Boot would listen on all addresses, and gunicorn would write into the home directory.
+    os.environ.update(SERVER_ADDRESS="127.0.0.1", XDG_RUNTIME_DIR=str(site.directory))
+    programs = {"Spring Boot": "mvn", "Go": "go", "Node.js": "node"}
+    commands = recipes()
+    missing = [name for name in commands if shutil.which(programs.get(name, name)) is None]
+    if missing:
+        print(f"not installed, and not tested: {', '.join(missing)}")
+    site.start_agent(0)
+    build(site.directory)
+    wait_until("the agent is ready", lambda: site.keys(0) == {})
+    keys = {f"api/{name.replace(' ', '-')}": name for name in commands if name not in missing}
+    for key, name in keys.items():
+        start(site, name, commands[name], key)
+    wait_until("all services are registered", lambda: site.keys(0).keys() == keys.keys(), 3 * PATIENCE)
+
+    known = {keys[key]: address for key, address in site.keys(0).items()}
+    if "gunicorn" in known:
+        known[LIBRARY] = start_with_library(site)
+    requests: dict[str, list[Future[str]]] = {name: [] for name in known}
+    with ThreadPoolExecutor(100) as pool:
+
+        def call() -> bool:
+            """Sends a request to each service until it is not listed. Returns whether none is."""
+            listed = site.keys(0).values()
+            for name, address in list(known.items()):
+                requests[name].append(pool.submit(get, f"http://{address}/slow"))
+                if address not in listed:
+                    del known[name]
+            time.sleep(PAUSE)
+            return not known
+
+        wait_until("the requests are sent", lambda: call() or min(map(len, requests.values())) >= REQUESTS)
+        for name in requests:
+            site.processes[name].terminate()
+        wait_until("no service is listed", call)
+    is_well = bool(keys)
+    for name, sent in requests.items():
+        failures = [why for request in sent if (why := request.exception())]
+        status = site.processes[name].wait(PATIENCE)
+        print(f"{name}: {len(failures)} of {len(sent)} requests failed, and it ended with status {status}")
+        for why in failures:
+            print(f"  {why}")
+        is_well = is_well and not failures
+    return is_well
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--node", default=str(ROOT / "target/debug/mumbai-gossip"))
+    # gunicorn and uvicorn may be installed beside Python.
+    os.environ["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+    return on_site(parser.parse_args().node, check)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
