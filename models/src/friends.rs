@@ -160,15 +160,23 @@ impl Rumor {
         let mut rows = vec![
             Row::mean("friends of one person who are friends", "small world (L477)", close)
                 .unit("%"),
-            ended("ends: nobody tells any more", "natural decay (L569)", End::NobodyTells),
-            ended("ends: all have heard something", "", End::EverybodyHeard),
-            ended("ends: 15 rounds are over", "", End::OutOfRounds),
+            ended(
+                "ends as printed: nobody tells any more",
+                "natural decay (L569)",
+                End::NobodyTells,
+            ),
+            ended("ends as printed: all have heard something", "", End::EverybodyHeard),
+            ended("ends as printed: 15 rounds are over", "", End::OutOfRounds),
             Row::mean("never hear a story, as printed", "", missed(&printed)).unit("%"),
             Row::mean("never hear a story, corrected", "", missed(&corrected)).unit("%"),
         ];
         if self.stories > 1 {
             let silenced = printed.iter().map(|evening| evening.silenced);
-            rows.push(Row::mean("stories silenced by another one", "none (L385)", silenced));
+            rows.push(Row::mean(
+                "stories silenced by another one, as printed",
+                "none (L385)",
+                silenced,
+            ));
         }
         let curve = |name, runs: &[Evening]| {
             Curve::by_rounds(name, 1, runs.iter().map(|evening| &evening.heard))
@@ -179,7 +187,7 @@ impl Rumor {
                 self.stories, self.max_shares, self.enthusiasm[0], self.enthusiasm[1]
             ),
             rows,
-            notes: &[
+            notes: vec![
                 "L477: friends are drawn at random. In a small world up to two of three are friends.",
                 "L569: corrected, each run ends by decay. Some never hear, so rumours need anti-entropy.",
             ],

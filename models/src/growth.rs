@@ -58,7 +58,7 @@ impl Growth {
         Report {
             title: format!("Rounds until all know, fan-out {}", self.fanout),
             rows,
-            notes: &[
+            notes: vec![
                 "L2233: true. Ten times as many cost the same number of rounds more, with loss too.",
                 "In theory push takes log2 10 + ln 10 = 5.6 rounds more (Pittel 1987).",
             ],

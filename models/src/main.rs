@@ -1,7 +1,5 @@
-//! The models and demos of the published document: each claim beside the true figure.
-//!
-//! Every model runs the listing as printed, and corrected. `L57` is a line of the document, whose
-//! SHA-256 `spec/errata.md` gives. The same seed gives the same figures on every machine.
+//! Epidemic models. Those of a published text also run as printed there, beside its claims: `L57` is
+//! a line of it, and `spec/errata.md` names it. The same seed gives the same figures on every machine.
 
 #![forbid(unsafe_code)]
 
@@ -25,7 +23,7 @@ use clap::{Parser, Subcommand};
 use runs::Runs;
 use spreading::Strategy;
 
-/// The systems of the published document, as printed and corrected.
+/// Epidemic models: how fast a rumour, a write or a message reaches everybody
 #[derive(Parser)]
 #[command(version)]
 struct Arguments {
@@ -33,6 +31,9 @@ struct Arguments {
     model: Model,
     #[command(flatten)]
     runs: Runs,
+    /// Compare with the text that the model comes from: its claims, and its program as printed
+    #[arg(long, global = true)]
+    published: bool,
     /// Print the figures and curves as JSON
     #[arg(long, global = true)]
     json: bool,
@@ -84,6 +85,7 @@ fn run(given: &Arguments) -> io::Result<()> {
         Model::AntiEntropy => society::report(runs),
         Model::Whatsapp(model) => model.report(runs),
     };
+    let report = if given.published || given.json { report } else { report.without_text() };
     if let Some(file) = &given.svg {
         let named = |error| io::Error::other(format!("cannot write {}: {error}", file.display()));
         std::fs::write(file, svg::picture(&report)).map_err(named)?;

@@ -286,7 +286,7 @@ impl Festival {
         Report {
             title: format!("{} messages among {users} users within {}", self.messages, self.within),
             rows,
-            notes: &[
+            notes: vec![
                 "L940, L942: no message travels. The listing sleeps between two servers and draws a success.",
                 "L842: it gives up after half a second. Kept until the phone is back, all arrive, some late.",
                 "L964: its hops are an attribute that all messages share (L730).",

@@ -184,7 +184,7 @@ impl Mongering {
                 runs.nodes.unwrap_or(1000)
             ),
             rows,
-            notes: &[],
+            notes: vec![],
             x: "rounds",
             y: "know (share)",
             logarithmic: false,

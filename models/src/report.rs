@@ -1,4 +1,4 @@
-//! What a model reports: published claims beside true figures, and curves.
+//! What a model reports: figures, beside what a text claims, and curves.
 
 use std::iter::once;
 
@@ -11,7 +11,7 @@ pub struct Report {
     pub title: String,
     pub rows: Vec<Row>,
     /// What is wrong with the claims, by line of the document.
-    pub notes: &'static [&'static str],
+    pub notes: Vec<&'static str>,
     pub x: &'static str,
     pub y: &'static str,
     /// Whether the x axis is logarithmic.
@@ -157,10 +157,39 @@ impl Row {
     }
 }
 
+/// What only runs the programs of the published text has this in its name.
+const PRINTED: &str = "as printed";
+/// The name of what runs instead.
+const CORRECTED: &str = "corrected";
+
 impl Report {
+    /// Without the programs and claims of the published text.
+    pub fn without_text(mut self) -> Self {
+        self.notes.retain(|note| !note.starts_with('L'));
+        self.rows.retain(|row| !row.name.contains(PRINTED));
+        for row in &mut self.rows {
+            row.name = row.name.replace(&format!(", {CORRECTED}"), "");
+            if row.published.contains("(L") {
+                row.published = "";
+            }
+        }
+        self.curves.retain(|curve| !curve.name.contains(PRINTED));
+        for curve in &mut self.curves {
+            if curve.name.starts_with(CORRECTED) {
+                self.y.clone_into(&mut curve.name);
+            }
+        }
+        self
+    }
+
     /// For a terminal: the figures, what is wrong with the claims, and the curves in small.
     pub fn text(&self) -> String {
-        let head = ["", "published", "true", "nine of ten runs"].map(str::to_owned);
+        let has_claims = self.rows.iter().any(|row| !row.published.is_empty());
+        let head = match has_claims {
+            true => ["", "published", "true", "nine of ten runs"],
+            false => ["", "", "mean", "nine of ten runs"],
+        };
+        let head = head.map(str::to_owned);
         let lines: Vec<_> = once(head).chain(self.rows.iter().map(Row::cells)).collect();
         let width = |column: usize| {
             let cells = lines.iter().map(|line| line[column].chars().count());
@@ -169,11 +198,12 @@ impl Report {
         let (a, b, c) = (width(0), width(1), width(2));
         let mut text = format!("{}\n\n", self.title);
         for [name, published, found, spread] in &lines {
-            let line = format!("{name:a$}  {published:b$}  {found:c$}  {spread}");
+            let claim = if has_claims { format!("{published:b$}  ") } else { String::new() };
+            let line = format!("{name:a$}  {claim}{found:c$}  {spread}");
             text += &format!("{}\n", line.trim_end());
         }
         text += "\n";
-        for note in self.notes {
+        for note in &self.notes {
             text += &format!("{note}\n");
         }
         let means = || self.curves.iter().flat_map(|curve| &curve.points);

@@ -95,7 +95,7 @@ impl Sir {
                 Row::mean("95 % know, person by person", "", reached).unit("min"),
                 Row::count("the rumour dies out before", "", &all, |heard| heard.len() < most),
             ],
-            notes: &["L57: 6 to 7 minutes would need a beta of 1.77 to 1.54 (--beta)."],
+            notes: vec!["L57: 6 to 7 minutes would need a beta of 1.77 to 1.54 (--beta)."],
             x: "minutes",
             y: "people (share)",
             logarithmic: false,

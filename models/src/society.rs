@@ -96,22 +96,31 @@ pub fn report(runs: &Runs) -> Report {
     Report {
         title: format!("Anti-entropy among {flats} flats"),
         rows: vec![
-            Row::mean("rounds until all books are the same", "5 (L347)", rounds(&printed)),
-            Row::mean("the same, corrected", "", rounds(&corrected)),
+            Row::mean(
+                "rounds until all books are the same, as printed",
+                "5 (L347)",
+                rounds(&printed),
+            ),
+            Row::mean("rounds until all books are the same, corrected", "", rounds(&corrected)),
             Row::count(
-                "all are the same, and it says so",
+                "all are the same, and it says so, as printed",
                 "synchronized (L363)",
                 &printed,
                 |run| run.is_same() && run.proclaimed,
             ),
-            Row::count("all are the same, entries of one time", "", &equal_times, Run::is_same),
+            Row::count(
+                "all are the same, if one key has two values of one time",
+                "",
+                &equal_times,
+                Run::is_same,
+            ),
             Row::new(
-                "roots of [a, b, c] and [a, b, c, c]",
+                "roots of [a, b, c] and [a, b, c, c], as printed",
                 "tells apart (L217)",
                 Found::Text(roots),
             ),
         ],
-        notes: &[
+        notes: vec![
             "L275, L286: the methods that ask a neighbour were never written. Here they are.",
             "L321: of two entries of one time each flat keeps its own, for ever.",
             "L238: the last node of an odd level is paired with itself.",

@@ -142,16 +142,16 @@ impl Strategy {
         }
     }
 
-    const fn notes(self) -> &'static [&'static str] {
+    fn notes(self) -> Vec<&'static str> {
         match self {
-            Strategy::Push => &[
+            Strategy::Push => vec![
                 "L78: the listing stops with a NameError, as it does not import random. Here it does.",
                 "L110: true. At the end most are told what they know.",
             ],
-            Strategy::Pull => &[
+            Strategy::Pull => vec![
                 "L128: everybody asks somebody who knows, which nobody can. Without that it is slow.",
             ],
-            Strategy::PushPull => &[
+            Strategy::PushPull => vec![
                 "L174: it tells only those who do not know, and asks only those who do. Nobody can.",
             ],
         }
@@ -213,7 +213,7 @@ impl Spreading {
         let curve = |name, runs: &[Vec<u32>]| Curve::by_rounds(name, people, runs.iter());
         Report {
             title: format!(
-                "{} among {people} people, sources {}; corrected: fan-out {}, requests arrive with {:.2}, answers with {:.2}",
+                "{} among {people} people, sources {}, fan-out {}, requests arrive with {:.2}, answers with {:.2}",
                 strategy.name(),
                 rumour.sources,
                 rumour.fanout,
