@@ -30,7 +30,7 @@ inputs:
     description: Folder for report.html, report.json, junit.xml, summary.md, badge.svg and the bundles of failed cases
     default: conformance-report
   artifact:
-    description: Name of the artifact that holds the reports; empty for none
+    description: Name of the artifact that holds the reports; empty for none. The jobs of a matrix get a number after it
     default: conformance-report
 
 outputs:
@@ -62,6 +62,7 @@ runs:
       if: ${{ always() && inputs.artifact != '' }}
       uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
       with:
-        name: ${{ inputs.artifact }}
+        # The artifacts of a run need different names.
+        name: ${{ inputs.artifact }}${{ strategy.job-total > 1 && format('-{0}', strategy.job-index) || '' }}
         path: ${{ inputs.reports }}
         if-no-files-found: ignore

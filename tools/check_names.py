@@ -32,8 +32,8 @@ class Tool(NamedTuple):
 
 
 PYTHON = """
-    cryptography jsonschema kubernetes-validate maturin mypy playwright prometheus-client pyyaml ruff schemathesis
-    ziglang
+    build cargo-zigbuild cryptography gunicorn jsonschema kubernetes-validate maturin mypy playwright prometheus-client
+    pyyaml ruff schemathesis uvicorn ziglang git+URL#subdirectory
 """
 # Nobody can own the names below example.org.
 IMAGES = "docker.io/library/ localhost/ registry.example.org/ scratch"
@@ -45,7 +45,7 @@ TOOLS = [
         "-c -f -r -t -w --constraint --find-links --requirement --target --wheel-dir",
     ),
     Tool(r"\bpipx run\b|\buvx\b|\buv tool run\b", PYTHON, first=True),
-    Tool(r"\bcargo (?:add|binstall|install)\b", valued="-F --features --path --root"),
+    Tool(r"\bcargo (?:add|binstall|install)\b", valued="-F --features --path --profile --root"),
     Tool(r"\bgo (?:get|install)\b|\b(?:npm|pnpm|yarn) (?:add|dlx|exec|i|install)\b"),
     Tool(r"\bgo run\b|\bnpx\b|\bgit clone\b|\bgh release download\b|\b(?:curl|wget)\b(?=.*\bgithub)", first=True),
     Tool(
@@ -70,7 +70,8 @@ DEPENDENCY = re.compile(
 def names(arguments: str, tool: Tool) -> Iterator[str]:
     """What the rest of a command line names."""
     words = re.split(r"[`;|)]|\",|&&|\s[>#]", arguments, maxsplit=1)[0].replace("\\\n", " ").split()
-    if "--no-index" in words:
+    # Neither asks a registry for the name; the reader replaces URL.
+    if "--no-index" in words or " --git URL " in " ".join(["", *words]):
         return
     option = ""
     for word in words:

@@ -7,7 +7,7 @@ command -v cargo >/dev/null || {
   exit 3
 }
 root=${RUNNER_TEMP:-/tmp}/mumbai-conformance
-# The dev profile compiles faster, and optimises what the suite spends its time in.
-cargo install --quiet --locked --debug --path "$GITHUB_ACTION_PATH/conformance" --root "$root"
+# The suite mostly waits for nodes.
+cargo install --quiet --locked --profile quick --path "$GITHUB_ACTION_PATH/conformance" --root "$root"
 echo "$root/bin" >>"${GITHUB_PATH:-/dev/null}"
 "$root/bin/mumbai-conformance" --version

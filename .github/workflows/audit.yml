@@ -1,6 +1,7 @@
 name: audit
 
-# Deliberately broken nodes show whether the suite still finds their faults (docs/audit.md).
+# Deliberately broken nodes show whether the suite still finds their faults:
+# conformance/audit/README.md.
 on:
   schedule:
     - cron: "17 3 * * *"

@@ -30,7 +30,7 @@ jobs:
           python-version: "3.11"
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with:
-          go-version-file: examples/minimal-node/go.mod
+          go-version-file: benchmarks/processes/memberlist/go.mod
           cache: false
       - name: Rust
         run: rustup toolchain install 1.95 --profile minimal --component rustfmt,clippy && rustup default 1.95
@@ -46,6 +46,17 @@ jobs:
           key: first-release-${{ runner.os }}-${{ hashFiles('compatibility/releases.py') }}
       - name: Build, lint, test
         run: bash .ci/run
+
+  installation:
+    runs-on: ubuntu-latest
+    timeout-minutes: 40
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: { persist-credentials: false }
+      - name: Rust
+        run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - name: Install everything as the pages say
+        run: python3 tools/check_install.py --programs
 
   dependencies:
     runs-on: ubuntu-latest

@@ -20,6 +20,8 @@ jobs:
           # With zig, the programs need only glibc 2.17: all distributions since 2014.
           - { os: ubuntu-24.04, target: x86_64-unknown-linux-gnu, options: --zig --compatibility manylinux2014 }
           - { os: ubuntu-24.04-arm, target: aarch64-unknown-linux-gnu, options: --zig --compatibility manylinux2014 }
+          - { os: ubuntu-24.04, target: x86_64-unknown-linux-musl, options: --zig --compatibility musllinux_1_2 }
+          - { os: ubuntu-24.04-arm, target: aarch64-unknown-linux-musl, options: --zig --compatibility musllinux_1_2 }
           - { os: macos-15, target: aarch64-apple-darwin }
           - { os: macos-15-intel, target: x86_64-apple-darwin }
           - { os: windows-2025, target: x86_64-pc-windows-msvc }
@@ -34,14 +36,23 @@ jobs:
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
         with: { python-version: "3.11" }
       - name: Rust
-        run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+        run: |
+          rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+          rustup target add ${{ matrix.target }}
       - name: Build the wheel
         run: |
           pip install "$MATURIN" ziglang==0.17.1
-          maturin build --release --locked --manifest-path conformance/Cargo.toml --target ${{ matrix.target }} --out dist ${{ matrix.options }}
+          maturin build --profile dist --locked --manifest-path conformance/Cargo.toml --target ${{ matrix.target }} --out dist ${{ matrix.options }}
       - name: The installed suite tests the Python node
         run: |
-          pip install --no-index --find-links dist mumbai-conformance
+          # pip installs wheels for musl only where the system has it. Their program runs everywhere.
+          if [[ ${{ matrix.target }} == *musl ]]; then
+            unzip -q dist/*.whl -d unpacked
+            chmod +x unpacked/*.data/scripts/mumbai-conformance
+            PATH=$(echo "$PWD"/unpacked/*.data/scripts):$PATH
+          else
+            pip install --no-index --find-links dist mumbai-conformance
+          fi
           cd python-node
           mumbai-conformance run --profile core,membership --case 'MGP1-FRM-*' --case 'MGP1-LIV-00*' -- \
             python -m mumbai_gossip run --id {id} --host {host} --port {port} --seed {seed}
@@ -51,7 +62,7 @@ jobs:
           path: dist/*
 
   nodes:
-    runs-on: ubuntu-22.04
+    runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
@@ -70,11 +81,20 @@ jobs:
       - name: Rust, Java and Python
         run: |
           rustup toolchain install 1.95 --profile minimal && rustup default 1.95
-          cargo build --release --locked -p mumbai-gossip
+          # Distributions since 2014 have this version of glibc.
+          pip install cargo-zigbuild==0.24.1 ziglang==0.17.1 "$MATURIN" build
+          cargo-zigbuild zigbuild --profile dist --locked -p mumbai-gossip --target x86_64-unknown-linux-gnu.2.17
           mvn -q -B -f java-node/pom.xml -P release -Dgpg.skip package
-          pip wheel --no-deps --wheel-dir dist ./python-node
+          python -m build --outdir dist ./python-node
           cp java-node/target/mumbai-gossip.jar java-node/target/*-{sources,javadoc}.jar dist/
-          tar -C target/release -czf dist/mumbai-gossip-x86_64-unknown-linux-gnu.tar.gz mumbai-gossip
+          tar -C target/x86_64-unknown-linux-gnu/dist -czf dist/mumbai-gossip-x86_64-unknown-linux-gnu.tar.gz mumbai-gossip
+      - name: Source distribution of the suite
+        # It needs the specification and the vectors, so it has the whole repository.
+        run: |
+          options='manifest-path = "conformance/Cargo.toml"\nsdist-generator = "git"'
+          sed "s|^\[tool.maturin\]|&\n$options|" conformance/pyproject.toml >pyproject.toml
+          git add pyproject.toml
+          maturin sdist --out dist
       - name: Specification and vectors
         run: tar -czf dist/spec-and-fixtures.tar.gz spec fixtures
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
@@ -95,7 +115,7 @@ jobs:
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with: { path: assets, merge-multiple: true }
       - name: PyPI
-        run: pipx run "$MATURIN" upload --skip-existing assets/mumbai_conformance-*.whl
+        run: pipx run "$MATURIN" upload --skip-existing assets/mumbai_conformance-*
       - name: Checksums
         run: cd assets && sha256sum -- * >SHA256SUMS && cat SHA256SUMS
       - name: Release

@@ -1,0 +1,154 @@
+#!/usr/bin/env python3
+"""Installs the libraries from a git URL, and runs the examples of their pages outside the checkout.
+
+    tools/check_install.py [--programs]
+
+`--programs` also installs the suite and the Rust node in each way that a page names, and tests a node with each.
+That compiles for several minutes.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parent.parent
+TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
+
+
+def example(page: str, language: str) -> str:
+    """The first example of a page in that language."""
+    found = re.search(rf"```{language}\n(.*?)```", (ROOT / page).read_text("utf-8"), re.DOTALL)
+    if found is None:
+        raise SystemExit(f"{page} has no example in {language}")
+    return found[1]
+
+
+def run(*command: str, at: Path, **environment: str) -> str:
+    done = subprocess.run(
+        command, cwd=at, env={**os.environ, **environment}, capture_output=True, text=True, timeout=1200, check=False
+    )
+    if done.returncode:
+        raise SystemExit(f"failed: {' '.join(command)}\n{done.stdout[-2000:]}{done.stderr[-4000:]}")
+    return done.stdout
+
+
+def expect(text: str, output: str) -> None:
+    if text not in output:
+        raise SystemExit(f"`{text}` is missing in this output:\n{output[-2000:]}")
+
+
+def python(url: str, at: Path) -> None:
+    run(sys.executable, "-m", "venv", "venv", at=at)
+    run("venv/bin/pip", "install", "--quiet", f"git+{url}#subdirectory=python-node", at=at)
+    (at / "example.py").write_text(example("python-node/README.md", "python"), "utf-8")
+    expect("{'cpu': 0.75}", run("venv/bin/python", "example.py", at=at))
+
+
+def rust(url: str, at: Path) -> None:
+    run("cargo", "init", "--quiet", "--name", "example", "--vcs", "none", ".", at=at)
+    run("cargo", "add", "--quiet", "--git", url, "--no-default-features", "mumbai-gossip", at=at)
+    run("cargo", "add", "--quiet", "serde_json", at=at)
+    run("cargo", "add", "--quiet", "tokio", "--features", "macros,rt-multi-thread", at=at)
+    (at / "src/main.rs").write_text(example("rust-node/README.md", "rust"), "utf-8")
+    expect(
+        "service/worli: None -> ",
+        run("cargo", "run", "--quiet", at=at, CARGO_TARGET_DIR=str(TARGET / "installed-rust")),
+    )
+
+
+def java(url: str, at: Path) -> None:
+    # The own repository of the user stays as it is.
+    home, repository = Path.home() / ".m2/repository", at / "repository"
+    if home.exists():
+        shutil.copytree(home, repository, copy_function=shutil.copyfile)
+    maven = ["mvn", "-q", "-B", f"-Dmaven.repo.local={repository}"]
+    run("git", "clone", "-q", url, "clone", at=at)
+    run(*maven, "install", "-DskipTests", at=at / "clone/java-node")
+    dependency = example("java-node/README.md", "xml")
+    project = at / "project"
+    (project / "src/main/java").mkdir(parents=True)
+    (project / "pom.xml").write_text(
+        f"""<project xmlns="http://maven.apache.org/POM/4.0.0"><modelVersion>4.0.0</modelVersion>
+        <groupId>example</groupId><artifactId>example</artifactId><version>1</version>
+        <properties><maven.compiler.source>17</maven.compiler.source><maven.compiler.target>17</maven.compiler.target>
+        <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding></properties>
+        <dependencies>{dependency}</dependencies></project>"""
+    )
+    services = 'node.getAll("service/")'
+    lines = example("java-node/README.md", "java").replace(services, f"System.out.println({services})")
+    (project / "src/main/java/Example.java").write_text(
+        "import java.util.Map;\nimport mumbai.gossip.MumbaiGossipProtocol;\n"
+        f"class Example {{ public static void main(String[] arguments) throws Exception {{ {lines} }} }}",
+        "utf-8",
+    )
+    run(*maven, "compile", at=project)
+    run(*maven, "dependency:build-classpath", "-Dmdep.outputFile=classpath", at=project)
+    classpath = f"target/classes:{(project / 'classpath').read_text()}"
+    expect("service/worli=", run("java", "-cp", classpath, "Example", at=project))
+
+
+def with_pip(url: str, at: Path) -> None:
+    run(sys.executable, "-m", "venv", "venv", at=at)
+    for part in ("python-node", "conformance"):
+        run("venv/bin/pip", "install", "--quiet", f"git+{url}#subdirectory={part}", at=at)
+    node = "venv/bin/mumbai-gossip-python run --id {id} --host {host} --port {port} --seed {seed}"
+    command = ["venv/bin/mumbai-conformance", "run", "--case", "MGP1-LIV-00*", "--", *node.split()]
+    expect(" 0 failed", run(*command, at=at))
+
+
+def with_cargo(url: str, at: Path) -> None:
+    """Runs the commands of the pages, from the URL and in a clone, and then the steps of the action."""
+    run("git", "clone", "-q", url, "clone", at=at)
+    pages = "".join((ROOT / page).read_text("utf-8") for page in ("docs/test-your-node.md", "rust-node/README.md"))
+    commands = [command.replace("URL", url) for command in re.findall(r"cargo\sinstall [^`#\n]+", pages)]
+    target, cases = str(at / "target"), "MGP1-LIV-00*"
+    for source in ("git", "path"):
+        for command in commands:
+            if f"--{source} " in command:
+                run(*command.split(), at=at / "clone", CARGO_INSTALL_ROOT=str(at / source), CARGO_TARGET_DIR=target)
+        node = source + "/bin/mumbai-gossip run --id {id} --host {host} --port {port} --seed {seed}"
+        expect(" 0 failed", run(f"{source}/bin/mumbai-conformance", "run", "--case", cases, "--wire", node, at=at))
+    runner = {"GITHUB_ACTION_PATH": "clone", "RUNNER_TEMP": str(at), "GITHUB_PATH": "added"}
+    run("bash", "clone/.github/action/install.sh", at=at, CARGO_TARGET_DIR=target, **runner)
+    path = (at / "added").read_text().strip() + os.pathsep + os.environ["PATH"]
+    expect(" 0 failed", run("bash", "clone/.github/action/run.sh", at=at, PATH=path, WIRE=node, CASES=cases))
+
+
+def publish(at: Path) -> str:
+    """The URL of a whole repository. That of a CI service can lack commits that cargo needs."""
+    archive = at / "archive.tar"
+    run("git", "archive", "--output", str(archive), "HEAD", at=ROOT)
+    repository = at / "mumbai-gossip"
+    shutil.unpack_archive(archive, repository)
+    run("git", "init", "--quiet", at=repository)
+    run("git", "add", "--force", ".", at=repository)
+    author = ["-c", "user.name=test", "-c", "user.email=test@example.org"]
+    run("git", *author, "commit", "--quiet", "--message", "All", at=repository)
+    return repository.as_uri()
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--programs", action="store_true", help="also install the suite and the Rust node")
+    parts = [python, rust, java, *([with_pip, with_cargo] if parser.parse_args().programs else [])]
+    with tempfile.TemporaryDirectory() as published:
+        url = publish(Path(published))
+        for part in parts:
+            started = time.monotonic()
+            with tempfile.TemporaryDirectory() as directory:
+                part(url, Path(directory))
+            took = time.monotonic() - started
+            print(f"{part.__name__}: installed, and its example works, after {took:.0f} s", flush=True)
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
