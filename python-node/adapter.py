@@ -159,6 +159,11 @@ def _write(machine: Machine, now: Now, request: Object) -> None:
     machine.write(now, _key(request), _value(request), registered=_flag(request, "registered"))
 
 
+def _stop(machine: Machine, now: Now) -> None:
+    machine.end_registrations(now)
+    machine.confirm_entries(now)
+
+
 def _replace_keys(machine: Machine, request: Object) -> None:
     if machine.config.keyring is None:
         raise RequestError("bad-request", "this node has no keys to replace")
@@ -180,6 +185,7 @@ _OPERATIONS: dict[str, Callable[[Adapter, Object], Object]] = {
     "delete": lambda adapter, request: adapter.call(request, lambda machine, now: machine.delete(now, _key(request))),
     "keys": lambda adapter, request: adapter.call(request, lambda machine, _: _replace_keys(machine, request)),
     "get": lambda adapter, request: {"entry": _shown(adapter.machine(request).read(_key(request)))},
+    "stop": lambda adapter, request: adapter.call(request, _stop),
     "leave": lambda adapter, request: adapter.call(request, Machine.leave),
     "state": lambda adapter, request: _state(adapter.machine(request)),
     "digest": lambda adapter, request: {"digest": _digest(adapter.machine(request), request)},

@@ -26,8 +26,6 @@ class Broadcast:
         # Entries that came by SYNC. A new node has many, which must not displace the others.
         self._loaded: dict[str, tuple[int, Entry]] = {}
         self._earliest = 0
-        self._confirmed = -NEVER
-        """When the latest GOSSIP was sent that a member has answered."""
 
     def add(self, entry: Entry, mono: int, *, is_new: bool) -> None:
         """Adds a recent entry. Only a new one is broadcast."""
@@ -72,15 +70,7 @@ class Broadcast:
     def recent(self, limit: int, mono: int) -> list[Entry]:
         """The newest recent entries, at most `limit`; last those that came by SYNC."""
         newest = islice(chain(reversed(self._recent.values()), reversed(self._loaded.values())), limit)
-        return [entry for since, entry in newest if self._is_recent(entry.key, since, mono)]
-
-    def confirm(self, sent: int) -> None:
-        """A member has used the entries of a GOSSIP that was sent then."""
-        self._confirmed = max(self._confirmed, sent)
-
-    def _is_recent(self, key: str, since: int, mono: int) -> bool:
-        # A broadcast may have reached nobody (MGP1-REC-010).
-        return mono - since <= self._recent_for or (since >= self._confirmed and key in self._recent)
+        return [entry for since, entry in newest if mono - since <= self._recent_for]
 
     def has_recent(self, mono: int) -> bool:
         """Whether an entry is recent that did not come by SYNC."""
@@ -90,5 +80,5 @@ class Broadcast:
     def expire(self, mono: int) -> None:
         """Forgets entries that are no longer recent."""
         for recent in (self._recent, self._loaded):
-            for key in [key for key, (since, _) in recent.items() if not self._is_recent(key, since, mono)]:
+            for key in [key for key, (since, _) in recent.items() if mono - since > self._recent_for]:
                 del recent[key]

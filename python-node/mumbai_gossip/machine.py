@@ -12,6 +12,7 @@ from .config import Config
 from .entry import Entry, local_entry
 from .errors import Refused, Rejected
 from .events import EntryChanged, Event, SeedsSilent, Synchronized
+from .handover import Handover
 from .identifiers import host_of
 from .json_text import parse
 from .legacy import legacy_pong, read_legacy
@@ -87,13 +88,16 @@ class Machine:
         """Who knows it has received a message of this node (MGP1-NET-001)."""
         self._reach = Reach(config.address, limits.gossip_interval, now.mono)
         self._own_writes = OwnWrites(config.node_id, limits.max_future_skew)
+        self._handover = Handover(2 * self._quarter)
+        self._has_skipped = False
+        """Whether the running exchange brought entries that are dated too far ahead."""
         self._exchanges_from = now.mono + 2 * self._quarter
         self._first_node_after = now.mono
         """Until then, a node without seeds looks for the members that it remembers."""
         if earlier is not None:
             for entry in earlier.entries:
                 self.store.put(entry)
-                self._own_writes.restored(entry)
+                self._own_writes.add(entry)
             members = [address for address in earlier.members if address != config.address]
             self.members.remember(members, now.mono)
             self._candidates.add(members, now.mono)
@@ -197,18 +201,17 @@ class Machine:
         waits, mono = self._broadcast.due != NEVER, self._now.mono
         # Others ignore entries until they have accepted this node. Its next GOSSIP repeats them.
         has_settled = self._has_joined and mono - self._joined_at >= 2 * self.config.parameters.gossip_interval
-        return ((waits or not self._own_writes.are_confirmed) and not self.members.is_alone()) or (
-            self._has_seeds and not has_settled and (waits or self._broadcast.has_recent(mono))
+        return (
+            ((waits or self._handover.is_unconfirmed) and not self.members.is_alone())
+            or (self._handover.is_running and not self.members.have_all_left())
+            or (self._has_seeds and not has_settled and (waits or self._broadcast.has_recent(mono)))
         )
 
     def confirm_entries(self, now: Now) -> None:
-        """Sends recent entries to some members again, before this node leaves.
-
-        Their answers show that they have them, so it may leave sooner.
-        """
+        """Sends the last writes of this node again, until answers show that others have them."""
         self._set_time(now)
-        if not self._own_writes.are_confirmed and not self.members.is_alone():
-            self._probe_all(self.members.broadcast_targets())
+        self._handover.begin()
+        self._run_timers()
 
     def end_registrations(self, now: Now) -> None:
         """Deletes the registrations of this node, which end with it, before it leaves."""
@@ -294,6 +297,7 @@ class Machine:
         if m.digests is not None:
             self._respond_to_sync(m, m.digests)
         elif m.type == "SYNC":
+            self._has_skipped |= any(skip.reason == "entry.future" for skip in skipped)
             self._take_sync_response(m, has_changes)
 
     def _take_answer(self, m: Message, probe_sent: int) -> None:
@@ -305,8 +309,7 @@ class Machine:
         # An answer with heartbeats shows that it has used the entries of the GOSSIP.
         if m.heartbeats is not None:
             self._reach.accepted(self._now.mono)
-            self._own_writes.confirmed(probe_sent)
-            self._broadcast.confirm(probe_sent)
+            self._handover.answered(probe_sent)
 
     def _check_room(self, node_id: str, address: str) -> None:
         """Warns if a node that should be a member now is none."""
@@ -328,7 +331,7 @@ class Machine:
             if self.store.merge(entry, self._now.wall, skipped):
                 has_changes = True
                 self._registrations.received(entry)
-                self._own_writes.restored(entry)
+                self._own_writes.add(entry)
                 self._broadcast.add(entry, self._now.mono, is_new=m.type != "SYNC")
         return has_changes
 
@@ -392,11 +395,16 @@ class Machine:
         self._now = now
 
     def _run_timers(self) -> None:
+        for entry in self._handover.begin_round(self._now.mono):
+            if self.store.get(entry.key) is entry:
+                self._broadcast.add(entry, self._now.mono, is_new=True)
         for action in self._timers:
             # New entries wait for the first member. Each action can change entries and members.
             self._timers[self._send_broadcast] = NEVER if self.members.is_alone() else self._broadcast.due
             if self._timers[action] <= self._now.mono:
                 self._timers[action] = action()
+        if self._broadcast.due == NEVER and self._handover.end_round(self._now.mono) and not self.members.is_alone():
+            self._probe_all(self.members.broadcast_targets())
         self._update_shown()
 
     def _report_change(self, before: Entry | None, after: Entry | None) -> None:
@@ -526,6 +534,8 @@ class Machine:
         assert m.prefix is not None
         if not m.prefix and digests != self.store.digests(""):
             self._sync.differs(m.address, self._now.mono)
+        elif not m.prefix:
+            self._handover.arrived()
         datagram = fill_response(
             self.store, m.prefix, digests,
             348,  # more never fit: each takes at least 47 of the 16,384 bytes of a text
@@ -537,12 +547,20 @@ class Machine:
     def _take_sync_response(self, m: Message, has_changes: bool) -> None:
         assert m.prefix is not None and m.more is not None
         is_complete = self._sync.take_response(m.address, m.prefix, m.more, has_changes, self._now.mono)
-        # With a slow clock, this node skips the entries of the others (MGP1-REC-006).
-        if is_complete and m.timestamp <= self._now.wall + self.config.parameters.max_future_skew:
+        if is_complete and not self._is_slow(m):
             self._synchronize()
+        self._has_skipped &= not is_complete
         if is_complete and self._own_writes.are_skipped:
             self._write_again()
         self._send_sync_requests()
+
+    def _is_slow(self, response: Message) -> bool:
+        """Whether this node skips the entries of others because its clock is slow.
+
+        That of the sender of a response can be slow, too (MGP1-REC-006, MGP1-REC-011).
+        """
+        latest = self._now.wall + self.config.parameters.max_future_skew
+        return response.timestamp > latest or (self._has_skipped and self.members.latest_time(self._now.mono) > latest)
 
     def _synchronize(self) -> None:
         if not self.is_synchronized:
@@ -564,7 +582,8 @@ class Machine:
         )
         self.store.put(entry)
         self._registrations.wrote(entry)
-        self._own_writes.wrote(entry, self._now.mono)
+        self._own_writes.add(entry)
+        self._handover.wrote(entry, self._now.mono)
         self._broadcast.add(entry, self._now.mono, is_new=True)
 
     # Output

@@ -87,11 +87,24 @@ pub(super) fn cases() -> Vec<Case> {
             other_digests,
         ),
         Case::adapter(
-            "MGP1-REC-010/unanswered",
+            "MGP1-REC-010/rounds",
             &[],
-            "stops repeating a write although nobody has received it",
+            "leaves without its last writes, if their first broadcasts are lost",
             Needs::Core,
-            unanswered,
+            rounds,
+        ),
+        scenarios!(
+            "MGP1-REC-010/short-partition",
+            &["MGP1-REC-002"],
+            "loses writes for which its probes have no room, if it stops after a partition",
+            "many-writes",
+            "displaced-write"
+        ),
+        scenarios!(
+            "MGP1-REC-011/two-slow-clocks",
+            &[],
+            "reports that it is synchronized without entries, if its partner has a slow clock too",
+            "two-slow-clocks"
         ),
     ];
     cases.push(Case::adapter(
@@ -199,19 +212,27 @@ fn other_digests(adapter: &mut dyn Adapter) -> Verdict {
     })
 }
 
-fn unanswered(adapter: &mut dyn Adapter) -> Verdict {
+/// The only member is silent from before the writes until after the node was told to stop.
+fn rounds(adapter: &mut dyn Adapter) -> Verdict {
     verdict_of(adapter, "MGP1-REC-010", &Map::new(), WALL, &peers(1), |stage| {
-        step(stage, json!({"at": 3_000, "silence": ["p1"], "set": {"key": "tide", "value": 1}}))?;
-        stage.advance(6_500)?;
-        stage.sent.clear();
-        stage.advance(7_700)?;
-        if stage.sent.iter().any(|sent| sent.message["data"]["localData"]["tide"].is_object()) {
-            return Ok(());
+        step(stage, json!({"at": 3_000, "silence": ["p1"]}))?;
+        let keys: Vec<String> = (0..300).map(|number| format!("key-{number}")).collect();
+        for key in &keys {
+            stage.command("set", json!({"key": key, "value": 1}))?;
         }
-        Err(stage.failed(
-            "a GOSSIP with the write of 3000 ms, because nobody has answered since",
-            "none",
-        ))
+        step(stage, json!({"at": 3_500}))?;
+        stage.stop()?;
+        stage.advance(4_200)?;
+        stage.sent.clear();
+        stage.advance(5_200)?;
+        let entries = || stage.sent.iter().map(|sent| &sent.message["data"]["localData"]);
+        match keys.iter().find(|key| !entries().any(|entries| entries[*key].is_object())) {
+            Some(key) => Err(stage.failed(
+                "all writes again in each second after `stop`, because nobody has answered",
+                format!("no GOSSIP with {key}"),
+            )),
+            None => Ok(()),
+        }
     })
 }
 

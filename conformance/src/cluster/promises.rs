@@ -20,9 +20,6 @@ const UNSETTLED: Micros = Micros::seconds(2);
 const RESUMED: Micros = Micros::seconds(1);
 /// Seconds after the nodes agree in which traffic is measured and registrations are repaired.
 const SETTLE: u64 = 3;
-/// Of more entries than this, written so soon before a stop, a lossy network can lose some.
-const ONE_DATAGRAM: usize = 10;
-const LAST_WRITES: Micros = Micros::seconds(5);
 /// Larger clusters than this need several hops to spread a write.
 const ONE_HOP: usize = 10;
 /// Three hops, each with a `broadcastInterval`.
@@ -129,6 +126,9 @@ pub(super) struct Ledger {
     writes: Vec<Accepted>,
     /// Entries that no running node held any more, for a reason that operators accept.
     lost: BTreeMap<String, Entry>,
+    /// The newest entry of each key that can expire, in the stores of nodes that ended. No event
+    /// shows the renewal of a registration, but it is a write, too (MGP1-STO-017).
+    renewals: Held,
     /// What the cluster held when a node started.
     baselines: BTreeMap<usize, Held>,
     /// Reports that were seen.
@@ -189,9 +189,18 @@ impl Ledger {
     pub(super) fn crashes(&mut self, cluster: &mut Cluster<'_>, node: usize) -> Result<(), Stop> {
         if running(cluster).contains(&node) {
             let entries = held(cluster, node)?;
+            self.note_renewals(&entries);
             self.loses(cluster, node, entries)?;
         }
         Ok(())
+    }
+
+    fn note_renewals(&mut self, entries: &Held) {
+        for (key, entry) in entries.iter().filter(|(_, entry)| entry.registered || entry.deleted) {
+            if !self.renewals.get(key).is_some_and(|known| covers(known, entry, key)) {
+                self.renewals.insert(key.clone(), entry.clone());
+            }
+        }
     }
 
     fn loses(&mut self, cluster: &mut Cluster<'_>, node: usize, all: Held) -> Result<(), Stop> {
@@ -276,12 +285,9 @@ impl Ledger {
         }
         for departure in std::mem::take(&mut cluster.departures) {
             let others = running(cluster);
-            let is_last = |accepted: &&Accepted| {
-                accepted.node == departure.node && cluster.now().since(accepted.at) < LAST_WRITES
-            };
-            let is_large = self.writes.iter().filter(is_last).count() > ONE_DATAGRAM;
-            let is_calm = (rules.loses_nothing || !is_large)
-                && departure.told_at >= self.unsettled_until
+            let entries = read(&departure.entries);
+            self.note_renewals(&entries);
+            let is_calm = departure.told_at >= self.unsettled_until
                 && !cluster.is_separated()
                 && others.len() + 1 == cluster.nodes().len()
                 && others.iter().all(|number| {
@@ -289,7 +295,7 @@ impl Ledger {
                     node.is_up() && node.is_synchronized && !cluster.is_stopping(*number)
                 });
             if !is_calm {
-                self.loses(cluster, departure.node, read(&departure.entries))?;
+                self.loses(cluster, departure.node, entries)?;
             }
         }
         Ok(())
@@ -386,7 +392,8 @@ impl Ledger {
 
     fn judge_writes(&mut self, cluster: &Cluster<'_>, rules: &Rules, held: &Held) {
         let mut newest: BTreeMap<&str, &Entry> = BTreeMap::new();
-        for Accepted { key, entry, .. } in &self.writes {
+        let writes = self.writes.iter().map(|write| (&write.key, &write.entry));
+        for (key, entry) in writes.chain(&self.renewals) {
             let known = newest.entry(key).or_insert(entry);
             if covers(entry, known, key) {
                 *known = entry;
@@ -504,8 +511,6 @@ pub(super) struct Rules {
     pub(super) has_absences: bool,
     /// Whether datagrams never overtake each other.
     pub(super) is_ordered: bool,
-    /// Whether all datagrams arrive.
-    pub(super) loses_nothing: bool,
     /// Whether the network and the parameters let news take several hops in time.
     pub(super) is_swift: bool,
     /// Whether faults last so long that tombstones expire meanwhile.

@@ -364,7 +364,6 @@ impl Scenario {
                 .iter()
                 .any(|event| !event.cut.is_empty() || !event.pause.is_empty()),
             is_ordered: self.in_order,
-            loses_nothing: self.loss == 0.0,
             is_swift: self.loss == 0.0
                 && self.latency <= Micros::millis(30)
                 && self.parameters.keys().all(|name| name == "fanout")

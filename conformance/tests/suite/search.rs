@@ -56,6 +56,25 @@ fn nodes_whose_seeds_are_gone_for_good_need_not_find_each_other() {
 }
 
 #[test]
+fn the_renewal_of_a_registration_is_a_write_that_can_expire() {
+    let scenario: Scenario = toml::from_str(
+        r#"
+        nodes = 4
+        duration = "180s"
+        parameters = { tombstoneRetention = 80000 }
+        events = [
+            { at = "16s", write = { node = 3, key = "a", value = 1, registered = true } },
+            { at = "27s", until = "60s", cut = [0, 1] },
+            { at = "47s", write = { node = 0, key = "a", value = 2 } },
+            { at = "95s", until = "96s", leave = [3] },
+        ]"#,
+    )
+    .expect("a scenario");
+    let result = scenario.run(&mut RustInProcess::default()).expect("an adapter that works");
+    assert_eq!(result.broken, []);
+}
+
+#[test]
 fn a_node_without_anti_entropy_is_found_and_its_schedule_gets_small() {
     let found = search(200, || Box::new(Deaf::default()));
     let finding = found.finding.expect("a finding");

@@ -25,8 +25,6 @@ pub(super) struct Broadcasts {
     recent: [VecDeque<(u64, Arc<Entry>)>; 2],
     /// How long an entry is recent.
     retention: u64,
-    /// When the latest GOSSIP was sent that a member has answered.
-    confirmed: u64,
 }
 
 impl Broadcasts {
@@ -35,7 +33,6 @@ impl Broadcasts {
             waiting: VecDeque::new(),
             recent: Default::default(),
             retention: 3 * p.gossip_interval,
-            confirmed: 0,
         }
     }
 
@@ -89,17 +86,10 @@ impl Broadcasts {
         self.recent[0].back().is_some_and(|(since, _)| now - since <= self.retention)
     }
 
-    /// A member has used the entries of a GOSSIP that was sent then.
-    pub(super) fn confirm(&mut self, sent: u64) {
-        self.confirmed = self.confirmed.max(sent);
-    }
-
-    /// Removes entries that are no longer recent. A broadcast may have reached nobody, so its entries
-    /// stay until they are confirmed (MGP1-REC-010).
+    /// Removes entries that are no longer recent.
     pub(super) fn expire(&mut self, now: u64) {
-        for (recent, confirmed) in self.recent.iter_mut().zip([self.confirmed, now]) {
-            let oldest = now.saturating_sub(self.retention).min(confirmed);
-            while recent.front().is_some_and(|(since, _)| *since < oldest) {
+        for recent in &mut self.recent {
+            while recent.front().is_some_and(|(since, _)| now - since > self.retention) {
                 recent.pop_front();
             }
         }

@@ -68,6 +68,10 @@ impl Store {
         self.held.values().map(|held| &held.entry)
     }
 
+    pub(super) fn holds(&self, entry: &Arc<Entry>) -> bool {
+        self.held.get(&path(&entry.key)).is_some_and(|held| Arc::ptr_eq(&held.entry, entry))
+    }
+
     /// Whether a newer entry has replaced this one. A tombstone that a full list dropped is no such
     /// case: others still need it.
     pub(super) fn has_newer(&self, entry: &Arc<Entry>) -> bool {

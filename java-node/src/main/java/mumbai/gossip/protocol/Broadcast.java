@@ -29,8 +29,6 @@ final class Broadcast {
     /** By key: of a key that changes often, only the newest value is broadcast. */
     private final Map<String, Entry> notBroadcast = new LinkedHashMap<>();
     private long lastBroadcast;
-    /** When the latest GOSSIP was sent that a member has answered. */
-    private long confirmed = Long.MIN_VALUE;
 
     private record Item(Entry entry, long since) {
     }
@@ -87,18 +85,11 @@ final class Broadcast {
         return !notBroadcast.isEmpty() || !recent.isEmpty() && now - recent.getLast().since() <= repeatedFor;
     }
 
-    /** A member has used the entries of a GOSSIP that was sent then. */
-    void confirm(long sent) {
-        confirmed = Math.max(confirmed, sent);
-    }
-
     /** What is recent (MGP1-DIS-002), newest first. What came in a SYNC is last. */
     List<Entry> recent(Store store, long now) {
         List<Entry> entries = new ArrayList<>();
         for (Deque<Item> items : List.of(recent, loaded)) {
-            // A broadcast may have reached nobody (MGP1-REC-010).
-            long oldest = Math.min(now - repeatedFor, items == recent ? confirmed : now);
-            while (!items.isEmpty() && items.peek().since() < oldest) {
+            while (!items.isEmpty() && now - items.peek().since() > repeatedFor) {
                 items.remove();
             }
             Iterator<Item> newestFirst = items.descendingIterator();

@@ -48,6 +48,7 @@ public final class Machine {
     private final Replica replica;
     private final Sync sync;
     private final Reach reach;
+    private final Handover handover;
     /** When each timer is due; empty after the node has left. */
     private final Map<Timer, Long> timers = new EnumMap<>(Timer.class);
     private Map<String, Long> shown = Map.of();
@@ -58,6 +59,8 @@ public final class Machine {
     private boolean hasSeeds = true;
     /** Whether others skip entries of this node, because its wall clock was ahead. */
     private boolean writesAhead;
+    /** Whether the running exchange brought entries that are dated too far ahead. */
+    private boolean hasSkipped;
     /** Until then, the writers of the loaded registrations have time to answer. */
     private long settledAt = Json.MAX_INTEGER;
     /** Until then, the first exchange waits for the seeds. */
@@ -88,7 +91,8 @@ public final class Machine {
         this.probes = new Probes(config, members, random, this::sendProbe, events::add);
         this.visible = new VisibleEntries(config.nodeId(), events::add, seen);
         this.store = new Store(config, counters, visible);
-        this.replica = new Replica(config, store, visible, members, outbox, counters, events::add, now.mono());
+        this.handover = new Handover(config);
+        this.replica = new Replica(config, store, visible, members, outbox, handover, counters, events::add, now.mono());
         this.sync = new Sync(config, store, members, outbox, events::add, now.mono());
         this.reach = new Reach(config, events::add, now.mono());
         this.exchangesFrom = now.mono() + config.halfInterval();
@@ -188,7 +192,7 @@ public final class Machine {
                 probes.answered(message, now.mono());
                 if (body.heartbeats() != null) {
                     reach.accepted(now.mono());
-                    replica.confirmed(probe.sent().mono());
+                    handover.answered(probe.sent().mono());
                 }
             }
         }
@@ -225,14 +229,28 @@ public final class Machine {
         }
         boolean wasNew = body.localData() != null && replica.merge(body.localData(), message.type() != Type.SYNC, skipped, now);
         if (message.type() == Type.SYNC && body.digests() != null) {
-            outbox.send(source, sync.response(source, body, now.mono()));
+            if (body.prefix().isEmpty() && sync.compare(source, body, now.mono())) {
+                handover.arrived();
+            }
+            outbox.send(source, sync.response(body));
         } else if (message.type() == Type.SYNC) {
-            boolean isAhead = message.timestamp() > now.wall() + config.get(Parameter.MAX_FUTURE_SKEW);
-            boolean hasEnded = sync.received(source, body, wasNew, isAhead, now.mono());
+            hasSkipped |= skipped.stream().anyMatch(skip -> skip.reason() == Reason.ENTRY_FUTURE);
+            boolean hasEnded = sync.received(source, body, wasNew, isSlow(message), now.mono());
+            hasSkipped &= !hasEnded;
             if (hasEnded && writesAhead) {
                 replica.writeAgain(now);
             }
         }
+    }
+
+    /**
+     * Whether this node skips the entries of others because its clock is slow. That of the sender of
+     * a response can be slow, too (MGP1-REC-006, MGP1-REC-011).
+     */
+    private boolean isSlow(Message response) {
+        long latest = now.wall() + config.get(Parameter.MAX_FUTURE_SKEW);
+        return response.timestamp() > latest
+                || hasSkipped && members.live().stream().anyMatch(member -> member.latestTime(now.mono()) > latest);
     }
 
     private void answer(Message probe, String to, boolean isLong) {
@@ -361,7 +379,11 @@ public final class Machine {
             visible.setShown(shown);
         }
         if (!hasLeft()) {
-            timers.put(Timer.BROADCAST, replica.broadcast(now.mono()));
+            long next = replica.broadcast(now.mono());
+            timers.put(Timer.BROADCAST, next);
+            if (next == Long.MAX_VALUE && !members.live().isEmpty() && handover.endRound(now.mono())) {
+                members.broadcastTargets().forEach(address -> probes.probe(address, now));
+            }
         }
     }
 
@@ -420,19 +442,16 @@ public final class Machine {
     /** Whether others lack entries of this node. To lose none, leave later. */
     public boolean hasUnsentEntries() {
         boolean isWaiting = timers.getOrDefault(Timer.BROADCAST, Long.MAX_VALUE) != Long.MAX_VALUE
-                || replica.isUnconfirmed() && !members.live().isEmpty();
+                || handover.isUnconfirmed() && !members.live().isEmpty()
+                || handover.isRunning() && !members.haveAllLeft();
         return !hasLeft() && (isWaiting || hasSeeds && !probes.hasSettled(now.mono()) && replica.hasRecent(now.mono()));
     }
 
-    /**
-     * Sends recent entries to some members again. Their answers show that they have them, so this
-     * node may leave sooner.
-     */
+    /** Sends the last writes of this node again, until answers show that others have them. */
     public void confirmEntries(Now time) {
         begin(time);
-        if (!hasLeft() && replica.isUnconfirmed()) {
-            members.broadcastTargets().forEach(address -> probes.probe(address, now));
-        }
+        handover.begin();
+        finish();
     }
 
     /** Deletes the registrations of this node, which end with it, before it leaves. */

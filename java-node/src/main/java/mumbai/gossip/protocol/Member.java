@@ -92,6 +92,11 @@ final class Member {
         return Math.min(now, message.timestamp() + clock);
     }
 
+    /** The time that its wall clock shows, or showed at its start if that is later. */
+    long latestTime(long now) {
+        return Math.max(now - clock, updated);
+    }
+
     /** Notes a sign of life at that time. */
     void heard(long time) {
         heard = Math.max(heard, time);

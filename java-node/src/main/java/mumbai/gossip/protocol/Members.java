@@ -110,6 +110,11 @@ final class Members {
                 && members.values().stream().anyMatch(member -> !member.isLive() && member.deadSince() > time);
     }
 
+    /** Whether no member can return: one that is DEAD and has not left may only be separated. */
+    boolean haveAllLeft() {
+        return members.values().stream().allMatch(member -> member.legacy || member.isUnverified());
+    }
+
     /** Whether a new member would find room, if necessary in place of a DEAD one. */
     boolean hasRoom() {
         return live().size() < config.get(Parameter.MAX_MEMBERS);

@@ -15,13 +15,12 @@ import mumbai.gossip.wire.RefusedException;
 
 /** Applies local writes and received entries to the store, and broadcasts what changed it. */
 final class Replica {
-    private static final long NEVER = -1;
-
     private final Config config;
     private final Store store;
     private final VisibleEntries visible;
     private final Members members;
     private final Outbox outbox;
+    private final Handover handover;
     private final Counters counters;
     private final Consumer<Event> events;
     /** The registrations that this node wrote since its start. */
@@ -29,18 +28,17 @@ final class Replica {
     /** Keys whose entry names this node as writer, but was received: an earlier run wrote it. */
     private final Set<String> inherited = new HashSet<>();
     private final Broadcast broadcast;
-    /** When this node last wrote; {@link #NEVER} once a member has answered a later GOSSIP. */
-    private long unconfirmed = NEVER;
     /** The greatest {@code timestamp} of its entries that are no registrations. */
     private long latestWrite;
 
-    Replica(Config config, Store store, VisibleEntries visible, Members members, Outbox outbox, Counters counters,
-            Consumer<Event> events, long now) {
+    Replica(Config config, Store store, VisibleEntries visible, Members members, Outbox outbox, Handover handover,
+            Counters counters, Consumer<Event> events, long now) {
         this.config = config;
         this.store = store;
         this.visible = visible;
         this.members = members;
         this.outbox = outbox;
+        this.handover = handover;
         this.counters = counters;
         this.events = events;
         this.broadcast = new Broadcast(config, now);
@@ -100,7 +98,7 @@ final class Replica {
         } else {
             latestWrite = Math.max(latestWrite, entry.timestamp());
         }
-        unconfirmed = now.mono();
+        handover.wrote(entry, now.mono());
         broadcast.add(entry, true, now.mono());
     }
 
@@ -110,17 +108,6 @@ final class Replica {
         if (entry.sourceNode().equals(config.nodeId())) {
             latestWrite = Math.max(latestWrite, entry.timestamp());
         }
-    }
-
-    /** A member has used the entries of a GOSSIP that was sent then (MGP1-REC-002). */
-    void confirmed(long sent) {
-        unconfirmed = unconfirmed <= sent ? NEVER : unconfirmed;
-        broadcast.confirm(sent);
-    }
-
-    /** Whether no member has confirmed the last write. */
-    boolean isUnconfirmed() {
-        return unconfirmed != NEVER;
     }
 
     /** Whether others skip entries of this node, because its wall clock was ahead. */
@@ -181,6 +168,11 @@ final class Replica {
 
     /** Sends the broadcast that is due; returns when the next one is. */
     long broadcast(long now) {
+        for (Entry entry : handover.beginRound(now)) {
+            if (store.get(entry.key()) == entry) {
+                broadcast.add(entry, true, now);
+            }
+        }
         return broadcast.send(members, outbox, now);
     }
 

@@ -132,7 +132,7 @@ final class Sync {
     /**
      * Continues after a response whose entries were merged; returns whether the exchange has ended.
      *
-     * @param isAhead whether its sender is so far ahead that this node skips its entries: then the
+     * @param isAhead whether others are so far ahead that this node skips their entries: then the
      *     exchange is not complete (MGP1-REC-006)
      */
     boolean received(String source, Body response, boolean wasNew, boolean isAhead, long now) {
@@ -185,13 +185,19 @@ final class Sync {
         return digests;
     }
 
-    /** The response to the request of a member (MGP1-SYN-003 and 004). */
-    byte[] response(String source, Body request, long now) {
-        String prefix = request.prefix();
-        if (prefix.isEmpty() && now >= differsFrom && !digests(prefix).equals(request.digests())) {
+    /** Takes a request for the empty prefix; returns whether its sender has the same entries. */
+    boolean compare(String source, Body request, long now) {
+        boolean isEqual = digests("").equals(request.digests());
+        if (!isEqual && now >= differsFrom) {
             differsFrom = now + config.get(Parameter.SYNC_INTERVAL);
             prefer(source, now);
         }
+        return isEqual;
+    }
+
+    /** The response to the request of a member (MGP1-SYN-003 and 004). */
+    byte[] response(Body request) {
+        String prefix = request.prefix();
         List<String> differing = new ArrayList<>();
         for (String digit : DIGITS.split("")) {
             String own = store.digest(prefix + digit);

@@ -42,7 +42,7 @@ final class CoreOps {
                     yield replaceKeys(node, request);
                 }
             }
-            case "datagram", "tick", "set", "delete", "get", "leave", "state", "digest" -> {
+            case "datagram", "tick", "set", "delete", "get", "stop", "leave", "state", "digest" -> {
                 Machine machine = node(request).machine();
                 synchronized (machine) {
                     yield call(op, machine, request);
@@ -93,6 +93,10 @@ final class CoreOps {
                 case "tick" -> machine.tick(now);
                 case "set" -> machine.write(now, request.text("key"), request.any("value"), request.flag("registered"));
                 case "delete" -> machine.delete(now, request.text("key"));
+                case "stop" -> {
+                    machine.endRegistrations(now);
+                    machine.confirmEntries(now);
+                }
                 case "leave" -> machine.leave(now);
                 case "get" -> {
                     Entry entry = machine.visibleEntries().get(request.text("key"));
