@@ -140,12 +140,12 @@ pub(super) struct Ledger {
 
 /// Whether an entry replaces another one of the same key, or is the same.
 fn covers(held: &Entry, entry: &Entry, key: &str) -> bool {
-    held.order(entry, key).is_ge()
+    held == entry || held.order(entry, key).is_ge()
 }
 
 fn read(entries: &Value) -> Held {
     let entries = entries.as_object().into_iter().flatten();
-    entries.filter_map(|(key, it)| Some((key.clone(), Entry::check(key, it).ok()?))).collect()
+    entries.filter_map(|(key, it)| Some((key.clone(), Entry::read(it)?))).collect()
 }
 
 fn held(cluster: &mut Cluster<'_>, node: usize) -> Result<Held, Stop> {
@@ -173,7 +173,7 @@ impl Ledger {
         let (start, at) = (cluster.nodes()[node].starts, cluster.now());
         for key in keys {
             // Not there: a tombstone can be the oldest of a full list.
-            if let Ok(entry) = Entry::check(&key, &held["entries"][&key]) {
+            if let Some(entry) = Entry::read(&held["entries"][&key]) {
                 self.writes.push(Accepted { key, entry, node, start, at });
             }
         }

@@ -93,12 +93,16 @@ impl Form {
     }
 
     fn string(&self, string: &str) -> String {
+        // `serde_json` escapes what JSON demands, in the form of RFC 8785.
+        let text = serde_json::to_string(string).unwrap_or_default();
+        if !text.chars().any(self.is_escaped) {
+            return text;
+        }
         let write = |character: char| match (self.is_escaped)(character) {
             true => character.encode_utf16(&mut [0; 2]).iter().map(escape).collect(),
             false => character.to_string(),
         };
-        // `serde_json` escapes what JSON demands, in the form of RFC 8785.
-        Value::from(string).to_string().chars().map(write).collect()
+        text.chars().map(write).collect()
     }
 }
 

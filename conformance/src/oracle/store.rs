@@ -45,7 +45,8 @@ impl Entry {
         Ok(entry)
     }
 
-    fn read(value: &Value) -> Option<Self> {
+    /// Reads an entry that a node holds, without the checks of a receiver.
+    pub fn read(value: &Value) -> Option<Self> {
         let members = value.as_object()?;
         let flag = |name: &str| optional(members, name).map_or(Some(false), Value::as_bool);
         let source = members.get("sourceNode")?.as_str()?;
