@@ -18,7 +18,6 @@ from .json_text import parse
 from .legacy import legacy_pong, read_legacy
 from .members import Members, Now
 from .message import Message, Skip, encode, inflate, read
-from .own_writes import OwnWrites
 from .probes import Candidates, Probes
 from .reach import Reach
 from .registrations import Registrations
@@ -87,7 +86,8 @@ class Machine:
         self._run = f"{random.getrandbits(64):016x}"
         """Who knows it has received a message of this node (MGP1-NET-001)."""
         self._reach = Reach(config.address, limits.gossip_interval, now.mono)
-        self._own_writes = OwnWrites(config.node_id, limits.max_future_skew)
+        self._is_ahead = False
+        """Whether the wall clock was corrected, and others skip entries that this node holds."""
         self._handover = Handover(2 * self._quarter)
         self._has_skipped = False
         """Whether the running exchange brought entries that are dated too far ahead."""
@@ -97,7 +97,6 @@ class Machine:
         if earlier is not None:
             for entry in earlier.entries:
                 self.store.put(entry)
-                self._own_writes.add(entry)
             members = [address for address in earlier.members if address != config.address]
             self.members.remember(members, now.mono)
             self._candidates.add(members, now.mono)
@@ -331,7 +330,6 @@ class Machine:
             if self.store.merge(entry, self._now.wall, skipped):
                 has_changes = True
                 self._registrations.received(entry)
-                self._own_writes.add(entry)
                 self._broadcast.add(entry, self._now.mono, is_new=m.type != "SYNC")
         return has_changes
 
@@ -442,7 +440,8 @@ class Machine:
         self._reconnect()
         self._report_silent_seeds()
         self._renew_registrations()
-        if self._own_writes.check(wall):
+        was_ahead, self._is_ahead = self._is_ahead, self.store.may_be_ahead(wall)
+        if self._is_ahead and not was_ahead:
             self._sync.restart(mono)
         self._sync.tick(self._partners(), mono, is_random=self.is_synchronized)
         self._send_sync_requests()
@@ -514,13 +513,14 @@ class Machine:
     def _write_again(self) -> None:
         """Writes the entries again that others skip because the wall clock was ahead.
 
-        Those that others have written since were replaced in an exchange (MGP1-REC-007).
+        Those that others have written since were replaced in an exchange (MGP1-REC-007, 012).
         """
-        self._own_writes.forget()
-        for entry in list(self.store):
-            is_own = entry.source_node == self.config.node_id and not entry.registered
-            if is_own and self.store.is_ahead(entry, self._now.wall):
+        for entry in [entry for entry in self.store if self.store.is_ahead(entry, self._now.wall)]:
+            if not entry.registered:
                 self._write(entry.key, entry.value, deleted=entry.deleted)
+            elif entry.source_node != self.config.node_id:
+                self.store.drop(entry)
+        self.store.find_latest()
 
     # SYNC
 
@@ -549,9 +549,9 @@ class Machine:
         is_complete = self._sync.take_response(m.address, m.prefix, m.more, has_changes, self._now.mono)
         if is_complete and not self._is_slow(m):
             self._synchronize()
+            if self._is_ahead:
+                self._write_again()
         self._has_skipped &= not is_complete
-        if is_complete and self._own_writes.are_skipped:
-            self._write_again()
         self._send_sync_requests()
 
     def _is_slow(self, response: Message) -> bool:
@@ -582,7 +582,6 @@ class Machine:
         )
         self.store.put(entry)
         self._registrations.wrote(entry)
-        self._own_writes.add(entry)
         self._handover.wrote(entry, self._now.mono)
         self._broadcast.add(entry, self._now.mono, is_new=True)
 

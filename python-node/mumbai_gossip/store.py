@@ -34,6 +34,8 @@ class Store:
         self._buckets: list[dict[str, Entry]] = [{} for _ in range(_BUCKETS)]
         self._digests = [0] * _BUCKETS
         self._count = 0
+        self._latest = 0
+        """The greatest timestamp, or more."""
         self._end = 0
         """This bucket and all after it hold only tombstones."""
         self._tombstones = _ByAge()
@@ -74,6 +76,14 @@ class Store:
         """Whether an entry is dated too far ahead, so that it always loses (MGP1-STO-018)."""
         return entry.timestamp > wall + self._limits.max_future_skew
 
+    def may_be_ahead(self, wall: int) -> bool:
+        """Whether it has held such an entry since `find_latest`."""
+        return self._latest > wall + self._limits.max_future_skew
+
+    def find_latest(self) -> None:
+        """Forgets the timestamps of entries that were replaced."""
+        self._latest = max((entry.timestamp for entry in self), default=0)
+
     def merge(self, entry: Entry, wall: int, skipped: list[Skip]) -> bool:
         """Takes a received entry if it wins; returns whether it did.
 
@@ -96,7 +106,7 @@ class Store:
         self._put(entry, number)
         while self._count > most:
             victim = self._last()
-            self._drop(victim)
+            self.drop(victim)
             skipped.append(Skip(victim.key, "entry.capacity"))
         return self._buckets[number].get(entry.key) is entry
 
@@ -111,6 +121,7 @@ class Store:
         # Replaced in one step, because other threads read without a lock.
         self._buckets[number][entry.key] = entry
         self._digests[number] ^= entry.digest
+        self._latest = max(self._latest, entry.timestamp)
         if not entry.deleted:
             self._count += 1
             self._end = max(self._end, number + 1)
@@ -131,9 +142,10 @@ class Store:
     def _drop_oldest(self, ages: _ByAge) -> None:
         held = self.get(ages.oldest()[1])
         assert held is not None
-        self._drop(held)
+        self.drop(held)
 
-    def _drop(self, entry: Entry) -> None:
+    def drop(self, entry: Entry) -> None:
+        """Drops an entry that is held, without a tombstone."""
         number = _bucket(entry.key)
         self._uncount(entry, number)
         del self._buckets[number][entry.key]

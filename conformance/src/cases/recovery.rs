@@ -65,6 +65,12 @@ pub(super) fn cases() -> Vec<Case> {
             "fast-clock",
             "fast-clock-restart"
         ),
+        scenarios!(
+            "MGP1-REC-012/two-fast-clocks",
+            &[],
+            "keeps entries to itself that it received while its clock was fast",
+            "two-fast-clocks"
+        ),
         Case::adapter(
             "MGP1-REC-001/two-return",
             &[],

@@ -38,6 +38,8 @@ pub(super) struct Store {
     pub(super) visible: VisibleEntries,
     /// Grows when an entry changes that is not a registration.
     pub(super) revision: u64,
+    /// The greatest `timestamp`, or more.
+    latest: u64,
     blocks: Vec<Block>,
     /// Tombstones and registrations by timestamp: the oldest go first.
     tombstones: BTreeSet<(u64, Path)>,
@@ -54,6 +56,7 @@ impl Store {
             held: BTreeMap::new(),
             visible: VisibleEntries::new(own_id),
             revision: 0,
+            latest: 0,
             blocks: vec![Block::default(); 256],
             tombstones: BTreeSet::new(),
             registrations: BTreeSet::new(),
@@ -166,6 +169,11 @@ impl Store {
         self.insert(path(&entry.key), Arc::clone(entry), events);
     }
 
+    /// Drops an entry without a tombstone.
+    pub(super) fn forget(&mut self, key: &str, events: &mut Vec<Event>) {
+        self.remove(path(key), events);
+    }
+
     /// Drops old tombstones and registrations (MGP1-STO-010).
     pub(super) fn expire(&mut self, wall: u64, events: &mut Vec<Event>) {
         for deleted in [true, false] {
@@ -183,6 +191,16 @@ impl Store {
         timestamp > wall.saturating_add(self.max_future_skew)
     }
 
+    /// Whether it has held such an entry since [`find_latest`](Self::find_latest).
+    pub(super) fn may_be_ahead(&self, wall: u64) -> bool {
+        self.is_future(self.latest, wall)
+    }
+
+    /// Forgets the timestamps of entries that were replaced.
+    pub(super) fn find_latest(&mut self) {
+        self.latest = self.iter().map(|entry| entry.timestamp).max().unwrap_or(0);
+    }
+
     fn is_expired(&self, timestamp: u64, wall: u64) -> bool {
         wall.saturating_sub(timestamp) > self.retention
     }
@@ -198,6 +216,7 @@ impl Store {
         if entry.deleted || entry.registered {
             self.by_age(entry.deleted).insert((entry.timestamp, path));
         }
+        self.latest = self.latest.max(entry.timestamp);
         let digest = entry.digest();
         let block = &mut self.blocks[usize::from(path[0])];
         block.entries += 1;

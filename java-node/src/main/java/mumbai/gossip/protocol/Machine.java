@@ -57,8 +57,8 @@ public final class Machine {
     private String snapshotDigest;
     private Now now;
     private boolean hasSeeds = true;
-    /** Whether others skip entries of this node, because its wall clock was ahead. */
-    private boolean writesAhead;
+    /** Whether others skip entries that this node holds, because its wall clock was ahead. */
+    private boolean isAhead;
     /** Whether the running exchange brought entries that are dated too far ahead. */
     private boolean hasSkipped;
     /** Until then, the writers of the loaded registrations have time to answer. */
@@ -110,7 +110,7 @@ public final class Machine {
         if (earlier.members().stream().anyMatch(address -> !address.equals(config.address()))) {
             firstNodeAfter = now.mono() + config.get(Parameter.FAILURE_TIMEOUT);
         }
-        earlier.entries().forEach(replica::restore);
+        earlier.entries().forEach(store::restore);
         earlier.members().stream().filter(address -> !address.equals(config.address())).forEach(address -> {
             members.remember(address, now.mono());
             probes.addCandidate(address, now.mono());
@@ -235,9 +235,10 @@ public final class Machine {
             outbox.send(source, sync.response(body));
         } else if (message.type() == Type.SYNC) {
             hasSkipped |= skipped.stream().anyMatch(skip -> skip.reason() == Reason.ENTRY_FUTURE);
-            boolean hasEnded = sync.received(source, body, wasNew, isSlow(message), now.mono());
+            boolean isSlow = isSlow(message);
+            boolean hasEnded = sync.received(source, body, wasNew, isSlow, now.mono());
             hasSkipped &= !hasEnded;
-            if (hasEnded && writesAhead) {
+            if (hasEnded && !isSlow && isAhead) {
                 replica.writeAgain(now);
             }
         }
@@ -354,9 +355,9 @@ public final class Machine {
             timers.merge(Timer.RECONNECT, now.mono() + 3 * interval(), Math::min);
         }
         replica.update(now);
-        boolean wroteAhead = writesAhead;
-        writesAhead = replica.isAhead(now.wall());
-        if (writesAhead && !wroteAhead) {
+        boolean wasAhead = isAhead;
+        isAhead = store.mayBeAhead(now.wall());
+        if (isAhead && !wasAhead) {
             sync.restart(now.mono());
         }
         // One of the seeds may have run longest, and have entries that the others lack.

@@ -28,8 +28,6 @@ final class Replica {
     /** Keys whose entry names this node as writer, but was received: an earlier run wrote it. */
     private final Set<String> inherited = new HashSet<>();
     private final Broadcast broadcast;
-    /** The greatest {@code timestamp} of its entries that are no registrations. */
-    private long latestWrite;
 
     Replica(Config config, Store store, VisibleEntries visible, Members members, Outbox outbox, Handover handover,
             Counters counters, Consumer<Event> events, long now) {
@@ -53,7 +51,6 @@ final class Replica {
                     wasNew = true;
                     if (entry.sourceNode().equals(config.nodeId())) {
                         inherited.add(entry.key());
-                        latestWrite = Math.max(latestWrite, entry.registered() ? 0 : entry.timestamp());
                     } else {
                         registrations.remove(entry.key());
                         inherited.remove(entry.key());
@@ -95,41 +92,28 @@ final class Replica {
         registrations.remove(entry.key());
         if (entry.registered()) {
             registrations.put(entry.key(), entry);
-        } else {
-            latestWrite = Math.max(latestWrite, entry.timestamp());
         }
         handover.wrote(entry, now.mono());
         broadcast.add(entry, true, now.mono());
     }
 
-    /** Adds an entry of an earlier run. */
-    void restore(Entry entry) {
-        store.restore(entry);
-        if (entry.sourceNode().equals(config.nodeId())) {
-            latestWrite = Math.max(latestWrite, entry.timestamp());
-        }
-    }
-
-    /** Whether others skip entries of this node, because its wall clock was ahead. */
-    boolean isAhead(long wall) {
-        return latestWrite > wall + config.get(Parameter.MAX_FUTURE_SKEW);
-    }
-
     /**
-     * Writes these entries again. Those that others have written since were replaced in an exchange
-     * (MGP1-REC-007).
+     * Writes the entries again that others skip because the wall clock was ahead. Those that others
+     * have written since were replaced in an exchange (MGP1-REC-007, MGP1-REC-012).
      */
     void writeAgain(Now now) {
-        latestWrite = 0;
-        for (Entry entry : store.withoutRegistrations()) {
-            if (entry.sourceNode().equals(config.nodeId()) && store.isAhead(entry, now.wall())) {
-                try {
+        for (Entry entry : store.all().stream().filter(held -> store.isAhead(held, now.wall())).toList()) {
+            try {
+                if (!entry.registered()) {
                     written(store.writeAgain(entry, now.wall()), now);
-                } catch (RefusedException e) {
-                    counters.add(e.reason());
+                } else if (!entry.sourceNode().equals(config.nodeId())) {
+                    store.forget(entry.key());
                 }
+            } catch (RefusedException e) {
+                counters.add(e.reason());
             }
         }
+        store.findLatest();
     }
 
     /** Whether there are entries that others may lack. */

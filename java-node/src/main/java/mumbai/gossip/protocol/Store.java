@@ -36,6 +36,9 @@ final class Store {
     private final Map<String, Below> kept = new HashMap<>();
 
     /** How many entries lie below a prefix, and the XOR of their digests. */
+    /** The greatest timestamp, or more. */
+    private long latest;
+
     private record Below(int count, long digest) {
         private static final Below NOTHING = new Below(0, 0);
 
@@ -161,6 +164,11 @@ final class Store {
         return entry;
     }
 
+    /** Drops an entry without a tombstone. */
+    void forget(String key) {
+        remove(Sha256.of(key));
+    }
+
     /** Drops tombstones and registrations that are too old (MGP1-STO-010). */
     void expire(long wall) {
         while (!expiring.isEmpty() && isExpired(expiring.first(), wall)) {
@@ -203,6 +211,7 @@ final class Store {
         visible.replace(take(path), entry);
         (entry.deleted() ? tombstones : entries).put(path, entry);
         count(path, 1, entry.digest());
+        latest = Math.max(latest, entry.timestamp());
         if (entry.deleted() || entry.registered()) {
             expiring.add(entry);
         }
@@ -240,6 +249,16 @@ final class Store {
     /** Whether an entry is dated too far ahead: then it loses against every other (MGP1-STO-018). */
     boolean isAhead(Entry entry, long wall) {
         return entry.timestamp() > wall + config.get(Parameter.MAX_FUTURE_SKEW);
+    }
+
+    /** Whether it has held such an entry since {@link #findLatest}. */
+    boolean mayBeAhead(long wall) {
+        return latest > wall + config.get(Parameter.MAX_FUTURE_SKEW);
+    }
+
+    /** Forgets the timestamps of entries that were replaced. */
+    void findLatest() {
+        latest = all().stream().mapToLong(Entry::timestamp).max().orElse(0);
     }
 
     private boolean isExpired(Entry entry, long wall) {
