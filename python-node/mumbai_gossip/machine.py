@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable
+from functools import partial
 from random import Random
 from typing import Any, NamedTuple
 
@@ -95,13 +96,7 @@ class Machine:
         self._first_node_after = now.mono
         """Until then, a node without seeds looks for the members that it remembers."""
         if earlier is not None:
-            for entry in earlier.entries:
-                self.store.put(entry)
-            members = [address for address in earlier.members if address != config.address]
-            self.members.remember(members, now.mono)
-            self._candidates.add(members, now.mono)
-            if members:
-                self._first_node_after += limits.failure_timeout
+            self._restore(earlier)
 
         self._seeds, self._has_seeds = list[str](), True
         self._joined_at = self._synchronized_at = 0
@@ -109,6 +104,15 @@ class Machine:
         self._has_joined = self.is_synchronized = False
         if config.seeds is not None:
             self._replace_seeds(config.seeds, True)
+
+    def _restore(self, earlier: Snapshot) -> None:
+        for entry in earlier.entries:
+            self.store.put(entry)
+        members = [address for address in earlier.members if address != self.config.address]
+        self.members.remember(members, self._now.mono)
+        self._candidates.add(members, self._now.mono)
+        if members:
+            self._first_node_after += self.config.parameters.failure_timeout
 
     # Calls
 
@@ -539,13 +543,21 @@ class Machine:
         datagram = fill_response(
             self.store, m.prefix, digests,
             348,  # more never fit: each takes at least 47 of the 16,384 bytes of a text
-            lambda entries, more: self._encoded("SYNC", prefix=m.prefix, entries=entries, more=more),
+            partial(self._response, m.prefix),
         )
         if datagram is not None:
             self._put(m.address, datagram)
 
+    def _response(self, prefix: str, entries: list[Entry], more: str) -> bytes | None:
+        """A single entry goes without its lease if only that fits."""
+        leases = self.members.leases({entry.source_node for entry in entries if entry.registered}, self._now.mono)
+        encoded = partial(self._encoded, "SYNC", prefix=prefix, entries=entries, more=more)
+        return encoded(leases=leases) or (encoded() if len(entries) == 1 else None)
+
     def _take_sync_response(self, m: Message, has_changes: bool) -> None:
         assert m.prefix is not None and m.more is not None
+        if m.leases and not self.is_synchronized:
+            self.members.take_leases(m.leases, self._now.mono)
         is_complete = self._sync.take_response(m.address, m.prefix, m.more, has_changes, self._now.mono)
         if is_complete and not self._is_slow(m):
             self._synchronize()

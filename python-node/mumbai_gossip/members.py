@@ -142,6 +142,25 @@ class Members:
                 return before.shown_from
         return self._leases.get(answer.sender_id, (0, answer.updated))[1]
 
+    def leases(self, writers: set[str], mono: int) -> dict[str, list[int]]:
+        """The leases of these writers, for a node that loads their registrations (MGP1-LEA-004)."""
+        if not writers:
+            return {}
+        leases = {node_id: [until - mono, since] for node_id, (until, since) in self._leases.items()}
+        leases |= {member.id: [member.lease, member.shown_from] for member in self if member.state != DEAD}
+        return {node_id: lease for node_id, lease in leases.items() if node_id in writers and lease[0] > 0}
+
+    def take_leases(self, leases: dict[str, list[int]], mono: int) -> None:
+        """Shows the registrations of these writers as another node does (MGP1-LEA-005)."""
+        limits = self._me.parameters
+        live = {member.id: member for member in self if member.state != DEAD}
+        for node_id, (left, since) in leases.items():
+            if node_id in live:
+                live[node_id].shown_from = min(live[node_id].shown_from, since)
+            elif len(self._leases) < limits.max_members:
+                self._leases.setdefault(node_id, (mono + min(left, limits.tombstone_retention), since))
+        self._index = None
+
     def is_proven(self, message: Message) -> bool:
         """Whether a message has the `run` of the member at the address that it names."""
         return message.run is not None and self.is_live(message.address) and (

@@ -57,6 +57,8 @@ class Message(NamedTuple):
     """What the sender drew at its start (chapter 17)."""
     lease: int = 0
     """How long its registrations outlive it (chapter 18), in milliseconds."""
+    leases: dict[str, list[int]] | None = None
+    """In a SYNC response: that time and the least `timestamp` for each writer of a registration."""
 
 
 def inflate(datagram: bytes) -> bytes:
@@ -116,6 +118,8 @@ def read(text: Object, skipped: list[Skip], own_cluster: str | None = None) -> M
             body["digests"] = member("digests", _is_digests)
         else:
             body["more"] = member("more", _is_digits) or ""
+            if type(leases := text.get("leases")) is dict:
+                body["leases"] = {name: lease for name, lease in leases.items() if is_id(name) and _is_lease(lease)}
     run, lease = text.get("run"), text.get("lease")
     return Message(
         kind, text["senderId"], text["address"], text["updated"], text["timestamp"], cluster,
@@ -152,6 +156,10 @@ def _is_ping_id(value: Any) -> bool:
 
 def _is_run(value: Any) -> bool:
     return type(value) is str and len(value) >= 11 and _is_ping_id(value)
+
+
+def _is_lease(value: Any) -> bool:
+    return type(value) is list and len(value) == 2 and all(map(is_integer, value))
 
 
 def _is_metadata(value: Any) -> bool:
@@ -202,8 +210,9 @@ def write(message: Message) -> str:
             data.append(f'"{name}":"{value}"')
     cluster = f'"cluster":"{message.cluster}",' if message.cluster else ""
     run = f'"run":"{message.run}",' if message.run else ""
+    leases = f'"leases":{_plain(message.leases)},' if message.leases else ""
     return (
-        f'{{"address":"{message.address}",{cluster}"data":{{{",".join(data)}}},"protocolVersion":1,'
+        f'{{"address":"{message.address}",{cluster}"data":{{{",".join(data)}}},{leases}"protocolVersion":1,'
         f'{run}"senderId":"{message.sender_id}","timestamp":{message.timestamp},"type":"{message.type}",'
         f'"updated":{message.updated}}}'
     )

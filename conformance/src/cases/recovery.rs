@@ -161,7 +161,7 @@ fn recent_death(adapter: &mut dyn Adapter) -> Verdict {
     let peers = peers(2);
     let lost = peers[1].address;
     verdict_of(adapter, "MGP1-REC-008", &Map::new(), WALL, &peers, |stage| {
-        step(stage, json!({"at": 3_000, "silence": ["p2"]}))?;
+        stage.play(json!({"at": 3_000, "silence": ["p2"]}))?;
         stage.advance(12_000)?;
         stage.sent.clear();
         stage.advance(42_000)?;
@@ -187,7 +187,7 @@ fn members_return(
         let mut waiting: Vec<_> = peers.iter().filter(|peer| away.contains(&&*peer.id)).collect();
         for at in (100..=end).step_by(100) {
             let is_away = (1_000..back).contains(&at);
-            step(stage, json!({"at": at, if is_away { "silence" } else { "speak" }: away}))?;
+            stage.play(json!({"at": at, if is_away { "silence" } else { "speak" }: away}))?;
             for sent in std::mem::take(&mut stage.sent) {
                 let is_lost = is_away && waiting.iter().any(|peer| peer.address == sent.to);
                 if sent.message["type"] == "SYNC" && !is_lost {
@@ -221,12 +221,12 @@ fn other_digests(adapter: &mut dyn Adapter) -> Verdict {
 /// The only member is silent from before the writes until after the node was told to stop.
 fn rounds(adapter: &mut dyn Adapter) -> Verdict {
     verdict_of(adapter, "MGP1-REC-010", &Map::new(), WALL, &peers(1), |stage| {
-        step(stage, json!({"at": 3_000, "silence": ["p1"]}))?;
+        stage.play(json!({"at": 3_000, "silence": ["p1"]}))?;
         let keys: Vec<String> = (0..300).map(|number| format!("key-{number}")).collect();
         for key in &keys {
             stage.command("set", json!({"key": key, "value": 1}))?;
         }
-        step(stage, json!({"at": 3_500}))?;
+        stage.play(json!({"at": 3_500}))?;
         stage.stop()?;
         stage.advance(4_200)?;
         stage.sent.clear();
@@ -244,7 +244,7 @@ fn rounds(adapter: &mut dyn Adapter) -> Verdict {
 
 fn sync(stage: &mut Stage<'_>, from: SocketAddr, data: Value) -> Result<(), Stop> {
     let receive = json!({"from": from, "message": {"type": "SYNC", "data": data}});
-    step(stage, json!({"at": stage.now().mono, "receive": receive}))
+    stage.play(json!({"at": stage.now().mono, "receive": receive}))
 }
 
 /// Peers with the ids `p1`, `p2` and so on.
@@ -256,10 +256,6 @@ fn peers(count: u16) -> Vec<PeerSpec> {
         peer
     };
     (1..=count).map(peer).collect()
-}
-
-fn step(stage: &mut Stage<'_>, step: Value) -> Result<(), Stop> {
-    stage.step(&serde_json::from_value(step).map_err(|why| Stop::Case(why.to_string()))?)
 }
 
 /// Runs a scenario. It must break no promise.

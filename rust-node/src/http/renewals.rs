@@ -5,11 +5,9 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
 use tokio::time::sleep;
 
 use super::Shared;
-use mumbai_gossip::NodeError;
 use mumbai_gossip::wire::Entry;
 
 /// Time between two searches for keys that were not renewed.
@@ -50,18 +48,9 @@ fn is_own(entry: &Entry, id: &str) -> bool {
     entry.registered && entry.source_node == id
 }
 
-/// The least time for which a registration outlives this node: an agent restarts within seconds.
+/// The time for which registrations outlive this node: an agent restarts within seconds. It is one
+/// for all keys, so a long `ttl` must not extend it.
 pub(crate) const LEASE: Duration = Duration::from_secs(15);
-
-/// Registers a value for a program that renews it within `ttl`.
-pub(super) async fn renew(
-    shared: &Shared,
-    key: String,
-    value: Value,
-    ttl: Duration,
-) -> Result<(), NodeError> {
-    shared.node.register_leased(key, value, ttl.max(LEASE)).await
-}
 
 /// Deletes the registrations that were not renewed in time.
 pub(super) async fn delete_old(shared: Arc<Shared>) {

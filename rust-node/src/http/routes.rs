@@ -168,8 +168,8 @@ async fn write(
     let ttl = ttl.as_deref().map(seconds).transpose()?;
     let value = value(body).await?;
     let before = shared.renewals.set(&key, ttl.map(|ttl| Instant::now() + ttl));
-    let written = if let Some(ttl) = ttl {
-        renewals::renew(&shared, key.clone(), value, ttl).await
+    let written = if ttl.is_some() {
+        shared.node.register_leased(key.as_str(), value, renewals::LEASE).await
     } else if register {
         shared.node.register(key.as_str(), value).await
     } else {

@@ -72,13 +72,17 @@ impl Store {
     }
 
     pub(super) fn holds(&self, entry: &Arc<Entry>) -> bool {
-        self.held.get(&path(&entry.key)).is_some_and(|held| Arc::ptr_eq(&held.entry, entry))
+        self.get(&entry.key).is_some_and(|held| Arc::ptr_eq(held, entry))
+    }
+
+    pub(super) fn get(&self, key: &str) -> Option<&Arc<Entry>> {
+        self.held.get(&path(key)).map(|held| &held.entry)
     }
 
     /// Whether a newer entry has replaced this one. A tombstone that a full list dropped is no such
     /// case: others still need it.
     pub(super) fn has_newer(&self, entry: &Arc<Entry>) -> bool {
-        let held = self.held.get(&path(&entry.key)).map(|held| &held.entry);
+        let held = self.get(&entry.key);
         held.is_some_and(|held| !Arc::ptr_eq(held, entry) && held.timestamp >= entry.timestamp)
     }
 

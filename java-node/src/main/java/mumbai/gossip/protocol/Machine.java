@@ -232,8 +232,11 @@ public final class Machine {
             if (body.prefix().isEmpty() && sync.compare(source, body, now.mono())) {
                 handover.arrived();
             }
-            outbox.send(source, sync.response(body));
+            outbox.send(source, sync.response(body, now.mono()));
         } else if (message.type() == Type.SYNC) {
+            if (!sync.isSynchronized()) {
+                message.leases().forEach((id, lease) -> members.takeLease(id, lease, now.mono()));
+            }
             hasSkipped |= skipped.stream().anyMatch(skip -> skip.reason() == Reason.ENTRY_FUTURE);
             boolean isSlow = isSlow(message);
             boolean hasEnded = sync.received(source, body, wasNew, isSlow, now.mono());

@@ -94,6 +94,28 @@ final class Members {
         return left == null ? answer.updated() : left.from();
     }
 
+    /** The leases of these writers, for a node that loads their registrations (MGP1-LEA-004). */
+    Map<String, Message.Lease> leases(Set<String> writers, long now) {
+        Map<String, Message.Lease> found = new HashMap<>();
+        if (!writers.isEmpty()) {
+            leases.forEach((id, lease) -> found.put(id, new Message.Lease(lease.until() - now, lease.from())));
+            live().forEach(member -> found.put(member.id(), new Message.Lease(member.lease(), member.shownFrom)));
+            found.entrySet().removeIf(item -> !writers.contains(item.getKey()) || item.getValue().left() <= 0);
+        }
+        return found;
+    }
+
+    /** Shows the registrations of a writer as another node does (MGP1-LEA-005). */
+    void takeLease(String id, Message.Lease lease, long now) {
+        Member member = live().stream().filter(live -> live.id().equals(id)).findFirst().orElse(null);
+        if (member != null) {
+            member.shownFrom = Math.min(member.shownFrom, lease.from());
+        } else if (leases.size() < config.get(Parameter.MAX_MEMBERS)) {
+            leases.putIfAbsent(id, new Lease(now + Math.min(lease.left(), config.get(Parameter.TOMBSTONE_RETENTION)), lease.from()));
+        }
+        shown = null;
+    }
+
     /** The wall clock of this node at its start. */
     long ownUpdated() {
         return updated;

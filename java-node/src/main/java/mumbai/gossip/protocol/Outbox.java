@@ -37,11 +37,17 @@ final class Outbox {
 
     /** The datagram of a message, or null when it is too long. */
     byte[] encode(Type type, Body body) {
-        return encode(type, body, config.packetSize());
+        return encode(type, body, Map.of(), config.packetSize());
     }
 
-    private byte[] encode(Type type, Body body, long maxSize) {
-        Message message = new Message(null, config.cluster(), type, config.nodeId(), config.address(), updated, wall, body, run, 0);
+    /** The same for a SYNC response. A single entry goes without its lease if only that fits. */
+    byte[] response(Body body, Map<String, Message.Lease> leases) {
+        byte[] datagram = encode(Type.SYNC, body, leases, config.packetSize());
+        return datagram == null && body.localData().size() == 1 ? encode(Type.SYNC, body) : datagram;
+    }
+
+    private byte[] encode(Type type, Body body, Map<String, Message.Lease> leases, long maxSize) {
+        Message message = new Message(null, config.cluster(), type, config.nodeId(), config.address(), updated, wall, body, run, 0, leases);
         long threshold = config.get(Parameter.COMPRESSION_THRESHOLD);
         return config.keyring() == null ? Codec.encode(message, threshold, maxSize)
                 : config.keyring().encode(message, threshold, maxSize, wall);
@@ -66,7 +72,7 @@ final class Outbox {
             if (most < freshest.size()) {
                 freshest.sort(Comparator.comparingLong(member -> member.silence(now)));
             }
-            datagram[0] = encode(type, body.of(ages(freshest.subList(0, most), now), List.of()), forHeartbeats);
+            datagram[0] = encode(type, body.of(ages(freshest.subList(0, most), now), List.of()), Map.of(), forHeartbeats);
             return datagram[0] != null;
         });
         Map<String, Long> ages = ages(freshest.subList(0, count), now);

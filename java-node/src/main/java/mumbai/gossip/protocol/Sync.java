@@ -7,6 +7,7 @@ import java.util.Deque;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.TreeMap;
 import java.util.function.Consumer;
 import java.util.stream.Collectors;
@@ -196,7 +197,7 @@ final class Sync {
     }
 
     /** The response to the request of a member (MGP1-SYN-003 and 004). */
-    byte[] response(Body request) {
+    byte[] response(Body request, long now) {
         String prefix = request.prefix();
         List<String> differing = new ArrayList<>();
         for (String digit : DIGITS.split("")) {
@@ -208,18 +209,18 @@ final class Sync {
         differing.sort(Comparator.comparingInt(digit -> store.count(prefix + digit)));
         byte[][] response = new byte[1][];
         fit.largest(differing.size(), count -> {
-            response[0] = encode(prefix, differing, differing.subList(0, count));
+            response[0] = encode(prefix, differing, differing.subList(0, count), now);
             return response[0] != null;
         });
         // More entries can need fewer bytes, so each of the digits may be the one that fits.
         for (int i = 1; i < differing.size() && response[0] == null; i++) {
-            response[0] = encode(prefix, differing, differing.subList(i, i + 1));
+            response[0] = encode(prefix, differing, differing.subList(i, i + 1), now);
         }
-        return response[0] == null ? encode(prefix, differing, List.of()) : response[0];
+        return response[0] == null ? encode(prefix, differing, List.of(), now) : response[0];
     }
 
     /** A response that holds all entries below some of the digits, or null when they do not fit. */
-    private byte[] encode(String prefix, List<String> differing, List<String> whole) {
+    private byte[] encode(String prefix, List<String> differing, List<String> whole, long now) {
         int count = whole.stream().mapToInt(digit -> store.count(prefix + digit)).sum();
         if (count > MOST_ENTRIES) {
             return null;
@@ -227,6 +228,7 @@ final class Sync {
         List<Entry> entries = new ArrayList<>();
         whole.forEach(digit -> entries.addAll(store.entriesBelow(prefix + digit)));
         String more = differing.stream().filter(digit -> !whole.contains(digit)).collect(Collectors.joining());
-        return outbox.encode(Type.SYNC, Body.syncResponse(prefix, entries, more));
+        Set<String> writers = entries.stream().filter(Entry::registered).map(Entry::sourceNode).collect(Collectors.toSet());
+        return outbox.response(Body.syncResponse(prefix, entries, more), members.leases(writers, now));
     }
 }

@@ -124,6 +124,9 @@ public final class Codec {
         if (!all && message.run() != null) {
             json.put("run", message.run());
         }
+        if (!all) {
+            message.leases().forEach((id, lease) -> json.withObjectProperty("leases").putArray(id).add(lease.left()).add(lease.from()));
+        }
         return json.put("protocolVersion", 1).put("address", message.address()).put("updated", message.updated());
     }
 
@@ -177,7 +180,20 @@ public final class Codec {
         String run = json.path("run").textValue();
         return new Decoded(
                 new Message(null, of, type, senderId, address, updated, timestamp, body, Names.isRun(run) ? run : null,
-                        Math.max(0, integer(json.get("lease")))), skipped);
+                        Math.max(0, integer(json.get("lease"))), leases(json.path("leases"))), skipped);
+    }
+
+    /** An invalid one counts as absent. */
+    private static Map<String, Message.Lease> leases(JsonNode json) {
+        Map<String, Message.Lease> leases = new HashMap<>();
+        for (Map.Entry<String, JsonNode> item : json.properties()) {
+            JsonNode pair = item.getValue();
+            Message.Lease lease = new Message.Lease(integer(pair.get(0)), integer(pair.get(1)));
+            if (Names.isNodeId(item.getKey()) && pair.size() == 2 && lease.left() >= 0 && lease.from() >= 0) {
+                leases.put(item.getKey(), lease);
+            }
+        }
+        return leases;
     }
 
     private static Body body(Type type, JsonNode data, List<Skip> skipped) throws RefusedException {

@@ -13,13 +13,23 @@ import java.util.Map;
  * @param timestamp the sender's wall clock, in milliseconds
  * @param run what the sender drew at its start (chapter 17), or null
  * @param lease how long its registrations outlive it (chapter 18), in milliseconds
+ * @param leases the same for the writers of the registrations in a SYNC response, by id
  */
 public record Message(Dialect dialect, String cluster, Type type, String senderId, String address, long updated,
-        long timestamp, Body body, String run, long lease) {
+        long timestamp, Body body, String run, long lease, Map<String, Lease> leases) {
     /** A message without fields of later profiles. */
     public Message(Dialect dialect, String cluster, Type type, String senderId, String address, long updated, long timestamp,
             Body body) {
-        this(dialect, cluster, type, senderId, address, updated, timestamp, body, null, 0);
+        this(dialect, cluster, type, senderId, address, updated, timestamp, body, null, 0, Map.of());
+    }
+
+    /**
+     * What readers see of the registrations of a writer that is away.
+     *
+     * @param left for how many milliseconds
+     * @param from the least timestamp
+     */
+    public record Lease(long left, long from) {
     }
 
     /** The types of message. */
