@@ -2,7 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
+#[cfg(unix)]
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::time::Duration;
 
 use clap::Args;
@@ -10,7 +13,7 @@ use hyper::Method;
 use minijinja::{AutoEscape, Environment, context};
 use serde::Serialize;
 use serde_json::Value;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::client::{Client, encoded};
 use super::lines::Lines;
@@ -68,6 +71,8 @@ struct Follower {
     templates: Environment<'static>,
     /// The entries; `None` until a node has sent all of them.
     entries: Option<BTreeMap<String, Value>>,
+    /// The last entries, if they went with their node. The services may still run.
+    hidden: BTreeMap<String, Value>,
     /// When the first and the last change came that are not written yet.
     changed: Option<(Instant, Instant)>,
     /// Keys that the node did not list when it was reached again, and until when they stay.
@@ -93,6 +98,7 @@ pub(super) async fn run(client: &Client, options: Options) -> Result<(), CliErro
         options,
         templates,
         entries: None,
+        hidden: BTreeMap::new(),
         changed: None,
         absent: None,
         inherited_until: None,
@@ -183,11 +189,16 @@ impl Follower {
     fn take(&mut self, event: &str, mut data: Value) {
         let before = self.entries.clone();
         match event {
-            // Another `state` follows when it has them.
-            "state" if data["complete"] == false => {
-                report("waiting for the node to load the entries of the cluster; check its seeds");
-            }
             "state" => {
+                if data["complete"] == false {
+                    report(
+                        "waiting for the node to load the entries of the cluster; check its seeds",
+                    );
+                    // A proxy cannot start without its file.
+                    if self.options.output.exists() {
+                        return;
+                    }
+                }
                 let Ok(mut entries) = serde_json::from_value(data["entries"].take()) else {
                     return;
                 };
@@ -204,6 +215,9 @@ impl Follower {
                 let key = data["key"].as_str().unwrap_or_default().to_owned();
                 if let Some((_, absent)) = &mut self.absent {
                     absent.remove(&key);
+                }
+                if data["hidden"] == true {
+                    self.hidden.insert(key.clone(), data["before"].take());
                 }
                 if let Some(entries) = &mut self.entries {
                     match data.get_mut("after") {
@@ -234,7 +248,7 @@ impl Follower {
     }
 
     fn check(&self) -> Result<(), String> {
-        self.text(&BTreeMap::new())?;
+        self.text(&BTreeMap::new()).map_err(|why| format!("without any entry: {why}"))?;
         let template = self.templates.get_template(TEMPLATE).map_err(|why| why.to_string())?;
         // With a misspelt name, the file would have no services.
         let is_known = |name: &String| {
@@ -270,7 +284,10 @@ impl Follower {
             return Ok(());
         }
         let Some(entries) = &self.entries else { return Ok(()) };
-        let text = match self.text(entries) {
+        if !entries.is_empty() {
+            self.hidden.clear();
+        }
+        let text = match self.text(if entries.is_empty() { &self.hidden } else { entries }) {
             Ok(text) => text,
             Err(why) => {
                 report(&format!(
@@ -293,7 +310,15 @@ impl Follower {
         }
         replace(path, &text).map_err(fault)?;
         if let Some(command) = &self.options.exec {
-            let status = tokio::process::Command::new("sh").args(["-c", command]).status().await;
+            let mut status =
+                pin!(tokio::process::Command::new("sh").args(["-c", command]).status());
+            let status = match timeout(COMMAND_RETRY, &mut status).await {
+                Ok(status) => status,
+                Err(_) => {
+                    report(&format!("`{command}` still runs; further changes wait for its end"));
+                    status.await
+                }
+            };
             let why = match status {
                 Ok(status) if status.success() => None,
                 Ok(status) => Some(format!("`{command}` failed after a change: {status}")),
@@ -320,7 +345,7 @@ fn assigned(source: &str) -> impl Iterator<Item = &str> {
     targets.flat_map(|names| names.split(|letter: char| !letter.is_alphanumeric() && letter != '_'))
 }
 
-/// No reader sees half of the file. It keeps its mode, and symbolic links to it stay.
+/// No reader sees half of the file. It keeps its mode and owner, and symbolic links to it stay.
 fn replace(path: &Path, text: &str) -> std::io::Result<()> {
     // `canonicalize` fails for a link whose file does not exist yet.
     let target = |link: &PathBuf| Some(link.parent()?.join(link.read_link().ok()?));
@@ -331,6 +356,9 @@ fn replace(path: &Path, text: &str) -> std::io::Result<()> {
     let new = path.with_file_name(name);
     std::fs::write(&new, text)?;
     if let Ok(before) = std::fs::metadata(path) {
+        // Only root may give a file away.
+        #[cfg(unix)]
+        let _ = std::os::unix::fs::chown(&new, Some(before.uid()), Some(before.gid()));
         std::fs::set_permissions(&new, before.permissions())?;
     }
     std::fs::rename(new, path)

@@ -268,7 +268,7 @@ impl Url {
         };
         let path = if path.is_empty() { "/" } else { path }.to_owned();
         path.parse::<hyper::Uri>().map_err(|_| fault())?;
-        Ok(Self { host, path })
+        Ok(Self { host: address(&host.into()).ok_or_else(fault)?, path })
     }
 
     /// Why the check fails, if it does.

@@ -131,7 +131,8 @@ impl<'a> Query<'a> {
             for (host, port) in &services {
                 let target = match host.parse() {
                     Ok(ip) => name_of(ip, *port)?,
-                    Err(_) => Name::new(host).ok()?.into_owned(),
+                    // `address` has checked the lengths of its labels.
+                    Err(_) => Name::new_unchecked(host).into_owned(),
                 };
                 let data = SRV { priority: 0, weight: 1, port: *port, target };
                 let name = question.qname.clone();

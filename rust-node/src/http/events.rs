@@ -74,7 +74,10 @@ impl Changes {
             }
             let event = tokio::select! {
                 change = self.members.next() => change?.map(member),
-                change = self.keys.next() => change?.map(key),
+                change = self.keys.next() => match change? {
+                    Ok(change) => Ok(key(&self.shared, change).await),
+                    Err(missed) => Err(missed),
+                },
                 Ok(()) = self.shared.node.loaded(), if !self.was_loaded => {
                     self.is_incomplete = true;
                     continue;
@@ -121,7 +124,7 @@ fn member(change: MemberChange) -> String {
 }
 
 /// `null` is a value: without an entry, the field is missing.
-fn key(change: KeyChange) -> String {
+async fn key(shared: &Shared, change: KeyChange) -> String {
     #[derive(Serialize)]
     struct Data {
         key: String,
@@ -129,7 +132,10 @@ fn key(change: KeyChange) -> String {
         before: Option<Value>,
         #[serde(skip_serializing_if = "Option::is_none")]
         after: Option<Value>,
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        hidden: bool,
     }
     let KeyChange { key, before, after } = change;
-    event("key", &Data { key, before, after })
+    let hidden = after.is_none() && shared.node.is_hidden(&key).await == Ok(true);
+    event("key", &Data { key, before, after, hidden })
 }

@@ -21,7 +21,7 @@ pub(super) fn list(entries: &[Arc<Entry>]) -> Vec<Target> {
 }
 
 fn target(key: &str, value: &Value) -> Option<Target> {
-    let mut labels = BTreeMap::from([("__meta_mumbai_gossip_key".to_owned(), key.to_owned())]);
+    let mut labels = BTreeMap::new();
     for (name, value) in value.as_object().into_iter().flatten() {
         let text = match value {
             Value::String(text) => text.clone(),
@@ -32,6 +32,7 @@ fn target(key: &str, value: &Value) -> Option<Target> {
         let name: String = name.chars().map(allowed).collect();
         labels.insert(format!("__meta_mumbai_gossip_{name}"), text);
     }
+    labels.insert("__meta_mumbai_gossip_key".to_owned(), key.to_owned());
     Some(Target { targets: [address(value)?], labels })
 }
 
@@ -51,9 +52,6 @@ pub(crate) fn address(value: &Value) -> Option<String> {
         _ => return None,
     };
     let (host, port) = text.rsplit_once(':')?;
-    let is_name = |host: &str| {
-        !host.is_empty() && host.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
-    };
     let v6 = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
     let is_host = match v6 {
         Some(v6) => v6.parse::<std::net::Ipv6Addr>().is_ok(),
@@ -62,6 +60,20 @@ pub(crate) fn address(value: &Value) -> Option<String> {
     let is_port = port.bytes().all(|digit| digit.is_ascii_digit())
         && port.parse::<u16>().is_ok_and(|port| port > 0);
     (is_host && is_port).then_some(text)
+}
+
+/// Whether DNS can have this name, or it is an IPv4 address. Proxies refuse a file with another one.
+fn is_name(host: &str) -> bool {
+    let is_label = |label: &str| {
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
+        (1..=63).contains(&label.len())
+            && label.chars().all(is_allowed)
+            && label.trim_matches('-') == label
+    };
+    if host.chars().all(|c| c.is_ascii_digit() || c == '.') {
+        return host.parse::<std::net::Ipv4Addr>().is_ok();
+    }
+    host.len() <= 253 && host.strip_suffix('.').unwrap_or(host).split('.').all(is_label)
 }
 
 #[cfg(test)]
@@ -90,6 +102,10 @@ mod tests {
             json!("a:+80"),
             json!("a:80;"),
             json!("a b:80"),
+            json!("db..example:80"),
+            json!("-db:80"),
+            json!("10.0.0.256:80"),
+            json!(format!("{}.example:80", "a".repeat(64))),
             json!("fd00::1:80"),
             json!({"port": 80}),
             json!({"host": "a"}),
@@ -101,7 +117,8 @@ mod tests {
 
     #[test]
     fn other_fields_become_labels() {
-        let target = target("api/1", &json!({"address": "a:80", "zone.id": "x", "tags": []}));
+        let target =
+            target("api/1", &json!({"address": "a:80", "zone.id": "x", "key": 1, "tags": []}));
         let labels = json!({"__meta_mumbai_gossip_address": "a:80", "__meta_mumbai_gossip_key": "api/1", "__meta_mumbai_gossip_zone_id": "x"});
         assert_eq!(json!(target), json!({"targets": ["a:80"], "labels": labels}));
     }

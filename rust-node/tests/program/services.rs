@@ -139,15 +139,63 @@ async fn a_template_may_set_a_variable_in_a_branch() {
     list.becomes("1").await;
 }
 
+#[test]
+fn a_check_that_can_never_pass_is_refused() {
+    for url in ["http://127.0.0.1:99999/", "http:///health"] {
+        let arguments = ["api/1", "a:1", "--check", url, "--", "true"];
+        let output = Agent::new().command("register", &arguments).output().unwrap();
+        assert_eq!(output.status.code(), Some(2), "{url}");
+    }
+}
+
 #[tokio::test]
 async fn a_list_is_written_when_its_node_loads_late() {
-    let (agent, seed, list) = (Agent::new(), Agent::new(), List::new());
+    let (agent, seed, list, old) = (Agent::new(), Agent::new(), List::new(), List::new());
+    fs::write(old.path("list"), "[b:1]").unwrap();
     let _node = agent.start(&["--seed", &seed.address()]);
-    let follow = list.follow(&agent, &[]);
-    follow.told("waiting for the node to load");
-    assert!(!list.path("list").exists());
+    let follow = [list.follow(&agent, &[]), old.follow(&agent, &[])];
+    follow[1].told("waiting for the node to load");
+    // A proxy cannot start without its file.
+    list.becomes("[]").await;
+    old.becomes("[b:1]").await;
     let _seed = seed.start(&["--set", "api/1=a:1"]);
     list.becomes("[a:1]").await;
+    old.becomes("[a:1]").await;
+}
+
+#[tokio::test]
+async fn a_list_does_not_become_empty_because_a_node_is_away() {
+    let (agent, other, list) = (Agent::new(), Agent::new(), List::new());
+    let fast =
+        ["--gossip-interval-ms=200", "--suspect-timeout-ms=700", "--failure-timeout-ms=1200"];
+    let _node = agent.start(&fast);
+    // Without HTTP, it has no lease.
+    let away = ["run", "--id=away", "--register=api/1=a:1", "--seed", &agent.address()];
+    let away = Process::spawn(program(&[&away[..], &fast].concat()));
+    // Its command runs after each change, and the next one waits for that.
+    let command = format!("cat {0} >> {0}.all", list.path("list").display());
+    until("it is registered", async || agent.value() == "a:1").await;
+    let _follow = list.follow(&agent, &["--exec", &command]);
+    list.becomes("[a:1]").await;
+    drop(away);
+    until("the node hides it", async || agent.value().is_empty()).await;
+    let _node =
+        other.start(&[&["--set", "api/2=b:1", "--seed", &agent.address()], &fast[..]].concat());
+    let all = || fs::read_to_string(list.path("list.all")).unwrap_or_default();
+    until("another service comes", async || all().ends_with("[b:1]")).await;
+    assert_eq!(all(), "[a:1][b:1]");
+}
+
+#[tokio::test]
+async fn a_node_that_starts_while_an_agent_is_away_has_its_services_at_once() {
+    let [first, away, new] = [(); 3].map(|()| Agent::new());
+    let _first = first.start(&[]);
+    let agent = away.start(&["--seed", &first.address()]);
+    away.set("a:1");
+    until("it is registered", async || first.value() == "a:1").await;
+    drop(agent);
+    let _new = new.start(&["--seed", &first.address()]);
+    assert_eq!(new.value(), "a:1");
 }
 
 #[tokio::test]
