@@ -281,7 +281,7 @@ def manifest():
     assert len(members) == len(pods), f"the program lists other members in a container: {members}"
     metrics = pods[0].request("GET", "/metrics", token=token)[1]
     for name in re.findall(r"mumbai_gossip_\w+", (ROOT / "deploy/prometheus/alerts.yml").read_text()):
-        assert name in metrics, f"an alert uses {name}, which is no metric"
+        assert name in metrics, f"an alert uses {name}, which is not a metric"
     for pod in pods.values():
         pod.wait_for_entry("city")
     for number in reversed(range(specification["replicas"])):

@@ -29,6 +29,8 @@ def configuration(site: Site) -> str:
     """What docs/services.md shows, and the same with the file that `follow` writes."""
     page = (ROOT / "docs/services.md").read_text()
     asked = page.split("```yaml\nhttp_sd_configs")[1].split("```")[0].replace("\n", "\n    ")
+    # By default, it asks once a minute.
+    asked = asked.replace("[{url", "[{refresh_interval: 1s, url")
     return f"""
 global: {{scrape_interval: 200ms, scrape_timeout: 200ms}}
 scrape_configs:
@@ -60,7 +62,7 @@ def check(site: Site, prometheus: str) -> bool:
     expected = {(job, key) for job in ("asked", "written") for key in agents}
     wait_until("Prometheus reads both", lambda: read() == expected)
     write(site, 1, "DELETE")
-    wait_until("it forgets one", lambda: ("written", agents[1]) not in read())
+    wait_until("it forgets one", lambda: {key for _, key in read()} == {agents[0]})
     print("Prometheus found both agents by GET /targets and by the file of `follow`, and forgot one without its key")
     return True
 

@@ -22,9 +22,10 @@ import threading
 import time
 import urllib.error
 import urllib.request
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Callable
 from contextlib import suppress
+from http.client import HTTPException
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -93,18 +94,34 @@ class Caller(threading.Thread):
     def sent(self) -> int:
         return self.answers.total() + len(self.failures)
 
+    def call(self) -> str:
+        return get(self.url)
+
     def is_answered(self) -> bool:
-        return bool(get(self.url))
+        return bool(self.call())
 
     def run(self) -> None:
         due = time.monotonic()
         while self.is_running:
             try:
-                self.answers[get(self.url)] += 1
-            except (OSError, ValueError) as why:
+                self.answers[self.call()] += 1
+            except (OSError, ValueError, IndexError, HTTPException) as why:
                 self.failures.append(f"{self.phase}: {why}")
             due += 1 / RATE
             time.sleep(max(0.0, due - time.monotonic()))
+
+
+class DirectCaller(Caller):
+    """Calls the services that an agent lists, only once: proxies hide a service that is gone."""
+
+    def __init__(self, url: str) -> None:
+        super().__init__("without a proxy", url)
+        self._listed: deque[list[str]] = deque(maxlen=RATE // 5)
+
+    def call(self) -> str:
+        self._listed.append(list(json.loads(get(self.url)).values()))
+        # Like any caller, it learns of a change a little later.
+        return get(f"http://{random.choice(self._listed[0])}/")
 
 
 class Site:
@@ -290,18 +307,22 @@ def check(site: Site) -> bool:
         site.start_again(f"agent-{agent}")
     call_for(12)
     wait_until("all are registered again", lambda: len(site.keys(0)) == len(site.keys(1)) == len(commands))
+    callers.append(DirectCaller(site.url(0, "/keys?prefix=api/")))
+    callers[-1].start()
     for name in commands:
+        call_for(1)
         phase(f"the service in {name} restarts")
         site.stop(name)
         site.start_again(name)
         wait_until(f"{name} is back", lambda: len(site.keys(0)) == len(site.keys(1)) == len(commands))
+    call_for(1)
     stop_node_with_registration(site)
     for caller in callers:
         caller.end()
     print(f"services in the first answers of starting agents: {dict(lacking)} of {len(commands)}")
     print(f"services that the other agent listed meanwhile: {', '.join(map(str, sorted(listed)))} of {len(commands)}")
     has_all = listed == {len(commands)} and list(lacking) == [str(len(commands))]
-    return bool(callers) and not any(caller.failures for caller in callers) and has_all
+    return has_all and all(not caller.failures and len(caller.answers) == len(commands) for caller in callers)
 
 
 def on_site(node: str, check: Callable[[Site], bool]) -> int:
