@@ -271,11 +271,13 @@ impl Ledger {
             let has = |held: &Entry, entry: &Entry, key: &str| {
                 rules.is_skewed() || covers(held, entry, key)
             };
+            // Two wrong clocks can differ by more than `maxFutureSkew`: that of a writer, and its own.
+            let is_ahead = |entry: &Entry| entry.timestamp > wall + MARGIN;
             let lacks = |(key, entry): &(&String, &Entry)| {
                 !held.get(*key).is_some_and(|held| has(held, entry, key))
                     && !rules.may_expire(entry, wall)
-                    // Two wrong clocks can differ by more than `maxFutureSkew`.
-                    && entry.timestamp <= wall + MARGIN
+                    && !is_ahead(entry)
+                    && !self.writes.iter().any(|write| write.key == **key && is_ahead(&write.entry))
             };
             if let Some((key, _)) = baseline.iter().find(lacks) {
                 let id = &cluster.nodes()[node].id;
