@@ -11,6 +11,7 @@ from .identifiers import is_id, is_integer
 from .json_text import NOT_JSON, Object, TooLong, canonical, changed_integer, parse, quote
 
 _MAX_KEY = 256
+_NOT_JSON = "a value must be JSON, with finite numbers and texts as names, and at most 28 levels deep"
 _MAX_ENTRY = 640
 
 
@@ -106,7 +107,7 @@ def local_entry(
         text = canonical({"data": {"localData": {key: item}}})
         item = parse(text.encode())["data"]["localData"][key]
     except (*NOT_JSON, Rejected):
-        raise Refused("entry.shape") from None
+        raise Refused("entry.shape", _NOT_JSON) from None
     changed = changed_integer(value)
     if changed is not None:
         raise Refused("entry.shape", f"{changed} has more digits than a JSON number keeps; write it as text")

@@ -30,11 +30,11 @@ def run(options: dict[str, Any]) -> None:
     settings = gather(options)
     level = str(settings.get("log", "info")).lower()
     if "id" not in settings:
-        raise ValueError("--id is missing")
+        raise ValueError("--id is missing, and MUMBAI_GOSSIP_ID is not set; see --help")
     node_id = socket.gethostname() if settings["id"] == "@hostname" else settings["id"]
     if level not in _LEVELS:
         raise ValueError(f"--log takes {', '.join(_LEVELS)}, not `{level}`")
-    log_format = settings.get("log_format", "text")
+    log_format = settings.get("log_format", "text").lower()
     if log_format not in ("text", "json"):
         raise ValueError(f"--log-format takes text or json, not `{log_format}`")
     advertise = settings.get("advertise")
@@ -51,7 +51,7 @@ def run(options: dict[str, Any]) -> None:
     if log_format == "json":
         logging.root.handlers[0].setFormatter(JsonLines(node.node_id))
     for text in nearly_json(options):
-        _log.warning("%s: `%s` is stored as text: it is not JSON", node.node_id, text)
+        _log.warning("%s: %r is stored as text: it is not JSON", node.node_id, text)
     # Installed before the node starts, so that no signal is missed. Each writes a byte, because
     # `Event.wait` would miss one that comes just before it blocks.
     signals, sender = socket.socketpair()

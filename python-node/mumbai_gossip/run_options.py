@@ -178,14 +178,22 @@ def _read_file(path: str) -> dict[str, Any]:
 
     for name, value in settings.items():
         if name not in OPTIONS:
-            raise ValueError(f"{place(name)}: unknown key `{name}`")
+            raise ValueError(f"{place(name)}: unknown key `{name}`; {_advice(name, value)}")
         kind = OPTIONS[name].kind
         if type(value) is not kind:
             raise ValueError(f"{place(name)}: `{name}` must be {_KINDS[kind]}, not {value!r}")
         for key, entry in value.items() if isinstance(value, dict) else ():
             if _has_no_json(entry):
-                raise ValueError(f"{place(key)}: write `{key}` in quotes: JSON has no {entry}")
+                raise ValueError(f"{place(key)}: write `{key}` in quotes: JSON has no dates, inf or nan")
     return settings
+
+
+def _advice(unknown: str, value: Any) -> str:
+    if unknown.startswith("http") or unknown == "dns":
+        return "only the Rust node has it"
+    if (meant := unknown.replace("-", "_")) in OPTIONS:
+        return f"write `{meant}`"
+    return "settings need no section" if isinstance(value, dict) else "see --help"
 
 
 def _has_no_json(value: Any) -> bool:

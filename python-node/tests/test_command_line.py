@@ -161,15 +161,15 @@ class Run(unittest.TestCase):
         flags = ["--metadata", "m=[x]", "--set", 's={"d":[1]}', "--register", "r={port: 8080}"]
         log = self.start("a", *flags).read_log("started")
         said = [line.partition("a: ")[2] for line in log if "WARNING" in line]
-        self.assertEqual(said, [f"`{text}` is stored as text: it is not JSON\n" for text in ("[x]", "{port: 8080}")])
+        self.assertEqual(said, [f"{text!r} is stored as text: it is not JSON\n" for text in ("[x]", "{port: 8080}")])
 
     def test_metadata_is_json_or_text(self) -> None:
         with ProductionGossipProtocol("here", "127.0.0.1", 0) as here:
-            given = [argument for pair in ("n=5", "b=true", "t=x") for argument in ("--metadata", pair)]
+            given = [argument for pair in ("n=5", "b=true", "t=x", "v=1.10") for argument in ("--metadata", pair)]
             self.start("there", "--seed", here.address, *given)
             eventually(lambda: here.get_cluster_status()["cluster_nodes"], "it joins")
             metadata = here.get_cluster_status()["cluster_nodes"]["there"]["metadata"]
-            self.assertEqual(json.dumps(metadata), '{"b": true, "n": 5, "t": "x"}')
+            self.assertEqual(json.dumps(metadata), '{"b": true, "n": 5, "t": "x", "v": "1.10"}')
 
     @unittest.skipIf(sys.version_info < (3, 11), "reading TOML needs Python 3.11")
     def test_flags_override_the_file(self) -> None:
@@ -178,7 +178,8 @@ class Run(unittest.TestCase):
             file = Path(folder) / "node.toml"
             file.write_text(
                 f'id = "file"\ncluster = "c"\nseed = ["{here.address}"]\ngossip_interval_ms = 100\n'
-                'legacy = true\n[metadata]\nzone = "bkc"\n[set]\nk = [1, 2]\n'
+                'legacy = true\n[metadata]\nzone = "bkc"\n[set]\nk = [1, 2]\n',
+                encoding="utf-16",
             )
             self.start("flag", "--config", str(file))
             self.expect_value(here, "k", [1, 2])
@@ -186,6 +187,7 @@ class Run(unittest.TestCase):
             for text, said in [
                 ("port = ", "Invalid"), ("fanout = 3\nfan = 1", "line 2: unknown key `fan`"),
                 ("port = 'x'", "line 1: `port` must be a number"), ("[set]\nk = inf", "line 2: write `k`"),
+                ("http = '7100'", "only the Rust node"), ("state-dir = 'a'", "write `state_dir`"),
                 ("# café", "save it as UTF-8"), ('key_file = "C:\\Users\\a"\n', "in single quotes"),
                 ("seed = 'x:1'", '`seed` must be a list such as ["HOST:PORT"]'), ("#" * (2 << 20), "more than 1 MB"),
             ]:

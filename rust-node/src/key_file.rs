@@ -24,7 +24,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 #[derive(Debug, Error)]
 pub enum KeyFileError {
     /// It cannot be read.
-    #[error("{}: {why}: name a key file that this node can read", path.display())]
+    #[error("{}: {why}{}", path.display(), remedy(why))]
     Read {
         /// The file.
         path: PathBuf,
@@ -42,6 +42,14 @@ pub enum KeyFileError {
         /// What is wrong, and in which line.
         why: KeyringError,
     },
+}
+
+fn remedy(why: &io::Error) -> &'static str {
+    match why.kind() {
+        // It names its own.
+        io::ErrorKind::InvalidData => "",
+        _ => ": name a key file that this node can read",
+    }
 }
 
 impl Keyring {

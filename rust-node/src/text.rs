@@ -51,7 +51,8 @@ pub(crate) fn json_or_text(typed: &str) -> Result<Value, String> {
         Ok(_) => json(typed),
         Err(why) => {
             if typed.starts_with(['{', '[']) {
-                eprintln!("mumbai-gossip: `{typed}` is stored as text: it is not JSON: {why}");
+                let text = crate::cli::printable(&Value::from(typed).to_string());
+                eprintln!("mumbai-gossip: {text} is stored as text: it is not JSON: {why}");
             }
             Ok(typed.into())
         }

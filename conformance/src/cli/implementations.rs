@@ -39,7 +39,8 @@ pub(super) struct ImplementationOptions {
     name: Vec<String>,
     /// Profiles that the implementation of --wire or --adapter claims [default: those that the
     /// adapter names, else core,membership]
-    #[arg(long = "profile", value_name = "PROFILE,…", value_delimiter = ',')]
+    #[arg(long = "profile", value_name = "PROFILE,…", value_delimiter = ',',
+        value_parser = |name: &str| Ok::<_, String>(name.trim().to_owned()))]
     profiles: Vec<String>,
     /// Time limit for the first answer of a node or an adapter after its start
     #[arg(long, value_name = "SECONDS", default_value_t = Limits::default().start.as_secs(),

@@ -12,9 +12,10 @@ use simulation::time::Micros;
 
 use super::promises::{Broken, Ledger, Rules};
 use super::steps::steps;
-use super::{Cluster, Report, SEEDS, Setup};
+use super::{Cluster, EPOCH, Report, SEEDS, Setup};
 use crate::driver::Stop;
 use crate::implementation::Adapter;
+use crate::oracle::store::Entry;
 use crate::spec::parameters;
 
 /// Seconds after the end of a scenario in which the nodes must agree.
@@ -149,13 +150,29 @@ pub struct Write {
 }
 
 impl ScenarioEvent {
-    /// Whether it does something.
-    fn check(&self, duration: Micros) -> Result<(), String> {
+    /// Whether it does something in a cluster of so many nodes.
+    fn check(&self, nodes: usize, duration: Micros) -> Result<(), String> {
         let groups = [&self.cut, &self.pause, &self.kill, &self.leave];
-        if groups.iter().all(|nodes| nodes.is_empty())
-            && self.clock.is_none()
-            && self.write.is_none()
+        let single = self.clock.iter().map(|clock| &clock.node);
+        let single = single.chain(self.write.iter().map(|write| &write.node));
+        if let Some(node) = groups.into_iter().flatten().chain(single).find(|node| **node >= nodes)
         {
+            return Err(format!("it names node {node}; there are 0 to {}", nodes - 1));
+        }
+        if (0..nodes).all(|node| self.cut.contains(&node)) {
+            return Err("`cut` has all nodes, so it separates none; name one side".to_owned());
+        }
+        if self.clock.is_some_and(|step| step.by_ms == 0) {
+            return Err("`by_ms` is 0, so the clock does not jump".to_owned());
+        }
+        let is_fault = groups.iter().any(|nodes| !nodes.is_empty());
+        if !is_fault && self.until.is_some() {
+            return Err(
+                "`until` ends only `cut`, `pause`, `kill` and `leave`; add one, or a second event"
+                    .to_owned(),
+            );
+        }
+        if !is_fault && self.clock.is_none() && self.write.is_none() {
             return Err("it does nothing; add `cut`, `pause`, `kill`, `leave`, `clock` or `write`"
                 .to_owned());
         }
@@ -177,12 +194,32 @@ impl ScenarioEvent {
             Some(_) if self.at == Micros::ZERO => {
                 Err("it writes before any node runs; add a time such as `at = \"2s\"`".to_owned())
             }
-            _ => Ok(()),
+            Some(write) => write.check(),
+            None => Ok(()),
         }
     }
 }
 
 impl Write {
+    /// Whether a node with a short id would take it.
+    fn check(&self) -> Result<(), String> {
+        fn is_exact(value: &Value) -> bool {
+            match value {
+                Value::Array(items) => items.iter().all(is_exact),
+                Value::Object(items) => items.values().all(is_exact),
+                _ => value.as_i64().is_none_or(|number| number as f64 as i128 == number.into()),
+            }
+        }
+        if !self.value.as_ref().is_none_or(is_exact) {
+            return Err(
+                "an integer has more digits than a JSON number keeps; write it as text".to_owned()
+            );
+        }
+        let entry = json!({"value": self.value, "timestamp": EPOCH, "sourceNode": "n", "registered": self.registered});
+        let checked = Entry::check(&self.key, &entry).map(drop);
+        checked.map_err(|why| format!("nodes refuse it with {why}; shorten its key or value"))
+    }
+
     fn keys(&self) -> Vec<String> {
         let numbered = |count| (0..count).map(|number| format!("{}-{number}", self.key)).collect();
         self.keys.map_or_else(|| vec![self.key.clone()], numbered)
@@ -218,7 +255,10 @@ impl Scenario {
         let scenario: Self = if is_json {
             serde_json::from_str(&text).map_err(|error| fault(&error))?
         } else {
-            toml::from_str(&text).map_err(|error| fault(&error))?
+            toml::from_str(&text).map_err(|error| {
+                let before = error.span().and_then(|at| text.get(..at.start)).unwrap_or_default();
+                fault(&format!("line {}: {}", before.matches('\n').count() + 1, error.message()))
+            })?
         };
         scenario.check().map_err(|why| fault(&why))?;
         Ok(scenario)
@@ -246,18 +286,8 @@ impl Scenario {
             ));
         }
         for (number, event) in self.events.iter().enumerate() {
-            event.check(self.duration).map_err(|why| format!("event {}: {why}", number + 1))?;
-            let single = event.clock.iter().map(|clock| &clock.node);
-            let single = single.chain(event.write.iter().map(|write| &write.node));
-            let groups = [&event.cut, &event.pause, &event.kill, &event.leave];
-            if let Some(node) =
-                groups.into_iter().flatten().chain(single).find(|node| **node >= self.nodes)
-            {
-                return Err(format!(
-                    "an event names node {node}; there are 0 to {}",
-                    self.nodes - 1
-                ));
-            }
+            let checked = event.check(self.nodes, self.duration);
+            checked.map_err(|why| format!("event {}: {why}", number + 1))?;
         }
         Ok(())
     }
@@ -530,7 +560,7 @@ mod tests {
         assert!(scenario.check().unwrap_err().starts_with("`duration` is 0"));
         let scenario: Scenario =
             serde_json::from_value(json!({"events": [{"kill": [7]}]})).unwrap();
-        assert_eq!(scenario.check().unwrap_err(), "an event names node 7; there are 0 to 4");
+        assert_eq!(scenario.check().unwrap_err(), "event 1: it names node 7; there are 0 to 4");
     }
 
     fn read(name: &str, bytes: &[u8]) -> Result<Scenario, String> {
@@ -567,10 +597,19 @@ mod tests {
                 event("value = 1").replace("at = '1s'", ""),
                 "event 1: it writes before any node runs",
             ),
+            (event("value = 1234567890123456789"), "event 1: an integer has more digits"),
+            (
+                event(&format!("value = '{}'", "x".repeat(600))),
+                "event 1: nodes refuse it with entry.size",
+            ),
+            (event("value = 1") + "\nuntil = '2s'", "event 1: `until` ends only"),
+            ("nodes = 2\nevents = [{ cut = [0, 1] }]".to_owned(), "event 1: `cut` has all nodes"),
+            ("events = [{ clock = { node = 0, by_ms = 0 } }]".to_owned(), "event 1: `by_ms` is 0"),
+            ("[[events]]\nkil = [1]".to_owned(), "line 2: unknown field `kil`"),
             ("parameters = { fanOut = 4 }".to_owned(), "there is no parameter `fanOut`"),
         ] {
             let fault = read("a.toml", text.as_bytes()).unwrap_err();
-            assert!(fault.contains(why), "{fault}");
+            assert!(fault.contains(why) && !fault.contains('\n'), "{fault}");
         }
     }
 }

@@ -109,6 +109,7 @@ fn event(kind: usize, nodes: usize, duration: u64) -> BoxedStrategy<Vec<Scenario
         }
         _ => (-3_000i64..3_000).boxed(),
     };
+    let by_ms = by_ms.prop_filter("a clock jumps", |by_ms| *by_ms != 0);
     let write = |node: usize, key: &str, value: Option<u64>| Write {
         node,
         key: key.to_owned(),

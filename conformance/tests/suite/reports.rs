@@ -160,6 +160,10 @@ fn no_text_of_a_node_controls_the_terminal_or_breaks_the_xml() {
     let is_harmful =
         |it: char| (it.is_control() && !"\n\t".contains(it)) || "\u{2028}\u{202e}".contains(it);
     assert_eq!(text.find(is_harmful), None);
+    let outcomes =
+        vec![outcome("MGP1-FRM-004/a", Needs::Codec, Verdict::fail("MGP1-FRM-004", "a", all))];
+    let text = summary::markdown(&Results { outcomes, ..Results::default() });
+    assert_eq!(text.find(is_harmful), None);
 }
 
 #[test]

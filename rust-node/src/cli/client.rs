@@ -339,7 +339,7 @@ pub(super) fn path(key: &str) -> String {
 }
 
 /// JSON in which no character controls the terminal. Those below U+0020 are escaped already.
-pub(super) fn printable(json: &str) -> String {
+pub(crate) fn printable(json: &str) -> String {
     let mut text = String::with_capacity(json.len());
     for c in json.chars() {
         match c {

@@ -24,6 +24,8 @@ use mumbai_gossip::sealed::new_key;
 use mumbai_gossip::wire::{self, DecodeOptions};
 use settings::Settings;
 
+pub(crate) use client::printable;
+
 /// Why the program ends early.
 #[derive(Debug)]
 struct CliError {

@@ -251,7 +251,9 @@ impl Settings {
 
     /// The address to listen on, and the configuration of the node.
     pub(super) fn node(&self) -> Result<(SocketAddr, Config), CliError> {
-        let id = self.id.clone().ok_or_else(|| CliError::usage("--id is missing"))?;
+        let id = self.id.clone().ok_or_else(|| {
+            CliError::usage("--id is missing, and MUMBAI_GOSSIP_ID is not set; see --help")
+        })?;
         // Cloned hosts get their names late, when the files of services are read already.
         let id = match id.as_str() {
             "@hostname" => gethostname::gethostname().to_string_lossy().into_owned(),

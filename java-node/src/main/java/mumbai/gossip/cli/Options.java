@@ -78,6 +78,11 @@ final class Options {
 
     /** Reads flags, environment and file; the first of these that has an option wins. */
     static Options parse(List<String> arguments, Map<String, String> environment) throws UsageException, IOException {
+        // The JVM has replaced what it could not read.
+        boolean isUtf8 = System.getProperty("native.encoding", "UTF-8").equals("UTF-8");
+        if (!isUtf8 && arguments.stream().anyMatch(argument -> argument.indexOf('\uFFFD') >= 0)) {
+            throw new UsageException("an argument has letters that this locale lacks; set LC_ALL=C.UTF-8, or use --config");
+        }
         Options flags = new Options();
         for (int i = 0; i < arguments.size(); i++) {
             String argument = arguments.get(i);
@@ -138,6 +143,15 @@ final class Options {
         return name.equals("seed") ? "a list such as [\"HOST:PORT\"]" : "a single value";
     }
 
+    private static String unknown(String name, JsonNode value) {
+        if (name.startsWith("http") || name.equals("dns")) {
+            return " is unknown; only the Rust node has it";
+        } else if (TABLE.containsKey(name) && !name.equals("config")) {
+            return " is unknown; write `" + name.replace('-', '_') + "`";
+        }
+        return value.isObject() ? " is unknown; settings need no section" : " is unknown; see --help";
+    }
+
     private static Options file(String path) throws UsageException, IOException {
         Options options = new Options();
         // Not a constant: few nodes need it, and it loads slowly. It keeps dates apart from texts.
@@ -150,16 +164,20 @@ final class Options {
                 JsonNode value = setting.getValue();
                 boolean known = TABLE.containsKey(name) && !name.equals("config") && setting.getKey().indexOf('-') < 0;
                 if (!known || PAIRS.contains(name) != value.isObject() || name.equals("seed") != value.isArray()) {
-                    throw new UsageException(place(path, text, setting.getKey()) + (known ? " must be " + kind(name) : " is unknown"));
+                    throw new UsageException(place(path, text, setting.getKey()) + (known ? " must be " + kind(name) : unknown(name, value)));
                 }
                 options.places.put(name, place(path, text, setting.getKey()));
                 for (Map.Entry<String, JsonNode> pair : value.properties()) {
                     if (hasNoJson(pair.getValue())) {
-                        throw new UsageException(place(path, text, pair.getKey()) + " needs quotes: JSON has no " + pair.getValue().asText());
+                        throw new UsageException(place(path, text, pair.getKey()) + " needs quotes: JSON has no dates, inf or nan");
                     }
                     options.tables.computeIfAbsent(name, any -> new LinkedHashMap<>()).put(pair.getKey(), pair.getValue());
                 }
                 for (JsonNode element : value.isArray() ? value : List.of(value)) {
+                    // Such as the cluster 1.10, which would become 1.1.
+                    if (element.isFloatingPointNumber() && TABLE.get(name).value().length() > 1 && !name.equals("port")) {
+                        throw new UsageException(place(path, text, setting.getKey()) + " must be text in quotes");
+                    }
                     if (!value.isObject()) {
                         options.add(name, element.asText());
                     }
@@ -251,7 +269,7 @@ final class Options {
                 if (value.startsWith("{") || value.startsWith("[")) {
                     // Some shells take its quotes out. The log starts after this class loads.
                     System.getLogger(Options.class.getName())
-                            .log(System.Logger.Level.WARNING, "`" + value + "` is stored as text: it is not JSON");
+                            .log(System.Logger.Level.WARNING, CanonicalJson.printable(json) + " is stored as text: it is not JSON");
                 }
             }
             pairs.put(key, json);

@@ -25,7 +25,7 @@ public final class ProcessLog {
         if (level == null) {
             throw new UsageException("--log must be off, error, warn, info, debug or trace, not " + levelName);
         }
-        if (!format.equals("text") && !format.equals("json")) {
+        if (!format.equalsIgnoreCase("text") && !format.equalsIgnoreCase("json")) {
             throw new UsageException("--log-format must be text or json, not " + format);
         }
         System.setProperty(MANAGER, System.getProperty(MANAGER, Manager.class.getName()));
@@ -34,7 +34,7 @@ public final class ProcessLog {
         root.setLevel(level);
         for (Handler handler : root.getHandlers()) {
             handler.setLevel(level);
-            if (format.equals("json")) {
+            if (format.equalsIgnoreCase("json")) {
                 handler.setFormatter(new JsonFormatter(nodeId));
                 handler.setEncoding("UTF-8");
             }

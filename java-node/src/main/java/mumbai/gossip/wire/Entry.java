@@ -88,7 +88,8 @@ public record Entry(String key, String valueText, long timestamp, String sourceN
      * @throws RefusedException when one has more digits than a double keeps
      */
     public static void checkIntegers(JsonNode value) throws RefusedException {
-        if (value.isIntegralNumber()) {
+        // Databases return ids as decimals.
+        if (value.isIntegralNumber() || value.isBigDecimal() && value.decimalValue().scale() == 0) {
             String text = CanonicalJson.text(value);
             BigDecimal read = text.indexOf('e') < 0 ? new BigDecimal(text) : new BigDecimal(Double.parseDouble(text));
             if (read.compareTo(value.decimalValue()) != 0) {

@@ -11,6 +11,7 @@ import java.io.ByteArrayInputStream;
 import java.io.ByteArrayOutputStream;
 import java.io.IOException;
 import java.io.PrintStream;
+import java.math.BigDecimal;
 import java.net.DatagramSocket;
 import java.net.InetAddress;
 import java.nio.charset.StandardCharsets;
@@ -137,6 +138,23 @@ class CommandLineTest {
         assertEquals(2, options.pairs("set").get("l").intValue());
     }
 
+    @ParameterizedTest
+    @ValueSource(strings = {"UTF-8", "UTF-16LE", "UTF-16BE"})
+    void aFileIsReadAsWindowsSavesIt(String encoding, @TempDir Path folder) throws Exception {
+        Path file = Files.write(folder.resolve("node.toml"), "\uFEFFset.k = 'caf\u00e9'\r\n".getBytes(encoding));
+        assertEquals("caf\u00e9", Options.parse(List.of("--config", file.toString()), Map.of()).pairs("set").get("k").textValue());
+    }
+
+    @Test
+    void anArgumentThatTheLocaleHasDamagedIsRefused() {
+        String encoding = System.setProperty("native.encoding", "ANSI_X3.4-1968");
+        try {
+            assertAdvises("set LC_ALL=C.UTF-8", "--set", "k=caf\uFFFD\uFFFD");
+        } finally {
+            System.setProperty("native.encoding", encoding);
+        }
+    }
+
     @Test
     void aFileKeepsKeysAndNumbers(@TempDir Path folder) throws Exception {
         Path file = Files.writeString(folder.resolve("node.toml"), "[set]\n'a=b' = 1766484000000000000\nc = 1234e56");
@@ -154,6 +172,7 @@ class CommandLineTest {
             String fault = assertThrows(IllegalArgumentException.class, () -> pairs.forEach(node::setLocalData), flag).getMessage();
             assertTrue(fault.contains("1234567890123456789 has more digits than a JSON number keeps; write it as text"), fault);
         }
+        assertThrows(IllegalArgumentException.class, () -> node.setLocalData("k", new BigDecimal("1234567890123456789")));
     }
 
     @Test
@@ -161,8 +180,8 @@ class CommandLineTest {
         try (RecordedLog log = new RecordedLog(Options.class)) {
             Options options = Options.parse(List.of("--set", "b={port: 8080}", "--set", "c=text"), Map.of());
             assertEquals("{port: 8080}", options.pairs("set").get("b").textValue());
-            assertTrue(log.contains("`{port: 8080}` is stored as text: it is not JSON"));
-            assertFalse(log.contains("`text`"));
+            assertTrue(log.contains("\"{port: 8080}\" is stored as text: it is not JSON"));
+            assertFalse(log.contains("\"text\""));
         }
     }
 
@@ -186,8 +205,9 @@ class CommandLineTest {
     }
 
     @ParameterizedTest
-    @CsvSource({"fan = 1, `fan` is unknown", "port = \"1s\", '`port` must be a number, not 1s'",
-        "k = inf, `k` needs quotes: JSON has no Infinity"})
+    @CsvSource({"fan = 1, `fan` is unknown; see --help", "port = \"1s\", '`port` must be a number, not 1s'",
+        "k = {a = [2026-12-22]}, '`k` needs quotes: JSON has no dates, inf or nan'", "cluster = 1.10, `cluster` must be text in quotes",
+        "http = \"7100\", `http` is unknown; only the Rust node has it", "state-dir = \"a\", `state-dir` is unknown; write `state_dir`"})
     void aFaultInAFileHasALine(String line, String fault, @TempDir Path folder) throws Exception {
         Path file = folder.resolve("node.toml");
         Files.writeString(file, (line.startsWith("k") ? "[set]" : "fanout = 3") + "\n  " + line);
