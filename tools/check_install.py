@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Installs the libraries from a git URL, and runs the examples of their pages outside the checkout.
+"""Installs the libraries from a git URL and from a clone, and runs the examples of their pages.
 
     tools/check_install.py [--programs]
 
@@ -47,21 +47,23 @@ def expect(text: str, output: str) -> None:
 
 def python(url: str, at: Path) -> None:
     run(sys.executable, "-m", "venv", "venv", at=at)
-    run("venv/bin/pip", "install", "--quiet", f"git+{url}#subdirectory=python-node", at=at)
+    run("git", "clone", "-q", url, "clone", at=at)
     (at / "example.py").write_text(example("python-node/README.md", "python"), "utf-8")
-    expect("{'cpu': 0.75}", run("venv/bin/python", "example.py", at=at))
+    for source in (f"git+{url}#subdirectory=python-node", "./clone/python-node"):
+        run("venv/bin/pip", "install", "--quiet", "--force-reinstall", source, at=at)
+        expect("{'cpu': 0.75}", run("venv/bin/python", "example.py", at=at))
 
 
 def rust(url: str, at: Path) -> None:
-    run("cargo", "init", "--quiet", "--name", "example", "--vcs", "none", ".", at=at)
-    run("cargo", "add", "--quiet", "--git", url, "--no-default-features", "mumbai-gossip", at=at)
-    run("cargo", "add", "--quiet", "serde_json", at=at)
-    run("cargo", "add", "--quiet", "tokio", "--features", "macros,rt-multi-thread", at=at)
-    (at / "src/main.rs").write_text(example("rust-node/README.md", "rust"), "utf-8")
-    expect(
-        "service/worli: None -> ",
-        run("cargo", "run", "--quiet", at=at, CARGO_TARGET_DIR=str(TARGET / "installed-rust")),
-    )
+    run("git", "clone", "-q", url, "clone", at=at)
+    project = at / "project"
+    run("cargo", "new", "--quiet", "--vcs", "none", str(project), at=at)
+    (project / "src/main.rs").write_text(example("rust-node/README.md", "rust"), "utf-8")
+    manifest = (project / "Cargo.toml").read_text() + example("rust-node/README.md", "toml")
+    for source in (f'git = "{url}"', 'path = "../clone/rust-node"'):
+        (project / "Cargo.toml").write_text(manifest.replace('path = "../rust-node"', source))
+        output = run("cargo", "run", "--quiet", at=project, CARGO_TARGET_DIR=str(TARGET / "installed-rust"))
+        expect("service/worli: None -> ", output)
 
 
 def java(url: str, at: Path) -> None:

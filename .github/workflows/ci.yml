@@ -57,6 +57,30 @@ jobs:
         run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
       - name: Install everything as the pages say
         run: python3 tools/check_install.py --programs
+      - name: The two commands of the README
+        run: |
+          python3 -m venv "$RUNNER_TEMP/venv" && . "$RUNNER_TEMP/venv/bin/activate" && pip install 'cryptography>=42'
+          cargo run -p conformance
+          cargo test -p conformance
+
+  action:
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    strategy:
+      matrix:
+        cases: ["MGP1-FRM-*", "MGP1-LIV-00*"]
+    steps:
+      # As docs/test-your-node.md shows it: a copy at one commit, beside the node.
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: { persist-credentials: false, ref: "${{ github.sha }}", path: mumbai-gossip }
+      - name: Rust, and a node
+        run: |
+          rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+          go build -C mumbai-gossip/examples/minimal-node -o "$PWD/my-node"
+      - uses: ./mumbai-gossip
+        with:
+          wire: ./my-node --id {id} --host {host} --port {port} --seed {seed}
+          cases: ${{ matrix.cases }}
 
   dependencies:
     runs-on: ubuntu-latest
