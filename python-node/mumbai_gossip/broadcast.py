@@ -39,6 +39,10 @@ class Broadcast:
         if len(recent) > _MAX_ENTRIES:
             del recent[next(iter(recent))]
 
+    def is_waiting(self, key: str) -> bool:
+        """Whether the entry of a key waits for its broadcast."""
+        return key in self._new
+
     @property
     def due(self) -> int:
         """The time of the next broadcast."""

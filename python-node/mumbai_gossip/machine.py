@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from functools import partial
 from random import Random
 from typing import Any, NamedTuple
@@ -55,7 +56,7 @@ class Machine:
         """Rejected datagrams and skipped parts by reason."""
         self.accepted_by_key: Counter[str] = Counter()
         """Accepted datagrams by the id of their key; `plain` for those without."""
-        self._now = now
+        self._now, self._started = now, now.mono
         self._random = random
         self._sent: list[tuple[str, bytes]] = []
         self._events: list[Event] = []
@@ -185,10 +186,13 @@ class Machine:
 
         Until then, readers do not see the registrations.
         """
-        has_settled = self._now.mono >= self._synchronized_at + self.config.parameters.gossip_interval
-        return self.is_synchronized and (
-            has_settled or not (self._candidates.are_waiting or self.count_visible() < self.store.entry_count)
+        return self._has_settled() or (
+            self.is_synchronized and not (self._candidates.are_waiting or self.count_visible() < self.store.entry_count)
         )
+
+    def _has_settled(self) -> bool:
+        """Whether it has been synchronized for a `gossipInterval`."""
+        return self.is_synchronized and self._now.mono >= self._synchronized_at + self.config.parameters.gossip_interval
 
     def snapshot(self) -> Snapshot:
         """What this node needs to continue after a restart; the same object until something changes."""
@@ -329,6 +333,8 @@ class Machine:
 
     def _merge(self, m: Message, skipped: list[Skip]) -> bool:
         """Merges the entries of a message; returns whether one of them changed the store."""
+        if m.leases and not self._has_settled():
+            self.members.take_leases(m.leases, self._now.mono)
         has_changes = False
         for entry in m.entries or ():
             if self.store.merge(entry, self._now.wall, skipped):
@@ -398,7 +404,7 @@ class Machine:
 
     def _run_timers(self) -> None:
         for entry in self._handover.begin_round(self._now.mono):
-            if self.store.get(entry.key) is entry:
+            if self.store.get(entry.key) is entry and not self._broadcast.is_waiting(entry.key):
                 self._broadcast.add(entry, self._now.mono, is_new=True)
         for action in self._timers:
             # New entries wait for the first member. Each action can change entries and members.
@@ -519,10 +525,16 @@ class Machine:
 
         Those that others have written since were replaced in an exchange (MGP1-REC-007, 012).
         """
-        for entry in [entry for entry in self.store if self.store.is_ahead(entry, self._now.wall)]:
-            if not entry.registered:
-                self._write(entry.key, entry.value, deleted=entry.deleted)
-            elif entry.source_node != self.config.node_id:
+        wall, mono = self._now
+        # Otherwise this clock may be slow, or a writer may still have newer entries.
+        is_right = not self._is_future(max(self.updated + mono - self._started, self.members.latest_clock(mono)))
+        for entry in [entry for entry in self.store if self.store.is_ahead(entry, wall)]:
+            is_own = entry.source_node == self.config.node_id
+            if not entry.registered and (is_own or is_right):
+                # The entry may have no room for a longer id.
+                with suppress(Refused):
+                    self._write(entry.key, entry.value, deleted=entry.deleted)
+            elif is_right and not is_own:
                 self.store.drop(entry)
         self.store.find_latest()
 
@@ -550,19 +562,22 @@ class Machine:
 
     def _response(self, prefix: str, entries: list[Entry], more: str) -> bytes | None:
         """A single entry goes without its lease if only that fits."""
-        leases = self.members.leases({entry.source_node for entry in entries if entry.registered}, self._now.mono)
         encoded = partial(self._encoded, "SYNC", prefix=prefix, entries=entries, more=more)
-        return encoded(leases=leases) or (encoded() if len(entries) == 1 else None)
+        return encoded(leases=self._leases(entries)) or (encoded() if len(entries) == 1 else None)
+
+    def _leases(self, entries: list[Entry]) -> dict[str, list[int]]:
+        return self.members.leases({entry.source_node for entry in entries if entry.registered}, self._now.mono)
 
     def _take_sync_response(self, m: Message, has_changes: bool) -> None:
         assert m.prefix is not None and m.more is not None
-        if m.leases and not self.is_synchronized:
-            self.members.take_leases(m.leases, self._now.mono)
         is_complete = self._sync.take_response(m.address, m.prefix, m.more, has_changes, self._now.mono)
-        if is_complete and not self._is_slow(m):
+        if is_complete and self._is_slow(m):
+            # Or the clock of this partner is fast.
+            self._sync.avoid(m.address)
+        elif is_complete:
             self._synchronize()
-            if self._is_ahead:
-                self._write_again()
+        if is_complete and self._is_ahead and not self._is_future(m.timestamp):
+            self._write_again()
         self._has_skipped &= not is_complete
         self._send_sync_requests()
 
@@ -571,8 +586,12 @@ class Machine:
 
         That of the sender of a response can be slow, too (MGP1-REC-006, MGP1-REC-011).
         """
-        latest = self._now.wall + self.config.parameters.max_future_skew
-        return response.timestamp > latest or (self._has_skipped and self.members.latest_time(self._now.mono) > latest)
+        return self._is_future(response.timestamp) or (
+            self._has_skipped and self._is_future(max(response.updated, self.members.latest_clock(self._now.mono)))
+        )
+
+    def _is_future(self, time: int) -> bool:
+        return time > self._now.wall + self.config.parameters.max_future_skew
 
     def _synchronize(self) -> None:
         if not self.is_synchronized:
@@ -606,7 +625,8 @@ class Machine:
         # With keys, entries follow in a message of their own (MGP1-SEA-002).
         entries = recent if self.config.keyring is None else []
         while True:
-            datagram = self._encoded(type, heartbeats=dict(ages), entries=entries or None, **data)
+            leases = self._leases(entries)
+            datagram = self._encoded(type, heartbeats=dict(ages), entries=entries or None, leases=leases, **data)
             if datagram is not None:
                 break
             # Entries may take a third of the room; an entry counts like four heartbeats.
@@ -618,7 +638,7 @@ class Machine:
         if not recent or self.config.keyring is None:
             return
         if type == "GOSSIP" or self.members.admit_entries(to, self._now.mono):
-            while (datagram := self._encoded("GOSSIP", entries=recent)) is None:
+            while (datagram := self._encoded("GOSSIP", entries=recent, leases=self._leases(recent))) is None:
                 del recent[len(recent) * 3 // 4 :]
             self._put(to, datagram)
 

@@ -331,10 +331,9 @@ class Members:
         """Whether no member can return: one that is DEAD and has not left may only be separated."""
         return all(member.is_legacy or member.unverified_since is not None for member in self)
 
-    def latest_time(self, mono: int) -> int:
-        """The latest time that the wall clock of a live member shows, or showed at its start."""
-        live = (self._members[address] for address in self.live())
-        return max((max(mono - member.clock, member.updated) for member in live), default=0)
+    def latest_clock(self, mono: int) -> int:
+        """The latest time that the wall clock of a live member shows."""
+        return max((mono - self._members[address].clock for address in self.live()), default=0)
 
     def has_address(self, address: str) -> bool:
         """Whether this is the address of a member in any state and version."""

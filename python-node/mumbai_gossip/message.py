@@ -58,7 +58,7 @@ class Message(NamedTuple):
     lease: int = 0
     """How long its registrations outlive it (chapter 18), in milliseconds."""
     leases: dict[str, list[int]] | None = None
-    """In a SYNC response: that time and the least `timestamp` for each writer of a registration."""
+    """That time and the least `timestamp` for each writer of a registration."""
 
 
 def inflate(datagram: bytes) -> bytes:
@@ -118,8 +118,8 @@ def read(text: Object, skipped: list[Skip], own_cluster: str | None = None) -> M
             body["digests"] = member("digests", _is_digests)
         else:
             body["more"] = member("more", _is_digits) or ""
-            if type(leases := text.get("leases")) is dict:
-                body["leases"] = {name: lease for name, lease in leases.items() if is_id(name) and _is_lease(lease)}
+    if type(leases := text.get("leases")) is dict:
+        body["leases"] = {name: lease for name, lease in leases.items() if is_id(name) and _is_lease(lease)}
     run, lease = text.get("run"), text.get("lease")
     return Message(
         kind, text["senderId"], text["address"], text["updated"], text["timestamp"], cluster,

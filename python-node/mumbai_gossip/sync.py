@@ -52,6 +52,10 @@ class Sync:
             self._differs_from = mono + self._limits.sync_interval
             self.prefer(member, mono)
 
+    def avoid(self, member: str) -> None:
+        """Makes another member the next partner, if there is one."""
+        self._silent = member
+
     def restart(self, mono: int) -> None:
         """Compares the stores again, from the beginning."""
         self.partner, self._next_exchange = None, mono

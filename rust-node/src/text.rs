@@ -28,7 +28,8 @@ pub(crate) fn read(path: &str) -> Result<String, String> {
 pub(crate) fn decode(bytes: &[u8]) -> Option<String> {
     let units = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
         let (pairs, rest) = bytes.as_chunks::<2>();
-        let text = String::from_utf16(&pairs.iter().map(|it| unit(*it)).collect::<Vec<_>>()).ok();
+        let text =
+            String::from_utf16(&pairs.iter().map(|pair| unit(*pair)).collect::<Vec<_>>()).ok();
         text.filter(|_| rest.is_empty())
     };
     match bytes {
@@ -154,7 +155,7 @@ mod tests {
             utf_16(u16::to_le_bytes),
             utf_16(u16::to_be_bytes),
         ];
-        assert!(forms.iter().all(|it| decode(it).as_deref() == Some("id")));
+        assert!(forms.iter().all(|form| decode(form).as_deref() == Some("id")));
         assert_eq!(decode(b"\xff\xfea"), None);
     }
 

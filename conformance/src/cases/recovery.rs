@@ -3,10 +3,11 @@
 use std::net::SocketAddr;
 
 use serde_json::{Map, Value, json};
+use simulation::time::Micros;
 
 use super::clusters::case;
 use super::{Case, Needs};
-use crate::cluster::Scenario;
+use crate::cluster::{Cluster, Scenario, Setup};
 use crate::driver::{Stage, Stop, verdict_of};
 use crate::implementation::Adapter;
 use crate::oracle::store::path;
@@ -15,6 +16,8 @@ use crate::verdict::Verdict;
 
 /// The wall clock of a node at its start.
 const WALL: u64 = 1_760_000_000_000;
+
+const TWO_DAYS: i64 = 2 * 86_400_000;
 
 /// A case that replays files of `scenarios/recovery`.
 macro_rules! scenarios {
@@ -70,6 +73,23 @@ pub(super) fn cases() -> Vec<Case> {
             &[],
             "keeps entries to itself that it received while its clock was fast",
             "two-fast-clocks"
+        ),
+        case(
+            "MGP1-REC-012/values",
+            &["MGP1-REC-007"],
+            "loses the newest value of a key when two clocks are wrong",
+            |adapter| {
+                for wrong in [writer_is_gone, writer_goes_on, clocks_are_slow] {
+                    newest_value_stays(adapter, wrong)?;
+                }
+                Ok(())
+            },
+        ),
+        case(
+            "MGP1-REC-013/oldest-is-fast",
+            &[],
+            "is never synchronized, because it always asks the one member whose clock is fast",
+            oldest_is_fast,
         ),
         Case::adapter(
             "MGP1-REC-001/two-return",
@@ -256,6 +276,73 @@ fn peers(count: u16) -> Vec<PeerSpec> {
         peer
     };
     (1..=count).map(peer).collect()
+}
+
+/// Something goes wrong with the clocks of four nodes, of which the last one writes `new` in the end.
+fn newest_value_stays(
+    adapter: &mut dyn Adapter,
+    wrong: fn(&mut Cluster<'_>) -> Result<(), Stop>,
+) -> Result<(), Stop> {
+    let mut cluster = Cluster::new(adapter, Setup::new(4, 1))?;
+    cluster.run(Micros::seconds(3))?;
+    wrong(&mut cluster)?;
+    let is_new = |cluster: &mut Cluster<'_>| cluster.all_have("key", &json!("new"));
+    if cluster.until(Micros::seconds(40), is_new)?.is_some() {
+        return Ok(());
+    }
+    let actual = cluster.get(1, "key")?.to_string();
+    Err(Stop::broken("MGP1-REC-012", "the last value, \"new\", on all nodes", actual))
+}
+
+fn step_clocks(
+    cluster: &mut Cluster<'_>,
+    nodes: &[usize],
+    by: i64,
+    seconds: u64,
+) -> Result<(), Stop> {
+    nodes.iter().for_each(|node| cluster.step_clock(*node, by));
+    cluster.run(Micros::seconds(seconds))
+}
+
+fn writer_is_gone(cluster: &mut Cluster<'_>) -> Result<(), Stop> {
+    step_clocks(cluster, &[0, 3], TWO_DAYS, 0)?;
+    cluster.set(3, "key", "new")?;
+    cluster.run(Micros::seconds(1))?;
+    cluster.kill(3)?;
+    step_clocks(cluster, &[0], -TWO_DAYS, 0)
+}
+
+fn writer_goes_on(cluster: &mut Cluster<'_>) -> Result<(), Stop> {
+    step_clocks(cluster, &[0, 3], TWO_DAYS, 4)?;
+    cluster.set(3, "key", "old")?;
+    cluster.run(Micros::seconds(1))?;
+    step_clocks(cluster, &[0], -TWO_DAYS, 12)?;
+    cluster.set(3, "key", "new")?;
+    step_clocks(cluster, &[3], -TWO_DAYS, 0)
+}
+
+fn clocks_are_slow(cluster: &mut Cluster<'_>) -> Result<(), Stop> {
+    cluster.set(3, "key", "old")?;
+    cluster.run(Micros::seconds(1))?;
+    cluster.separate(&[2]);
+    cluster.set(3, "key", "new")?;
+    cluster.run(Micros::seconds(1))?;
+    cluster.kill(3)?;
+    step_clocks(cluster, &[0, 1], -TWO_DAYS, 20)?;
+    cluster.rejoin(&[2]);
+    step_clocks(cluster, &[0, 1], TWO_DAYS, 0)
+}
+
+fn oldest_is_fast(adapter: &mut dyn Adapter) -> Result<(), Stop> {
+    let mut cluster = Cluster::new(adapter, Setup::new(2, 1))?;
+    cluster.run(Micros::seconds(3))?;
+    let oldest = usize::from(cluster.nodes()[1].updated < cluster.nodes()[0].updated);
+    cluster.step_clock(oldest, TWO_DAYS);
+    let new = cluster.join(None, 0)?;
+    match cluster.until(Micros::seconds(25), |cluster| Ok(cluster.nodes()[new].is_synchronized))? {
+        Some(_) => Ok(()),
+        None => Err(Stop::broken("MGP1-REC-013", "a new node is synchronized", "not after 25 s")),
+    }
 }
 
 /// Runs a scenario. It must break no promise.

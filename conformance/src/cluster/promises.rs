@@ -145,7 +145,7 @@ fn covers(held: &Entry, entry: &Entry, key: &str) -> bool {
 
 fn read(entries: &Value) -> Held {
     let entries = entries.as_object().into_iter().flatten();
-    entries.filter_map(|(key, it)| Some((key.clone(), Entry::read(it)?))).collect()
+    entries.filter_map(|(key, entry)| Some((key.clone(), Entry::read(entry)?))).collect()
 }
 
 fn held(cluster: &mut Cluster<'_>, node: usize) -> Result<Held, Stop> {
@@ -155,7 +155,7 @@ fn held(cluster: &mut Cluster<'_>, node: usize) -> Result<Held, Stop> {
 /// The nodes that run, paused ones too.
 fn running(cluster: &Cluster<'_>) -> Vec<usize> {
     let nodes = cluster.nodes().iter().enumerate();
-    nodes.filter(|(_, it)| it.is_up() || it.is_paused()).map(|(number, _)| number).collect()
+    nodes.filter(|(_, node)| node.is_up() || node.is_paused()).map(|(number, _)| number).collect()
 }
 
 impl Ledger {
@@ -272,7 +272,9 @@ impl Ledger {
                 rules.is_skewed() || covers(held, entry, key)
             };
             // Two wrong clocks can differ by more than `maxFutureSkew`: that of a writer, and its own.
-            let is_ahead = |entry: &Entry| entry.timestamp > wall + MARGIN;
+            let own_wall = wall.saturating_add_signed(cluster.nodes()[node].clock);
+            let latest = (own_wall + parameters::default("maxFutureSkew")).max(wall + MARGIN);
+            let is_ahead = |entry: &Entry| entry.timestamp > latest;
             let lacks = |(key, entry): &(&String, &Entry)| {
                 !held.get(*key).is_some_and(|held| has(held, entry, key))
                     && !rules.may_expire(entry, wall)
@@ -438,7 +440,7 @@ impl Ledger {
         held: &Held,
     ) -> Result<(), Stop> {
         let mut found = Vec::new();
-        for (key, entry) in held.iter().filter(|(_, it)| it.registered) {
+        for (key, entry) in held.iter().filter(|(_, entry)| entry.registered) {
             let is_same = |accepted: &&Accepted| {
                 let (id, value) = (&accepted.entry.source_node, &accepted.entry.value);
                 accepted.key == *key && *id == entry.source_node && *value == entry.value

@@ -43,7 +43,8 @@ fn text_of(capture: &Capture, observation: &Observation) -> String {
         (observation.legacy, "datagrams of version 0"),
         (observation.others, "datagrams of other protocols"),
     ];
-    for (Omitted { count, first }, what) in omitted.iter().filter(|(it, _)| it.count > 0) {
+    for (Omitted { count, first }, what) in omitted.iter().filter(|(packets, _)| packets.count > 0)
+    {
         let _ = writeln!(text, "not checked: {count} {what} (the first is packet {first})");
     }
     if capture.datagrams.is_empty() && !capture.other_ports.is_empty() {

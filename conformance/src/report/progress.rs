@@ -94,7 +94,7 @@ fn counted(cases: usize) -> String {
 impl Running {
     /// `  java 31/158, python 1200/3089, about 2 min left`; finished groups are omitted.
     fn status(&self) -> Option<String> {
-        let unfinished = || self.groups.iter().filter(|(_, it)| it.done < it.total);
+        let unfinished = || self.groups.iter().filter(|(_, group)| group.done < group.total);
         let counts: Vec<String> = unfinished()
             .map(|(name, group)| format!("{name} {}/{}", group.done, group.total))
             .collect();

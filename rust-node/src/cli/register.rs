@@ -37,7 +37,7 @@ pub(super) struct Options {
     /// The service is registered while this URL answers with a status below 400
     #[arg(long, value_name = "URL")]
     check: Option<String>,
-    /// The service stays registered for so long without this program, or without a node
+    /// The service stays registered for so long without this program; without its node, for 15 seconds
     #[arg(long, value_name = "SECONDS", default_value_t = 15, value_parser = clap::value_parser!(u32).range(3..=86_400))]
     ttl: u32,
     /// Pause between the end of the registration and that of the service, in which others stop
@@ -208,7 +208,7 @@ impl Registration<'_> {
             Err(why) if is_invalid && self.state == State::New => {
                 return Err(CliError::usage(format!("cannot register {key}: {}", why.line)));
             }
-            // Other nodes show the service for `ttl`, and its own is often back before that.
+            // Other nodes show the service for 15 seconds, and its own is often back before that.
             Err(why) if !std::mem::replace(&mut self.is_reported, true) => {
                 report(&format!("cannot register the service: {}; trying again", why.line));
             }

@@ -80,6 +80,11 @@ impl Sync {
         }
     }
 
+    /// The next exchange is with another member, if there is one.
+    pub(super) fn avoid(&mut self, member: SocketAddr) {
+        self.silent = Some(member);
+    }
+
     /// Compares the store again, from the beginning.
     pub(super) fn restart(&mut self, now: u64) {
         self.exchange = None;
@@ -124,7 +129,8 @@ impl Sync {
         new: usize,
         now: u64,
     ) -> bool {
-        let Some(exchange) = self.exchange.as_mut().filter(|it| it.partner == partner) else {
+        let Some(exchange) = self.exchange.as_mut().filter(|exchange| exchange.partner == partner)
+        else {
             return false;
         };
         let Some(at) = exchange.open.iter().position(|(open, _)| open == prefix) else {
@@ -160,9 +166,9 @@ impl Sync {
         random: Option<&mut StdRng>,
     ) -> Vec<(SocketAddr, String)> {
         // MGP1-SYN-006
-        let is_over = |it: &mut Exchange| {
-            now - it.responded >= self.p.suspect_timeout
-                || now - it.started >= MAX_INTERVALS.saturating_mul(self.p.sync_interval)
+        let is_over = |exchange: &mut Exchange| {
+            now - exchange.responded >= self.p.suspect_timeout
+                || now - exchange.started >= MAX_INTERVALS.saturating_mul(self.p.sync_interval)
         };
         if let Some(exchange) = self.exchange.take_if(is_over) {
             self.silent = Some(exchange.partner);

@@ -54,15 +54,15 @@ pub(super) fn cases() -> Vec<Case> {
 /// How often the node broadcast an entry to a peer.
 fn broadcasts(peer: &Peer, key: &str) -> usize {
     let received = peer.received_since(0);
-    let is_broadcast = |(index, it): &(usize, &Received)| {
+    let is_broadcast = |(index, gossip): &(usize, &Received)| {
         // A node with keys sends recent entries right after its probes and answers, too.
         let before = index.checked_sub(1).map(|index| &received[index]);
         let belongs_to = |other: &Received| {
-            peer.has_keys() && it.follows(other) && !other.get("data/pingId").is_null()
+            peer.has_keys() && gossip.follows(other) && !other.get("data/pingId").is_null()
         };
-        it.kind() == "GOSSIP"
-            && !it.is_probe()
-            && it.entry(key).is_some()
+        gossip.kind() == "GOSSIP"
+            && !gossip.is_probe()
+            && gossip.entry(key).is_some()
             && !before.is_some_and(belongs_to)
     };
     received.iter().enumerate().filter(is_broadcast).count()
@@ -72,8 +72,8 @@ fn broadcasts(peer: &Peer, key: &str) -> usize {
 fn gossips_since(peers: &[Peer], time: u64) -> (Vec<&Peer>, Vec<Received>) {
     let probes = |peer| Peer::probes_since(peer, 0).into_iter().map(move |probe| (peer, probe));
     let mut gossips: Vec<_> = peers.iter().flat_map(probes).collect();
-    gossips.retain(|(_, it)| it.kind() == "GOSSIP" && it.sent() > time);
-    gossips.sort_by_key(|(_, it)| it.sent());
+    gossips.retain(|(_, received)| received.kind() == "GOSSIP" && received.sent() > time);
+    gossips.sort_by_key(|(_, received)| received.sent());
     gossips.into_iter().unzip()
 }
 
@@ -187,7 +187,10 @@ fn broadcast_recipients(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     let most = neighbours.len() + usize::try_from(parameters::default("fanout")).unwrap_or(0);
     let recipients = |key: &str| -> Vec<&str> {
         let count = |peer: &Peer| broadcasts(peer, key);
-        ids.iter().zip(&peers).flat_map(|(id, it)| std::iter::repeat_n(*id, count(it))).collect()
+        ids.iter()
+            .zip(&peers)
+            .flat_map(|(id, peer)| std::iter::repeat_n(*id, count(peer)))
+            .collect()
     };
     for key in KEYS {
         let new = json!({key: entry(json!(1), wall_ms(), "a1")});

@@ -377,8 +377,10 @@ fn paused_process(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     while resumed.elapsed() < Duration::from_millis(node.timing.suspect_timeout / 2) {
         let is_alive = members[0].sees_alive(&members[1])?;
         let is_ping = |received: &Received| received.kind() == "PING";
-        let is_dead =
-            members.iter().zip(marks).any(|(it, mark)| it.probes_since(mark).iter().any(is_ping));
+        let is_dead = members
+            .iter()
+            .zip(marks)
+            .any(|(member, mark)| member.probes_since(mark).iter().any(is_ping));
         if is_dead || !is_alive {
             let expected = "ALIVE members when the process of the node resumes after SIGSTOP";
             let actual =

@@ -157,7 +157,7 @@ pub fn values(settings: &NodeSettings, timing: Timing) -> Values {
     let optional =
         |text: &str, is_there: bool| is_there.then(|| text.to_owned()).into_iter().collect();
     let limit = |name: &str| {
-        let values = settings.limits.iter().filter(|(it, _)| *it == name);
+        let values = settings.limits.iter().filter(|(limit, _)| *limit == name);
         values.map(|(_, value)| value.to_string()).collect()
     };
     Values::from([

@@ -36,6 +36,8 @@ public final class Machine {
 
     private final Config config;
     private final long updated;
+    /** The monotonic time of the start. */
+    private final long started;
     private final Codec codec;
     private final Randomness random;
     private final Counters counters = new Counters();
@@ -84,10 +86,11 @@ public final class Machine {
         this.config = config;
         // Others notice a restart by another value, also after a correction of the clock.
         this.updated = earlier == null ? now.wall() : Math.max(now.wall(), earlier.updated() + 1);
+        this.started = now.mono();
         this.codec = new Codec(config.cluster(), config.legacy());
         this.random = new Randomness(config.randomSeed());
-        this.outbox = new Outbox(config, updated, random.token());
         this.members = new Members(config, updated, random, events::add);
+        this.outbox = new Outbox(config, updated, random.token(), entries -> members.leases(entries, this.now.mono()));
         this.probes = new Probes(config, members, random, this::sendProbe, events::add);
         this.visible = new VisibleEntries(config.nodeId(), events::add, seen);
         this.store = new Store(config, counters, visible);
@@ -227,23 +230,30 @@ public final class Machine {
                     heartbeat(address, sent - age * Member.TENTH_OF_A_SECOND, message.type() == Type.PONG));
             probes.probeCandidates(now);
         }
+        if (now.mono() < settledAt) {
+            message.leases().forEach((id, lease) -> members.takeLease(id, lease, now.mono()));
+        }
         boolean wasNew = body.localData() != null && replica.merge(body.localData(), message.type() != Type.SYNC, skipped, now);
         if (message.type() == Type.SYNC && body.digests() != null) {
             if (body.prefix().isEmpty() && sync.compare(source, body, now.mono())) {
                 handover.arrived();
             }
-            outbox.send(source, sync.response(body, now.mono()));
+            outbox.send(source, sync.response(body));
         } else if (message.type() == Type.SYNC) {
-            if (!sync.isSynchronized()) {
-                message.leases().forEach((id, lease) -> members.takeLease(id, lease, now.mono()));
-            }
             hasSkipped |= skipped.stream().anyMatch(skip -> skip.reason() == Reason.ENTRY_FUTURE);
-            boolean isSlow = isSlow(message);
-            boolean hasEnded = sync.received(source, body, wasNew, isSlow, now.mono());
-            hasSkipped &= !hasEnded;
-            if (hasEnded && !isSlow && isAhead) {
-                replica.writeAgain(now);
-            }
+            takeResponse(message, wasNew);
+        }
+    }
+
+    private void takeResponse(Message response, boolean wasNew) {
+        if (!sync.received(response.address(), response.body(), wasNew, isSlow(response), now.mono())) {
+            return;
+        }
+        hasSkipped = false;
+        if (isAhead && !isFuture(response.timestamp())) {
+            // Otherwise this clock may be slow, or a writer may still have newer entries.
+            boolean isRight = !isFuture(Math.max(updated + now.mono() - started, members.latestClock(now.mono())));
+            replica.writeAgain(isRight, now);
         }
     }
 
@@ -252,9 +262,11 @@ public final class Machine {
      * a response can be slow, too (MGP1-REC-006, MGP1-REC-011).
      */
     private boolean isSlow(Message response) {
-        long latest = now.wall() + config.get(Parameter.MAX_FUTURE_SKEW);
-        return response.timestamp() > latest
-                || hasSkipped && members.live().stream().anyMatch(member -> member.latestTime(now.mono()) > latest);
+        return isFuture(response.timestamp()) || hasSkipped && isFuture(Math.max(response.updated(), members.latestClock(now.mono())));
+    }
+
+    private boolean isFuture(long time) {
+        return time > now.wall() + config.get(Parameter.MAX_FUTURE_SKEW);
     }
 
     private void answer(Message probe, String to, boolean isLong) {

@@ -92,9 +92,9 @@ final class Member {
         return Math.min(now, message.timestamp() + clock);
     }
 
-    /** The time that its wall clock shows, or showed at its start if that is later. */
-    long latestTime(long now) {
-        return Math.max(now - clock, updated);
+    /** The time that its wall clock shows. */
+    long wall(long now) {
+        return now - clock;
     }
 
     /** Notes a sign of life at that time. */

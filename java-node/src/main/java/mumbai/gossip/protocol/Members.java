@@ -12,9 +12,11 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.function.Consumer;
+import java.util.stream.Collectors;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.protocol.Status.MemberStatus;
 import mumbai.gossip.wire.Address;
+import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.Message;
 
 /** The members, and the addresses of removed ones. */
@@ -94,8 +96,9 @@ final class Members {
         return left == null ? answer.updated() : left.from();
     }
 
-    /** The leases of these writers, for a node that loads their registrations (MGP1-LEA-004). */
-    Map<String, Message.Lease> leases(Set<String> writers, long now) {
+    /** The leases of the writers of the registrations among these entries (MGP1-LEA-004). */
+    Map<String, Message.Lease> leases(List<Entry> entries, long now) {
+        Set<String> writers = entries.stream().filter(Entry::registered).map(Entry::sourceNode).collect(Collectors.toSet());
         Map<String, Message.Lease> found = new HashMap<>();
         if (!writers.isEmpty()) {
             leases.forEach((id, lease) -> found.put(id, new Message.Lease(lease.until() - now, lease.from())));
@@ -130,6 +133,11 @@ final class Members {
     boolean hasDiedSince(long time) {
         return members.size() > live().size()
                 && members.values().stream().anyMatch(member -> !member.isLive() && member.deadSince() > time);
+    }
+
+    /** The latest time that the wall clock of a live member shows. */
+    long latestClock(long now) {
+        return live().stream().filter(member -> !member.legacy).mapToLong(member -> member.wall(now)).max().orElse(0);
     }
 
     /** Whether no member can return: one that is DEAD and has not left may only be separated. */

@@ -5,6 +5,7 @@ import java.util.Comparator;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.function.Function;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.protocol.Effects.Outbound;
 import mumbai.gossip.wire.Codec;
@@ -18,16 +19,18 @@ final class Outbox {
     private final Config config;
     private final long updated;
     private final String run;
+    private final Function<List<Entry>, Map<String, Message.Lease>> leases;
     private final DatagramFill heartbeatsFit = new DatagramFill();
     private final DatagramFill entriesFit = new DatagramFill();
     private List<Outbound> waiting = new ArrayList<>();
     private long wall;
 
     /** {@code run} shows that its sender has received a message of this node (MGP1-NET-001). */
-    Outbox(Config config, long updated, String run) {
+    Outbox(Config config, long updated, String run, Function<List<Entry>, Map<String, Message.Lease>> leases) {
         this.config = config;
         this.updated = updated;
         this.run = run;
+        this.leases = leases;
     }
 
     /** Sets the timestamp of the next messages. */
@@ -41,13 +44,13 @@ final class Outbox {
     }
 
     /** The same for a SYNC response. A single entry goes without its lease if only that fits. */
-    byte[] response(Body body, Map<String, Message.Lease> leases) {
-        byte[] datagram = encode(Type.SYNC, body, leases, config.packetSize());
+    byte[] response(Body body) {
+        byte[] datagram = encode(Type.SYNC, body, leases.apply(body.localData()), config.packetSize());
         return datagram == null && body.localData().size() == 1 ? encode(Type.SYNC, body) : datagram;
     }
 
-    private byte[] encode(Type type, Body body, Map<String, Message.Lease> leases, long maxSize) {
-        Message message = new Message(null, config.cluster(), type, config.nodeId(), config.address(), updated, wall, body, run, 0, leases);
+    private byte[] encode(Type type, Body body, Map<String, Message.Lease> named, long maxSize) {
+        Message message = new Message(null, config.cluster(), type, config.nodeId(), config.address(), updated, wall, body, run, 0, named);
         long threshold = config.get(Parameter.COMPRESSION_THRESHOLD);
         return config.keyring() == null ? Codec.encode(message, threshold, maxSize)
                 : config.keyring().encode(message, threshold, maxSize, wall);
@@ -77,7 +80,8 @@ final class Outbox {
         });
         Map<String, Long> ages = ages(freshest.subList(0, count), now);
         entriesFit.largest(entries.size(), most -> {
-            byte[] longer = encode(type, body.of(ages, entries.subList(0, most)));
+            List<Entry> first = entries.subList(0, most);
+            byte[] longer = encode(type, body.of(ages, first), leases.apply(first), size);
             datagram[0] = longer == null ? datagram[0] : longer;
             return longer != null;
         });

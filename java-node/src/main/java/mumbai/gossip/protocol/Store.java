@@ -34,11 +34,10 @@ final class Store {
     private final TreeSet<Entry> expiring = new TreeSet<>(Comparator.comparingLong(Entry::timestamp)
             .thenComparing(entry -> Sha256.of(entry.key()), Arrays::compareUnsigned));
     private final Map<String, Below> kept = new HashMap<>();
-
-    /** How many entries lie below a prefix, and the XOR of their digests. */
     /** The greatest timestamp, or more. */
     private long latest;
 
+    /** How many entries lie below a prefix, and the XOR of their digests. */
     private record Below(int count, long digest) {
         private static final Below NOTHING = new Below(0, 0);
 

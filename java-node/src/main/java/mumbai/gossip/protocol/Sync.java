@@ -7,7 +7,6 @@ import java.util.Deque;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
 import java.util.TreeMap;
 import java.util.function.Consumer;
 import java.util.stream.Collectors;
@@ -38,6 +37,8 @@ final class Sync {
     private final Deque<String> waiting = new ArrayDeque<>();
     private final Map<String, Long> requested = new LinkedHashMap<>();
     private String peer;
+    /** The last partner, if its exchange did not count: its clock may be fast. */
+    private String avoided;
     private boolean broughtNewEntries;
     private boolean isSynchronized;
     private long nextExchange;
@@ -79,7 +80,7 @@ final class Sync {
             peer = null;
             start(partner(left), now);
         } else if (peer == null && now >= nextExchange) {
-            start(partner(null), now);
+            start(partner(avoided), now);
         } else if (peer != null) {
             for (Map.Entry<String, Long> request : requested.entrySet()) {
                 if (now - request.getValue() >= config.halfInterval()) {
@@ -157,6 +158,7 @@ final class Sync {
         if (broughtNewEntries) {
             nextExchange = Math.min(nextExchange, now + config.get(Parameter.GOSSIP_INTERVAL));
         }
+        avoided = isAhead ? source : null;
         if (!isAhead) {
             reportSynchronized();
         }
@@ -197,7 +199,7 @@ final class Sync {
     }
 
     /** The response to the request of a member (MGP1-SYN-003 and 004). */
-    byte[] response(Body request, long now) {
+    byte[] response(Body request) {
         String prefix = request.prefix();
         List<String> differing = new ArrayList<>();
         for (String digit : DIGITS.split("")) {
@@ -209,18 +211,18 @@ final class Sync {
         differing.sort(Comparator.comparingInt(digit -> store.count(prefix + digit)));
         byte[][] response = new byte[1][];
         fit.largest(differing.size(), count -> {
-            response[0] = encode(prefix, differing, differing.subList(0, count), now);
+            response[0] = encode(prefix, differing, differing.subList(0, count));
             return response[0] != null;
         });
         // More entries can need fewer bytes, so each of the digits may be the one that fits.
         for (int i = 1; i < differing.size() && response[0] == null; i++) {
-            response[0] = encode(prefix, differing, differing.subList(i, i + 1), now);
+            response[0] = encode(prefix, differing, differing.subList(i, i + 1));
         }
-        return response[0] == null ? encode(prefix, differing, List.of(), now) : response[0];
+        return response[0] == null ? encode(prefix, differing, List.of()) : response[0];
     }
 
     /** A response that holds all entries below some of the digits, or null when they do not fit. */
-    private byte[] encode(String prefix, List<String> differing, List<String> whole, long now) {
+    private byte[] encode(String prefix, List<String> differing, List<String> whole) {
         int count = whole.stream().mapToInt(digit -> store.count(prefix + digit)).sum();
         if (count > MOST_ENTRIES) {
             return null;
@@ -228,7 +230,6 @@ final class Sync {
         List<Entry> entries = new ArrayList<>();
         whole.forEach(digit -> entries.addAll(store.entriesBelow(prefix + digit)));
         String more = differing.stream().filter(digit -> !whole.contains(digit)).collect(Collectors.joining());
-        Set<String> writers = entries.stream().filter(Entry::registered).map(Entry::sourceNode).collect(Collectors.toSet());
-        return outbox.response(Body.syncResponse(prefix, entries, more), members.leases(writers, now));
+        return outbox.response(Body.syncResponse(prefix, entries, more));
     }
 }

@@ -13,7 +13,7 @@ import java.util.Map;
  * @param timestamp the sender's wall clock, in milliseconds
  * @param run what the sender drew at its start (chapter 17), or null
  * @param lease how long its registrations outlive it (chapter 18), in milliseconds
- * @param leases the same for the writers of the registrations in a SYNC response, by id
+ * @param leases the same for the writers of the registrations in the message, by id
  */
 public record Message(Dialect dialect, String cluster, Type type, String senderId, String address, long updated,
         long timestamp, Body body, String run, long lease, Map<String, Lease> leases) {
