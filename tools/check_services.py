@@ -252,8 +252,8 @@ def stop_node_with_registration(site: Site) -> None:
         raise SystemExit("a registration ended only after its node was DEAD: a clean stop must delete it first")
 
 
-def check(site: Site) -> bool:
-    commands = services(site.directory)
+def start(site: Site, commands: dict[str, list[str]]) -> list[Caller]:
+    """Starts agents, services and proxies, and a caller for each proxy."""
     for number in (0, 1):
         site.start_agent(number)
     wait_until("agents are ready", lambda: all(site.keys(number) == {} for number in (0, 1)))
@@ -264,6 +264,12 @@ def check(site: Site) -> bool:
     for caller in callers:
         wait_until(f"{caller.name} answers", caller.is_answered)
         caller.start()
+    return callers
+
+
+def check(site: Site) -> bool:
+    commands = services(site.directory)
+    callers = start(site, commands)
     listed: set[int] = set()
 
     def call_for(seconds: int, other: int | None = None) -> None:
