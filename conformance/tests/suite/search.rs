@@ -75,6 +75,25 @@ fn the_renewal_of_a_registration_is_a_write_that_can_expire() {
 }
 
 #[test]
+fn a_node_that_stops_sends_its_writes_in_a_tick_and_not_in_a_refused_call() {
+    let scenario: Scenario = toml::from_str(
+        r#"
+        nodes = 5
+        seed = 2018315238
+        duration = "12s"
+        in_order = true
+        events = [
+            { at = "700ms", write = { node = 0, key = "many", value = 1, keys = 6 } },
+            { at = "777ms", write = { node = 0, key = "many", keys = 6 } },
+            { at = "11130ms", until = "11844ms", leave = [0] },
+            { at = "11843ms", write = { node = 0, key = "a" } },
+        ]"#,
+    )
+    .expect("a scenario");
+    assert!(scenario.run(&mut RustInProcess::default()).expect("valid datagrams").holds());
+}
+
+#[test]
 fn a_node_without_anti_entropy_is_found_and_its_schedule_gets_small() {
     let found = search(200, || Box::new(Deaf::default()));
     let finding = found.finding.expect("a finding");

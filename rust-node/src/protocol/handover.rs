@@ -76,6 +76,11 @@ impl Handover {
         self.needed > 0
     }
 
+    /// When the next round begins.
+    pub(super) fn due(&self) -> Option<u64> {
+        self.due.filter(|_| self.is_running())
+    }
+
     /// The entries to broadcast, if a round begins now.
     pub(super) fn begin_round(&mut self, now: u64) -> Vec<Arc<Entry>> {
         let begins = self.is_running() && self.due.take_if(|due| *due <= now).is_some();
