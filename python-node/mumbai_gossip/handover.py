@@ -67,7 +67,7 @@ class Handover:
         return list(self._writes)
 
     def end_round(self, mono: int) -> bool:
-        """Notes that no entry waits for its broadcast; returns whether a round ends, with probes."""
+        """Notes that no entry waits for its broadcast; returns whether a round ends now."""
         if not self.is_running or self._due is not None:
             return False
         self._due = mono + self._pause

@@ -194,7 +194,7 @@ fn recent_death(adapter: &mut dyn Adapter) -> Verdict {
     })
 }
 
-/// These members are silent from the first second until `back`. Each must get a request before `end`.
+/// These members are silent from 1 s until `back`. Each must get a request before `end`.
 fn members_return(
     adapter: &mut dyn Adapter,
     requirement: &str,
@@ -278,7 +278,7 @@ fn peers(count: u16) -> Vec<PeerSpec> {
     (1..=count).map(peer).collect()
 }
 
-/// Something goes wrong with the clocks of four nodes, of which the last one writes `new` in the end.
+/// Something goes wrong with the clocks of four nodes. The last write of node 3 is `new`.
 fn newest_value_stays(
     adapter: &mut dyn Adapter,
     wrong: fn(&mut Cluster<'_>) -> Result<(), Stop>,

@@ -271,7 +271,7 @@ impl Ledger {
             let has = |held: &Entry, entry: &Entry, key: &str| {
                 rules.is_skewed() || covers(held, entry, key)
             };
-            // Two wrong clocks can differ by more than `maxFutureSkew`: that of a writer, and its own.
+            // Its clock and that of a writer can differ by more than `maxFutureSkew`.
             let own_wall = wall.saturating_add_signed(cluster.nodes()[node].clock);
             let latest = (own_wall + parameters::default("maxFutureSkew")).max(wall + MARGIN);
             let is_ahead = |entry: &Entry| entry.timestamp > latest;

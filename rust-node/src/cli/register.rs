@@ -37,7 +37,7 @@ pub(super) struct Options {
     /// The service is registered while this URL answers with a status below 400
     #[arg(long, value_name = "URL")]
     check: Option<String>,
-    /// The service stays registered for so long without this program; without its node, for 15 seconds
+    /// The service stays registered for so long without this program, and 15 s without its node
     #[arg(long, value_name = "SECONDS", default_value_t = 15, value_parser = clap::value_parser!(u32).range(3..=86_400))]
     ttl: u32,
     /// Pause between the end of the registration and that of the service, in which others stop

@@ -62,7 +62,7 @@ pub(crate) fn address(value: &Value) -> Option<String> {
     (is_host && is_port).then_some(text)
 }
 
-/// Whether DNS can have this name, or it is an IPv4 address. Proxies refuse a file with another one.
+/// Whether DNS can have this name, or it is an IPv4 address. Proxies refuse any other.
 fn is_name(host: &str) -> bool {
     let is_label = |label: &str| {
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);

@@ -258,8 +258,8 @@ public final class Machine {
     }
 
     /**
-     * Whether this node skips the entries of others because its clock is slow. That of the sender of
-     * a response can be slow, too (MGP1-REC-006, MGP1-REC-011).
+     * Whether this node skips the entries of others because its clock is slow. That of the sender
+     * of a response can be slow, too (MGP1-REC-006, MGP1-REC-011).
      */
     private boolean isSlow(Message response) {
         return isFuture(response.timestamp()) || hasSkipped && isFuture(Math.max(response.updated(), members.latestClock(now.mono())));

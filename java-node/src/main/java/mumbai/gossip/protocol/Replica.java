@@ -101,7 +101,7 @@ final class Replica {
      * Writes the entries again that others skip because the wall clock was ahead. Those that others
      * have written since were replaced in an exchange (MGP1-REC-007, MGP1-REC-012).
      *
-     * @param isRight whether the clock is certainly right: only then it touches those of other writers
+     * @param isRight whether the clock is right: only then it touches those of other writers
      */
     void writeAgain(boolean isRight, Now now) {
         for (Entry entry : store.all().stream().filter(held -> store.isAhead(held, now.wall())).toList()) {
