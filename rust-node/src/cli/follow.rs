@@ -137,7 +137,7 @@ impl Follower {
         if self.inherited_until.take().is_some() {
             self.entries = None;
         }
-        let mut event = String::new();
+        let (mut event, mut comment) = (String::new(), String::new());
         loop {
             let due = self.changed.map(|(first, last)| (last + QUIET).min(first + LATEST));
             let write = async {
@@ -180,13 +180,16 @@ impl Follower {
                 if let Some(name) = line.strip_prefix("event: ") {
                     name.clone_into(&mut event);
                 } else if let Some(data) = line.strip_prefix("data: ") {
-                    self.take(&event, serde_json::from_str(data).unwrap_or_default());
+                    let data = serde_json::from_str(data).unwrap_or_default();
+                    self.take(&event, &std::mem::take(&mut comment), data);
+                } else if let Some(text) = line.strip_prefix(": ") {
+                    text.clone_into(&mut comment);
                 }
             }
         }
     }
 
-    fn take(&mut self, event: &str, mut data: Value) {
+    fn take(&mut self, event: &str, comment: &str, mut data: Value) {
         let before = self.entries.clone();
         match event {
             "state" => {
@@ -205,7 +208,8 @@ impl Follower {
                 if self.entries.is_none()
                     && self.options.output.metadata().is_ok_and(|file| file.len() > 0)
                 {
-                    let uptime = Duration::from_secs(data["uptime"].as_u64().unwrap_or(0));
+                    let uptime = comment.strip_prefix("uptime ").and_then(|text| text.parse().ok());
+                    let uptime = Duration::from_secs(uptime.unwrap_or(0));
                     self.inherited_until = Some(Instant::now() + RENEWED.saturating_sub(uptime));
                 }
                 self.keep_absent(&mut entries);
@@ -216,7 +220,7 @@ impl Follower {
                 if let Some((_, absent)) = &mut self.absent {
                     absent.remove(&key);
                 }
-                if data["hidden"] == true {
+                if comment == "hidden" {
                     self.hidden.insert(key.clone(), data["before"].take());
                 }
                 if let Some(entries) = &mut self.entries {

@@ -96,9 +96,10 @@ impl Changes {
 async fn snapshot(shared: &Shared, prefix: &str, is_loaded: bool) -> Result<Parts, NodeError> {
     let incomplete = if is_loaded { "" } else { "\"complete\":false," };
     let members = text(&members::list(&shared.node, &shared.own).await?);
+    // A comment, because clients of the first release may refuse further fields.
     let uptime = shared.serves_since.elapsed().as_secs();
     let begin = format!(
-        "event: state\ndata: {{{incomplete}\"members\":{members},\"uptime\":{uptime},\"entries\":"
+        ": uptime {uptime}\n\nevent: state\ndata: {{{incomplete}\"members\":{members},\"entries\":"
     );
     let entries = EntriesText::new(shared.node.visible_entries(prefix).await?);
     Ok(Box::new(iter::once(begin).chain(entries).chain(iter::once("}\n\n".to_owned()))))
@@ -132,10 +133,9 @@ async fn key(shared: &Shared, change: KeyChange) -> String {
         before: Option<Value>,
         #[serde(skip_serializing_if = "Option::is_none")]
         after: Option<Value>,
-        #[serde(skip_serializing_if = "std::ops::Not::not")]
-        hidden: bool,
     }
     let KeyChange { key, before, after } = change;
-    let hidden = after.is_none() && shared.node.is_hidden(&key).await == Ok(true);
-    event("key", &Data { key, before, after, hidden })
+    let is_hidden = after.is_none() && shared.node.is_hidden(&key).await == Ok(true);
+    let comment = if is_hidden { ": hidden\n\n" } else { "" };
+    comment.to_owned() + &event("key", &Data { key, before, after })
 }

@@ -211,11 +211,6 @@ fn programs_without_a_library_use_the_cluster() {
     let metrics = b.request("GET /metrics", &[], "").body;
     assert!(metrics.contains(&format!("\nmumbai_gossip_entries {visible}\n")), "{metrics}");
 
-    // A node sends these fields only while it loads, and for a writer that is away.
-    let mut state = state;
-    state["complete"] = false.into();
-    let mut key_change = key_change;
-    key_change["hidden"] = true.into();
     let schemas = &b.get("/openapi.json")["components"]["schemas"];
     for (name, object) in [
         ("Member", find("a")),
