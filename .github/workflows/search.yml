@@ -12,7 +12,7 @@ permissions:
 jobs:
   search:
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 120
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false }
@@ -26,6 +26,8 @@ jobs:
           pip install cryptography
           cargo run --release -p conformance -- search --mix rust --time 30m --seed "$(date +%Y%m%d)" --output found
           cargo run --release -p conformance -- search --time 30m --seed "$(date +%Y%m%d)" --output found
+      - name: The search finds planted faults
+        run: cargo test -p conformance --test suite -- --ignored --nocapture planted
       - name: Keep the scenario file of a finding
         if: failure()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0

@@ -52,6 +52,7 @@ pub(super) fn main(options: &SearchOptions) -> Result<u8, String> {
         time: Duration::from_micros(options.time.0),
         schedules: options.schedules,
         jobs: options.jobs.unwrap_or(processors),
+        shrinking: Duration::from_secs(60),
     };
     let found = search.run(|| Ok(Box::new(adapters(&mix, options.adapter.as_ref())?)))?;
     print(&summary(&found, &mix, options.seed));

@@ -323,6 +323,15 @@ impl Scenario {
         {
             last.id.clone_from(&first.id);
         }
+        let result = self.play(&mut cluster);
+        // A search would fill the memory of the adapter. One that broke has lost its nodes.
+        if !matches!(result, Err(Stop::Adapter(_))) {
+            (0..self.nodes).try_for_each(|node| cluster.kill(node))?;
+        }
+        result
+    }
+
+    fn play(&self, cluster: &mut Cluster<'_>) -> Result<ScenarioResult, Stop> {
         let mut run = Run {
             joined: None,
             gone: BTreeSet::new(),
@@ -338,11 +347,11 @@ impl Scenario {
         steps.sort_by_key(|(at, ..)| *at);
         for (at, begins, event) in steps {
             let left = at.min(self.duration).since(cluster.now());
-            run.pass(&mut cluster, left)?;
-            if begins { run.begin(&mut cluster, event)? } else { run.end(&mut cluster, event)? }
+            run.pass(cluster, left)?;
+            if begins { run.begin(cluster, event)? } else { run.end(cluster, event)? }
         }
         let left = self.duration.since(cluster.now());
-        run.pass(&mut cluster, left)?;
+        run.pass(cluster, left)?;
         let bytes = cluster.bytes;
         let mut agreed = None;
         for second in 0..AGREE_WITHIN {
@@ -350,13 +359,13 @@ impl Scenario {
                 agreed = Some(Micros::seconds(second));
                 break;
             }
-            run.pass(&mut cluster, Micros::seconds(1))?;
+            run.pass(cluster, Micros::seconds(1))?;
         }
         let writes = self.events.iter().filter_map(|event| Some((event.at, event.write.as_ref()?)));
         let writes = writes.map(|(at, write)| cluster.spread(at, write.node, &write.key)).collect();
         let wrong_deaths = cluster.wrong_deaths.len();
         let Run { joined, ledger, rules, missed, .. } = run;
-        let broken = ledger.judge(&mut cluster, &rules, agreed.is_some())?;
+        let broken = ledger.judge(cluster, &rules, agreed.is_some())?;
         Ok(ScenarioResult {
             scenario: self.clone(),
             joined,
@@ -367,7 +376,7 @@ impl Scenario {
             bytes,
             broken,
             ids: cluster.nodes.iter().map(|node| node.id.clone()).collect(),
-            reports: cluster.reports,
+            reports: std::mem::take(&mut cluster.reports),
         })
     }
 

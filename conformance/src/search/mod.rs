@@ -18,8 +18,6 @@ use crate::implementation::{Adapter, AdapterError};
 const SEEDS: u64 = 4;
 /// The oracle checks the datagrams of every tenth schedule: that takes as long as the rest.
 const CHECKED: u64 = 10;
-/// How long a schedule is made smaller.
-const SHRINKING: Duration = Duration::from_secs(60);
 
 /// What to search, and for how long.
 #[derive(Debug, Clone)]
@@ -34,6 +32,8 @@ pub struct Search {
     pub schedules: u64,
     /// Schedules that run at the same time.
     pub jobs: usize,
+    /// How long the schedule of a finding is made smaller.
+    pub shrinking: Duration,
 }
 
 /// Why a schedule is a finding.
@@ -122,7 +122,8 @@ impl Search {
                     break;
                 }
                 drop(all);
-                let (scenario, what) = shrink(&mut *adapter, &mut tree, &fault, what);
+                let (scenario, what) =
+                    shrink(&mut *adapter, &mut tree, &fault, what, self.shrinking);
                 lock().finding = Some(Finding { number: number + 1, fault, scenario, what });
             }
             Ok(())
@@ -156,6 +157,7 @@ fn shrink(
     tree: &mut impl ValueTree<Value = Scenario>,
     fault: &Fault,
     what: String,
+    time: Duration,
 ) -> (Scenario, String) {
     let began = Instant::now();
     let mut fails = |scenario: &Scenario| {
@@ -164,7 +166,7 @@ fn shrink(
     };
     let (mut best, mut why) = (tree.current(), what);
     let mut is_simpler = tree.simplify();
-    while is_simpler && began.elapsed() < SHRINKING / 2 {
+    while is_simpler && began.elapsed() < time / 2 {
         is_simpler = match fails(&tree.current()) {
             Some(what) => {
                 (best, why) = (tree.current(), what);
@@ -176,7 +178,7 @@ fn shrink(
     // Then by steps that know what a schedule means, with other random numbers too.
     let mut steps = schedules::simpler(&best).into_iter();
     while let Some(smaller) = steps.next()
-        && began.elapsed() < SHRINKING
+        && began.elapsed() < time
     {
         let seeds = (0..SEEDS).map(|seed| if seed == 0 { smaller.seed } else { seed });
         let mut tries = seeds.map(|seed| Scenario { seed, ..smaller.clone() });

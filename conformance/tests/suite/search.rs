@@ -1,8 +1,9 @@
 //! The search for schedules that break a cluster.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use conformance::audit::Copy;
+use conformance::audit::{self, Base, Copy};
 use conformance::cluster::{Promise, Scenario};
 use conformance::implementation::adapter::in_process::RustInProcess;
 use conformance::implementation::build::checkout;
@@ -11,10 +12,31 @@ use conformance::oracle;
 use conformance::search::{Fault, Found, Search};
 use serde_json::{Value, json};
 
+use crate::assert_none;
+
+fn plan(schedules: u64) -> Search {
+    let (time, shrinking) = (Duration::from_secs(3_600), Duration::from_secs(60));
+    Search { mix: vec!["rust".to_owned()], seed: 1, time, schedules, jobs: 2, shrinking }
+}
+
 fn search(schedules: u64, adapter: fn() -> Box<dyn Adapter>) -> Found {
-    let time = Duration::from_secs(600);
-    let search = Search { mix: vec!["rust".to_owned()], seed: 1, time, schedules, jobs: 2 };
-    search.run(|| Ok(adapter())).expect("an adapter that works")
+    plan(schedules).run(|| Ok(adapter())).expect("an adapter that works")
+}
+
+fn planted() -> Vec<audit::Fault> {
+    let file = toml::from_str::<BTreeMap<String, _>>(include_str!("../../audit/planted.toml"));
+    file.expect("a collection of faults").remove("fault").expect("faults")
+}
+
+/// Counts the nodes that exist.
+#[derive(Default)]
+struct Counting(RustInProcess, i64);
+
+impl Adapter for Counting {
+    fn request(&mut self, body: Value) -> Result<Value, AdapterError> {
+        self.1 += i64::from(body["op"] == "create") - i64::from(body["op"] == "destroy");
+        self.0.request(body)
+    }
 }
 
 /// A node that does not receive SYNC messages.
@@ -37,6 +59,43 @@ fn no_schedule_breaks_a_promise_of_correct_nodes() {
     let found = search(40, || Box::new(RustInProcess::default()));
     assert!(found.finding.is_none(), "{:#?}", found.finding);
     assert_eq!((found.schedules, found.agreed.len()), (40, 40));
+}
+
+#[test]
+fn a_scenario_leaves_no_node_in_the_adapter() {
+    let scenario: Scenario = toml::from_str(
+        r#"
+        nodes = 4
+        duration = "10s"
+        events = [{ at = "2s", until = "3s", kill = [1] }, { at = "5s", pause = [2] }]"#,
+    )
+    .expect("a scenario");
+    let mut adapter = Counting::default();
+    scenario.run(&mut adapter).expect("an adapter that works");
+    assert_eq!(adapter.1, 0);
+}
+
+#[test]
+fn every_planted_fault_applies_to_the_python_node() {
+    let repository = checkout().expect("a checkout");
+    let faults = planted().into_iter();
+    let wrong = faults.filter_map(|fault| fault.apply(&repository, Base::Python).err());
+    assert_none("planted faults are out of date", &wrong.collect::<Vec<_>>());
+}
+
+#[test]
+#[ignore = "it takes minutes; the daily search runs it"]
+fn every_planted_fault_is_found_within_3000_schedules() {
+    let search = Search { shrinking: Duration::ZERO, ..plan(3_000) };
+    let mut missed = Vec::new();
+    for fault in planted() {
+        let node = Copy::new(&checkout().expect("a checkout"), Some(&fault)).expect("a node");
+        match search.run(|| node.implementation.adapter()).expect("its adapter").finding {
+            Some(found) => println!("{}: schedule {}: {}", fault.name, found.number, found.what),
+            None => missed.push(fault.name),
+        }
+    }
+    assert_none("planted faults are not found", &missed);
 }
 
 #[test]
@@ -119,15 +178,7 @@ fn a_node_that_keeps_an_old_clock_difference_loses_members_when_a_link_breaks() 
         events = [{ at = "10s", clock = { node = 0, by_ms = -60000 } }]"#,
     )
     .expect("a scenario");
-    let fault = toml::from_str(
-        r#"
-        name = "keeps the first clock difference"
-        breaks = "MGP1-LIV-011"
-        file = "members.py"
-        old = "None, probe_sent - answer.timestamp"
-        new = "None, member.clock or probe_sent - answer.timestamp""#,
-    )
-    .expect("a fault");
+    let fault = planted().into_iter().find(|it| it.name == "keeps the first clock difference");
     let broken = |fault| {
         let node = Copy::new(&checkout().expect("a checkout"), fault).expect("a node");
         let mut adapter = node.implementation.adapter().expect("its adapter");
@@ -135,5 +186,5 @@ fn a_node_that_keeps_an_old_clock_difference_loses_members_when_a_link_breaks() 
         result.broken.iter().map(|broken| broken.promise).collect::<Vec<_>>()
     };
     assert_eq!(broken(None), []);
-    assert_eq!(broken(Some(&fault)), [Promise::Detour]);
+    assert_eq!(broken(fault.as_ref()), [Promise::Detour]);
 }
