@@ -86,6 +86,8 @@ fn periodic_gossip(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     let (mut gaps, mut is_random) = (Vec::new(), false);
     // A busy machine changes the least and the greatest gap.
     let most_gaps = |gaps: &[u64]| (gaps[gaps.len() / 4], gaps[gaps.len() * 3 / 4]);
+    // It spreads the gaps of a node without jitter too, but makes none of them shorter.
+    let is_early = |gap: &u64| (interval * 85 / 100..interval * 98 / 100).contains(gap);
     for rounds in 1..=40 {
         // Members that are not silent get no other probes.
         peers.iter().for_each(|peer| peer.send("GOSSIP", json!({})));
@@ -98,7 +100,7 @@ fn periodic_gossip(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         // Few gaps can be alike by chance.
         if rounds >= 24 && is_random && gaps.len() >= 12 {
             let (least, most) = most_gaps(&gaps);
-            if most - least >= interval / 25 {
+            if most - least >= interval / 25 && gaps.iter().any(is_early) {
                 break;
             }
         }
@@ -110,7 +112,7 @@ fn periodic_gossip(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         return fail("MGP1-DIS-001", expected, actual);
     }
     let (least, most) = most_gaps(&gaps);
-    if !(interval / 25..=interval / 4).contains(&(most - least)) {
+    if !(interval / 25..=interval / 4).contains(&(most - least)) || !gaps.iter().any(is_early) {
         return fail("MGP1-DIS-001", expected, format!("most gaps are from {least} to {most} ms"));
     }
     match is_random {
@@ -259,10 +261,10 @@ fn broadcast_at_once(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     let mut delays = ["urgent-1", "urgent-2", "urgent-3"].map(|key| {
         let sent = wall_ms();
         writer.send_entries(json!({key: entry(json!(1), sent, "writer")}));
-        let broadcast = reader.wait_since(0, |message| message.entry(key).is_some());
+        let broadcast = reader.wait_since(0, |it| !it.is_probe() && it.entry(key).is_some());
         broadcast.map_or(wall_ms(), |message| message.sent()).saturating_sub(sent)
     });
-    // A periodic GOSSIP can be due by coincidence, but not twice.
+    // A busy machine can delay one of them.
     delays.sort_unstable();
     if delays[1] > limit {
         let expected = format!("a broadcast of each new entry within {limit} ms");

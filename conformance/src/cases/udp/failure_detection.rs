@@ -90,7 +90,9 @@ fn member_falls_silent(testbed: &Testbed<'_>, attempt: usize) -> Result<(), Verd
     let (interval, limit) = (node.timing.gossip_interval, node.timing.suspect_timeout);
     let watcher = testbed.member(&format!("watcher-{attempt}"), &node)?;
     let lost = testbed.member(&format!("lost-{attempt}"), &node)?;
-    // Its last sign of life comes between these two answers.
+    let gone = testbed.member(&format!("gone-{attempt}"), &node)?;
+    gone.stop_answering();
+    // The last sign of life of `lost` comes between these two answers.
     let joins = watcher.heartbeats()?.sent();
     testbed.join(&lost)?;
     lost.stop_answering();
@@ -99,8 +101,14 @@ fn member_falls_silent(testbed: &Testbed<'_>, attempt: usize) -> Result<(), Verd
     let (mark, first) = (watcher.mark(), lost.mark());
     // An old heartbeat, unless the node reads it as milliseconds.
     let old = json!({"heartbeats": {lost.address().to_string(): limit * 3 / 4}});
+    // States change in a tick, and half a `gossipInterval` is not yet a pause.
+    let (margin, mut asked) = (interval * 3 / 4, None);
     while wall_ms() < silent_since + latest(node.timing.failure_timeout, interval) + interval {
         watcher.send_probe("GOSSIP", old.clone());
+        // Probes are too far apart to show when a member is DEAD; the answer to this one does.
+        if asked.is_none() && since(wall_ms()) > node.timing.failure_timeout + margin {
+            asked = Some(gone.send_probe("GOSSIP", json!({})));
+        }
         std::thread::sleep(Duration::from_millis(interval / 10));
     }
     let mut answers = watcher.received_since(mark);
@@ -116,10 +124,18 @@ fn member_falls_silent(testbed: &Testbed<'_>, attempt: usize) -> Result<(), Verd
         let actual = format!("{} after {} ms", it.get("data/heartbeats"), since(it.sent()));
         return fail("MGP1-LIV-002", expected, actual);
     }
-    // States change in a tick, and half a `gossipInterval` is not yet a pause.
-    let latest = |limit| limit + interval * 3 / 4 + pauses(&watcher, silent_since, limit, interval);
+    let busy = || {
+        let missing = "an answer of the node in time, because the machine is busy";
+        Verdict::open(missing, "repeat the case while the machine is idle")
+    };
+    // A pause can explain a delay, but then a node that is too late would pass.
+    let is_late = |last: u64, limit: u64| match last.saturating_sub(limit + margin) {
+        0 => Ok(false),
+        late if late > pauses(&watcher, silent_since, limit, interval) => Ok(true),
+        _ => Err(busy()),
+    };
     let last = alive.last().map_or(0, |answer| since(answer.sent()));
-    if last > latest(limit) {
+    if is_late(last, limit)? {
         let expected = format!("no heartbeat of a member that has been silent for {limit} ms");
         return fail("MGP1-LIV-008", expected, format!("a heartbeat after {last} ms"));
     }
@@ -130,8 +146,7 @@ fn member_falls_silent(testbed: &Testbed<'_>, attempt: usize) -> Result<(), Verd
     }
     // Later, it is DEAD and tells nothing about SUSPECT members.
     if since(suspect) > node.timing.failure_timeout {
-        let missing = "an answer of the node in time, because the machine is busy";
-        return Err(Verdict::open(missing, "repeat the case while the machine is idle"));
+        return Err(busy());
     }
 
     let limit = node.timing.failure_timeout;
@@ -139,9 +154,15 @@ fn member_falls_silent(testbed: &Testbed<'_>, attempt: usize) -> Result<(), Verd
     let (gossips, pings): (Vec<_>, Vec<_>) =
         probes.iter().partition(|received| received.kind() == "GOSSIP");
     let last = gossips.last().map_or(0, |gossip| since(gossip.sent()));
-    if last > latest(limit) {
-        let expected = format!("DEAD after {limit} ms of silence (failureTimeout): no GOSSIPs");
-        return fail("MGP1-LIV-009", expected, format!("a GOSSIP after {last} ms"));
+    let expected = format!("DEAD after {limit} ms of silence (failureTimeout)");
+    if is_late(last, limit)? {
+        return fail("MGP1-LIV-009", expected, format!("a GOSSIP to it after {last} ms"));
+    }
+    let answer = asked.and_then(|id| gone.answer(&id).ok());
+    let answer = answer.filter(|answer| !answer.get("data/heartbeats").is_null());
+    let after = answer.map_or(0, |answer| since(answer.sent()));
+    if is_late(after, limit)? {
+        return fail("MGP1-LIV-009", expected, format!("heartbeats for it after {after} ms"));
     }
     let count = gossips.iter().filter(|gossip| gossip.sent() > suspect).count();
     // Perhaps it became silent that much earlier.

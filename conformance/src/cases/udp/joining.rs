@@ -102,6 +102,8 @@ fn no_members_left(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         ..NodeSettings::default()
     })?;
     testbed.join(&seed)?;
+    // Until the answer to a GOSSIP, it would probe its seed anyway (MGP1-LIV-014).
+    seed.wait_since(0, |received| received.is_probe() && received.kind() == "GOSSIP");
     let member = testbed.member("member", &node)?;
     seed.stop_answering();
     member.stop_answering();
@@ -137,13 +139,15 @@ fn no_members_left(testbed: &Testbed<'_>) -> Result<(), Verdict> {
                 return fail(requirement, expected, format!("{count} after all members were DEAD"));
             }
         }
-    }
-    let late = seed.probes_since(0).into_iter().filter(|probe| probe.sent() > removed);
-    let gaps = sorted_gaps(&late.collect::<Vec<_>>());
-    let gap = gaps.get(gaps.len() / 2).copied().unwrap_or_default();
-    if gap > 4 * interval {
-        let expected = format!("a PING to its seed every {interval} ms while no member answers");
-        return fail("MGP1-LIV-018", expected, format!("mostly {gap} ms apart"));
+        // Before the former member: a node that probes seldom may not choose that one in time.
+        let late = seed.probes_since(0).into_iter().filter(|probe| probe.sent() > removed);
+        let gaps = sorted_gaps(&late.collect::<Vec<_>>());
+        let gap = gaps.get(gaps.len().saturating_sub(1) / 2).copied().unwrap_or_default();
+        if gap > 4 * interval {
+            let expected =
+                format!("a PING to its seed every {interval} ms while no member answers");
+            return fail("MGP1-LIV-018", expected, format!("mostly {gap} ms apart"));
+        }
     }
     Ok(())
 }
