@@ -22,7 +22,7 @@ pub const FILE: &str = "conformance/audit/faults.toml";
 const CLEAR: usize = 5;
 
 /// A correct node that a fault changes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
 pub enum Base {
     /// `python-node`.
     Python,

@@ -25,6 +25,9 @@ pub(super) struct Audit {
     /// Try only that many of them, chosen at random
     #[arg(long, value_name = "N")]
     sample: Option<usize>,
+    /// Break only this node over UDP [default: both]
+    #[arg(long, value_enum)]
+    node: Option<Base>,
     /// Also test the Python node through its adapter, and in clusters what nothing else finds
     #[arg(long)]
     adapter: bool,
@@ -64,7 +67,7 @@ pub(super) fn main(audit: &Audit) -> Result<u8, String> {
     };
     let all = 0..faults.len();
     let mut runs = Vec::new();
-    for node in Base::ALL {
+    for node in audit.node.map_or(Base::ALL.to_vec(), |node| vec![node]) {
         let shows_it = |index: &usize| faults[*index].is_for(node) && is_visible(&faults[*index]);
         runs.extend(plan(Way::Udp(node), all.clone().filter(shows_it)));
     }
