@@ -30,6 +30,7 @@ if TYPE_CHECKING:
 PROFILES = ("core", "membership", "anti-entropy", "legacy", "sealed", "recovery", "networks", "leases")
 
 _FIELD = {wire_name(name): name for name in Parameters._fields}
+_encode_line = json.JSONEncoder(check_circular=False, separators=(",", ":")).encode
 
 
 class RequestError(Exception):
@@ -50,7 +51,7 @@ def serve(requests: BinaryIO, responses: BinaryIO) -> None:
             response: Object = {"id": None, "error": {"code": "bad-request", "message": f"not JSON: {why}"}}
         else:
             response = adapter.respond(request)
-        responses.write(json.dumps(response).encode() + b"\n")
+        responses.write(_encode_line(response).encode() + b"\n")
         responses.flush()
 
 
@@ -237,7 +238,7 @@ def _address(request: Object, name: str) -> str:
 def _now(request: Object) -> Now:
     clocks = _member(request, "now", dict)
     now = Now(clocks.get("wall"), clocks.get("mono"))
-    if not all(map(is_integer, now)):
+    if not (is_integer(now.wall) and is_integer(now.mono)):
         raise RequestError("bad-request", "`now` must have the integers `wall` and `mono`")
     return now
 

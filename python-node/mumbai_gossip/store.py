@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from functools import reduce
+from functools import lru_cache, reduce
 from hashlib import sha256
 from heapq import heapify, heappop, heappush
 from itertools import chain
@@ -172,7 +172,7 @@ class Store:
             for digit in HEX:
                 below = _range(prefix + digit)
                 if any(self._buckets[below]):
-                    found[digit] = reduce(xor, self._digests[below])
+                    found[digit] = reduce(xor, filter(None, self._digests[below]), 0)
         else:
             for entry in self.below(prefix):
                 digit = path(entry.key)[len(prefix)]
@@ -197,6 +197,8 @@ class Store:
         return [entry for entry in found if path(entry.key).startswith(prefix)]
 
 
+# Messages repeat recent entries many times.
+@lru_cache(maxsize=1024)
 def _bucket(key: str) -> int:
     # A reader can name a key that no entry can have. It is not found.
     return int.from_bytes(sha256(key.encode("utf-8", "surrogatepass")).digest()[:2], "big") >> 4
