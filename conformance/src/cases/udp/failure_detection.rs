@@ -12,6 +12,9 @@ use crate::spec::message::{wall_ms, with};
 use crate::udp::{Peer, Received, Testbed};
 use crate::verdict::Verdict;
 
+/// Of a case that tries again when a busy machine hides what it looks for.
+const LAST_ATTEMPT: usize = 4;
+
 pub(super) fn cases() -> Vec<Case> {
     vec![
         Case::udp(
@@ -76,13 +79,13 @@ pub(super) fn pauses(prober: &Peer, since: u64, limit: u64, gossip_interval: u64
 
 fn silent_member(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     // On a busy machine, the node may send nothing while the member is SUSPECT.
-    for attempt in 0..3 {
+    for attempt in 0..LAST_ATTEMPT {
         match member_falls_silent(testbed, attempt) {
             Err(Verdict::Inconclusive(_)) => {}
             seen => return seen,
         }
     }
-    member_falls_silent(testbed, 3)
+    member_falls_silent(testbed, LAST_ATTEMPT)
 }
 
 fn member_falls_silent(testbed: &Testbed<'_>, attempt: usize) -> Result<(), Verdict> {
@@ -91,12 +94,23 @@ fn member_falls_silent(testbed: &Testbed<'_>, attempt: usize) -> Result<(), Verd
     let watcher = testbed.member(&format!("watcher-{attempt}"), &node)?;
     let lost = testbed.member(&format!("lost-{attempt}"), &node)?;
     let gone = testbed.member(&format!("gone-{attempt}"), &node)?;
-    gone.stop_answering();
-    // The last sign of life of `lost` comes between these two answers.
-    let joins = watcher.heartbeats()?.sent();
+    let busy = || {
+        let missing = "an answer of the node in time, because the machine is busy";
+        Verdict::open(missing, "repeat the case while the machine is idle")
+    };
     testbed.join(&lost)?;
     lost.stop_answering();
-    let silent_since = watcher.heartbeats()?.sent();
+    gone.stop_answering();
+    // Their last signs of life come between two answers. If these are far apart, a late node passes.
+    let (mut joins, mut silent_since) = (0, watcher.heartbeats()?.sent());
+    for _ in 0..20 {
+        gone.send("GOSSIP", json!({}));
+        let answer = Some(lost.heartbeats()?).filter(|it| !it.get("data/heartbeats").is_null());
+        (joins, silent_since) = (silent_since, answer.ok_or_else(busy)?.sent());
+        if silent_since <= joins + interval / 10 {
+            break;
+        }
+    }
     let since = |time: u64| time.saturating_sub(silent_since);
     let (mark, first) = (watcher.mark(), lost.mark());
     // An old heartbeat, unless the node reads it as milliseconds.
@@ -124,10 +138,6 @@ fn member_falls_silent(testbed: &Testbed<'_>, attempt: usize) -> Result<(), Verd
         let actual = format!("{} after {} ms", it.get("data/heartbeats"), since(it.sent()));
         return fail("MGP1-LIV-002", expected, actual);
     }
-    let busy = || {
-        let missing = "an answer of the node in time, because the machine is busy";
-        Verdict::open(missing, "repeat the case while the machine is idle")
-    };
     // A pause can explain a delay, but then a node that is too late would pass.
     let is_late = |last: u64, limit: u64| match last.saturating_sub(limit + margin) {
         0 => Ok(false),
@@ -140,7 +150,7 @@ fn member_falls_silent(testbed: &Testbed<'_>, attempt: usize) -> Result<(), Verd
         return fail("MGP1-LIV-008", expected, format!("a heartbeat after {last} ms"));
     }
     let suspect = silent.first().map_or(u64::MAX, Received::sent);
-    if suspect < joins + limit {
+    if suspect + interval / 10 < joins + limit {
         let expected = format!("a heartbeat of a member until it has been silent for {limit} ms");
         return fail("MGP1-LIV-011", expected, format!("no heartbeat after {} ms", since(suspect)));
     }
@@ -159,10 +169,16 @@ fn member_falls_silent(testbed: &Testbed<'_>, attempt: usize) -> Result<(), Verd
         return fail("MGP1-LIV-009", expected, format!("a GOSSIP to it after {last} ms"));
     }
     let answer = asked.and_then(|id| gone.answer(&id).ok());
-    let answer = answer.filter(|answer| !answer.get("data/heartbeats").is_null());
-    let after = answer.map_or(0, |answer| since(answer.sent()));
-    if is_late(after, limit)? {
+    let after = answer.as_ref().map_or(0, |answer| since(answer.sent()));
+    if answer.is_some_and(|it| !it.get("data/heartbeats").is_null()) && is_late(after, limit)? {
         return fail("MGP1-LIV-009", expected, format!("heartbeats for it after {after} ms"));
+    }
+    // These answers would be the same from a node that is an interval too late.
+    let is_vague = since(suspect) >= node.timing.suspect_timeout + interval
+        || after >= limit + interval
+        || silent_since > joins + interval / 4;
+    if is_vague && attempt < LAST_ATTEMPT {
+        return Err(busy());
     }
     let count = gossips.iter().filter(|gossip| gossip.sent() > suspect).count();
     // Perhaps it became silent that much earlier.
