@@ -70,7 +70,6 @@ impl Jdk {
         let mut words = vec![
             self.java().display().to_string(),
             "-XX:TieredStopAtLevel=1".to_owned(),
-            "-XX:CompileThresholdScaling=10".to_owned(),
             "-XX:+UseSerialGC".to_owned(),
             "-XX:-UsePerfData".to_owned(),
             "-Xshare:auto".to_owned(),
