@@ -78,7 +78,19 @@ fn gossips_since(peers: &[Peer], time: u64) -> (Vec<&Peer>, Vec<Received>) {
 }
 
 fn periodic_gossip(testbed: &Testbed<'_>) -> Result<(), Verdict> {
-    let node = testbed.start_node(NodeSettings::default())?;
+    // A busy machine spreads the gaps of a node without jitter too, but seldom shortens one. A
+    // coarse timer hides short gaps, unless the interval is longer.
+    let slower = NodeSettings { gossip_interval_ms: 300, ..NodeSettings::default() };
+    if has_short_gaps(testbed, NodeSettings::default())? || has_short_gaps(testbed, slower)? {
+        return Ok(());
+    }
+    let expected = "gaps between GOSSIPs that are up to 10 % shorter than `gossipInterval`, too";
+    fail("MGP1-DIS-001", expected, "none in 40 rounds")
+}
+
+/// Checks the periodic GOSSIPs of a new node. Returns whether one of them came early.
+fn has_short_gaps(testbed: &Testbed<'_>, settings: NodeSettings) -> Result<bool, Verdict> {
+    let node = testbed.start_node(settings)?;
     let interval = node.timing.gossip_interval;
     let peers = ["first", "second", "third", "fourth"].map(|id| testbed.member(id, &node));
     let peers = peers.into_iter().collect::<Result<Vec<_>, _>>()?;
@@ -86,7 +98,6 @@ fn periodic_gossip(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     let (mut gaps, mut is_random) = (Vec::new(), false);
     // A busy machine changes the least and the greatest gap.
     let most_gaps = |gaps: &[u64]| (gaps[gaps.len() / 4], gaps[gaps.len() * 3 / 4]);
-    // It spreads the gaps of a node without jitter too, but makes none of them shorter.
     let is_early = |gap: &u64| (interval * 85 / 100..interval * 98 / 100).contains(gap);
     for rounds in 1..=40 {
         // Members that are not silent get no other probes.
@@ -112,11 +123,11 @@ fn periodic_gossip(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         return fail("MGP1-DIS-001", expected, actual);
     }
     let (least, most) = most_gaps(&gaps);
-    if !(interval / 25..=interval / 4).contains(&(most - least)) || !gaps.iter().any(is_early) {
+    if !(interval / 25..=interval / 4).contains(&(most - least)) {
         return fail("MGP1-DIS-001", expected, format!("most gaps are from {least} to {most} ms"));
     }
     match is_random {
-        true => Ok(()),
+        true => Ok(gaps.iter().any(is_early)),
         false => fail("MGP1-DIS-001", expected, "the members in turn, or always the same one"),
     }
 }
@@ -261,7 +272,8 @@ fn broadcast_at_once(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     let mut delays = ["urgent-1", "urgent-2", "urgent-3"].map(|key| {
         let sent = wall_ms();
         writer.send_entries(json!({key: entry(json!(1), sent, "writer")}));
-        let broadcast = reader.wait_since(0, |it| !it.is_probe() && it.entry(key).is_some());
+        let broadcast =
+            reader.wait_since(0, |gossip| !gossip.is_probe() && gossip.entry(key).is_some());
         broadcast.map_or(wall_ms(), |message| message.sent()).saturating_sub(sent)
     });
     // A busy machine can delay one of them.

@@ -98,6 +98,7 @@ fn member_falls_silent(testbed: &Testbed<'_>, attempt: usize) -> Result<(), Verd
         let missing = "an answer of the node in time, because the machine is busy";
         Verdict::open(missing, "repeat the case while the machine is idle")
     };
+    let is_for_a_member = |answer: &Received| !answer.get("data/heartbeats").is_null();
     testbed.join(&lost)?;
     lost.stop_answering();
     gone.stop_answering();
@@ -105,7 +106,7 @@ fn member_falls_silent(testbed: &Testbed<'_>, attempt: usize) -> Result<(), Verd
     let (mut joins, mut silent_since) = (0, watcher.heartbeats()?.sent());
     for _ in 0..20 {
         gone.send("GOSSIP", json!({}));
-        let answer = Some(lost.heartbeats()?).filter(|it| !it.get("data/heartbeats").is_null());
+        let answer = Some(lost.heartbeats()?).filter(is_for_a_member);
         (joins, silent_since) = (silent_since, answer.ok_or_else(busy)?.sent());
         if silent_since <= joins + interval / 10 {
             break;
@@ -126,7 +127,7 @@ fn member_falls_silent(testbed: &Testbed<'_>, attempt: usize) -> Result<(), Verd
         std::thread::sleep(Duration::from_millis(interval / 10));
     }
     let mut answers = watcher.received_since(mark);
-    answers.retain(|answer| answer.kind() == "PONG" && !answer.get("data/heartbeats").is_null());
+    answers.retain(|answer| answer.kind() == "PONG" && is_for_a_member(answer));
     let age = |received: &Received| received.heartbeat(lost.address());
     let (alive, silent): (Vec<_>, Vec<_>) =
         answers.into_iter().partition(|received| age(received).is_some());
@@ -149,7 +150,7 @@ fn member_falls_silent(testbed: &Testbed<'_>, attempt: usize) -> Result<(), Verd
         let expected = format!("no heartbeat of a member that has been silent for {limit} ms");
         return fail("MGP1-LIV-008", expected, format!("a heartbeat after {last} ms"));
     }
-    let suspect = silent.first().map_or(u64::MAX, Received::sent);
+    let suspect = silent.first().map(Received::sent).ok_or_else(busy)?;
     if suspect + interval / 10 < joins + limit {
         let expected = format!("a heartbeat of a member until it has been silent for {limit} ms");
         return fail("MGP1-LIV-011", expected, format!("no heartbeat after {} ms", since(suspect)));
@@ -169,8 +170,8 @@ fn member_falls_silent(testbed: &Testbed<'_>, attempt: usize) -> Result<(), Verd
         return fail("MGP1-LIV-009", expected, format!("a GOSSIP to it after {last} ms"));
     }
     let answer = asked.and_then(|id| gone.answer(&id).ok());
-    let after = answer.as_ref().map_or(0, |answer| since(answer.sent()));
-    if answer.is_some_and(|it| !it.get("data/heartbeats").is_null()) && is_late(after, limit)? {
+    let after = answer.as_ref().map_or(u64::MAX, |answer| since(answer.sent()));
+    if answer.as_ref().is_some_and(is_for_a_member) && is_late(after, limit)? {
         return fail("MGP1-LIV-009", expected, format!("heartbeats for it after {after} ms"));
     }
     // These answers would be the same from a node that is an interval too late.

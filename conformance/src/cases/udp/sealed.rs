@@ -360,13 +360,14 @@ fn flood(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     let node = testbed.start_node(with_keys(&[0, 1]))?;
     let (peer, other) = (testbed.member("flood-1", &node)?, testbed.member("flood-2", &node)?);
     let attacker = testbed.silent_peer("attacker", node.address)?;
+    let pacer = testbed.member("flood-3", &node)?;
     let mut datagram = seal(&own_key(0), &vec![b'x'; 1_300]);
     for count in 0..DATAGRAMS {
         datagram[11..19].copy_from_slice(&count.to_be_bytes());
         attacker.send_unsealed(&datagram);
         if count % 40 == 0 {
             // No faster than it reads: a full socket would drop the answers of the members.
-            peer.probe("PING", json!({}))?;
+            pacer.probe("PING", json!({}))?;
             std::thread::sleep(Duration::from_millis(node.timing.gossip_interval.min(600) / 10));
         }
         if count % 1_000 == 999 && !(peer.sees_alive(&other)? && other.sees_alive(&peer)?) {
