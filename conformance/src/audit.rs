@@ -69,7 +69,7 @@ pub struct Fault {
     pub go: Option<Replacement>,
     /// Why no case can find this fault.
     pub survives: Option<String>,
-    /// Why no datagram shows it.
+    /// Why no case over UDP can show it.
     pub udp: Option<String>,
 }
 

@@ -26,7 +26,7 @@ pub(super) struct Audit {
     #[arg(long, value_name = "N")]
     sample: Option<usize>,
     /// Break only this node over UDP [default: both]
-    #[arg(long, value_enum)]
+    #[arg(long, value_enum, conflicts_with = "adapter")]
     node: Option<Base>,
     /// Also test the Python node through its adapter, and in clusters what nothing else finds
     #[arg(long)]
@@ -91,14 +91,16 @@ pub(super) fn main(audit: &Audit) -> Result<u8, String> {
 }
 
 impl Audit {
-    fn select(&self, all: Vec<Fault>) -> Result<Vec<Fault>, String> {
+    fn select(&self, mut all: Vec<Fault>) -> Result<Vec<Fault>, String> {
+        all.retain(|fault| self.node.is_none_or(|node| fault.is_for(node)));
         let is_one = |pattern: &String, fault: &Fault| {
             matches(pattern, &fault.name) || matches(pattern, &fault.breaks)
         };
         if let Some(pattern) =
             self.faults.iter().find(|pattern| !all.iter().any(|fault| is_one(pattern, fault)))
         {
-            return Err(format!("--fault '{pattern}' matches no fault of {}", audit::FILE));
+            let node = if self.node.is_some() { " for this --node" } else { "" };
+            return Err(format!("--fault '{pattern}' matches no fault of {}{node}", audit::FILE));
         }
         let is_wanted = |fault: &Fault| {
             self.faults.is_empty() || self.faults.iter().any(|pattern| is_one(pattern, fault))
@@ -120,7 +122,7 @@ fn plan(way: Way, faults: impl Iterator<Item = usize>) -> Vec<Run> {
     runs
 }
 
-/// Whether a datagram can show it.
+/// Whether a case over UDP can show it.
 fn is_visible(fault: &Fault) -> bool {
     fault.udp.is_none() && fault.survives.is_none()
 }
@@ -205,7 +207,7 @@ fn render(faults: &[Fault], findings: &Findings) -> String {
     }
     let hidden = faults.iter().filter(|fault| !is_visible(fault)).count();
     if hidden > 0 && !findings.contains_key(&(Way::Adapter, None)) {
-        let _ = writeln!(summary, "{hidden} faults show in no datagram; --adapter tries them too");
+        let _ = writeln!(summary, "{hidden} faults need an adapter; --adapter tries them too");
     }
     let problems: String =
         problems(faults, findings).iter().map(|problem| format!("{problem}\n")).collect();
