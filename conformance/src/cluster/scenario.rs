@@ -324,11 +324,9 @@ impl Scenario {
             last.id.clone_from(&first.id);
         }
         let result = self.play(&mut cluster);
-        // A search would fill the memory of the adapter. One that broke has lost its nodes.
-        if !matches!(result, Err(Stop::Adapter(_))) {
-            (0..self.nodes).try_for_each(|node| cluster.kill(node))?;
-        }
-        result
+        // A search would fill the memory of the adapter. An error here must not hide a finding.
+        let ended = (0..self.nodes).try_for_each(|node| cluster.kill(node));
+        result.and_then(|result| if result.holds() { ended.map(|()| result) } else { Ok(result) })
     }
 
     fn play(&self, cluster: &mut Cluster<'_>) -> Result<ScenarioResult, Stop> {

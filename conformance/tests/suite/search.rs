@@ -88,11 +88,21 @@ fn every_planted_fault_applies_to_the_python_node() {
 fn every_planted_fault_is_found_within_3000_schedules() {
     let search = Search { shrinking: Duration::ZERO, ..plan(3_000) };
     let mut missed = Vec::new();
-    for fault in planted() {
-        let node = Copy::new(&checkout().expect("a checkout"), Some(&fault)).expect("a node");
-        match search.run(|| node.implementation.adapter()).expect("its adapter").finding {
-            Some(found) => println!("{}: schedule {}: {}", fault.name, found.number, found.what),
-            None => missed.push(fault.name),
+    let copy = |fault| Copy::new(&checkout().expect("a checkout"), fault).expect("a node");
+    let (correct, faults) = (copy(None), planted());
+    let mut correct = correct.implementation.adapter().expect("its adapter");
+    for fault in &faults {
+        let node = copy(Some(fault));
+        let found = search.run(|| node.implementation.adapter()).expect("its adapter");
+        let Some(found) = found.finding else {
+            missed.push(fault.name.clone());
+            continue;
+        };
+        println!("{}: schedule {}: {}", fault.name, found.number, found.what);
+        // The fault is the cause only if the same schedule breaks nothing without it.
+        for is_checked in [true, false] {
+            let result = found.scenario.run_with(&mut *correct, is_checked);
+            assert_eq!(result.expect("a correct node").broken, []);
         }
     }
     assert_none("planted faults are not found", &missed);
@@ -178,7 +188,8 @@ fn a_node_that_keeps_an_old_clock_difference_loses_members_when_a_link_breaks() 
         events = [{ at = "10s", clock = { node = 0, by_ms = -60000 } }]"#,
     )
     .expect("a scenario");
-    let fault = planted().into_iter().find(|it| it.name == "keeps the first clock difference");
+    let fault =
+        planted().into_iter().find(|fault| fault.name == "keeps the first clock difference");
     let broken = |fault| {
         let node = Copy::new(&checkout().expect("a checkout"), fault).expect("a node");
         let mut adapter = node.implementation.adapter().expect("its adapter");
