@@ -71,7 +71,6 @@ impl Jdk {
             self.java().display().to_string(),
             "-XX:TieredStopAtLevel=1".to_owned(),
             "-XX:+UseSerialGC".to_owned(),
-            "-XX:-UsePerfData".to_owned(),
             "-Xshare:auto".to_owned(),
         ];
         if let Some(archive) = archive {
