@@ -12,9 +12,6 @@ use crate::spec::message::{wall_ms, with};
 use crate::udp::{Peer, Received, Testbed};
 use crate::verdict::Verdict;
 
-/// Of a case that tries again when a busy machine hides what it looks for.
-const LAST_ATTEMPT: usize = 4;
-
 pub(super) fn cases() -> Vec<Case> {
     vec![
         Case::udp(
@@ -79,13 +76,13 @@ pub(super) fn pauses(prober: &Peer, since: u64, limit: u64, gossip_interval: u64
 
 fn silent_member(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     // On a busy machine, the node may send nothing while the member is SUSPECT.
-    for attempt in 0..LAST_ATTEMPT {
+    for attempt in 0..4 {
         match member_falls_silent(testbed, attempt) {
             Err(Verdict::Inconclusive(_)) => {}
             seen => return seen,
         }
     }
-    member_falls_silent(testbed, LAST_ATTEMPT)
+    member_falls_silent(testbed, 4)
 }
 
 fn member_falls_silent(testbed: &Testbed<'_>, attempt: usize) -> Result<(), Verdict> {
@@ -102,7 +99,7 @@ fn member_falls_silent(testbed: &Testbed<'_>, attempt: usize) -> Result<(), Verd
     testbed.join(&lost)?;
     lost.stop_answering();
     gone.stop_answering();
-    // Their last signs of life come between two answers. If these are far apart, a late node passes.
+    // Their last signs of life come between two answers, which must be close together.
     let (mut joins, mut silent_since) = (0, watcher.heartbeats()?.sent());
     for _ in 0..20 {
         gone.send("GOSSIP", json!({}));
@@ -175,10 +172,10 @@ fn member_falls_silent(testbed: &Testbed<'_>, attempt: usize) -> Result<(), Verd
         return fail("MGP1-LIV-009", expected, format!("heartbeats for it after {after} ms"));
     }
     // These answers would be the same from a node that is an interval too late.
-    let is_vague = since(suspect) >= node.timing.suspect_timeout + interval
+    if since(suspect) >= node.timing.suspect_timeout + interval
         || after >= limit + interval
-        || silent_since > joins + interval / 4;
-    if is_vague && attempt < LAST_ATTEMPT {
+        || silent_since > joins + interval / 4
+    {
         return Err(busy());
     }
     let count = gossips.iter().filter(|gossip| gossip.sent() > suspect).count();

@@ -142,7 +142,7 @@ fn no_members_left(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         // Before the former member: a node that probes seldom may not choose that one in time.
         let late = seed.probes_since(0).into_iter().filter(|probe| probe.sent() > removed);
         let gaps = sorted_gaps(&late.collect::<Vec<_>>());
-        let gap = gaps.get(gaps.len().saturating_sub(1) / 2).copied().unwrap_or_default();
+        let gap = gaps.get(gaps.len() / 2).copied().unwrap_or_default();
         if gap > 4 * interval {
             let expected =
                 format!("a PING to its seed every {interval} ms while no member answers");

@@ -356,7 +356,7 @@ fn forged_datagrams(testbed: &Testbed<'_>) -> Result<(), Verdict> {
 }
 
 fn flood(testbed: &Testbed<'_>) -> Result<(), Verdict> {
-    const DATAGRAMS: usize = 5_000;
+    const DATAGRAMS: usize = 20_000;
     let node = testbed.start_node(with_keys(&[0, 1]))?;
     let (peer, other) = (testbed.member("flood-1", &node)?, testbed.member("flood-2", &node)?);
     let attacker = testbed.silent_peer("attacker", node.address)?;
@@ -368,7 +368,7 @@ fn flood(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         if count % 40 == 0 {
             // No faster than it reads: a full socket would drop the answers of the members.
             pacer.probe("PING", json!({}))?;
-            std::thread::sleep(Duration::from_millis(node.timing.gossip_interval.min(600) / 10));
+            std::thread::sleep(Duration::from_millis(node.timing.gossip_interval.min(600) / 25));
         }
         if count % 1_000 == 999 && !(peer.sees_alive(&other)? && other.sees_alive(&peer)?) {
             let expected = "all members to stay ALIVE in a flood of datagrams with wrong tags";
