@@ -293,6 +293,10 @@ class Members:
         """The addresses of all ALIVE members, beginning with that of the oldest process."""
         return sorted(self.alive(), key=lambda address: self._members[address].updated)
 
+    def all_started_after(self, updated: int) -> bool:
+        """Whether the process of each ALIVE member is younger than one with this `updated`."""
+        return all(self._members[address].updated > updated for address in self.alive())
+
     def is_live(self, address: str) -> bool:
         """Whether this is the address of a live member."""
         member = self._members.get(address)

@@ -41,7 +41,7 @@ class Sync:
         self._differs_from = 0
 
     def prefer(self, member: str, mono: int) -> None:
-        """Makes a member that was SUSPECT or DEAD one of the next partners."""
+        """Makes a member that may have more entries one of the next partners."""
         if len(self._preferred) < _MOST_PREFERRED and member not in self._preferred:
             self._preferred.append(member)
         self._next_exchange = min(self._next_exchange, mono + self._limits.gossip_interval // 2)

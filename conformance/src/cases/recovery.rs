@@ -132,6 +132,12 @@ pub(super) fn cases() -> Vec<Case> {
             "reports that it is synchronized without entries, if its partner has a slow clock too",
             "two-slow-clocks"
         ),
+        scenarios!(
+            "MGP1-REC-014/last-holder",
+            &[],
+            "loses the entries of the one member that was away while all others restarted",
+            "last-holder"
+        ),
     ];
     cases.push(Case::adapter(
         "MGP1-REC-004/least-path",

@@ -275,10 +275,16 @@ impl Ledger {
             let own_wall = wall.saturating_add_signed(cluster.nodes()[node].clock);
             let latest = (own_wall + parameters::default("maxFutureSkew")).max(wall + MARGIN);
             let is_ahead = |entry: &Entry| entry.timestamp > latest;
+            // A member that has deleted a key has nothing to send once its tombstone has expired.
+            let is_forgotten = |key: &str| {
+                let last = self.writes.iter().rfind(|write| write.key == key);
+                last.is_some_and(|last| last.entry.deleted && rules.may_expire(&last.entry, wall))
+            };
             let lacks = |(key, entry): &(&String, &Entry)| {
                 !held.get(*key).is_some_and(|held| has(held, entry, key))
                     && !rules.may_expire(entry, wall)
                     && !is_ahead(entry)
+                    && !is_forgotten(key)
                     && !self.writes.iter().any(|write| write.key == **key && is_ahead(&write.entry))
             };
             if let Some((key, _)) = baseline.iter().find(lacks) {

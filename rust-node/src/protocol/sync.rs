@@ -64,7 +64,11 @@ impl Sync {
         }
     }
 
-    /// A member is back that was SUSPECT or DEAD: one of the next exchanges is with it.
+    pub(super) fn is_running(&self) -> bool {
+        self.exchange.is_some()
+    }
+
+    /// A member may have more entries: one of the next exchanges is with it.
     pub(super) fn prefer(&mut self, member: SocketAddr, now: u64) {
         if self.preferred.len() < MAX_PREFERRED && !self.preferred.contains(&member) {
             self.preferred.push_back(member);

@@ -186,10 +186,7 @@ public final class Machine {
                 throw new RefusedException(Reason.PONG_UNSOLICITED);
             }
             if (message.address().equals(source)) {
-                Member known = members.get(source);
-                if (known != null && known.state() != State.ALIVE) {
-                    sync.prefer(source, now.mono());
-                }
+                sync.answered(message, now.mono());
                 members.answered(message, probe.sent(), now);
                 checkRoom(message);
                 probes.answered(message, now.mono());

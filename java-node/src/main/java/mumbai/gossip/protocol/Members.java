@@ -288,6 +288,11 @@ final class Members {
         return alive(avoid).stream().min(Comparator.comparingLong(Member::updated)).orElse(null);
     }
 
+    /** Whether this node and each ALIVE member have an {@code updated} after that time. */
+    boolean allStartedAfter(long time) {
+        return updated > time && live().stream().allMatch(member -> member.state() != State.ALIVE || member.updated() > time);
+    }
+
     private List<Member> alive(String avoid) {
         List<Member> alive = live().stream().filter(member -> member.state() == State.ALIVE).toList();
         List<Member> others = alive.stream().filter(member -> !member.address.equals(avoid)).toList();
