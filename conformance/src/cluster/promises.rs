@@ -486,9 +486,9 @@ impl Ledger {
                 self.writes.iter().filter(|accepted| accepted.node != node && accepted.key == key);
             let is_replaced =
                 others.clone().any(|accepted| covers(&accepted.entry, &write.entry, key));
-            // A node that was away renews its own registration, over this one.
+            // A node that was away renews its own registration over this one, and may end then.
             let is_renewed = rules.has_absences
-                && now.is_some_and(|now| {
+                && now.into_iter().chain(self.renewals.get(key)).any(|now| {
                     others.clone().any(|Accepted { entry, .. }| {
                         let age = now.timestamp.saturating_sub(entry.timestamp);
                         entry.registered
