@@ -69,40 +69,58 @@ fn ecmascript_number(number: &Number) -> String {
 impl Form {
     /// The text of a value.
     pub fn text(&self, value: &Value) -> String {
-        match value {
-            Value::Null | Value::Bool(_) => value.to_string(),
-            Value::Number(number) => (self.number)(number),
-            Value::String(string) => self.string(string),
-            Value::Array(elements) => {
-                let elements: Vec<String> =
-                    elements.iter().map(|element| self.text(element)).collect();
-                format!("[{}]", elements.join(","))
-            }
-            Value::Object(members) => {
-                let mut members: Vec<(&String, &Value)> = members.iter().collect();
-                members.sort_by(|(a, _), (b, _)| (self.order)(a, b));
-                let members = members.into_iter().map(|(name, value)| self.member(name, value));
-                format!("{{{}}}", members.collect::<Vec<_>>().join(","))
-            }
-        }
+        let mut text = String::with_capacity(128);
+        self.write(value, &mut text);
+        text
     }
 
     /// The text of a name with its value.
     pub fn member(&self, name: &str, value: &Value) -> String {
-        format!("{}:{}", self.string(name), self.text(value))
+        let mut text = String::with_capacity(128);
+        self.write_member(name, value, &mut text);
+        text
     }
 
-    fn string(&self, string: &str) -> String {
-        // `serde_json` escapes what JSON demands, in the form of RFC 8785.
-        let text = serde_json::to_string(string).unwrap_or_default();
-        if !text.chars().any(self.is_escaped) {
-            return text;
+    fn write(&self, value: &Value, text: &mut String) {
+        match value {
+            Value::Null | Value::Bool(_) => *text += &value.to_string(),
+            Value::Number(number) => *text += &(self.number)(number),
+            Value::String(string) => self.write_string(string, text),
+            Value::Array(elements) => {
+                text.push('[');
+                for (place, element) in elements.iter().enumerate() {
+                    text.extend((place > 0).then_some(','));
+                    self.write(element, text);
+                }
+                text.push(']');
+            }
+            Value::Object(members) => {
+                let mut members: Vec<(&String, &Value)> = members.iter().collect();
+                members.sort_by(|(a, _), (b, _)| (self.order)(a, b));
+                text.push('{');
+                for (place, (name, value)) in members.into_iter().enumerate() {
+                    text.extend((place > 0).then_some(','));
+                    self.write_member(name, value, text);
+                }
+                text.push('}');
+            }
         }
-        let write = |character: char| match (self.is_escaped)(character) {
-            true => character.encode_utf16(&mut [0; 2]).iter().map(escape).collect(),
-            false => character.to_string(),
-        };
-        text.chars().map(write).collect()
+    }
+
+    fn write_member(&self, name: &str, value: &Value, text: &mut String) {
+        self.write_string(name, text);
+        text.push(':');
+        self.write(value, text);
+    }
+
+    fn write_string(&self, string: &str, text: &mut String) {
+        // `serde_json` escapes what JSON demands, in the form of RFC 8785.
+        for character in serde_json::to_string(string).unwrap_or_default().chars() {
+            match (self.is_escaped)(character) {
+                true => text.extend(character.encode_utf16(&mut [0; 2]).iter().map(escape)),
+                false => text.push(character),
+            }
+        }
     }
 }
 

@@ -19,24 +19,28 @@ const MAX_KEYS: usize = 8;
 
 /// A cluster key. Its `Debug` text does not contain it.
 #[derive(Debug, Clone)]
-pub struct Key(hmac::Key);
+pub struct Key {
+    secret: hmac::Key,
+    id: [u8; 4],
+}
 
 impl Key {
     /// The key with these bytes.
     pub fn new(bytes: &[u8; 32]) -> Self {
-        Self(hmac::Key::new(HMAC_SHA256, bytes))
+        let key = Self { secret: hmac::Key::new(HMAC_SHA256, bytes), id: [0; 4] };
+        Self { id: key.hash(&[&[0]])[..4].try_into().expect("4 bytes"), ..key }
     }
 
     /// H(x) of chapter 15, over the parts of x.
     fn hash(&self, parts: &[&[u8]]) -> [u8; 32] {
-        let mut context = hmac::Context::with_key(&self.0);
+        let mut context = hmac::Context::with_key(&self.secret);
         parts.iter().for_each(|part| context.update(part));
         context.sign().as_ref().try_into().expect("HMAC-SHA-256 has 32 bytes")
     }
 
     /// The key id.
     pub fn id(&self) -> [u8; 4] {
-        self.hash(&[&[0]])[..4].try_into().expect("4 bytes")
+        self.id
     }
 
     fn salt(&self, time: &[u8], frame: &[u8]) -> [u8; 10] {

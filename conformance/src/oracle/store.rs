@@ -39,10 +39,19 @@ impl Entry {
         if entry.deleted && (!entry.value.is_null() || entry.registered) {
             return Err("entry.tombstone");
         }
-        if entry.canonical(key).len() > MAX_ENTRY_SIZE {
+        if entry.may_be_long(key) && entry.canonical(key).len() > MAX_ENTRY_SIZE {
             return Err("entry.size");
         }
         Ok(entry)
+    }
+
+    /// Most entries are far below the limit, and their canonical form would take much of a run.
+    fn may_be_long(&self, key: &str) -> bool {
+        let text = self.value.as_str().unwrap_or_default();
+        // A byte takes at most six, and all other parts of an entry fewer than 200.
+        self.value.is_array()
+            || self.value.is_object()
+            || 6 * (key.len() + text.len()) + 200 > MAX_ENTRY_SIZE
     }
 
     /// Reads an entry that a node holds, without the checks of a receiver.

@@ -184,7 +184,7 @@ impl Watch {
         }
         let prefix = data["prefix"].as_str().unwrap_or_default();
         let mut keys = data["localData"].as_object().into_iter().flat_map(|entries| entries.keys());
-        if let Some(key) = keys.find(|key| !path(key).starts_with(prefix)) {
+        if let Some(key) = keys.find(|key| !prefix.is_empty() && !path(key).starts_with(prefix)) {
             let expected = format!("entries below {prefix:?}");
             return Err(Breach::new("MGP1-SYN-003", expected, format!("the key {key:?}")));
         }
