@@ -17,6 +17,8 @@ HEX = "0123456789abcdef"
 # Entries lie in buckets by the first three digits of their paths.
 _DIGITS = 3
 _BUCKETS = 16**_DIGITS
+_UNUSED: dict[str, Entry] = {}
+"""Stands for each bucket that never had an entry."""
 
 
 def path(key: str) -> str:
@@ -31,8 +33,10 @@ class Store:
         """`report` gets the old and the new entry of each change."""
         self._limits = limits
         self._report = report
-        self._buckets: list[dict[str, Entry]] = [{} for _ in range(_BUCKETS)]
+        self._buckets = [_UNUSED] * _BUCKETS
         self._digests = [0] * _BUCKETS
+        self._top: dict[str, str] | None = None
+        """The digests of the empty prefix, until an entry changes: each exchange needs them."""
         self._count = 0
         self._latest = 0
         """The greatest timestamp, or more."""
@@ -118,6 +122,9 @@ class Store:
         held = self._buckets[number].get(entry.key)
         if held is not None:
             self._uncount(held, number)
+        elif self._buckets[number] is _UNUSED:
+            self._buckets[number] = {}
+        self._top = None
         # Replaced in one step, because other threads read without a lock.
         self._buckets[number][entry.key] = entry
         self._digests[number] ^= entry.digest
@@ -153,6 +160,7 @@ class Store:
 
     def _uncount(self, entry: Entry, number: int) -> None:
         self._digests[number] ^= entry.digest
+        self._top = None
         self._count -= not entry.deleted
         self._tombstones.discard(entry)
         self._registrations.discard(entry)
@@ -167,6 +175,13 @@ class Store:
 
     def digests(self, prefix: str) -> dict[str, str]:
         """The digests of all prefixes with entries that are one digit longer, by this digit."""
+        if prefix:
+            return self._find_digests(prefix)
+        if self._top is None:
+            self._top = self._find_digests("")
+        return dict(self._top)
+
+    def _find_digests(self, prefix: str) -> dict[str, str]:
         found = {}
         if len(prefix) < _DIGITS:
             for digit in HEX:
