@@ -96,8 +96,13 @@ public final class CanonicalJson {
     }
 
     private void string(String text) {
-        out.append('"');
-        for (int i = 0; i < text.length(); i++) {
+        // Most texts need no escape, and are copied at once.
+        int plain = 0;
+        while (plain < text.length() && isPlain(text.charAt(plain))) {
+            plain++;
+        }
+        out.append('"').append(text.substring(0, plain));
+        for (int i = plain; i < text.length(); i++) {
             char c = text.charAt(i);
             int escape = c > '\\' ? -1 : ESCAPED.indexOf(c);
             if (escape >= 0) {
@@ -111,6 +116,10 @@ public final class CanonicalJson {
             }
         }
         out.append('"');
+    }
+
+    private static boolean isPlain(char c) {
+        return c >= 0x20 && c != '"' && c != '\\' && c < Character.MIN_SURROGATE;
     }
 
     private void number(JsonNode number) {
