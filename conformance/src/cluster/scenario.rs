@@ -360,7 +360,8 @@ impl Scenario {
             run.pass(cluster, Micros::seconds(1))?;
         }
         let writes = self.events.iter().filter_map(|event| Some((event.at, event.write.as_ref()?)));
-        let writes = writes.map(|(at, write)| cluster.spread(at, write.node, &write.key)).collect();
+        let writes = writes.map(|(at, write)| cluster.spread_of_all(at, write.node, &write.keys()));
+        let writes = writes.collect();
         let wrong_deaths = cluster.wrong_deaths.len();
         let Run { joined, ledger, rules, missed, .. } = run;
         let broken = ledger.judge(cluster, &rules, agreed.is_some())?;

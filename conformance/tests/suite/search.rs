@@ -144,6 +144,59 @@ fn the_renewal_of_a_registration_is_a_write_that_can_expire() {
 }
 
 #[test]
+fn a_renewal_also_replaces_a_registration_if_its_writer_leaves_then() {
+    let scenario: Scenario = toml::from_str(
+        r#"
+        nodes = 5
+        seed = 2542578198
+        duration = "225s"
+        in_order = true
+        parameters = { tombstoneRetention = 104852 }
+        events = [
+            { at = "24489ms", write = { node = 4, key = "a", value = 0, registered = true } },
+            { at = "60s", until = "76165ms", cut = [4] },
+            { at = "70s", write = { node = 0, key = "a", value = 0, registered = true } },
+            { at = "78165ms", until = "81165ms", leave = [4] },
+        ]"#,
+    )
+    .expect("a scenario");
+    let result = scenario.run(&mut RustInProcess::default()).expect("an adapter that works");
+    assert_eq!(result.broken, []);
+}
+
+#[test]
+fn a_node_need_not_load_a_key_whose_tombstone_has_expired() {
+    let scenario: Scenario = toml::from_str(
+        r#"
+        nodes = 2
+        duration = "12s"
+        events = [
+            { at = "2s", write = { node = 0, key = "d", value = 0 } },
+            { at = "3s", clock = { node = 1, by_ms = -90000000 } },
+            { at = "4s", clock = { node = 0, by_ms = -1 } },
+            { at = "5s", until = "8s", kill = [0] },
+            { at = "8001ms", write = { node = 1, key = "d" } },
+            { at = "8001ms", clock = { node = 1, by_ms = 90000000 } },
+        ]"#,
+    )
+    .expect("a scenario");
+    let result = scenario.run(&mut RustInProcess::default()).expect("an adapter that works");
+    assert_eq!(result.broken, []);
+}
+
+#[test]
+fn a_write_of_several_keys_is_everywhere_when_all_of_them_are() {
+    let report = |faults: &str| {
+        let write = r#"{ at = "3s", write = { node = 0, key = "k", value = 1, keys = 9 } }"#;
+        let file = format!("nodes = 3\nduration = \"9s\"\nevents = [{write}, {faults}]");
+        let scenario: Scenario = toml::from_str(&file).expect("a scenario");
+        scenario.run(&mut RustInProcess::default()).expect("an adapter that works").to_string()
+    };
+    assert!(report("").contains("writes everywhere   1 of 1"));
+    assert!(report(r#"{ at = "2s", cut = [2] }"#).contains("writes everywhere   0 of 1"));
+}
+
+#[test]
 fn a_node_that_stops_sends_its_writes_in_a_tick_and_not_in_a_refused_call() {
     let scenario: Scenario = toml::from_str(
         r#"
