@@ -46,7 +46,7 @@ def serve(requests: BinaryIO, responses: BinaryIO) -> None:
     adapter = Adapter()
     for line in requests:
         try:
-            request = json.loads(line.decode())
+            request = json.loads(line)
         except (ValueError, RecursionError) as why:
             response: Object = {"id": None, "error": {"code": "bad-request", "message": f"not JSON: {why}"}}
         else:

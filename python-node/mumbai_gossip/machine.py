@@ -309,21 +309,18 @@ class Machine:
 
     def _take_answer(self, m: Message, probe_sent: int) -> None:
         self._candidates.discard(m.address)
-        if self._may_have_more(m):
+        is_new = not self.members.has_address(m.address)
+        if not is_new and not self.members.is_alive(m.address):
             self._sync.prefer(m.address, self._now.mono)
         self.members.answered(m, probe_sent, self._now)
+        has_chosen = self.is_synchronized or self._sync.partner is not None
+        if is_new and has_chosen and self.members.has_outlived_all(m.address, self._started):
+            self._sync.prefer(m.address, self._now.mono)
         self._check_room(m.sender_id, m.address)
         # An answer with heartbeats shows that it has used the entries of the GOSSIP.
         if m.heartbeats is not None:
             self._reach.accepted(self._now.mono)
             self._handover.answered(probe_sent)
-
-    def _may_have_more(self, answer: Message) -> bool:
-        """Whether its sender was away (MGP1-REC-001), or has outlived all others (MGP1-REC-014)."""
-        if self.members.has_address(answer.address):
-            return not self.members.is_alive(answer.address)
-        has_chosen = self.is_synchronized or self._sync.partner is not None
-        return has_chosen and answer.updated < self.updated and self.members.all_started_after(answer.updated)
 
     def _check_room(self, node_id: str, address: str) -> None:
         """Warns if a node that should be a member now is none."""

@@ -54,6 +54,11 @@ class Member:
         self.next_entries = 0
         """When recent entries may follow an answer to it again."""
 
+    @property
+    def started(self) -> int:
+        """When its process started."""
+        return self.updated + self.clock
+
 
 class _Index(NamedTuple):
     ring: list[tuple[str, str]]
@@ -293,9 +298,13 @@ class Members:
         """The addresses of all ALIVE members, beginning with that of the oldest process."""
         return sorted(self.alive(), key=lambda address: self._members[address].updated)
 
-    def all_started_after(self, updated: int) -> bool:
-        """Whether the process of each ALIVE member is younger than one with this `updated`."""
-        return all(self._members[address].updated > updated for address in self.alive())
+    def has_outlived_all(self, address: str, own_start: int) -> bool:
+        """Whether this member started before the node and each other ALIVE one (MGP1-REC-014)."""
+        if not self.is_alive(address):
+            return False
+        start = self._members[address].started
+        others = (member for member in self if member.address != address and member.state == ALIVE)
+        return start < own_start and all(member.is_legacy or member.started > start for member in others)
 
     def is_live(self, address: str) -> bool:
         """Whether this is the address of a live member."""

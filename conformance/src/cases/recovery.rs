@@ -136,7 +136,8 @@ pub(super) fn cases() -> Vec<Case> {
             "MGP1-REC-014/last-holder",
             &[],
             "loses the entries of the one member that was away while all others restarted",
-            "last-holder"
+            "last-holder",
+            "last-holder-slow-clock"
         ),
     ];
     cases.push(Case::adapter(

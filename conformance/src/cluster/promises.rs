@@ -131,6 +131,8 @@ pub(super) struct Ledger {
     renewals: Held,
     /// What the cluster held when a node started.
     baselines: BTreeMap<usize, Held>,
+    /// The number of writes before that start.
+    writes_before: usize,
     /// Reports that were seen.
     seen: usize,
     /// When the last partition or pause ended.
@@ -223,6 +225,7 @@ impl Ledger {
     pub(super) fn starts(&mut self, cluster: &mut Cluster<'_>, node: usize) -> Result<(), Stop> {
         // Those that start now may find this one first.
         self.baselines.clear();
+        self.writes_before = self.writes.len();
         let others = running(cluster);
         if others.contains(&node) || others.is_empty() {
             return Ok(());
@@ -275,10 +278,13 @@ impl Ledger {
             let own_wall = wall.saturating_add_signed(cluster.nodes()[node].clock);
             let latest = (own_wall + parameters::default("maxFutureSkew")).max(wall + MARGIN);
             let is_ahead = |entry: &Entry| entry.timestamp > latest;
-            // A member that has deleted a key has nothing to send once its tombstone has expired.
+            // A member that has deleted a key meanwhile has nothing to send if the tombstone expired.
             let is_forgotten = |key: &str| {
-                let last = self.writes.iter().rfind(|write| write.key == key);
-                last.is_some_and(|last| last.entry.deleted && rules.may_expire(&last.entry, wall))
+                let mut since = self.writes[self.writes_before..].iter();
+                !held.contains_key(key)
+                    && since.any(|Accepted { key: of, entry, .. }| {
+                        of == key && entry.deleted && rules.may_expire(entry, wall)
+                    })
             };
             let lacks = |(key, entry): &(&String, &Entry)| {
                 !held.get(*key).is_some_and(|held| has(held, entry, key))
@@ -487,15 +493,16 @@ impl Ledger {
             let is_replaced =
                 others.clone().any(|accepted| covers(&accepted.entry, &write.entry, key));
             // A node that was away renews its own registration over this one, and may end then.
-            let is_renewed = rules.has_absences
-                && now.into_iter().chain(self.renewals.get(key)).any(|now| {
-                    others.clone().any(|Accepted { entry, .. }| {
-                        let age = now.timestamp.saturating_sub(entry.timestamp);
-                        entry.registered
-                            && entry.source_node == now.source_node
-                            && age > rules.retention / 2
-                    })
-                });
+            let is_renewed = now.into_iter().chain(self.renewals.get(key)).any(|renewal| {
+                others.clone().any(|Accepted { entry, node, .. }| {
+                    let age = renewal.timestamp.saturating_sub(entry.timestamp);
+                    entry.registered
+                        && entry.source_node == renewal.source_node
+                        && age > rules.retention / 2
+                        && (rules.has_cuts || rules.paused.contains(node))
+                        && covers(renewal, &write.entry, key)
+                })
+            });
             if !is_own && !is_replaced && !is_renewed {
                 let now = now.map_or("nothing".to_owned(), |held| held.canonical(key));
                 found.push(format!("{} is lost; now {now}", write.entry.canonical(key)));
@@ -517,8 +524,10 @@ pub(super) struct Rules {
     pub(super) has_twins: bool,
     /// Whether the seeds of a node went for good before it had joined.
     pub(super) has_lost_seeds: bool,
-    /// Whether nodes are paused or separated.
-    pub(super) has_absences: bool,
+    /// Whether nodes are separated.
+    pub(super) has_cuts: bool,
+    /// The nodes that are paused at some time.
+    pub(super) paused: Vec<usize>,
     /// Whether datagrams never overtake each other.
     pub(super) is_ordered: bool,
     /// Whether the network and the parameters let news take several hops in time.

@@ -397,10 +397,8 @@ impl Scenario {
                 .any(|limit| keys.len() as u64 > limit),
             has_twins: self.twins,
             has_lost_seeds: false,
-            has_absences: self
-                .events
-                .iter()
-                .any(|event| !event.cut.is_empty() || !event.pause.is_empty()),
+            has_cuts: self.events.iter().any(|event| !event.cut.is_empty()),
+            paused: self.events.iter().flat_map(|event| event.pause.clone()).collect(),
             is_ordered: self.in_order,
             is_swift: self.loss == 0.0
                 && self.latency <= Micros::millis(30)

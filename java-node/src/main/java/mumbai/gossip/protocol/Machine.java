@@ -186,8 +186,14 @@ public final class Machine {
                 throw new RefusedException(Reason.PONG_UNSOLICITED);
             }
             if (message.address().equals(source)) {
-                sync.answered(message, now.mono());
+                Member known = members.get(source);
+                if (known != null && known.state() != State.ALIVE) {
+                    sync.prefer(source, now.mono());
+                }
                 members.answered(message, probe.sent(), now);
+                if (known == null && sync.hasChosen() && members.hasOutlivedAll(source, started)) {
+                    sync.prefer(source, now.mono());
+                }
                 checkRoom(message);
                 probes.answered(message, now.mono());
                 if (body.heartbeats() != null) {

@@ -92,6 +92,11 @@ final class Member {
         return Math.min(now, message.timestamp() + clock);
     }
 
+    /** When its process started, in terms of this node's clock. */
+    long started() {
+        return updated + clock;
+    }
+
     /** The time that its wall clock shows. */
     long wall(long now) {
         return now - clock;

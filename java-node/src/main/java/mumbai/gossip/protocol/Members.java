@@ -288,9 +288,11 @@ final class Members {
         return alive(avoid).stream().min(Comparator.comparingLong(Member::updated)).orElse(null);
     }
 
-    /** Whether this node and each ALIVE member have an {@code updated} after that time. */
-    boolean allStartedAfter(long time) {
-        return updated > time && live().stream().allMatch(member -> member.state() != State.ALIVE || member.updated() > time);
+    /** Whether a member started before this node and each other ALIVE one (MGP1-REC-014). */
+    boolean hasOutlivedAll(String address, long ownStart) {
+        Member member = get(address);
+        return member != null && member.started() < ownStart && live().stream()
+                .allMatch(other -> other == member || other.state() != State.ALIVE || other.started() > member.started());
     }
 
     private List<Member> alive(String avoid) {

@@ -12,7 +12,6 @@ import java.util.function.Consumer;
 import java.util.stream.Collectors;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.wire.Entry;
-import mumbai.gossip.wire.Message;
 import mumbai.gossip.wire.Message.Body;
 import mumbai.gossip.wire.Message.Type;
 
@@ -92,17 +91,13 @@ final class Sync {
         }
     }
 
-    /** Prefers a member that was away (MGP1-REC-001), or has outlived all others (MGP1-REC-014). */
-    void answered(Message answer, long now) {
-        Member known = members.get(answer.address());
-        boolean hasChosen = isSynchronized || peer != null;
-        if (known != null ? known.state() != State.ALIVE : hasChosen && members.allStartedAfter(answer.updated())) {
-            prefer(answer.address(), now);
-        }
+    /** Whether it has loaded the store from a member, or does that now. */
+    boolean hasChosen() {
+        return isSynchronized || peer != null;
     }
 
     /** A member may have more entries: one of the next exchanges is with it. */
-    private void prefer(String member, long now) {
+    void prefer(String member, long now) {
         if (preferred.size() < MOST_PREFERRED && !preferred.contains(member)) {
             preferred.add(member);
         }
