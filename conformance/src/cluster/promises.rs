@@ -28,6 +28,8 @@ const AT_ONCE: Micros = Micros::millis(200);
 const DETOURS: usize = 4;
 /// Clocks and timers may differ by this much from the true time, in milliseconds.
 const MARGIN: u64 = 10_000;
+/// Milliseconds that a write may need to reach a node, and by which its renewals may drift.
+const CROSSING: u64 = 3_000;
 
 /// A promise to the operators of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -492,14 +494,15 @@ impl Ledger {
                 self.writes.iter().filter(|accepted| accepted.node != node && accepted.key == key);
             let is_replaced =
                 others.clone().any(|accepted| covers(&accepted.entry, &write.entry, key));
-            // A node that was away renews its own registration over this one, and may end then.
+            // A node renews its own registration before it learns of this one, and may end then.
             let is_renewed = now.into_iter().chain(self.renewals.get(key)).any(|renewal| {
                 others.clone().any(|Accepted { entry, node, .. }| {
                     let age = renewal.timestamp.saturating_sub(entry.timestamp);
+                    let was_away = rules.has_cuts || rules.paused.contains(node);
                     entry.registered
                         && entry.source_node == renewal.source_node
                         && age > rules.retention / 2
-                        && (rules.has_cuts || rules.paused.contains(node))
+                        && (was_away || rules.is_renewed_near(entry, write.entry.timestamp))
                         && covers(renewal, &write.entry, key)
                 })
             });
@@ -543,6 +546,12 @@ impl Rules {
     /// Other nodes skip the writes of such a clock, or their tombstones.
     fn is_skewed(&self) -> bool {
         self.clock_error > parameters::default("maxFutureSkew") / 2
+    }
+
+    /// Whether a renewal of a registration is due so near that time that it can cross a write.
+    fn is_renewed_near(&self, entry: &Entry, time: u64) -> bool {
+        let (age, period) = ((time + CROSSING).saturating_sub(entry.timestamp), self.retention / 2);
+        age >= period && age % period.max(1) < 2 * CROSSING
     }
 
     fn may_expire(&self, entry: &Entry, wall: u64) -> bool {

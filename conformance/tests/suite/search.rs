@@ -165,6 +165,26 @@ fn a_renewal_also_replaces_a_registration_if_its_writer_leaves_then() {
 }
 
 #[test]
+fn a_renewal_wins_against_a_registration_that_is_still_on_its_way() {
+    let scenario: Scenario = toml::from_str(
+        r#"
+        nodes = 4
+        seed = 681687340
+        duration = "230s"
+        latency = "14ms"
+        in_order = true
+        parameters = { tombstoneRetention = 86128 }
+        events = [
+            { at = "125715ms", write = { node = 2, key = "d", value = 43, registered = true } },
+            { at = "212090ms", write = { node = 0, key = "d", value = 0, registered = true } },
+        ]"#,
+    )
+    .expect("a scenario");
+    let result = scenario.run(&mut RustInProcess::default()).expect("an adapter that works");
+    assert_eq!(result.broken, []);
+}
+
+#[test]
 fn a_node_need_not_load_a_key_whose_tombstone_has_expired() {
     let scenario: Scenario = toml::from_str(
         r#"
