@@ -280,7 +280,7 @@ impl Ledger {
             let own_wall = wall.saturating_add_signed(cluster.nodes()[node].clock);
             let latest = (own_wall + parameters::default("maxFutureSkew")).max(wall + MARGIN);
             let is_ahead = |entry: &Entry| entry.timestamp > latest;
-            // A member that has deleted a key meanwhile has nothing to send if the tombstone expired.
+            // A member that deleted a key meanwhile has nothing to send if the tombstone expired.
             let is_forgotten = |key: &str| {
                 let mut since = self.writes[self.writes_before..].iter();
                 !held.contains_key(key)
