@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use conformance::audit::{self, Base, Copy};
-use conformance::cluster::{Promise, Scenario};
+use conformance::cluster::{Promise, Scenario, ScenarioResult};
 use conformance::implementation::adapter::in_process::RustInProcess;
 use conformance::implementation::build::checkout;
 use conformance::implementation::{Adapter, AdapterError};
@@ -21,6 +21,11 @@ fn plan(schedules: u64) -> Search {
 
 fn search(schedules: u64, adapter: fn() -> Box<dyn Adapter>) -> Found {
     plan(schedules).run(|| Ok(adapter())).expect("an adapter that works")
+}
+
+fn replay(file: &str) -> ScenarioResult {
+    let scenario: Scenario = toml::from_str(file).expect("a scenario");
+    scenario.run(&mut RustInProcess::default()).expect("an adapter that works")
 }
 
 fn planted() -> Vec<audit::Fault> {
@@ -110,7 +115,7 @@ fn every_planted_fault_is_found_within_3000_schedules() {
 
 #[test]
 fn nodes_whose_seeds_are_gone_for_good_need_not_find_each_other() {
-    let scenario: Scenario = toml::from_str(
+    let result = replay(
         r#"
         nodes = 5
         duration = "240s"
@@ -118,15 +123,13 @@ fn nodes_whose_seeds_are_gone_for_good_need_not_find_each_other() {
             { at = "100s", until = "220s", leave = [3, 4] },
             { at = "200s", kill = [0, 1, 2] },
         ]"#,
-    )
-    .expect("a scenario");
-    let result = scenario.run(&mut RustInProcess::default()).expect("an adapter that works");
+    );
     assert!(result.agreed().is_none() && result.holds(), "{:?}", result.broken);
 }
 
 #[test]
 fn the_renewal_of_a_registration_is_a_write_that_can_expire() {
-    let scenario: Scenario = toml::from_str(
+    let result = replay(
         r#"
         nodes = 4
         duration = "180s"
@@ -137,15 +140,13 @@ fn the_renewal_of_a_registration_is_a_write_that_can_expire() {
             { at = "47s", write = { node = 0, key = "a", value = 2 } },
             { at = "95s", until = "96s", leave = [3] },
         ]"#,
-    )
-    .expect("a scenario");
-    let result = scenario.run(&mut RustInProcess::default()).expect("an adapter that works");
+    );
     assert_eq!(result.broken, []);
 }
 
 #[test]
 fn a_renewal_also_replaces_a_registration_if_its_writer_leaves_then() {
-    let scenario: Scenario = toml::from_str(
+    let result = replay(
         r#"
         nodes = 5
         seed = 2542578198
@@ -158,15 +159,13 @@ fn a_renewal_also_replaces_a_registration_if_its_writer_leaves_then() {
             { at = "70s", write = { node = 0, key = "a", value = 0, registered = true } },
             { at = "78165ms", until = "81165ms", leave = [4] },
         ]"#,
-    )
-    .expect("a scenario");
-    let result = scenario.run(&mut RustInProcess::default()).expect("an adapter that works");
+    );
     assert_eq!(result.broken, []);
 }
 
 #[test]
 fn a_renewal_wins_against_a_registration_that_is_still_on_its_way() {
-    let scenario: Scenario = toml::from_str(
+    let result = replay(
         r#"
         nodes = 4
         seed = 681687340
@@ -178,15 +177,13 @@ fn a_renewal_wins_against_a_registration_that_is_still_on_its_way() {
             { at = "125715ms", write = { node = 2, key = "d", value = 43, registered = true } },
             { at = "212090ms", write = { node = 0, key = "d", value = 0, registered = true } },
         ]"#,
-    )
-    .expect("a scenario");
-    let result = scenario.run(&mut RustInProcess::default()).expect("an adapter that works");
+    );
     assert_eq!(result.broken, []);
 }
 
 #[test]
 fn a_node_need_not_load_a_key_whose_tombstone_has_expired() {
-    let scenario: Scenario = toml::from_str(
+    let result = replay(
         r#"
         nodes = 2
         duration = "12s"
@@ -198,9 +195,7 @@ fn a_node_need_not_load_a_key_whose_tombstone_has_expired() {
             { at = "8001ms", write = { node = 1, key = "d" } },
             { at = "8001ms", clock = { node = 1, by_ms = 90000000 } },
         ]"#,
-    )
-    .expect("a scenario");
-    let result = scenario.run(&mut RustInProcess::default()).expect("an adapter that works");
+    );
     assert_eq!(result.broken, []);
 }
 
@@ -208,9 +203,7 @@ fn a_node_need_not_load_a_key_whose_tombstone_has_expired() {
 fn a_write_of_several_keys_is_everywhere_when_all_of_them_are() {
     let report = |faults: &str| {
         let write = r#"{ at = "3s", write = { node = 0, key = "k", value = 1, keys = 9 } }"#;
-        let file = format!("nodes = 3\nduration = \"9s\"\nevents = [{write}, {faults}]");
-        let scenario: Scenario = toml::from_str(&file).expect("a scenario");
-        scenario.run(&mut RustInProcess::default()).expect("an adapter that works").to_string()
+        replay(&format!("nodes = 3\nduration = \"9s\"\nevents = [{write}, {faults}]")).to_string()
     };
     assert!(report("").contains("writes everywhere   1 of 1"));
     assert!(report(r#"{ at = "2s", cut = [2] }"#).contains("writes everywhere   0 of 1"));
