@@ -114,11 +114,26 @@
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 
+// The agent's modules use the library through its public paths, as any application would.
+#[cfg(feature = "cli")]
+extern crate self as mumbai_gossip;
+
+// The command line is in the library so that the conformance suite can embed the reference node.
+// It is not part of the supported API.
+#[cfg(feature = "cli")]
+#[doc(hidden)]
+pub mod cli;
+#[cfg(feature = "cli")]
+mod dns;
+#[cfg(feature = "cli")]
+mod http;
 mod key_file;
 pub mod protocol;
 mod runtime;
 pub mod sealed;
 mod state_file;
+#[cfg(feature = "cli")]
+mod text;
 pub mod wire;
 
 pub use key_file::KeyFileError;

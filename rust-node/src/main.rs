@@ -1,11 +1,6 @@
-//! The program `mumbai-gossip`.
+//! The `mumbai-gossip` binary.
 #![forbid(unsafe_code)]
 
-mod cli;
-mod dns;
-mod http;
-mod text;
-
 fn main() -> std::process::ExitCode {
-    cli::main()
+    mumbai_gossip::cli::main(std::env::args_os())
 }

@@ -14,6 +14,7 @@ mod run;
 mod service;
 mod settings;
 
+use std::ffi::OsString;
 use std::io::{self, BufRead, BufWriter, IsTerminal, Write};
 use std::process::ExitCode;
 
@@ -46,9 +47,9 @@ impl CliError {
     }
 }
 
-/// Runs the program with the arguments of the process.
-pub fn main() -> ExitCode {
-    match dispatch() {
+/// Runs the command line. The first argument is the name of the binary.
+pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
+    match dispatch(arguments) {
         Ok(()) => ExitCode::SUCCESS,
         Err(CliError { status, line }) => {
             if !line.is_empty() {
@@ -98,8 +99,8 @@ fn command() -> Command {
         .subcommands(client::commands())
 }
 
-fn dispatch() -> Result<(), CliError> {
-    let matches = match command().try_get_matches() {
+fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Result<(), CliError> {
+    let matches = match command().try_get_matches_from(arguments) {
         Ok(matches) => matches,
         Err(why) if !why.use_stderr() => {
             let _ = why.print();
