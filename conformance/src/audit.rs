@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
 
 use crate::cases::{Case, Needs};
+use crate::implementation::reference::Reference;
 use crate::implementation::{self, Implementation};
 use crate::report::in_order;
 use crate::run::details::Details;
@@ -200,7 +201,9 @@ impl Copy {
             let (path, text) = fault.apply(repository, node)?;
             std::fs::write(folder.path().join(path), text).map_err(cannot)?;
         }
-        let implementation = implementation::read(&implementation).map_err(|e| e.to_string())?;
+        let mut implementation =
+            implementation::read(&implementation).map_err(|e| e.to_string())?;
+        implementation.reference = (node == Base::Python).then_some(Reference::Python);
         Ok(Self { implementation, _folder: folder })
     }
 }

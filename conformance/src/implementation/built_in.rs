@@ -1,5 +1,6 @@
 //! The implementations of this repository; `implementations/` has a file for each.
 
+use super::reference::Reference;
 use super::{Implementation, file};
 use crate::implementation::build::checkout;
 
@@ -43,7 +44,10 @@ fn sorted() -> (Vec<Implementation>, Vec<Absent>) {
         let shown = format!("implementations/{name}.toml");
         match file::parse(text, &shown, &folder, format!("--impl {name}"), true) {
             Ok(implementation) => match implementation.missing_directory() {
-                None => present.push(implementation.clone()),
+                None => {
+                    let reference = Reference::ALL.into_iter().find(|node| node.name() == name);
+                    present.push(Implementation { reference, ..implementation });
+                }
                 Some(directory) => absent.push(Absent {
                     name: name.to_owned(),
                     why: if checkout().is_ok() {

@@ -1,53 +1,76 @@
-//! Finds the Java installation for the Java node.
+//! Finds the Java installation that runs the Java node.
 
 use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+/// The oldest release of Java that can build and run the node.
+const OLDEST_RELEASE: u32 = 17;
+
+/// The variables through which users pass options to every Java virtual machine.
+const OPTION_VARIABLES: [&str; 3] = ["JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "_JAVA_OPTIONS"];
 
 /// A Java installation that has a virtual machine library.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Jdk {
-    /// `JAVA_HOME` of it.
+    /// The directory of the installation, as in `JAVA_HOME`.
     pub home: PathBuf,
     /// The library that holds the virtual machine.
     pub libjvm: PathBuf,
 }
 
-/// Why the suite found no Java, and what to do.
+/// Why the suite found no usable Java, and what to install.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "Java is missing: {0}; install a JDK 17 or newer (Debian: apt-get install openjdk-17-jdk-headless) and set JAVA_HOME, \
-     or leave Java out: `--impl rust --impl python`, for cargo test `-- --skip java --skip mixed`"
+    "the Java node needs JDK {OLDEST_RELEASE} or newer, but {0}. Install a JDK (on Debian: \
+     apt-get install default-jdk-headless) and point JAVA_HOME to it"
 )]
 pub struct NoJdk(String);
 
 impl Jdk {
-    /// The JDK of `JAVA_HOME`, else the one whose `java` is first on `PATH`.
+    /// Returns the JDK in `JAVA_HOME`, or else the JDK of the first `java` on `PATH`.
     ///
     /// # Errors
-    /// [`NoJdk`] if there is none, or if `JAVA_HOME` has no virtual machine.
+    /// [`NoJdk`] if there is no Java, or if it is too old.
     pub fn find() -> Result<Self, NoJdk> {
-        if let Some(home) = std::env::var_os("JAVA_HOME").filter(|home| !home.is_empty()) {
-            let home = PathBuf::from(home);
-            return Self::at(&home).ok_or_else(|| {
-                NoJdk(format!("JAVA_HOME={} holds no virtual machine library", home.display()))
-            });
+        let jdk = match std::env::var_os("JAVA_HOME").filter(|home| !home.is_empty()) {
+            Some(home) => {
+                let home = std::path::absolute(&home).unwrap_or_else(|_| home.into());
+                let problem = format!("JAVA_HOME={} is not a Java installation", home.display());
+                Self::at(&home).ok_or(NoJdk(problem))?
+            }
+            None => Self::on_path()?,
+        };
+        match jdk.release("JAVA_VERSION") {
+            Some(version) if feature_release(&version).is_some_and(|it| it < OLDEST_RELEASE) => {
+                Err(NoJdk(format!("{} is version {version}", jdk.home.display())))
+            }
+            _ => Ok(jdk),
         }
-        let java = std::env::var_os("PATH")
-            .into_iter()
-            .flat_map(|path| std::env::split_paths(&path).collect::<Vec<_>>())
-            .map(|folder| folder.join(if cfg!(windows) { "java.exe" } else { "java" }))
-            .find(|java| java.is_file())
-            .ok_or_else(|| NoJdk("JAVA_HOME is not set and there is no java on PATH".to_owned()))?;
-        // `java` on PATH is usually a chain of links into the real installation.
-        let real = java.canonicalize().unwrap_or(java);
-        real.ancestors().skip(2).take(2).find_map(Self::at).ok_or_else(|| {
-            NoJdk(format!(
-                "{} belongs to no installation with a virtual machine library",
-                real.display()
-            ))
+    }
+
+    /// Asks `java` where it is installed, because version managers such as jenv, asdf and mise put
+    /// a script on `PATH`, and macOS has a stub there.
+    fn on_path() -> Result<Self, NoJdk> {
+        let mut java = Command::new("java");
+        java.args(["-XshowSettings:properties", "-version"]).stdin(Stdio::null());
+        let output = java.output().map_err(|error| {
+            NoJdk(format!("JAVA_HOME is not set and `java` cannot be run ({error})"))
+        })?;
+        let settings = String::from_utf8_lossy(&output.stderr);
+        let home = settings.lines().find_map(|line| line.trim().strip_prefix("java.home = "));
+        let Some(home) = home else {
+            let said = settings.lines().next().unwrap_or_default();
+            return Err(NoJdk(format!(
+                "`java -version` does not work ({}): {said}",
+                output.status
+            )));
+        };
+        Self::at(Path::new(home)).ok_or_else(|| {
+            NoJdk(format!("the `java` on PATH belongs to {home}, which is too old or incomplete"))
         })
     }
 
-    /// The JDK in that folder, if there is one.
+    /// Returns the installation in `home`, if there is one.
     pub fn at(home: &Path) -> Option<Self> {
         let libjvm = ["lib/server/libjvm.so", "lib/server/libjvm.dylib", "bin/server/jvm.dll"]
             .into_iter()
@@ -56,7 +79,7 @@ impl Jdk {
         Some(Self { home: home.to_owned(), libjvm })
     }
 
-    /// A value of its `release` file, such as `17.0.15` for `JAVA_VERSION`.
+    /// Returns a value from the `release` file, such as `17.0.15` for `JAVA_VERSION`.
     pub fn release(&self, name: &str) -> Option<String> {
         let release = std::fs::read_to_string(self.home.join("release")).ok()?;
         let mut values =
@@ -64,26 +87,63 @@ impl Jdk {
         values.next().map(|value| value.trim_matches('"').to_owned())
     }
 
-    /// The command that starts a class of a jar, without the name of the class.
-    pub fn program(&self, jar: &Path, archive: Option<&Path>) -> Vec<String> {
-        // A node runs for a second or two, and starts fastest with this compiler and collector.
-        let mut words = vec![
-            self.java().display().to_string(),
-            "-XX:TieredStopAtLevel=1".to_owned(),
-            "-XX:+UseSerialGC".to_owned(),
-            "-Xshare:auto".to_owned(),
-        ];
-        if let Some(archive) = archive {
-            words.push(format!("-XX:SharedArchiveFile={}", archive.display()));
-            // Java ignores a wrong archive, but would warn on standard output.
-            words.push("-Xlog:disable".to_owned());
+    /// Checks that the installation can compile, which a runtime-only package cannot.
+    ///
+    /// # Errors
+    /// [`NoJdk`] if there is no `javac`.
+    pub fn check_compiler(&self) -> Result<(), NoJdk> {
+        if self.tool("javac").is_file() {
+            Ok(())
+        } else {
+            Err(NoJdk(format!("{} is only a runtime and has no compiler", self.home.display())))
         }
-        words.extend(["-cp".to_owned(), jar.display().to_string()]);
+    }
+
+    /// Returns the command that starts a class of `jar`, without the name of the class.
+    pub fn program(&self, jar: &Path, archive: Option<&Path>) -> Vec<String> {
+        let mut words = vec![self.java().display().to_string()];
+        words.extend(fast_start_options().into_iter().map(str::to_owned));
+        // The virtual machine logs to standard output, which belongs to the adapter protocol.
+        words.push("-Xlog:disable".to_owned());
+        words.extend(archive.map(|path| format!("-XX:SharedArchiveFile={}", path.display())));
+        words.extend(["-Xshare:auto".to_owned(), "-cp".to_owned(), jar.display().to_string()]);
         words
     }
 
-    /// The command that starts its `java`.
+    /// Returns the path of the `java` binary.
     pub fn java(&self) -> PathBuf {
-        self.home.join("bin").join(if cfg!(windows) { "java.exe" } else { "java" })
+        self.tool("java")
+    }
+
+    fn tool(&self, name: &str) -> PathBuf {
+        self.home.join("bin").join(format!("{name}{}", std::env::consts::EXE_SUFFIX))
+    }
+}
+
+/// Returns the options that suit a virtual machine that runs for only a few seconds.
+pub(super) fn fast_start_options() -> Vec<&'static str> {
+    let mut options = vec!["-XX:TieredStopAtLevel=1"];
+    // Java refuses to start with two garbage collectors, and the user's options may select one.
+    if OPTION_VARIABLES.iter().all(|name| std::env::var_os(name).is_none()) {
+        options.push("-XX:+UseSerialGC");
+    }
+    options
+}
+
+/// Returns 17 for `17.0.15`, and 8 for `1.8.0_402`.
+fn feature_release(version: &str) -> Option<u32> {
+    let version = version.strip_prefix("1.").unwrap_or(version);
+    version.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn old_and_new_version_schemes_give_the_feature_release() {
+        for (version, release) in [("17.0.15", 17), ("1.8.0_402", 8), ("25", 25), ("26-ea", 26)] {
+            assert_eq!(feature_release(version), Some(release));
+        }
     }
 }

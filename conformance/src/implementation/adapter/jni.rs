@@ -10,8 +10,8 @@ use jni::{InitArgsBuilder, JNIVersion, JavaVM, jni_sig, jni_str};
 use serde_json::Value;
 
 use super::{Adapter, AdapterError, envelope};
-use crate::implementation::build;
-use crate::implementation::jdk::Jdk;
+use crate::implementation::jdk::{Jdk, fast_start_options};
+use crate::implementation::reference::java;
 use crate::oracle::pattern::excerpt;
 
 /// The one virtual machine of this process (JNI allows no second and no restart) and the adapter
@@ -25,9 +25,8 @@ static MACHINE: OnceLock<Result<Jvm, String>> = OnceLock::new();
 
 fn machine() -> Result<&'static Jvm, String> {
     let machine = MACHINE.get_or_init(|| {
-        let jdk = Jdk::find().map_err(|e| e.to_string())?;
-        let jar = build::java_jar(&jdk).map_err(|e| e.to_string())?;
-        start(&jdk, &jar).map_err(|e| {
+        let java::Installation { jdk, jar, .. } = java::installation()?;
+        start(jdk, jar).map_err(|e| {
             format!("the Java virtual machine in {} did not start: {e}", jdk.home.display())
         })
     });
@@ -38,13 +37,10 @@ fn start(jdk: &Jdk, jar: &Path) -> Result<Jvm, String> {
     let args = InitArgsBuilder::new()
         .version(JNIVersion::V1_8)
         .option(format!("-Djava.class.path={}", jar.display()))
-        // The suite handles its own signals, and short-lived processes gain nothing from the second
-        // compiler.
-        .option("-Xrs")
-        .option("-XX:+UseSerialGC")
-        .option("-XX:TieredStopAtLevel=1")
-        .build()
-        .map_err(|e| e.to_string())?;
+        // The suite handles its own signals.
+        .option("-Xrs");
+    let args = fast_start_options().into_iter().fold(args, InitArgsBuilder::option);
+    let args = args.build().map_err(|e| e.to_string())?;
     let libjvm = jdk.libjvm.clone();
     let vm = JavaVM::with_libjvm(args, move || Ok(libjvm)).map_err(|e| e.to_string())?;
     let loaded = vm.attach_current_thread(|env| -> jni::errors::Result<Global<JClass<'static>>> {

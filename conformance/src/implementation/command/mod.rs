@@ -52,6 +52,22 @@ impl CommandLine {
         self
     }
 
+    /// Sets an environment variable, even if the command or the user sets it too.
+    #[must_use]
+    pub fn with_variable(mut self, name: &str, value: &str) -> Self {
+        self.environment.insert(name.to_owned(), value.to_owned());
+        self
+    }
+
+    /// Replaces the first word.
+    #[must_use]
+    pub fn with_executable(mut self, executable: &str) -> Self {
+        if let Some(first) = self.words.first_mut() {
+            executable.clone_into(first);
+        }
+        self
+    }
+
     /// Replaces [`PROGRAM`] by these words, if it is the first word.
     #[must_use]
     pub fn with_program(mut self, program: &[String]) -> Self {

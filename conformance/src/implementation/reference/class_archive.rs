@@ -4,20 +4,19 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::{Launcher, Limits, NodeSettings, SetupClock};
-use crate::implementation::build;
 use crate::implementation::command::CommandLine;
 use crate::implementation::jdk::Jdk;
 use crate::implementation::node::key_file::KeyFile;
 use crate::implementation::node::process::ProcessLauncher;
+use crate::implementation::{Launcher, Limits, NodeSettings, SetupClock, build};
 
 /// Time limit for the node to leave and write the archive.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the archive for that jar and JDK. If there is none, a node runs once to write it. `None`
 /// if that fails; nodes also start without it.
-pub fn of(jdk: &Jdk, jar: &Path, node: &CommandLine) -> Option<PathBuf> {
-    let _lock = build::lock_java().ok()?;
+pub(super) fn of(jdk: &Jdk, jar: &Path, node: &CommandLine) -> Option<PathBuf> {
+    let _lock = build::lock(jar.parent()?).ok()?;
     let version = jdk.release("JAVA_VERSION").unwrap_or_default();
     let archive = jar.with_file_name(format!("classes-{version}.jsa"));
     let modified = |path: &Path| path.metadata().and_then(|data| data.modified()).ok();
@@ -25,6 +24,7 @@ pub fn of(jdk: &Jdk, jar: &Path, node: &CommandLine) -> Option<PathBuf> {
     if modified(&archive) > modified(jar).max(modified(&jar.with_file_name("mumbai-gossip.jar"))) {
         return Some(archive);
     }
+    eprintln!("starting the Java node once to record its classes, which speeds up later starts");
     let unfinished = archive.with_extension("unfinished");
     let mut program = jdk.program(jar, None);
     program.insert(1, format!("-XX:ArchiveClassesAtExit={}", unfinished.display()));

@@ -1,0 +1,140 @@
+//! Builds the Java reference node with Maven.
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::OnceLock;
+
+use sha2::{Digest, Sha256};
+
+use super::class_archive;
+use crate::implementation::build::{self, BuildError};
+use crate::implementation::command::CommandLine;
+use crate::implementation::jdk::Jdk;
+
+/// The oldest Maven that the plugins in `pom.xml` support.
+const OLDEST_MAVEN: [u32; 3] = [3, 6, 3];
+
+/// A JDK, and the node that was built for it.
+#[derive(Debug)]
+pub(crate) struct Installation {
+    pub(crate) jdk: Jdk,
+    /// The adapter's jar, whose manifest adds the node's jar to the class path.
+    pub(crate) jar: PathBuf,
+    archive: OnceLock<Option<PathBuf>>,
+}
+
+/// Finds the JDK, and builds the node unless its jars are up to date.
+pub(crate) fn installation() -> Result<&'static Installation, String> {
+    static INSTALLATION: OnceLock<Result<Installation, String>> = OnceLock::new();
+    let set_up = || {
+        let jdk = Jdk::find().map_err(|error| error.to_string())?;
+        let jar = build_jars(&jdk)?;
+        Ok(Installation { jdk, jar, archive: OnceLock::new() })
+    };
+    INSTALLATION.get_or_init(set_up).as_ref().map_err(Clone::clone)
+}
+
+impl Installation {
+    /// Returns `java` with its class path. `node` is run once to record which classes it loads.
+    pub(super) fn program(&self, node: Option<&CommandLine>) -> Vec<String> {
+        let archive = self.archive.get_or_init(|| class_archive::of(&self.jdk, &self.jar, node?));
+        self.jdk.program(&self.jar, archive.as_deref())
+    }
+}
+
+fn build_jars(jdk: &Jdk) -> Result<PathBuf, String> {
+    let project = build::checkout().map_err(|error| error.to_string())?.join("java-node");
+    let target = project.join("target");
+    let _lock = build::lock(&target).map_err(|error| error.to_string())?;
+    let jar = target.join("mumbai-gossip-adapter.jar");
+    let stamp = target.join("mumbai-gossip.sources");
+    let sources = hash_sources(&project).map_err(|error| error.to_string())?;
+    if jar.is_file() && std::fs::read_to_string(&stamp).is_ok_and(|built| built == sources) {
+        return Ok(jar);
+    }
+    jdk.check_compiler().map_err(|error| error.to_string())?;
+    check_maven(jdk, &project)?;
+    eprintln!("building the Java node with Maven; the first build also downloads its libraries");
+    let mut package = maven(jdk, &project);
+    package.args(["--quiet", "-DskipTests", "package"]);
+    build::run(&mut package, "`mvn package` in java-node").map_err(|error| error.to_string())?;
+    std::fs::write(&stamp, sources).map_err(|error| BuildError::at(&stamp, &error).to_string())?;
+    Ok(jar)
+}
+
+fn maven(jdk: &Jdk, project: &Path) -> Command {
+    let mut maven = Command::new(if cfg!(windows) { "mvn.cmd" } else { "mvn" });
+    // Maven compiles with the JDK that runs it.
+    maven.arg("--batch-mode").env("JAVA_HOME", &jdk.home).current_dir(project);
+    if std::env::var_os("MAVEN_OPTS").is_none() {
+        // The build is too short to benefit from the optimizing compiler.
+        maven.env("MAVEN_OPTS", "-XX:TieredStopAtLevel=1");
+    }
+    maven
+}
+
+fn check_maven(jdk: &Jdk, project: &Path) -> Result<(), String> {
+    let problem = match maven(jdk, project).arg("--version").stdin(Stdio::null()).output() {
+        Err(error) => format!("`mvn` cannot be run ({error})"),
+        Ok(output) if !output.status.success() => {
+            let said = String::from_utf8_lossy(&output.stderr);
+            format!("`mvn --version` fails ({}): {}", output.status, said.trim())
+        }
+        Ok(output) => match maven_version(&String::from_utf8_lossy(&output.stdout)) {
+            Some(found) if found < OLDEST_MAVEN => format!("`mvn` is version {}", dotted(found)),
+            _ => return Ok(()),
+        },
+    };
+    Err(format!(
+        "the Java node needs Maven {} or newer, but {problem}. Install Maven (on Debian: \
+         apt-get install maven)",
+        dotted(OLDEST_MAVEN)
+    ))
+}
+
+fn maven_version(output: &str) -> Option<[u32; 3]> {
+    let (_, version) = output.split_once("Apache Maven ")?;
+    let mut numbers = version.split(|c: char| !c.is_ascii_digit()).map(|it| it.parse().ok());
+    Some([numbers.next()??, numbers.next()??, numbers.next()??])
+}
+
+fn dotted([major, minor, patch]: [u32; 3]) -> String {
+    format!("{major}.{minor}.{patch}")
+}
+
+/// Hashes the sources of both jars. Modification times would change with every checkout.
+fn hash_sources(project: &Path) -> Result<String, BuildError> {
+    let mut files = vec![project.join("pom.xml")];
+    collect(&project.join("src/main"), &mut files)?;
+    collect(&project.join("src/test/java/mumbai/gossip/adapter"), &mut files)?;
+    files.sort();
+    let mut hash = Sha256::new();
+    for path in files {
+        let content = std::fs::read(&path).map_err(|error| BuildError::at(&path, &error))?;
+        hash.update(path.strip_prefix(project).unwrap_or(&path).to_string_lossy().as_bytes());
+        hash.update((content.len() as u64).to_be_bytes());
+        hash.update(&content);
+    }
+    Ok(hex::encode(hash.finalize()))
+}
+
+fn collect(directory: &Path, files: &mut Vec<PathBuf>) -> Result<(), BuildError> {
+    let cannot_read = |error| BuildError::at(directory, &error);
+    for entry in std::fs::read_dir(directory).map_err(cannot_read)? {
+        let path = entry.map_err(cannot_read)?.path();
+        if path.is_dir() { collect(&path, files)? } else { files.push(path) }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_version_of_maven_is_read_from_plain_and_colored_output() {
+        assert_eq!(maven_version("Apache Maven 3.9.11 (3e54c93)\n"), Some([3, 9, 11]));
+        assert_eq!(maven_version("\u{1b}[1mApache Maven 3.8.7\u{1b}[m\n"), Some([3, 8, 7]));
+        assert_eq!(maven_version("Apache Maven 4.0.0-rc-4"), Some([4, 0, 0]));
+    }
+}
