@@ -1,5 +1,5 @@
 //! The files that a run writes, for a run with every kind of verdict and an implementation that
-//! says hostile things. `tools/check_report_page.py` tests the page that is left in
+//! says hostile things. `tests/reports/test_report_page.py` tests the page that is left in
 //! `target/tmp/report/`.
 
 use std::path::{Path, PathBuf};

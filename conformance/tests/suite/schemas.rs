@@ -1,5 +1,5 @@
 //! Writes what travels between the suite and an adapter to `target/tmp/schemas/`.
-//! `tools/check_schemas.py` validates it: validators in Rust take long to compile.
+//! `tests/reports/test_schemas.py` validates it: validators in Rust take long to compile.
 
 use std::collections::BTreeMap;
 use std::fs::File;

@@ -1,21 +1,15 @@
-#!/usr/bin/env python3
 """Finds commands that fetch a package, an image or an action by a name that nobody here has checked.
 
 Whoever registers a free name can run code on the machines of those who type the command. Paths are fine, and so are
 variables that the reader sets. Add a name to `TOOLS` only if it exists and is the one that is meant.
-
-    python3 tools/check_names.py [FILE…]      # without files: all that git tracks
 """
 
-import os
 import re
 import subprocess
-import sys
 from collections.abc import Iterator
-from pathlib import Path
 from typing import NamedTuple
 
-ROOT = Path(__file__).resolve().parents[1]
+from support import ROOT
 
 
 class Tool(NamedTuple):
@@ -32,8 +26,8 @@ class Tool(NamedTuple):
 
 
 PYTHON = """
-    build cargo-zigbuild cryptography gunicorn jsonschema kubernetes-validate maturin mypy playwright prometheus-client
-    pyyaml ruff schemathesis uvicorn ziglang git+URL#subdirectory
+    build cargo-zigbuild cryptography griffe gunicorn hypothesis jsonschema kubernetes-validate maturin mypy playwright
+    prometheus-client pytest pyyaml ruff schemathesis uvicorn ziglang git+URL#subdirectory
 """
 # Nobody can own the names below example.org.
 IMAGES = "docker.io/library/ localhost/ registry.example.org/ scratch"
@@ -46,7 +40,8 @@ TOOLS = [
     ),
     Tool(r"\bpipx run\b|\buvx\b|\buv tool run\b", PYTHON, first=True),
     Tool(r"\bcargo (?:add|binstall|install)\b", valued="-F --features --path --profile --root"),
-    Tool(r"\bgo (?:get|install)\b|\b(?:npm|pnpm|yarn) (?:add|dlx|exec|i|install)\b"),
+    Tool(r"\bgo (?:get|install)\b", "github.com/rhysd/actionlint/"),
+    Tool(r"\b(?:npm|pnpm|yarn) (?:add|dlx|exec|i|install)\b"),
     Tool(r"\bgo run\b|\bnpx\b|\bgit clone\b|\bgh release download\b|\b(?:curl|wget)\b(?=.*\bgithub)", first=True),
     Tool(
         r"\b(?:docker|podman) (?:create|pull|run)\b",
@@ -107,20 +102,15 @@ def findings(text: str) -> Iterator[tuple[int, str, str]]:
             yield match.start(), match[0], "a package of this project"
 
 
-def main() -> int:
+def test_no_command_fetches_a_name_that_a_stranger_could_own() -> None:
     listed = subprocess.run(["git", "ls-files", "-z"], cwd=ROOT, check=True, capture_output=True, text=True).stdout
-    status = 0
-    for file in sys.argv[1:] or [os.path.relpath(ROOT / name) for name in listed.split("\0")[:-1]]:
+    problems = []
+    for file in listed.split("\0")[:-1]:
         try:
-            text = Path(file).read_text("utf-8")
+            text = (ROOT / file).read_text("utf-8")
         except UnicodeDecodeError:
             continue
         for position, command, name in findings(text):
             line = text.count("\n", 0, position) + 1
-            print(f"{file}:{line}: `{' '.join(command.split())}` fetches {name}: use a path or a published name")
-            status = 1
-    return status
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+            problems.append(f"{file}:{line}: `{' '.join(command.split())}` fetches {name}")
+    assert not problems, "use a path or a published name:\n" + "\n".join(problems)

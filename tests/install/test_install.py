@@ -1,33 +1,27 @@
-#!/usr/bin/env python3
-"""Installs the libraries from a git URL and from a clone, and runs the examples of their pages.
+"""Installs the libraries from a git URL and from a clone, and runs the examples on their pages.
 
-    tools/check_install.py [--programs]
-
-`--programs` also installs the suite and the Rust node in each way that a page names, and tests a node with each.
-That compiles for several minutes.
+The tests marked `programs` also install the suite and the Rust node in each way that a page names.
 """
 
 from __future__ import annotations
 
-import argparse
 import os
 import re
 import shutil
 import subprocess
 import sys
-import tempfile
-import time
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parent.parent
-TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
+import pytest
+
+from support import ROOT, TARGET, require
 
 
 def example(page: str, language: str) -> str:
     """The first example of a page in that language."""
     found = re.search(rf"```{language}\n(.*?)```", (ROOT / page).read_text("utf-8"), re.DOTALL)
     if found is None:
-        raise SystemExit(f"{page} has no example in {language}")
+        raise AssertionError(f"{page} has no example in {language}")
     return found[1]
 
 
@@ -36,16 +30,16 @@ def run(*command: str, at: Path, **environment: str) -> str:
         command, cwd=at, env={**os.environ, **environment}, capture_output=True, text=True, timeout=1200, check=False
     )
     if done.returncode:
-        raise SystemExit(f"failed: {' '.join(command)}\n{done.stdout[-2000:]}{done.stderr[-4000:]}")
+        raise AssertionError(f"failed: {' '.join(command)}\n{done.stdout[-2000:]}{done.stderr[-4000:]}")
     return done.stdout
 
 
 def expect(text: str, output: str) -> None:
     if text not in output:
-        raise SystemExit(f"`{text}` is missing in this output:\n{output[-2000:]}")
+        raise AssertionError(f"`{text}` is missing in this output:\n{output[-2000:]}")
 
 
-def python(url: str, at: Path) -> None:
+def test_the_python_library_installs_and_its_example_runs(url: str, at: Path) -> None:
     run(sys.executable, "-m", "venv", "venv", at=at)
     run("git", "clone", "-q", url, "clone", at=at)
     (at / "example.py").write_text(example("python-node/README.md", "python"), "utf-8")
@@ -54,7 +48,8 @@ def python(url: str, at: Path) -> None:
         expect("{'cpu': 0.75}", run("venv/bin/python", "example.py", at=at))
 
 
-def rust(url: str, at: Path) -> None:
+def test_the_rust_library_installs_and_its_example_runs(url: str, at: Path) -> None:
+    require("cargo")
     run("git", "clone", "-q", url, "clone", at=at)
     project = at / "project"
     run("cargo", "new", "--quiet", "--vcs", "none", str(project), at=at)
@@ -66,7 +61,8 @@ def rust(url: str, at: Path) -> None:
         expect("service/worli: None -> ", output)
 
 
-def java(url: str, at: Path) -> None:
+def test_the_java_library_installs_and_its_example_runs(url: str, at: Path) -> None:
+    require("mvn", "java")
     # The own repository of the user stays as it is.
     home, repository = Path.home() / ".m2/repository", at / "repository"
     if home.exists():
@@ -97,7 +93,9 @@ def java(url: str, at: Path) -> None:
     expect("service/worli=", run("java", "-cp", classpath, "Example", at=project))
 
 
-def with_pip(url: str, at: Path) -> None:
+@pytest.mark.programs
+def test_pip_installs_the_suite_and_the_python_node(url: str, at: Path) -> None:
+    require("cargo")
     run(sys.executable, "-m", "venv", "venv", at=at)
     for part in ("python-node", "conformance"):
         run("venv/bin/pip", "install", "--quiet", f"git+{url}#subdirectory={part}", at=at)
@@ -106,7 +104,8 @@ def with_pip(url: str, at: Path) -> None:
     expect(" 0 failed", run(*command, at=at))
 
 
-def with_cargo(url: str, at: Path) -> None:
+@pytest.mark.programs
+def test_cargo_and_the_action_install_the_binaries(url: str, at: Path) -> None:
     """Runs the commands of the pages, from the URL and in a clone, and then the steps of the action."""
     run("git", "clone", "-q", url, "clone", at=at)
     pages = "".join((ROOT / page).read_text("utf-8") for page in ("docs/test-your-node.md", "rust-node/README.md"))
@@ -124,8 +123,16 @@ def with_cargo(url: str, at: Path) -> None:
     expect(" 0 failed", run("bash", "clone/.github/action/run.sh", at=at, PATH=path, WIRE=node, CASES=cases))
 
 
-def publish(at: Path) -> str:
-    """The URL of a whole repository. That of a CI service can lack commits that cargo needs."""
+@pytest.fixture
+def at(tmp_path: Path) -> Path:
+    """An empty directory outside the checkout."""
+    return tmp_path
+
+
+@pytest.fixture(scope="module")
+def url(tmp_path_factory: pytest.TempPathFactory) -> str:
+    """The URL of a complete repository. A CI service's shallow clone can lack commits that cargo needs."""
+    at = tmp_path_factory.mktemp("published")
     archive = at / "archive.tar"
     run("git", "archive", "--output", str(archive), "HEAD", at=ROOT)
     repository = at / "mumbai-gossip"
@@ -135,22 +142,3 @@ def publish(at: Path) -> str:
     author = ["-c", "user.name=test", "-c", "user.email=test@example.org"]
     run("git", *author, "commit", "--quiet", "--message", "All", at=repository)
     return repository.as_uri()
-
-
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--programs", action="store_true", help="also install the suite and the Rust node")
-    parts = [python, rust, java, *([with_pip, with_cargo] if parser.parse_args().programs else [])]
-    with tempfile.TemporaryDirectory() as published:
-        url = publish(Path(published))
-        for part in parts:
-            started = time.monotonic()
-            with tempfile.TemporaryDirectory() as directory:
-                part(url, Path(directory))
-            took = time.monotonic() - started
-            print(f"{part.__name__}: installed, and its example works, after {took:.0f} s", flush=True)
-    return 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,28 +1,24 @@
-#!/usr/bin/env python3
 """Runs the recipes of docs/services.md, and stops each service while it answers slow requests.
 
-    tools/check_recipes.py [--node NODE]
-
-An agent on loopback lists the services. No request to them may fail, also just after they are gone from the list.
-Programs that are not installed are left out, and named.
+An agent on loopback lists the services. No request to a service may fail, even just after it has left the list.
 """
 
 from __future__ import annotations
 
-import argparse
-import os
 import re
 import shlex
 import shutil
 import subprocess
-import sys
 import time
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 
-from check_services import PATIENCE, ROOT, Site, free_port, get, on_site, wait_until
+import pytest
 
-SERVICES = ROOT / "tools/services"
+from support import PATIENCE, ROOT, free_port, get, require, wait_until
+from support.site import Site
+
+SERVICES = Path(__file__).with_name("services")
 LIBRARY = "gunicorn with the library"
 PAUSE = 0.25
 """Seconds between two requests to a service."""
@@ -39,7 +35,7 @@ def recipes() -> dict[str, str]:
     for name, _, note in rows:
         for code, file in re.findall(r"\[`(.+?)`\]\(\.\./(.+?)\)", note):
             if code not in (ROOT / file).read_text():
-                raise SystemExit(f"docs/services.md shows `{code}` for {name}, and {file} lacks it")
+                raise AssertionError(f"docs/services.md shows `{code}` for {name}, and {file} lacks it")
     return {name: register.replace("COMMAND", command) for name, command, _ in rows}
 
 
@@ -47,14 +43,9 @@ def build(directory: Path) -> None:
     """Puts the programs of the recipes into their working directory."""
     for source in SERVICES.glob("*.*"):
         shutil.copy(source, directory)
-    if shutil.which("go"):
-        subprocess.run(["go", "build", "-o", "service", "service.go"], cwd=directory, check=True)
-    if shutil.which("mvn"):
-        jar = ROOT / "target/spring/service.jar"
-        changed = max(source.stat().st_mtime for source in (SERVICES / "spring").iterdir())
-        if not jar.exists() or jar.stat().st_mtime < changed:
-            subprocess.run(["mvn", "-q", "-B", "-f", SERVICES / "spring/pom.xml", "package"], check=True)
-        shutil.copy(jar, directory)
+    subprocess.run(["go", "build", "-o", "service", "service.go"], cwd=directory, check=True)
+    subprocess.run(["mvn", "-q", "-B", "-f", SERVICES / "spring/pom.xml", "package"], check=True)
+    shutil.copy(ROOT / "target/spring/service.jar", directory)
 
 
 def start(site: Site, name: str, recipe: str, key: str) -> None:
@@ -83,25 +74,25 @@ def start_with_library(site: Site) -> str:
     return address
 
 
-def check(site: Site) -> bool:
+def test_services_started_by_the_recipes_stop_without_failing_a_request(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    require("mvn", "go", "node", "gunicorn", "uvicorn")
     # Spring Boot would listen on all addresses, and gunicorn would write into the home directory.
-    os.environ.update(SERVER_ADDRESS="127.0.0.1", XDG_RUNTIME_DIR=str(site.directory))
-    programs = {"Spring Boot": "mvn", "Go": "go", "Node.js": "node"}
+    monkeypatch.setenv("SERVER_ADDRESS", "127.0.0.1")
+    monkeypatch.setenv("XDG_RUNTIME_DIR", str(site.directory))
     commands = recipes()
-    missing = [name for name in commands if shutil.which(programs.get(name, name)) is None]
-    if missing:
-        print(f"not installed, and not tested: {', '.join(missing)}")
+    assert commands, "docs/services.md has a table of recipes"
     site.start_agent(0)
     build(site.directory)
     wait_until("the agent is ready", lambda: site.keys(0) == {})
-    keys = {f"api/{name.replace(' ', '-')}": name for name in commands if name not in missing}
+    keys = {f"api/{name.replace(' ', '-')}": name for name in commands}
     for key, name in keys.items():
         start(site, name, commands[name], key)
     wait_until("all services are registered", lambda: site.keys(0).keys() == keys.keys(), 3 * PATIENCE)
 
     known = {keys[key]: address for key, address in site.keys(0).items()}
-    if "gunicorn" in known:
-        known[LIBRARY] = start_with_library(site)
+    known[LIBRARY] = start_with_library(site)
     requests: dict[str, list[Future[str]]] = {name: [] for name in known}
     with ThreadPoolExecutor(100) as pool:
 
@@ -119,24 +110,7 @@ def check(site: Site) -> bool:
         for name in requests:
             site.processes[name].terminate()
         wait_until("no service is listed", call)
-    is_well = bool(keys)
-    for name, sent in requests.items():
-        failures = [why for request in sent if (why := request.exception())]
-        status = site.processes[name].wait(PATIENCE)
-        print(f"{name}: {len(failures)} of {len(sent)} requests failed, and it ended with status {status}")
-        for why in failures:
-            print(f"  {why}")
-        is_well = is_well and not failures
-    return is_well
-
-
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--node", default=str(ROOT / "target/debug/mumbai-gossip"))
-    # gunicorn and uvicorn may be installed beside Python.
-    os.environ["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
-    return on_site(parser.parse_args().node, check)
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+    for name in requests:
+        site.processes[name].wait(PATIENCE)
+    failures = [(name, error) for name, sent in requests.items() for request in sent if (error := request.exception())]
+    assert not failures

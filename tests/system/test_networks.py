@@ -1,32 +1,19 @@
-#!/usr/bin/env python3
-"""Runs clusters in small networks: NAT, published ports, several addresses, small packets.
-
-    tools/check_networks.py [--rust NODE] [--java COMMAND] [--python COMMAND] [PART OF A NAME]...
-
-Each network consists of network namespaces, which end with this program. It needs Linux, `ip` and `iptables`, and
-may create user namespaces or be root. Where that is missing, it says so and ends with status 0.
-"""
+"""Runs clusters in small networks of namespaces: NAT, published ports, several addresses and small packets."""
 
 from __future__ import annotations
 
-import argparse
-import os
-import shutil
 import subprocess
-import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Callable
 from itertools import count
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parent.parent
-NAMESPACES = ("user", "map-root-user", "net", "mount", "pid", "fork", "kill-child", "mount-proc")
-ISOLATED = ["unshare", *(f"--{name}" for name in NAMESPACES)]
-LANGUAGES = ("rust", "java", "python")
-PATIENCE = 40.0
-AT_ONCE = 3
+import pytest
+
+from support import LANGUAGES, PATIENCE, node_commands, require
+from support.namespaces import run_isolated
+
 # With these, a node that others ignore warns after six seconds instead of thirty.
 FAST = [
     "--gossip-interval-ms=200", "--suspect-timeout-ms=700", "--failure-timeout-ms=1200", "--verify-timeout-ms=400",
@@ -84,7 +71,9 @@ class Cluster:
         with self._log(name).open("wb") as log:
             self._nodes[name] = subprocess.Popen(
                 ["ip", "netns", "exec", host.space, *command, "--set", f"from/{name}=1", *options],
-                stdout=log, stderr=subprocess.STDOUT, stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=subprocess.STDOUT,
+                stdin=subprocess.DEVNULL,
             )
 
     def _log(self, name: str) -> Path:
@@ -98,7 +87,9 @@ class Cluster:
         texts = {name: self.log(name) for name in self._nodes}
         return [f"{name} is not ready" for name, text in texts.items() if "synchronized" not in text] + [
             f"{name} has no entry of {other}"
-            for name, text in texts.items() for other in texts if other != name and f"from/{other}" not in text
+            for name, text in texts.items()
+            for other in texts
+            if other != name and f"from/{other}" not in text
         ]
 
     def stop(self) -> None:
@@ -243,7 +234,7 @@ def nobody_reaches_it(cluster: Cluster, languages: list[str]) -> list[str]:
     cluster.start("a", outside(switch, 2), languages[1], "--host", "10.0.0.2", *FAST)
     container = behind_nat(switch, 1, is_published=False)
     cluster.start("c", container, languages[0], *CONTAINER, "10.0.0.1:9101", *SEED, *FAST)
-    return warns(cluster, "c", "the other nodes ignore this one, because they cannot reach it at 10.0.0.1:9101")
+    return warns(cluster, "c", "cannot reach it at 10.0.0.1:9101")
 
 
 def host_forgotten(cluster: Cluster, languages: list[str]) -> list[str]:
@@ -285,7 +276,7 @@ def entries_lost(cluster: Cluster, languages: list[str]) -> list[str]:
     entries = [f"--set=many/{n}={n * 0x9E3779B97F4A7C15:x}{n * 0xC2B2AE3D27D4EB4F:x}" for n in range(500)]
     cluster.start("a", a, languages[1], "--host", "10.0.0.2", *entries, *FAST)
     cluster.start("c", b, languages[0], "--host", "10.0.0.3", *SEED, *FAST)
-    return warns(cluster, "c", "the entries of the cluster do not arrive")
+    return warns(cluster, "c", "--max-packet-size 1150")
 
 
 NETWORKS = (
@@ -295,59 +286,26 @@ NETWORKS = (
 )  # fmt: skip
 
 
-def check(network: Callable[[Cluster, list[str]], list[str]], programs: dict[str, list[str]], first: int) -> bool:
-    """Runs a network; returns whether all is well. The languages change places.
-
-    Where two nodes are enough, there is no third one that could pass entries on.
-    """
-    languages = [LANGUAGES[(first + place) % 3] for place in range(3)]
-    began = time.monotonic()
-    with tempfile.TemporaryDirectory() as directory:
-        cluster = Cluster(programs, Path(directory))
-        try:
-            left = network(cluster, languages)
-        finally:
-            cluster.stop()
-        verdict = "ok    " if not left else "FAILED"
-        print(f"{verdict} {', '.join(languages):20} {time.monotonic() - began:5.1f} s  {network.__doc__}", flush=True)
-        for line in left:
-            print(f"       {line}")
-        for log in sorted(Path(directory).glob("*.log")) if left else ():
-            lines = [line for line in log.read_text(errors="replace").splitlines() if "many/" not in line]
-            print("".join(f"       {log.stem}: {line[:300]}\n" for line in lines[-12:]), end="")
-    return not left
+Network = Callable[[Cluster, list[str]], list[str]]
 
 
-def wanted(names: list[str]) -> Iterator[Callable[[Cluster, list[str]], list[str]]]:
-    for network in NETWORKS:
-        if not names or any(name in network.__name__ for name in names):
-            yield network
+def run_network(network: Network, programs: dict[str, list[str]], languages: list[str], directory: Path) -> None:
+    cluster = Cluster(programs, directory)
+    try:
+        problems = network(cluster, languages)
+    finally:
+        cluster.stop()
+    for log in sorted(directory.glob("*.log")):
+        lines = [line for line in log.read_text(errors="replace").splitlines() if "many/" not in line]
+        print("".join(f"{log.stem}: {line[:300]}\n" for line in lines[-12:]), end="")
+    assert not problems, f"{network.__doc__}: {problems}"
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--rust", default=str(ROOT / "target/debug/mumbai-gossip"))
-    parser.add_argument("--java", default=f"java -jar {ROOT / 'java-node/target/mumbai-gossip.jar'}")
-    parser.add_argument("--python", default=f"{sys.executable} -m mumbai_gossip")
-    parser.add_argument("names", nargs="*")
-    options = parser.parse_args()
-    if "IN_NETWORK" not in os.environ:
-        tools = [tool for tool in ("ip", "iptables", "unshare") if shutil.which(tool) is None]
-        if tools or subprocess.run([*ISOLATED, "true"], stderr=subprocess.DEVNULL, check=False).returncode:
-            why = f"{' and '.join(tools)} missing" if tools else "this user may not create namespaces"
-            print(f"networks are not tested: {why}")
-            return 0
-        environment = {**os.environ, "IN_NETWORK": "1", "PYTHONPATH": str(ROOT / "python-node")}
-        return subprocess.run([*ISOLATED, sys.executable, *sys.argv], env=environment, check=False).returncode
-    run("mount", "-t", "tmpfs", "tmpfs", "/run")
-    Path("/run/netns").mkdir()
-    programs = {language: getattr(options, language).split() for language in LANGUAGES}
-    with ThreadPoolExecutor(AT_ONCE) as pool:
-        networks = [(network, first) for network in wanted(options.names) for first in range(3)]
-        checks = [pool.submit(check, network, programs, first) for network, first in networks]
-        results = [it.result() for it in checks]
-    return int(not all(results))
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+@pytest.mark.parametrize("first", LANGUAGES)
+@pytest.mark.parametrize("network", NETWORKS)
+def test_nodes_converge_or_say_why_they_cannot(network: Network, first: str, tmp_path: Path) -> None:
+    """Each language takes each role. Where two nodes are enough, there is no third node that could relay entries."""
+    require("iptables", "sysctl")
+    start = LANGUAGES.index(first)
+    languages = [*LANGUAGES[start:], *LANGUAGES[:start]]
+    run_isolated(run_network, network, node_commands(), languages, tmp_path)

@@ -1,20 +1,13 @@
-#!/usr/bin/env python3
-"""Lets Prometheus find two agents by `GET /targets` and by the template of `follow`.
-
-    tools/check_prometheus.py --prometheus PROGRAM [--node NODE]
-
-The program is in Debian's package `prometheus`.
-"""
+"""Tests the shipped alerts, and lets Prometheus discover agents through `GET /targets` and through `follow`."""
 
 from __future__ import annotations
 
-import argparse
 import json
-import sys
+import subprocess
 import urllib.request
-from pathlib import Path
 
-from check_services import ROOT, Site, free_port, get, on_site, wait_until
+from support import ROOT, free_port, get, require, wait_until
+from support.site import Site
 
 
 def write(site: Site, agent: int, method: str) -> None:
@@ -41,7 +34,13 @@ scrape_configs:
 """
 
 
-def check(site: Site, prometheus: str) -> bool:
+def test_the_alerts_fire_as_their_unit_tests_expect() -> None:
+    require("promtool")
+    subprocess.run(["promtool", "test", "rules", ROOT / "deploy/prometheus/alerts_test.yml"], check=True)
+
+
+def test_prometheus_discovers_agents_and_forgets_a_deleted_one(site: Site) -> None:
+    require("prometheus")
     for agent in (0, 1):
         site.start_agent(agent)
     wait_until("agents are ready", lambda: all(site.keys(agent) == {} for agent in (0, 1)))
@@ -51,7 +50,7 @@ def check(site: Site, prometheus: str) -> bool:
     (site.directory / "prometheus.yml").write_text(configuration(site))
     port = free_port()
     listen = f"--web.listen-address=127.0.0.1:{port}"
-    site.start("prometheus", prometheus, "--config.file=prometheus.yml", "--storage.tsdb.path=data", listen)
+    site.start("prometheus", "prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=data", listen)
 
     def read() -> set[tuple[str, str]]:
         """The agents that Prometheus reads, each with the job that found it."""
@@ -63,17 +62,3 @@ def check(site: Site, prometheus: str) -> bool:
     wait_until("Prometheus reads both", lambda: read() == expected)
     write(site, 1, "DELETE")
     wait_until("it forgets one", lambda: {key for _, key in read()} == {agents[0]})
-    print("Prometheus found both agents by GET /targets and by the file of `follow`, and forgot one without its key")
-    return True
-
-
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--prometheus", required=True, type=Path)
-    parser.add_argument("--node", default=str(ROOT / "target/debug/mumbai-gossip"))
-    given = parser.parse_args()
-    return on_site(given.node, lambda site: check(site, str(given.prometheus.resolve())))
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,16 +1,9 @@
-#!/usr/bin/env python3
 """Runs nodes as pods of a headless service: dnsmasq gives their changing addresses for one name.
-
-    apt-get install dnsmasq-base && pip install pyyaml
-    cargo build -p mumbai-gossip && mvn -q -f java-node/pom.xml package -DskipTests
-    python3 tools/check_kubernetes.py                # as root; takes a minute, most of it waiting
 
 Each pod is one node with an address of its own, and those of the manifest have a network of their own. All processes live in
 namespaces.
 """
 
-import argparse
-import concurrent.futures
 import http.client
 import itertools
 import json
@@ -18,17 +11,18 @@ import os
 import pathlib
 import re
 import secrets
-import shlex
 import signal
 import subprocess
-import sys
 import tempfile
 import threading
 import time
 
+import pytest
 import yaml
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
+from support import ROOT, node_commands, require, require_root
+from support.namespaces import run_isolated
+
 # What Kubernetes writes for the pods of the namespace `default`.
 RESOLV_CONF = "nameserver {}\nsearch default.svc.cluster.local svc.cluster.local cluster.local\noptions ndots:5\n"
 #: Seconds to wait for an event. A node with members looks up its seeds once a minute.
@@ -307,37 +301,21 @@ SCENARIOS = {
 }
 
 
-def attempt(name):
-    begin = time.monotonic()
-    try:
-        SCENARIOS[name]()
-    except AssertionError as why:
-        print(f"FAILED  {name}: {why}", flush=True)
-        return False
-    print(f"passed  {name} ({time.monotonic() - begin:.0f} s)", flush=True)
-    return True
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("--rust", default=str(ROOT / "target/debug/mumbai-gossip"), metavar="COMMAND")
-    parser.add_argument("--java", default=f"java -jar {ROOT / 'java-node/target/mumbai-gossip.jar'}", metavar="COMMAND")
-    parser.add_argument("--only", choices=SCENARIOS, action="append", help="runs this scenario; may be repeated")
-    given = parser.parse_args()
-    if "CHECK_KUBERNETES" not in os.environ:
-        # All processes end with this one, because it is the first of its PID namespace.
-        inside = ["unshare", "--net", "--mount", "--pid", "--mount-proc", "--kill-child", "--fork", sys.executable, *sys.argv]
-        os.execvpe(inside[0], inside, {**os.environ, "CHECK_KUBERNETES": "inside", "PYTHONPATH": str(ROOT / "python-node")})
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+def run_scenario(name, node_commands):
     subprocess.run(["ip", "link", "add", BRIDGE, "type", "bridge"], check=True)
     subprocess.run(["ip", "address", "add", f"{GATEWAY}/16", "dev", BRIDGE], check=True)
     subprocess.run(["ip", "link", "set", BRIDGE, "up"], check=True)
-    commands.update(rust=shlex.split(given.rust), java=shlex.split(given.java), python=[sys.executable, "-m", "mumbai_gossip"])
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        passed = list(pool.map(attempt, given.only or SCENARIOS))
-    print(f"{passed.count(True)} passed, {passed.count(False)} failed")
-    return 0 if all(passed) else 1
+    commands.update(node_commands)
+    SCENARIOS[name]()
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_pods_find_each_other_and_keep_their_entries(name):
+    require("dnsmasq", "nsenter")
+    require_root()
+    run_isolated(run_scenario, name, node_commands())
+
+
+def test_the_manifest_matches_the_kubernetes_schema():
+    require("kubernetes-validate")
+    subprocess.run(["kubernetes-validate", "--strict", "--quiet", *(ROOT / "deploy/kubernetes").glob("*.yaml")], check=True)

@@ -1,25 +1,16 @@
-#!/usr/bin/env python3
-"""Tests what `run --http` serves: the OpenAPI description, the metrics, and the page in headless Chromium.
+"""Tests what `run --http` serves: the OpenAPI description, the metrics, and the page in headless Chromium."""
 
-    pip install 'playwright==1.*' 'schemathesis==4.*'          # uses the system's Chromium; downloads no browser
-    python3 tools/check_http.py target/debug/mumbai-gossip [--promtool PROGRAM] [--screenshots DIR]
-
-`promtool` is in Debian's package `prometheus`.
-"""
-
-import argparse
 import http.client
 import json
 import os
-import pathlib
 import subprocess
-import sys
-import tempfile
 import urllib.parse
 import urllib.request
 
-from check_report_page import SIZES, Checks, check_looks, launch
-from playwright.sync_api import sync_playwright
+import pytest
+
+from support import NODE, built, require
+from support.pages import SIZES, Checks, check_looks
 
 TOKEN = "0123456789abcdef"
 HOSTILE = "<img src=x onerror=document.title='owned'>"
@@ -163,44 +154,37 @@ def check_token(scene, program):
         page.context.close()
 
 
-def start_description_check(node, folder):
-    """Requests of all kinds, whose responses must be as described. A stream has no end, so /events is left out."""
-    tester = pathlib.Path(sys.executable).with_name("schemathesis")
+@pytest.fixture
+def scene(browser, screenshots):
+    return Scene(browser, Checks(), screenshots)
+
+
+def test_the_page_shows_changes_and_large_clusters(scene):
+    with Node(built(NODE), "bkc", "--metadata", "office=bkc", "--http", "0") as node:
+        check_changes(scene, built(NODE), node)
+        check_size(scene, node)
+    assert not scene.checks.broken
+
+
+def test_the_page_reconnects_to_a_restarted_node(scene):
+    check_connection(scene, built(NODE))
+    assert not scene.checks.broken
+
+
+def test_the_page_asks_for_the_token(scene):
+    check_token(scene, built(NODE))
+    assert not scene.checks.broken
+
+
+def test_responses_match_the_openapi_description(tmp_path):
+    """A stream has no end, so /events is left out."""
+    require("schemathesis")
     limits = ["--max-examples", "30", "--generation-deterministic", "--exclude-path", "/events"]
-    return subprocess.Popen([tester, "run", f"{node.http}/openapi.json", *limits], stdout=subprocess.PIPE, text=True, cwd=folder)
+    with Node(built(NODE), "described", "--http", "0") as node:
+        subprocess.run(["schemathesis", "run", f"{node.http}/openapi.json", *limits], cwd=tmp_path, check=True)
 
 
-def check_metrics(checks, promtool, node):
-    with urllib.request.urlopen(f"{node.http}/metrics") as response:
-        found = subprocess.run([promtool, "check", "metrics"], input=response.read(), capture_output=True)
-    checks.that(found.returncode == 0, f"promtool accepts the metrics: {found.stderr.decode()}")
-
-
-def main():
-    arguments = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    arguments.add_argument("program", help="the program mumbai-gossip")
-    arguments.add_argument("--promtool", default="promtool")
-    arguments.add_argument("--screenshots", type=pathlib.Path)
-    given = arguments.parse_args()
-    if given.screenshots:
-        given.screenshots.mkdir(parents=True, exist_ok=True)
-    checks = Checks()
-    with sync_playwright() as playwright, tempfile.TemporaryDirectory() as folder, Node(given.program, "described", "--http", "0") as described:
-        check_metrics(checks, given.promtool, described)
-        description = start_description_check(described, folder)
-        browser = launch(playwright)
-        scene = Scene(browser, checks, given.screenshots)
-        with Node(given.program, "bkc", "--metadata", "office=bkc", "--http", "0") as node:
-            check_changes(scene, given.program, node)
-            check_size(scene, node)
-        check_connection(scene, given.program)
-        check_token(scene, given.program)
-        browser.close()
-        output, _ = description.communicate()
-        checks.that(description.returncode == 0, f"the description is right:\n{output}")
-    print(f"check_http: {checks.held} checks passed, {len(checks.broken)} failed")
-    return 1 if checks.broken else 0
-
-
-if __name__ == "__main__":
-    raise SystemExit(main())
+def test_promtool_accepts_the_metrics():
+    require("promtool")
+    with Node(built(NODE), "measured", "--http", "0") as node, urllib.request.urlopen(f"{node.http}/metrics") as response:
+        subprocess.run(["promtool", "check", "metrics"], input=response.read(), check=True)

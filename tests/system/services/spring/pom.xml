@@ -14,7 +14,7 @@
     </dependency>
   </dependencies>
   <build>
-    <directory>../../../target/spring</directory>
+    <directory>../../../../target/spring</directory>
     <finalName>service</finalName>
     <sourceDirectory>.</sourceDirectory>
     <plugins>

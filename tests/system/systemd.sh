@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
 # Boots systemd in namespaces of its own, and installs, starts, kills and stops the service of deploy/systemd there.
-#
-#   cargo build -p mumbai-gossip && tools/check_systemd.sh target/debug/mumbai-gossip       # as root
+# test_systemd.py runs it as root, with the path of the binary.
 set -euo pipefail
 
 install_service() {
@@ -79,11 +78,11 @@ case ${1:?name the program to test} in
   --check) check_service ;;
   *)
     node=$(realpath "$1")
-    cd "$(dirname "$0")/.."
+    cd "$(dirname "$0")/../.."
     # A control group of its own, because systemd takes over the root of those that it sees.
     group=$(findmnt --noheadings --output TARGET --types cgroup2 | head -n 1)/check-systemd-$$
     mkdir "$group"
     trap 'find "$group" -depth -type d -exec rmdir {} \;' EXIT
-    (echo 0 >"$group/cgroup.procs"; exec unshare --fork --pid --kill-child --mount --mount-proc --net --ipc --uts --cgroup "tools/${0##*/}" --boot "$node")
+    (echo 0 >"$group/cgroup.procs"; exec unshare --fork --pid --kill-child --mount --mount-proc --net --ipc --uts --cgroup "tests/system/${0##*/}" --boot "$node")
     ;;
 esac

@@ -1,0 +1,56 @@
+"""Validates what the suite writes and exchanges with adapters against the JSON Schemas that it publishes."""
+
+import json
+
+import pytest
+from jsonschema import Draft202012Validator
+
+from support import ROOT, TARGET
+
+#: Answers and requests that the schema of adapters must refuse.
+WRONG = [
+    ("ok.decode", {"verdict": "rejected"}),
+    ("ok.tick", {"sent": [], "events": []}),
+    ("ok.encode", {"datagram": "7B7D"}),
+    ("request.decode", {"op": "decode"}),
+]
+
+
+class Adapter:
+    def __init__(self):
+        schema = json.loads((ROOT / "conformance/adapter.schema.json").read_text("utf-8"))
+        Draft202012Validator.check_schema(schema)
+        self.definitions = schema["$defs"]
+        self.validators = {}
+
+    def faults(self, name, value):
+        if name not in self.validators:
+            self.validators[name] = Draft202012Validator({"$ref": f"#/$defs/{name}", "$defs": self.definitions})
+        return [f"{name}: {error.message[:200]} at {error.json_path}" for error in self.validators[name].iter_errors(value)]
+
+
+@pytest.fixture
+def folder():
+    folder = TARGET / "tmp/schemas"
+    if not folder.exists():
+        pytest.skip(f"`cargo test -p conformance --test suite` has not written {folder}")
+    return folder
+
+
+def test_adapter_requests_and_responses_match_their_schema(folder):
+    adapter, lines = Adapter(), (folder / "adapter.jsonl").read_bytes().splitlines()
+    assert lines
+    assert not [fault for line in map(json.loads, lines) for fault in adapter.faults(line["definition"], line["value"])]
+
+
+@pytest.mark.parametrize(("name", "value"), WRONG)
+def test_the_adapter_schema_refuses_malformed_messages(name, value):
+    assert Adapter().faults(name, value)
+
+
+def test_a_report_matches_its_schema(folder):
+    validator = Draft202012Validator(json.loads((ROOT / "conformance/report.schema.json").read_text("utf-8")))
+    report = json.loads((folder / "report.json").read_text("utf-8"))
+    validator.validate(report)
+    report["outcomes"][0]["verdict"] = "perhaps"
+    assert not validator.is_valid(report)

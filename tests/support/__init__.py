@@ -1,0 +1,93 @@
+"""What the system tests share: the binaries under test, ports, waiting, and the reasons to skip a test."""
+
+from __future__ import annotations
+
+import os
+import random
+import shutil
+import socket
+import sys
+import time
+import urllib.request
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).resolve().parents[2]
+TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
+NODE = TARGET / "debug/mumbai-gossip"
+SUITE = TARGET / "debug/mumbai-conformance"
+JAR = ROOT / "java-node/target/mumbai-gossip.jar"
+LANGUAGES = ("rust", "java", "python")
+
+# Seconds to wait for an event. It is generous, so that a busy machine makes a test slower but not wrong.
+PATIENCE = 40.0
+
+_BUILD_COMMANDS = {
+    NODE: "cargo build -p mumbai-gossip",
+    SUITE: "cargo build -p conformance",
+    JAR: "mvn -f java-node/pom.xml package -DskipTests",
+}
+
+
+def require(*programs: str) -> None:
+    """Skips the test unless all of these programs are on PATH."""
+    if missing := [program for program in programs if shutil.which(program) is None]:
+        pytest.skip(f"not installed: {', '.join(missing)}")
+
+
+def require_root() -> None:
+    """Skips the test unless it runs as root."""
+    if os.geteuid() != 0:
+        pytest.skip("needs root")
+
+
+def built(artifact: Path) -> str:
+    """Returns the path of NODE, SUITE or JAR, and fails the test if it has not been built."""
+    if not artifact.exists():
+        pytest.fail(f"{artifact} does not exist; run `{_BUILD_COMMANDS[artifact]}` first", pytrace=False)
+    return str(artifact)
+
+
+def node_commands() -> dict[str, list[str]]:
+    """Returns the command line of each reference node, by language."""
+    java = f"{os.environ['JAVA_HOME']}/bin/java" if os.environ.get("JAVA_HOME") else "java"
+    require(java)
+    return {
+        "rust": [built(NODE)],
+        "java": [java, "-XX:TieredStopAtLevel=1", "-jar", built(JAR)],
+        "python": ["env", f"PYTHONPATH={ROOT / 'python-node'}", sys.executable, "-m", "mumbai_gossip"],
+    }
+
+
+def free_port() -> int:
+    """Returns a port that is free for both TCP and UDP.
+
+    The port is below the ephemeral range, because a client could otherwise take it while an agent is restarting.
+    """
+    for port in random.sample(range(10_000, 30_000), 100):
+        with socket.socket() as tcp, socket.socket(type=socket.SOCK_DGRAM) as udp, suppress(OSError):
+            for probe in (tcp, udp):
+                probe.bind(("127.0.0.1", port))
+            return port
+    raise AssertionError("no free port between 10000 and 29999")
+
+
+def get(url: str) -> str:
+    """Returns the body of a successful GET request."""
+    with urllib.request.urlopen(url, timeout=3) as response:
+        text: str = response.read().decode()
+        return text
+
+
+def wait_until(what: str, condition: Callable[[], object], patience: float = PATIENCE) -> None:
+    """Polls until the condition is true. Connection errors and incomplete responses count as "not yet"."""
+    deadline = time.monotonic() + patience
+    while time.monotonic() < deadline:
+        with suppress(OSError, ValueError):
+            if condition():
+                return
+        time.sleep(0.05)
+    raise AssertionError(f"not within {patience:.0f} s: {what}")

@@ -1,0 +1,113 @@
+"""Agents, registered services and proxies as processes on loopback."""
+
+from __future__ import annotations
+
+import json
+import signal
+import subprocess
+from pathlib import Path
+
+from support import ROOT, free_port, get, wait_until
+
+HAPROXY = """
+defaults
+  mode http
+  timeout connect 1s
+  timeout client 5s
+  timeout server 5s
+frontend front
+  bind 127.0.0.1:{port}
+  default_backend api
+"""
+
+
+class Site:
+    """Agents, services and proxies on this host."""
+
+    def __init__(self, node: str, directory: Path) -> None:
+        self.node = node
+        self.directory = directory
+        self.agents = [(free_port(), free_port()) for _ in range(3)]
+        self.dns = [free_port() for _ in self.agents]
+        self.processes: dict[str, subprocess.Popen[bytes]] = {}
+        self.commands: dict[str, list[str]] = {}
+
+    def start(self, name: str, *command: str) -> None:
+        self.commands[name] = list(command)
+        with (self.directory / f"{name}.log").open("ab") as log:
+            self.processes[name] = subprocess.Popen(
+                command, stdout=log, stderr=log, stdin=subprocess.DEVNULL, cwd=self.directory
+            )
+
+    def stop(self, name: str, how: signal.Signals = signal.SIGTERM) -> None:
+        self.processes[name].send_signal(how)
+        self.processes[name].wait()
+
+    def start_again(self, name: str) -> None:
+        self.start(name, *self.commands[name])
+
+    def url(self, agent: int, path: str) -> str:
+        return f"http://127.0.0.1:{self.agents[agent][1]}{path}"
+
+    def start_agent(self, number: int, *options: str) -> None:
+        (udp, http), (other, _) = self.agents[number], self.agents[0 if number else 1]
+        self.start(
+            f"agent-{number}", self.node, "run", f"--id=agent-{number}", f"--port={udp}", f"--seed=127.0.0.1:{other}",
+            f"--http={http}", f"--dns={self.dns[number]}", *options,
+        )  # fmt: skip
+
+    def keys(self, agent: int) -> dict[str, str]:
+        found: dict[str, str] = json.loads(get(self.url(agent, "/keys?prefix=api/")))
+        return found
+
+    def start_service(self, number: int, name: str, *command: str) -> None:
+        port = free_port()
+        # Each knows only its own agent, so its registration has to outlive that.
+        agent = self.agents[number % 2][1]
+        self.start(
+            name, self.node, "register", f"api/{name}", f"127.0.0.1:{port}", f"--http={agent}",
+            f"--check=http://127.0.0.1:{port}/", "--", *command, str(port),
+        )  # fmt: skip
+
+    def follow(self, name: str, template: str, output: str, reload: str) -> None:
+        agents = [f"--http={http}" for _, http in self.agents[:2]]
+        template = str(ROOT / "deploy/follow" / template)
+        files = [f"--template={template}", f"--output={output}"]
+        self.start(name, self.node, "follow", "api/", *agents, *files, f"--exec={reload}")
+        wait_until(f"{name} writes {output}", (self.directory / output).exists)
+
+    def start_proxies(self) -> dict[str, str]:
+        urls = {}
+        port = free_port()
+        (self.directory / "nginx.conf").write_text(
+            f"daemon off; pid nginx.pid; error_log nginx-errors.log; events {{}}\n"
+            f"http {{ access_log off; include api.conf;\n"
+            f"  server {{ listen 127.0.0.1:{port}; location / {{ proxy_pass http://api; }} }} }}\n"
+        )
+        nginx = ["nginx", "-p", str(self.directory), "-e", "nginx-errors.log", "-c", "nginx.conf"]
+        self.follow("follow-nginx", "nginx.conf", "api.conf", f"test ! -s nginx.pid || {' '.join(nginx)} -s reload")
+        self.start("nginx", *nginx)
+        urls["nginx"] = f"http://127.0.0.1:{port}/"
+        port = free_port()
+        (self.directory / "haproxy.cfg").write_text(HAPROXY.format(port=port))
+        reload = "test ! -s haproxy.pid || kill -USR2 $(head -n 1 haproxy.pid)"
+        self.follow("follow-haproxy", "haproxy.cfg", "api.cfg", reload)
+        self.start("haproxy", "haproxy", "-W", "-p", "haproxy.pid", "-f", "haproxy.cfg", "-f", "api.cfg")
+        urls["haproxy"] = f"http://127.0.0.1:{port}/"
+        urls["haproxy by DNS"] = self.start_haproxy_with_dns()
+        return urls
+
+    def start_haproxy_with_dns(self) -> str:
+        port = free_port()
+        config = (ROOT / "deploy/follow/haproxy-dns.cfg").read_text()
+        one = "    nameserver agent 127.0.0.1:5300\n"
+        both = "".join(f"    nameserver agent-{n} 127.0.0.1:{dns}\n" for n, dns in enumerate(self.dns[:2]))
+        (self.directory / "dns.cfg").write_text(HAPROXY.format(port=port) + config.replace(one, both))
+        self.start("haproxy-dns", "haproxy", "-W", "-f", "dns.cfg")
+        return f"http://127.0.0.1:{port}/"
+
+    def close(self) -> None:
+        for process in reversed(self.processes.values()):
+            process.terminate()
+        for process in self.processes.values():
+            process.wait()
