@@ -8,6 +8,6 @@ command -v cargo >/dev/null || {
 }
 root=${RUNNER_TEMP:-/tmp}/mumbai-conformance
 # The suite mostly waits for nodes.
-cargo install --quiet --locked --profile quick --path "$GITHUB_ACTION_PATH/conformance" --root "$root"
+cargo install --quiet --locked --no-default-features --profile quick --path "$GITHUB_ACTION_PATH/conformance" --root "$root"
 echo "$root/bin" >>"${GITHUB_PATH:-/dev/null}"
 "$root/bin/mumbai-conformance" --version

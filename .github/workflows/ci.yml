@@ -9,68 +9,82 @@ permissions:
   contents: read
 
 jobs:
-  everything:
-    runs-on: ubuntu-latest
-    timeout-minutes: 60
+  # Each job runs a step of .ci/run. CONTRIBUTING.md describes the steps.
+  check:
+    name: ${{ matrix.step }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
     strategy:
       fail-fast: false
       matrix:
-        jdk: ["17", "21", "25"]
-    steps:
-      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
-        # The history has the first release, which compatibility/ builds.
-        with: { persist-credentials: false, fetch-depth: 0 }
-      - uses: actions/setup-java@b6effb05e454b25005698d916606bdc6ffcbf961 # v5.7.0
-        with:
-          distribution: temurin
-          java-version: ${{ matrix.jdk }}
-          cache: maven
-      - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
-        with:
-          python-version: "3.11"
-      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with:
-          go-version-file: benchmarks/processes/memberlist/go.mod
-          cache: false
-      - name: Rust
-        run: rustup toolchain install 1.95 --profile minimal --component rustfmt,clippy && rustup default 1.95
-      - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
-        with:
-          path: |
-            ~/.cargo/registry
-            target
-          key: cargo-${{ runner.os }}-${{ hashFiles('Cargo.lock') }}
-      - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
-        with:
-          path: ~/.cache/mumbai-compatibility
-          key: first-release-${{ runner.os }}-${{ hashFiles('compatibility/releases.py') }}
-      - name: Build, lint, test
-        run: bash .ci/run
-
-  installation:
-    runs-on: ubuntu-latest
-    timeout-minutes: 40
+        step: [lint, rust, docs, interop, search, system, install, install-programs]
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false }
-      - name: Rust
-        run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
-      - name: Install everything as the pages say
-        run: python3 tools/check_install.py --programs
-      - name: The two commands of the README
-        run: |
-          python3 -m venv "$RUNNER_TEMP/venv" && . "$RUNNER_TEMP/venv/bin/activate" && pip install 'cryptography>=42'
-          cargo run -p conformance
-          cargo test -p conformance
+      - uses: ./.github/set-up
+        with: { cache: "${{ matrix.step }}" }
+      - run: .ci/run ${{ matrix.step }}
+
+  # The `jdks` step is not used here, because this matrix gives each JDK a job of its own.
+  java:
+    name: ${{ matrix.step }} on JDK ${{ matrix.jdk }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        step: [java, suite]
+        jdk: ["17", "21", "25"]
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: { persist-credentials: false }
+      - uses: ./.github/set-up
+        with:
+          jdk: ${{ matrix.jdk }}
+          cache: ${{ matrix.step == 'suite' && 'suite' || '' }}
+      - run: .ci/run ${{ matrix.step }}
+
+  python:
+    name: python ${{ matrix.python }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    strategy:
+      fail-fast: false
+      matrix:
+        # The oldest supported version, and the newest release.
+        python: ["3.10", "3.x"]
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: { persist-credentials: false }
+      - uses: ./.github/set-up
+        with: { jdk: "", python: "${{ matrix.python }}" }
+      - run: .ci/run python
+        env: { PYTHONS: python3 }
+
+  compat:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        # The releases are built from the history.
+        with: { persist-credentials: false, fetch-depth: 0 }
+      - uses: ./.github/set-up
+        with: { cache: compat }
+      - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
+        with:
+          path: ~/.cache/mumbai-compatibility
+          key: releases-${{ runner.os }}-${{ hashFiles('compatibility/releases.py') }}
+          restore-keys: releases-${{ runner.os }}-
+      - run: .ci/run compat
 
   action:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 20
     strategy:
       matrix:
         cases: ["MGP1-FRM-*", "MGP1-LIV-00*"]
     steps:
-      # As docs/test-your-node.md shows it: a copy at one commit, beside the node.
+      # As docs/ci.md shows it: a copy at one commit, beside the node.
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false, ref: "${{ github.sha }}", path: mumbai-gossip }
       - name: Rust, and a node
@@ -83,7 +97,7 @@ jobs:
           cases: ${{ matrix.cases }}
 
   dependencies:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 10
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1

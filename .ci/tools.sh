@@ -1,0 +1,117 @@
+# shellcheck shell=bash
+# Finds or installs the tools that the steps of .ci/run need.
+
+TARGET=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+# Binaries that are unpacked or built here instead of being installed on the machine.
+TOOLS=$TARGET/tools
+PATH=$TOOLS:$PATH:/usr/sbin
+
+OLDEST_JDK=17
+OLDEST_PYTHON=3.10
+# The exit status with which a step reports that it cannot run on this machine.
+SKIPPED=77
+
+fail() { echo "$*" >&2; exit 1; }
+skip() { echo "skipped: $*"; exit "$SKIPPED"; }
+
+as_root() {
+  if ((EUID)); then sudo --preserve-env env "PATH=$PATH" "$@"; else "$@"; fi
+}
+
+# Installs the Debian packages whose commands are missing. Each argument is COMMAND:PACKAGE.
+install_missing() {
+  local pair missing=()
+  for pair in "$@"; do
+    command -v "${pair%%:*}" >/dev/null || missing+=("${pair#*:}")
+  done
+  ((${#missing[@]})) || return 0
+  command -v apt-get >/dev/null || fail "install these packages first (Debian's names): ${missing[*]}"
+  echo "installing ${missing[*]}"
+  as_root apt-get update -qq
+  as_root apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
+}
+
+# Unpacks one binary of a Debian package into $TOOLS. Installing the package would start a server.
+unpack_binary() {
+  local package=$1 binary=$2 directory
+  directory=$(mktemp -d)
+  echo "unpacking ${binary##*/} from the package $package"
+  (cd "$directory" && apt-get download -qq "$package" && dpkg-deb --extract ./*.deb files)
+  install -D "$directory/files/$binary" "$TOOLS/${binary##*/}"
+  rm -r "$directory"
+}
+
+use_python_tools() {
+  install_missing python3:python3-venv
+  if ! cmp -s .ci/requirements.txt "$TARGET/venv/requirements.txt"; then
+    echo "installing the Python tools into $TARGET/venv"
+    python3 -m venv "$TARGET/venv"
+    "$TARGET/venv/bin/pip" install --quiet --disable-pip-version-check -r .ci/requirements.txt
+    cp .ci/requirements.txt "$TARGET/venv"
+  fi
+  PATH=$TARGET/venv/bin:$PATH
+}
+
+# Sets JAVA_HOME, and puts its `java` first on PATH, so that a step uses no other JDK.
+use_jdk() {
+  install_missing javac:default-jdk-headless mvn:maven
+  if [[ -z ${JAVA_HOME:-} ]]; then
+    JAVA_HOME=$(java -XshowSettings:properties -version 2>&1 | sed -n 's/^ *java\.home = //p')
+  fi
+  export JAVA_HOME
+  PATH=$JAVA_HOME/bin:$PATH
+}
+
+# Prints the supported JDKs in /usr/lib/jvm, except the one in JAVA_HOME.
+other_jdks() {
+  local home release
+  for home in /usr/lib/jvm/*/; do
+    [[ -x $home/bin/javac && -f $home/release && ! $home -ef $JAVA_HOME ]] || continue
+    release=$(sed -n 's/^JAVA_VERSION="\([0-9]*\).*/\1/p' "$home/release")
+    if ((release >= OLDEST_JDK)); then realpath "$home"; fi
+  done | sort -u
+}
+
+# Prints the oldest and the newest supported Python among those on PATH and those of pyenv.
+oldest_and_newest_python() {
+  local python
+  for python in python3 python3.{10..19} "${PYENV_ROOT:-$HOME/.pyenv}"/versions/*/bin/python3; do
+    "$python" -c "import sys
+if sys.version_info >= (${OLDEST_PYTHON/./, }): print('%d.%d' % sys.version_info[:2], sys.executable)" 2>/dev/null || true
+  done | sort --version-sort --unique --key 1,1 | sed -n '1p; 1!{$p}' | cut -d ' ' -f 2-
+}
+
+use_go() {
+  install_missing go:golang
+  # Distributions often package an older Go.
+  local wanted found
+  wanted=$(awk '$1 == "go" { print $2 }' benchmarks/processes/memberlist/go.mod)
+  found=$(GOTOOLCHAIN=local go env GOVERSION)
+  printf '%s\n' "$wanted" "${found#go}" | sort --version-sort --check=quiet ||
+    fail "this step needs Go $wanted or newer, but $(command -v go) is $found; install a newer Go"
+}
+
+use_actionlint() {
+  install_missing shellcheck:shellcheck
+  command -v actionlint >/dev/null && return
+  use_go
+  echo "building actionlint"
+  GOBIN=$TOOLS go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.7
+}
+
+use_chromium() {
+  [[ -n ${CHROMIUM:-} ]] || command -v chromium chromium-browser google-chrome >/dev/null ||
+    install_missing chromium:chromium
+}
+
+use_prometheus() {
+  command -v prometheus >/dev/null && command -v promtool >/dev/null && return
+  as_root apt-get update -qq
+  unpack_binary prometheus usr/bin/prometheus
+  # Debian 13 has promtool in a package of its own.
+  if apt-cache show promtool 2>/dev/null | grep '^Package: promtool$' >/dev/null; then
+    unpack_binary promtool usr/bin/promtool
+  else
+    unpack_binary prometheus usr/bin/promtool
+  fi
+}
