@@ -262,9 +262,7 @@ def _effects(machine: Machine) -> Object:
 
 def _event(event: Event) -> Object:
     if isinstance(event, MemberChanged):
-        return {
-            "event": "member", "id": event.id, "address": event.address, "from": event.before, "to": event.after
-        }
+        return {"event": "member", "id": event.id, "address": event.address, "from": event.before, "to": event.after}
     if isinstance(event, EntryChanged):
         return {"event": "entry", "key": event.key, "deleted": event.deleted}
     name = type(event).__name__
@@ -281,7 +279,10 @@ def _state(machine: Machine) -> Object:
         "self": {"id": me.node_id, "address": me.address, "metadata": me.metadata, "updated": machine.updated},
         "members": {
             member.address: {
-                "id": member.id, "state": member.state, "updated": member.updated, "metadata": member.metadata
+                "id": member.id,
+                "state": member.state,
+                "updated": member.updated,
+                "metadata": member.metadata,
             }
             for member in machine.members
         },

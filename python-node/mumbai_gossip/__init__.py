@@ -10,6 +10,18 @@ from .subscription import Subscription
 
 __version__ = "0.1.0"
 __all__ = [
-    "ConfigError", "EntryChanged", "EntryStatus", "Event", "MemberChanged", "MemberStatus", "Metric", "Missed",
-    "NodeStopped", "Parameters", "ProductionGossipProtocol", "Refused", "StartError", "Subscription",
+    "ConfigError",
+    "EntryChanged",
+    "EntryStatus",
+    "Event",
+    "MemberChanged",
+    "MemberStatus",
+    "Metric",
+    "Missed",
+    "NodeStopped",
+    "Parameters",
+    "ProductionGossipProtocol",
+    "Refused",
+    "StartError",
+    "Subscription",
 ]

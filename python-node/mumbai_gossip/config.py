@@ -19,8 +19,15 @@ class Config:
     """The configuration of a node; raises ConfigError for what other nodes would reject."""
 
     def __init__(
-        self, node_id: str, address: str, *, cluster: str = "", metadata: Object | None = None,
-        seeds: Iterable[str] | None = (), legacy: bool = False, parameters: Parameters | None = None,
+        self,
+        node_id: str,
+        address: str,
+        *,
+        cluster: str = "",
+        metadata: Object | None = None,
+        seeds: Iterable[str] | None = (),
+        legacy: bool = False,
+        parameters: Parameters | None = None,
         keyring: Keyring | None = None,
     ) -> None:
         """`seeds` is None if they follow by `Machine.set_seeds`.

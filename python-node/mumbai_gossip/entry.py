@@ -45,10 +45,7 @@ class Entry:
         except TooLong:
             raise Refused("entry.size") from None
         flags = ('"deleted":true,' if deleted else "") + ('"registered":true,' if registered else "")
-        text = (
-            f'{quote(key)}:{{{flags}"sourceNode":"{source}",'
-            f'"timestamp":{timestamp},"value":{written}}}'
-        )
+        text = f'{quote(key)}:{{{flags}"sourceNode":"{source}","timestamp":{timestamp},"value":{written}}}'
         if len(text) > _MAX_ENTRY or (not text.isascii() and len(text.encode()) > _MAX_ENTRY):
             raise Refused("entry.size")
         self.key = key
@@ -100,8 +97,11 @@ def local_entry(
     It is parsed like a received message, so that no other node refuses it (MGP1-STO-005).
     """
     item = {
-        "value": value, "timestamp": timestamp, "sourceNode": source_node,
-        "deleted": deleted, "registered": registered,
+        "value": value,
+        "timestamp": timestamp,
+        "sourceNode": source_node,
+        "deleted": deleted,
+        "registered": registered,
     }
     try:
         text = canonical({"data": {"localData": {key: item}}})

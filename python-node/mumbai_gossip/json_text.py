@@ -80,9 +80,7 @@ def _constant(_token: str) -> NoReturn:
     raise Rejected("json.syntax")  # the scanner accepts NaN and Infinity
 
 
-_DECODER = json.JSONDecoder(
-    object_pairs_hook=_unique, parse_int=_integer, parse_float=_float, parse_constant=_constant
-)
+_DECODER = json.JSONDecoder(object_pairs_hook=_unique, parse_int=_integer, parse_float=_float, parse_constant=_constant)
 
 
 def _is_too_deep(data: bytes) -> bool:

@@ -54,9 +54,7 @@ class KeyFile:
             error = OSError if text_file.may_pass(self._path, why) else ConfigError
             raise error(f"{self._path}: {why.strerror}: provide a key file that this node can read") from None
         if text_file.has_mark(data):
-            raise ConfigError(
-                f"{self._path}: it is UTF-16, or begins with a byte-order mark; save it as plain UTF-8"
-            )
+            raise ConfigError(f"{self._path}: it is UTF-16, or begins with a byte-order mark; save it as plain UTF-8")
         return data.decode(errors="replace")
 
     def _check_access(self, mode: int) -> None:

@@ -557,7 +557,9 @@ class Machine:
         elif not m.prefix:
             self._handover.arrived()
         datagram = fill_response(
-            self.store, m.prefix, digests,
+            self.store,
+            m.prefix,
+            digests,
             348,  # more never fit: each takes at least 47 of the 16,384 bytes of a text
             partial(self._response, m.prefix),
         )
@@ -612,8 +614,12 @@ class Machine:
             # Others hide registrations from before the start of their writer (MGP1-LEA-003).
             wall = self.updated
         entry = local_entry(
-            key, value, timestamp=self.store.next_timestamp(key, wall),
-            source_node=self.config.node_id, deleted=deleted, registered=registered,
+            key,
+            value,
+            timestamp=self.store.next_timestamp(key, wall),
+            source_node=self.config.node_id,
+            deleted=deleted,
+            registered=registered,
         )
         self.store.put(entry)
         self._registrations.wrote(entry)

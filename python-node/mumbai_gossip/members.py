@@ -168,8 +168,10 @@ class Members:
 
     def is_proven(self, message: Message) -> bool:
         """Whether a message has the `run` of the member at the address that it names."""
-        return message.run is not None and self.is_live(message.address) and (
-            self._members[message.address].run == message.run
+        return (
+            message.run is not None
+            and self.is_live(message.address)
+            and (self._members[message.address].run == message.run)
         )
 
     def is_misplaced(self, message: Message, source: str) -> bool:
@@ -420,6 +422,4 @@ class Members:
             for member in self._members.values()
             if member.state == ALIVE and not member.is_legacy
         ]
-        return {
-            address: age for age, address in sorted(ages) if not known or known.get(address, age + 1) > age
-        }
+        return {address: age for age, address in sorted(ages) if not known or known.get(address, age + 1) > age}

@@ -122,8 +122,15 @@ def read(text: Object, skipped: list[Skip], own_cluster: str | None = None) -> M
         body["leases"] = {name: lease for name, lease in leases.items() if is_id(name) and _is_lease(lease)}
     run, lease = text.get("run"), text.get("lease")
     return Message(
-        kind, text["senderId"], text["address"], text["updated"], text["timestamp"], cluster,
-        run=run if _is_run(run) else None, lease=lease if is_integer(lease) else 0, **body,
+        kind,
+        text["senderId"],
+        text["address"],
+        text["updated"],
+        text["timestamp"],
+        cluster,
+        run=run if _is_run(run) else None,
+        lease=lease if is_integer(lease) else 0,
+        **body,
     )
 
 

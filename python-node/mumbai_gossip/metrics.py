@@ -36,9 +36,13 @@ def metrics(machine: Machine, statistics: Counter[str]) -> list[Metric]:
 
     states = Counter(member.state for member in machine.members)
     return [
-        Metric("mumbai_gossip_members", "Other members by state", False, ("state",), [
-            ((state.lower(),), states[state]) for state in ("ALIVE", "SUSPECT", "DEAD")
-        ]),
+        Metric(
+            "mumbai_gossip_members",
+            "Other members by state",
+            False,
+            ("state",),
+            [((state.lower(),), states[state]) for state in ("ALIVE", "SUSPECT", "DEAD")],
+        ),
         gauge("entries", "Entries that readers see", machine.count_visible()),
         gauge("free_entries", "New keys that fit into the store", machine.store.free_entries),
         gauge("synchronized", "Whether the node has loaded the entries of the cluster", machine.is_synchronized),

@@ -57,10 +57,21 @@ class ProductionGossipProtocol:
     """
 
     def __init__(
-        self, node_id: str, host: str, port: int, initial_nodes: Iterable[tuple[str, int]] | None = None, *,
-        cluster: str = "", metadata: dict[str, Any] | None = None, advertise: tuple[str, int] | None = None,
-        parameters: Parameters | None = None, legacy: bool = False, on_event: Callable[[Event], None] | None = None,
-        key_file: str | None = None, plain: str | None = None, state_dir: str | None = None,
+        self,
+        node_id: str,
+        host: str,
+        port: int,
+        initial_nodes: Iterable[tuple[str, int]] | None = None,
+        *,
+        cluster: str = "",
+        metadata: dict[str, Any] | None = None,
+        advertise: tuple[str, int] | None = None,
+        parameters: Parameters | None = None,
+        legacy: bool = False,
+        on_event: Callable[[Event], None] | None = None,
+        key_file: str | None = None,
+        plain: str | None = None,
+        state_dir: str | None = None,
     ) -> None:
         """Prepares a node; `start` opens its port. Port 0 means any free one.
 
@@ -183,8 +194,12 @@ class ProductionGossipProtocol:
             address = resolve(host, advertised_port or port)
             sockets.advertise(address)
             config = Config(
-                self.node_id, address, seeds=None if self._seeds else (), parameters=self._parameters,
-                keyring=key_file.keyring if key_file else None, **self._options,
+                self.node_id,
+                address,
+                seeds=None if self._seeds else (),
+                parameters=self._parameters,
+                keyring=key_file.keyring if key_file else None,
+                **self._options,
             )
             state_file = self._open_state_file(event_log)
             if self._runtime is not None:
@@ -401,7 +416,9 @@ class ProductionGossipProtocol:
             order = sorted(machine.members if machine else (), key=lambda m: (m.state != DEAD, -m.updated))
             status = {
                 "local_node": {
-                    "node_id": self.node_id, "address": self.address, "state": "alive" if self.running else "stopped"
+                    "node_id": self.node_id,
+                    "address": self.address,
+                    "state": "alive" if self.running else "stopped",
                 },
                 "cluster_nodes": {member.id: _published_member(member) for member in order},
                 "statistics": dict(self._statistics),
@@ -429,16 +446,21 @@ class ProductionGossipProtocol:
 
 def _published_entry(entry: Entry) -> dict[str, Any]:
     return {
-        "value": entry.value, "timestamp": entry.timestamp,
-        "version": f"{entry.digest:016x}", "sourceNode": entry.source_node,
+        "value": entry.value,
+        "timestamp": entry.timestamp,
+        "version": f"{entry.digest:016x}",
+        "sourceNode": entry.source_node,
     }
 
 
 def _published_member(member: Member) -> dict[str, Any]:
     status = member_status(member, read_clocks().mono)
     return {
-        "address": status.address, "state": status.state.lower(), "last_seen": time.time() - status.silence,
-        "last_seen_ago": status.silence, "metadata": status.metadata,
+        "address": status.address,
+        "state": status.state.lower(),
+        "last_seen": time.time() - status.silence,
+        "last_seen_ago": status.silence,
+        "metadata": status.metadata,
     }
 
 

@@ -17,8 +17,12 @@ from .run_options import gather, nearly_json
 
 _log = logging.getLogger("mumbai_gossip")
 _LEVELS = {
-    "off": logging.CRITICAL + 1, "error": logging.ERROR, "warn": logging.WARNING, "info": logging.INFO,
-    "debug": logging.DEBUG, "trace": 1,
+    "off": logging.CRITICAL + 1,
+    "error": logging.ERROR,
+    "warn": logging.WARNING,
+    "info": logging.INFO,
+    "debug": logging.DEBUG,
+    "trace": 1,
 }
 # How long a start may wait for the entries of the cluster, in seconds.
 _LOADING = 5.0
@@ -39,12 +43,17 @@ def run(options: dict[str, Any]) -> None:
         raise ValueError(f"--log-format takes text or json, not `{log_format}`")
     advertise = settings.get("advertise")
     node = ProductionGossipProtocol(
-        node_id, settings.get("host", "127.0.0.1"), settings.get("port", 0),
+        node_id,
+        settings.get("host", "127.0.0.1"),
+        settings.get("port", 0),
         [_host_and_port(str(seed)) for seed in settings.get("seed", ())],
-        cluster=settings.get("cluster", ""), metadata=settings.get("metadata"),
+        cluster=settings.get("cluster", ""),
+        metadata=settings.get("metadata"),
         advertise=None if advertise is None else _advertised(advertise),
-        parameters=settings["parameters"], legacy=settings.get("legacy", False),
-        key_file=settings.get("key_file"), plain=settings.get("plain"),
+        parameters=settings["parameters"],
+        legacy=settings.get("legacy", False),
+        key_file=settings.get("key_file"),
+        plain=settings.get("plain"),
         state_dir=settings.get("state_dir"),
     )
     logging.basicConfig(level=_LEVELS[level], format="%(asctime)s %(levelname)-7s %(message)s")
@@ -108,12 +117,15 @@ class JsonLines(logging.Formatter):
 
     def format(self, record: logging.LogRecord) -> str:
         """The line for a message, with the trace of its exception."""
-        return json.dumps({
-            "time": time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(record.created)) + f".{int(record.msecs):03}Z",
-            "level": _LEVEL_NAMES.get(record.levelno, record.levelname.lower()),
-            "node": self._node_id,
-            "message": super().format(record).removeprefix(f"{self._node_id}: "),
-        }, separators=(",", ":"))
+        return json.dumps(
+            {
+                "time": time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(record.created)) + f".{int(record.msecs):03}Z",
+                "level": _LEVEL_NAMES.get(record.levelno, record.levelname.lower()),
+                "node": self._node_id,
+                "message": super().format(record).removeprefix(f"{self._node_id}: "),
+            },
+            separators=(",", ":"),
+        )
 
 
 def notify(state: str) -> None:

@@ -17,7 +17,10 @@ from .json_text import canonical, parse
 from .parameters import RANGES, ConfigError, Parameters, wire_name
 
 _KINDS = {
-    str: "text in quotes", int: "a number", bool: "true or false", list: 'a list such as ["HOST:PORT"]',
+    str: "text in quotes",
+    int: "a number",
+    bool: "true or false",
+    list: 'a list such as ["HOST:PORT"]',
     dict: "a table such as {key = 1}",
 }
 

@@ -35,9 +35,16 @@ class Runtime:
     """Runs a machine until `stop`. All calls of the machine happen under `lock`."""
 
     def __init__(
-        self, machine: Machine, sockets: Sockets, event_log: EventLog, statistics: Counter[str],
-        lock: threading.RLock, seeds: Seeds, key_file: KeyFile | None,
-        state_file: StateFile | None, publish: Callable[[Iterable[Event]], None],
+        self,
+        machine: Machine,
+        sockets: Sockets,
+        event_log: EventLog,
+        statistics: Counter[str],
+        lock: threading.RLock,
+        seeds: Seeds,
+        key_file: KeyFile | None,
+        state_file: StateFile | None,
+        publish: Callable[[Iterable[Event]], None],
     ) -> None:
         self.machine = machine
         self.is_running = True

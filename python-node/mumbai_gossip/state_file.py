@@ -139,8 +139,12 @@ class StateFile:
             )
         members, entries = found.get("members"), found.get("entries")
         if (
-            not is_integer(version) or version != _VERSION or type(cluster) is not str or not is_integer(updated)
-            or type(members) is not list or not isinstance(entries, (dict, _Repeating))
+            not is_integer(version)
+            or version != _VERSION
+            or type(cluster) is not str
+            or not is_integer(updated)
+            or type(members) is not list
+            or not isinstance(entries, (dict, _Repeating))
         ):
             os.replace(self._path, self._path + ".invalid")
             self._warn(f"{self._path} is invalid: it is now {self._path}.invalid, and the node begins without it")

@@ -110,7 +110,10 @@ class Sync:
 
 
 def fill_response(
-    store: Store, prefix: str, theirs: dict[str, str], limit: int,
+    store: Store,
+    prefix: str,
+    theirs: dict[str, str],
+    limit: int,
     encode: Callable[[list[Entry], str], bytes | None],
 ) -> bytes | None:
     """The response with the entries of as many digits as fit, each with at most `limit` entries."""

@@ -31,8 +31,11 @@ class Node:
 
     def __init__(self, settings: dict[str, Any], log: Callable[[Any], None]) -> None:
         config = Config(
-            settings["nodeId"], address_of(settings["host"], settings["port"]),
-            cluster=settings.get("cluster", ""), metadata=settings.get("metadata"), seeds=settings.get("seeds", ()),
+            settings["nodeId"],
+            address_of(settings["host"], settings["port"]),
+            cluster=settings.get("cluster", ""),
+            metadata=settings.get("metadata"),
+            seeds=settings.get("seeds", ()),
             parameters=Parameters(**{_FIELD[name]: value for name, value in settings.items() if name in _FIELD}),
         )
         self.log = log

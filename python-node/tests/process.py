@@ -35,7 +35,11 @@ class NodeProcess:
     def __init__(self, node_id: str, *arguments: str, command: list[str] = COMMAND, id_flag: bool = True) -> None:
         self.process = subprocess.Popen(
             [*command, "run", *(["--id", node_id] if id_flag else []), *arguments],
-            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, env=ENVIRONMENT,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            text=True,
+            env=ENVIRONMENT,
         )
         line = _of(self.process.stdout).readline()
         match = re.fullmatch(rf"mumbai-gossip {re.escape(node_id)} listening on (\S+)\n", line)

@@ -70,9 +70,12 @@ class Metrics(unittest.TestCase):
             exec(example[1], {"node": node})
             text = generate_latest().decode()
         for line in (
-            "# TYPE mumbai_gossip_members gauge", 'mumbai_gossip_members{state="alive"} 0.0',
-            "mumbai_gossip_entries 1.0", "mumbai_gossip_synchronized 1.0",
-            "# TYPE mumbai_gossip_sent_bytes_total counter", "mumbai_gossip_received_datagrams_total 0.0",
+            "# TYPE mumbai_gossip_members gauge",
+            'mumbai_gossip_members{state="alive"} 0.0',
+            "mumbai_gossip_entries 1.0",
+            "mumbai_gossip_synchronized 1.0",
+            "# TYPE mumbai_gossip_sent_bytes_total counter",
+            "mumbai_gossip_received_datagrams_total 0.0",
         ):
             self.assertIn(line + "\n", text)
 

@@ -87,10 +87,16 @@ class Membership(unittest.TestCase):
         cluster.run(3_000)
         for number in (0, 2):
             changes = [event for event in cluster.events[address(number)] if isinstance(event, EntryChanged)]
-            self.assertEqual(sorted(changes[:2]) + changes[2:], [
-                EntryChanged("k", None, 1, False), EntryChanged("r", None, "x", False),
-                EntryChanged("k", 1, 2, False), EntryChanged("k", 2, None, True), EntryChanged("r", "x", None, True),
-            ])
+            self.assertEqual(
+                sorted(changes[:2]) + changes[2:],
+                [
+                    EntryChanged("k", None, 1, False),
+                    EntryChanged("r", None, "x", False),
+                    EntryChanged("k", 1, 2, False),
+                    EntryChanged("k", 2, None, True),
+                    EntryChanged("r", "x", None, True),
+                ],
+            )
 
     def test_watchers_see_no_change_when_the_value_stays_the_same(self) -> None:
         cluster = self.settled(2, tombstone_retention=20_000)
@@ -103,9 +109,15 @@ class Membership(unittest.TestCase):
         self.assertNotEqual(cluster[0].store.get("r"), first, "the registration was renewed")
         for number in (0, 1):
             changes = [event for event in cluster.events[address(number)] if isinstance(event, EntryChanged)]
-            self.assertEqual([repr((change.key, change.before, change.after)) for change in changes], [
-                "('k', None, 1)", "('k', 1, True)", "('k', True, [1])", "('r', None, 'x')",
-            ])
+            self.assertEqual(
+                [repr((change.key, change.before, change.after)) for change in changes],
+                [
+                    "('k', None, 1)",
+                    "('k', 1, True)",
+                    "('k', True, [1])",
+                    "('r', None, 'x')",
+                ],
+            )
 
     def test_a_seed_that_never_answers_is_reported(self) -> None:
         cluster = self.settled(2)
@@ -118,9 +130,13 @@ class Membership(unittest.TestCase):
     def test_a_restart_with_an_earlier_clock_is_reported(self) -> None:
         cluster = self.settled(5)
         cluster.add(2, clock=-3_600_000)
-        self.assertLess(cluster.run(5_000, lambda: all(
-            Restarted("n2", address(2)) in cluster.events[address(number)] for number in (0, 1, 3, 4)
-        )), 2_000)
+        self.assertLess(
+            cluster.run(
+                5_000,
+                lambda: all(Restarted("n2", address(2)) in cluster.events[address(number)] for number in (0, 1, 3, 4)),
+            ),
+            2_000,
+        )
         self.assertTrue(cluster.agree())
         self.assertIn(ClockSkew, map(type, cluster.events[address(0)]))
 
@@ -241,9 +257,10 @@ class Stores(unittest.TestCase):
         cluster = Cluster(30)
         cluster.run(5_000)
         cluster.write(7, "k", {"a": [1]})
-        self.assertLess(cluster.run(5_000, lambda: all(
-            machine.store.get("k") is not None for machine in cluster.nodes.values()
-        )), 100)
+        self.assertLess(
+            cluster.run(5_000, lambda: all(machine.store.get("k") is not None for machine in cluster.nodes.values())),
+            100,
+        )
 
     def test_writes_survive_loss(self) -> None:
         cluster = Cluster(10, loss=0.25, sync_interval=2_000)
@@ -251,9 +268,10 @@ class Stores(unittest.TestCase):
         for number in range(100):
             cluster.write(number % 10, f"k{number}", number)
             cluster.run(10)
-        self.assertLess(cluster.run(60_000, lambda: all(
-            cluster.contents(number) == cluster.contents(0) for number in range(10)
-        )), 60_000)
+        self.assertLess(
+            cluster.run(60_000, lambda: all(cluster.contents(number) == cluster.contents(0) for number in range(10))),
+            60_000,
+        )
         self.assertEqual(len(cluster.contents(0)), 100)
 
     def test_a_new_node_loads_all_entries_and_is_synchronized(self) -> None:

@@ -29,13 +29,24 @@ class Usage(unittest.TestCase):
     def test_errors_are_one_line(self) -> None:
         self.expect_line(2, "--id is missing")
         for said, *arguments in [
-            ("70000", "--port", "70000"), ("`x`", "--port", "x"), ("fanout", "--fanout", "0"), ("--fan", "--fan", "3"),
+            ("70000", "--port", "70000"),
+            ("`x`", "--port", "x"),
+            ("fanout", "--fanout", "0"),
+            ("--fan", "--fan", "3"),
             ("--suspect-timeout-ms must be greater than --gossip-interval-ms (1000)", "--suspect-timeout-ms", "5"),
-            ("--failure-timeout-ms", "--suspect-timeout-ms", "9000"), ("HOST:PORT", "--seed", "127.0.0.1"),
-            ("KEY=VALUE", "--set", "k"), ("entry.size", "--register", f"k={'x' * 700}"), ("loud", "--log", "loud"),
-            ("xml", "--log-format", "xml"), ("did you mean --seed?", "--seeds", "127.0.0.1:9100"),
-            ("cluster", "--cluster", "a b"), ("/none", "--config", "/none"), ("512", "--metadata", f"k={'x' * 600}"),
-            ("reach", "--host", "0.0.0.0"), ("node id", "--id", "a b"), ("twice", "--set", 'k={"a":1,"a":2}'),
+            ("--failure-timeout-ms", "--suspect-timeout-ms", "9000"),
+            ("HOST:PORT", "--seed", "127.0.0.1"),
+            ("KEY=VALUE", "--set", "k"),
+            ("entry.size", "--register", f"k={'x' * 700}"),
+            ("loud", "--log", "loud"),
+            ("xml", "--log-format", "xml"),
+            ("did you mean --seed?", "--seeds", "127.0.0.1:9100"),
+            ("cluster", "--cluster", "a b"),
+            ("/none", "--config", "/none"),
+            ("512", "--metadata", f"k={'x' * 600}"),
+            ("reach", "--host", "0.0.0.0"),
+            ("node id", "--id", "a b"),
+            ("twice", "--set", 'k={"a":1,"a":2}'),
             ("key `k` was refused: entry.size: key, value and", "--set", f"k={'x' * 590}"),
         ]:
             self.expect_line(2, said, "--id", "a", *arguments)
@@ -54,21 +65,30 @@ class Usage(unittest.TestCase):
 
     def test_decode_writes_a_line_for_every_line(self) -> None:
         old = b'{"type":"PING","senderId":"a","timestamp":1,"data":{"pingId":"p"}}'.hex()
-        self.assertEqual(run("decode", lines=f"\r\nxyz\r\n7B\r\n{old}\n").stdout.splitlines(), [
-            '{"reason":"size.empty","verdict":"rejected"}',
-            '{"error":"line 2 is not hexadecimal"}',
-            '{"reason":"json.syntax","verdict":"rejected"}',
-            '{"reason":"version.unsupported","verdict":"rejected"}',
-        ])
+        self.assertEqual(
+            run("decode", lines=f"\r\nxyz\r\n7B\r\n{old}\n").stdout.splitlines(),
+            [
+                '{"reason":"size.empty","verdict":"rejected"}',
+                '{"error":"line 2 is not hexadecimal"}',
+                '{"reason":"json.syntax","verdict":"rejected"}',
+                '{"reason":"version.unsupported","verdict":"rejected"}',
+            ],
+        )
         self.assertEqual(json.loads(run("decode", "--legacy", lines=old).stdout)["message"]["dialect"], "v0-java")
 
     def test_the_adapter_continues_after_errors(self) -> None:
         requests = ["x", '{"id":1,"op":"no"}', '{"id":2,"op":"tick","node":"n"}', '{"id":3,"op":"create"}']
         got = run(lines="\n".join([*requests, '{"id":4,"op":"hello"}', ""]), command=ADAPTER)
         *errors, hello = map(json.loads, got.stdout.splitlines())
-        self.assertEqual([(error["id"], error["error"]["code"]) for error in errors], [
-            (None, "bad-request"), (1, "unknown-op"), (2, "unknown-node"), (3, "bad-request"),
-        ])
+        self.assertEqual(
+            [(error["id"], error["error"]["code"]) for error in errors],
+            [
+                (None, "bad-request"),
+                (1, "unknown-op"),
+                (2, "unknown-node"),
+                (3, "bad-request"),
+            ],
+        )
         self.assertEqual((hello["id"], hello["ok"]["adapter"], got.returncode), (4, 1, 0))
 
 
@@ -185,11 +205,16 @@ class Run(unittest.TestCase):
             self.expect_value(here, "k", [1, 2])
             self.assertEqual(here.get_cluster_status()["cluster_nodes"]["flag"]["metadata"], {"zone": "bkc"})
             for text, said in [
-                ("port = ", "Invalid"), ("fanout = 3\nfan = 1", "line 2: unknown key `fan`"),
-                ("port = 'x'", "line 1: `port` must be a number"), ("[set]\nk = inf", "line 2: write `k`"),
-                ("http = '7100'", "only the Rust node"), ("state-dir = 'a'", "write `state_dir`"),
-                ("# café", "save it as UTF-8"), ('key_file = "C:\\Users\\a"\n', "in single quotes"),
-                ("seed = 'x:1'", '`seed` must be a list such as ["HOST:PORT"]'), ("#" * (2 << 20), "more than 1 MB"),
+                ("port = ", "Invalid"),
+                ("fanout = 3\nfan = 1", "line 2: unknown key `fan`"),
+                ("port = 'x'", "line 1: `port` must be a number"),
+                ("[set]\nk = inf", "line 2: write `k`"),
+                ("http = '7100'", "only the Rust node"),
+                ("state-dir = 'a'", "write `state_dir`"),
+                ("# café", "save it as UTF-8"),
+                ('key_file = "C:\\Users\\a"\n', "in single quotes"),
+                ("seed = 'x:1'", '`seed` must be a list such as ["HOST:PORT"]'),
+                ("#" * (2 << 20), "more than 1 MB"),
             ]:
                 file.write_text(text, encoding="cp1252")
                 got = run("run", "--id", "a", "--config", str(file))

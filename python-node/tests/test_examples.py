@@ -48,8 +48,13 @@ class Examples(unittest.TestCase):
 
         config = {"nodeId": "iut", "host": "127.0.0.1", "port": 9000, "randomSeed": 1, "seeds": ["127.0.0.1:9001"]}
         ping = {
-            "protocolVersion": 1, "type": "PING", "senderId": "p1", "address": "127.0.0.1:9001", "updated": 1,
-            "timestamp": 1, "data": {"pingId": "q"},
+            "protocolVersion": 1,
+            "type": "PING",
+            "senderId": "p1",
+            "address": "127.0.0.1:9001",
+            "updated": 1,
+            "timestamp": 1,
+            "data": {"pingId": "q"},
         }
         requests: list[dict[str, Any]] = [
             {"op": "create", "config": config},

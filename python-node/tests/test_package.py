@@ -13,7 +13,7 @@ from pathlib import Path
 
 from support import NODE
 
-PROGRAM = '''
+PROGRAM = """
 import asyncio
 import importlib.metadata
 
@@ -34,7 +34,7 @@ async def main() -> None:
 
 asyncio.run(main())
 print(*sorted({file.parts[0] for file in importlib.metadata.files("mumbai-gossip") or ()}))
-'''
+"""
 
 
 def run(*command: str | Path, folder: Path | None = None) -> str:
@@ -61,11 +61,14 @@ class Package(unittest.TestCase):
             run(*pip, "--python", python, "install", "--no-deps", wheel)
             program = folder / "program.py"
             program.write_text(PROGRAM)
-            self.assertEqual(run(python, "-I", program).splitlines(), [
-                "EntryChanged(key='worker/7', before=None, after={'model': 'llama'}, deleted=False) ['w']",
-                # The adapter of the conformance suite is not part of it.
-                ".. mumbai_gossip mumbai_gossip-0.1.0.dist-info",
-            ])
+            self.assertEqual(
+                run(python, "-I", program).splitlines(),
+                [
+                    "EntryChanged(key='worker/7', before=None, after={'model': 'llama'}, deleted=False) ['w']",
+                    # The adapter of the conformance suite is not part of it.
+                    ".. mumbai_gossip mumbai_gossip-0.1.0.dist-info",
+                ],
+            )
             self.assertIn("(Python)", run(python.with_name("mumbai-gossip-python"), "--version"))
             if find_spec("mypy"):
                 run(sys.executable, "-m", "mypy", "--strict", "--python-executable", python, program, folder=folder)

@@ -50,14 +50,21 @@ def state(of: ProductionGossipProtocol, name: str) -> str | None:
 
 class PublishedSurface(unittest.TestCase):
     def test_brackets_around_a_host_are_not_doubled(self) -> None:
-        self.assertEqual([node.address for node in (
-            ProductionGossipProtocol("a", "::1", 1), ProductionGossipProtocol("a", "[::1]", 1),
-        )], ["[::1]:1"] * 2)
+        self.assertEqual(
+            [
+                node.address
+                for node in (
+                    ProductionGossipProtocol("a", "::1", 1),
+                    ProductionGossipProtocol("a", "[::1]", 1),
+                )
+            ],
+            ["[::1]:1"] * 2,
+        )
 
     def test_integers_that_readers_would_not_see_are_refused(self) -> None:
         with node("a") as a:
             value: object
-            for value in (2**53 + 1, [{"id": -1234567890123456789}], (10**30,), -2**63):
+            for value in (2**53 + 1, [{"id": -1234567890123456789}], (10**30,), -(2**63)):
                 with self.assertRaisesRegex(Refused, "^entry.shape: .* write it as text$"):
                     a.set_local_data("id", value)
             with self.assertRaisesRegex(ConfigError, "^metadata: .* write it as text$"):
@@ -267,7 +274,8 @@ class PublishedSurface(unittest.TestCase):
             b.stop()
             eventually(lambda: a.get_cluster_data("x/2") is None, "the registration disappears")
         seen = [
-            EntryChanged("x/1", None, [1], False), EntryChanged("x/2", None, "here", False),
+            EntryChanged("x/1", None, [1], False),
+            EntryChanged("x/2", None, "here", False),
             EntryChanged("x/2", "here", None, True),
         ]
         self.assertEqual(list(changes), seen, "it ends with the node")
@@ -414,8 +422,11 @@ class Robustness(unittest.TestCase):
             if child == 0:
                 failed = 0
                 for call in (
-                    lambda: node.set_local_data("k", 2), lambda: node.get_cluster_data("k"), node.members,
-                    node.watch_keys, node.watch_members,
+                    lambda: node.set_local_data("k", 2),
+                    lambda: node.get_cluster_data("k"),
+                    node.members,
+                    node.watch_keys,
+                    node.watch_members,
                 ):
                     try:
                         call()

@@ -175,10 +175,16 @@ class Restarts(unittest.TestCase):
             path.write_text(text)
             got = run("run", "--id", "a", "--state-dir", str(self.folder), command=COMMAND)
             # No supervisor starts it again after status 2.
-            self.assertEqual((got.returncode, got.stderr), (2, (
-                f"mumbai-gossip: {path} has version 2 of the format, and this node reads 1: "
-                "start a newer version of the node, or name another directory\n"
-            )))
+            self.assertEqual(
+                (got.returncode, got.stderr),
+                (
+                    2,
+                    (
+                        f"mumbai-gossip: {path} has version 2 of the format, and this node reads 1: "
+                        "start a newer version of the node, or name another directory\n"
+                    ),
+                ),
+            )
             self.assertEqual(path.read_text(), text)
             self.assertFalse((self.folder / "state.json.invalid").exists())
 
@@ -197,9 +203,18 @@ class Restarts(unittest.TestCase):
 
     def test_an_invalid_entry_costs_no_other(self) -> None:
         for invalid in (
-            '"k":5', '"k":{}', '"k":[{"sourceNode":"a"}]', '"k":{"sourceNode":"a b","timestamp":6,"value":1}',
-            entry("k", '{"x":1,"x":2}'), entry("k", '"\\ud800"'), entry("\\ud800", "1"), entry("k", "1e999"),
-            entry("k", "9" * 5000), entry("", "1"), entry("k", "[" * 29 + "]" * 29), entry("first", "2"),
+            '"k":5',
+            '"k":{}',
+            '"k":[{"sourceNode":"a"}]',
+            '"k":{"sourceNode":"a b","timestamp":6,"value":1}',
+            entry("k", '{"x":1,"x":2}'),
+            entry("k", '"\\ud800"'),
+            entry("\\ud800", "1"),
+            entry("k", "1e999"),
+            entry("k", "9" * 5000),
+            entry("", "1"),
+            entry("k", "[" * 29 + "]" * 29),
+            entry("first", "2"),
         ):
             with self.subTest(invalid):
                 state, _ = self.read([entry("first", "1"), invalid, entry("last", '["}"]')], '"127.0.0.1:9100"')
@@ -218,10 +233,13 @@ class Restarts(unittest.TestCase):
         state, warning = self.read(entries, "")
         self.assertEqual(len(state.entries), 4_999)
         path = self.folder / "state.json"
-        self.assertEqual(warning, (
-            f'{path} has invalid entries or members: the node skips 1, the first is "k2500" (entry.shape), '
-            f"and {path}.invalid is a copy of the file"
-        ))
+        self.assertEqual(
+            warning,
+            (
+                f'{path} has invalid entries or members: the node skips 1, the first is "k2500" (entry.shape), '
+                f"and {path}.invalid is a copy of the file"
+            ),
+        )
 
     def test_others_notice_a_restart_with_an_earlier_clock(self) -> None:
         cluster = Cluster(2)

@@ -139,7 +139,9 @@ class KeyFiles(unittest.TestCase):
     def test_an_invalid_or_missing_file_replaces_no_keys(self) -> None:
         file = self.open()
         for text, said in (
-            ("", "there is no key"), (f"{NEW}\n{OLD[:63]}", "line 2 has a length of 63"), (None, "No such file"),
+            ("", "there is no key"),
+            (f"{NEW}\n{OLD[:63]}", "line 2 has a length of 63"),
+            (None, "No such file"),
         ):
             self.path.unlink() if text is None else self.write(text)
             file.check()
@@ -174,8 +176,12 @@ class KeyFiles(unittest.TestCase):
 
     def test_errors_at_start_are_one_line_that_names_the_file(self) -> None:
         for text, said, *arguments in (
-            ("", "no key"), ("\nabc", "line 2 has a length of 3"), (f"{OLD}\n{OLD}", "line 2"), (None, "No such file"),
-            (OLD, "legacy", "--legacy"), (OLD, "'no'", "--plain", "no"),
+            ("", "no key"),
+            ("\nabc", "line 2 has a length of 3"),
+            (f"{OLD}\n{OLD}", "line 2"),
+            (None, "No such file"),
+            (OLD, "legacy", "--legacy"),
+            (OLD, "'no'", "--plain", "no"),
             (OLD, "sealWindow", "--tombstone-retention-ms", "1000"),
         ):
             self.path.unlink() if text is None else self.write(text)
@@ -223,7 +229,8 @@ class Warnings(unittest.TestCase):
             path.write_text(OLD)
             outside = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
             with (
-                self.assertLogs("mumbai_gossip", "WARNING") as logs, outside,
+                self.assertLogs("mumbai_gossip", "WARNING") as logs,
+                outside,
                 ProductionGossipProtocol("a", "127.0.0.1", 0, key_file=str(path) if plain else None, plain=plain) as a,
             ):
                 outside.sendto(datagram, ("127.0.0.1", a.port))
@@ -271,7 +278,8 @@ class Warnings(unittest.TestCase):
 
     def test_the_old_key_gives_no_warning_until_a_minute_after_its_replacement(self) -> None:
         with (
-            self.assertLogs("mumbai_gossip", "WARNING") as logs, mock.patch("mumbai_gossip.event_log.time") as clock,
+            self.assertLogs("mumbai_gossip", "WARNING") as logs,
+            mock.patch("mumbai_gossip.event_log.time") as clock,
             ProductionGossipProtocol("a", "127.0.0.1", 0) as a,
         ):
             assert a._runtime is not None

@@ -48,8 +48,11 @@ class Cluster:
         where = address(number)
         self.clocks[where] = clock
         config = Config(
-            options.pop("node_id", f"n{number}"), where, parameters=self.parameters,
-            seeds=options.pop("seeds", [address(0)] if number else []), **options,
+            options.pop("node_id", f"n{number}"),
+            where,
+            parameters=self.parameters,
+            seeds=options.pop("seeds", [address(0)] if number else []),
+            **options,
         )
         machine = self.nodes[where] = Machine(config, self.now(where), Random(self.random.random()), earlier)
         self.events[where] = []
@@ -87,8 +90,12 @@ class Cluster:
     def forge(self, source: str, to: str, delay: int = 0, **message: Any) -> None:
         """Sends a message that no node wrote, with any source address."""
         usual = {
-            "protocolVersion": 1, "senderId": "x", "address": source, "updated": 1,
-            "timestamp": WALL + self.mono, "data": {},
+            "protocolVersion": 1,
+            "senderId": "x",
+            "address": source,
+            "updated": 1,
+            "timestamp": WALL + self.mono,
+            "data": {},
         }
         self.send(source, to, json.dumps({**usual, **message}).encode(), delay)
 
