@@ -13,19 +13,19 @@ from random import Random
 from typing import TYPE_CHECKING, Any, BinaryIO
 
 from mumbai_gossip import __version__
-from mumbai_gossip.config import Config
-from mumbai_gossip.decode import describe, verdict
+from mumbai_gossip._cli.decode import describe, verdict
+from mumbai_gossip._protocol.config import Config
+from mumbai_gossip._protocol.machine import Machine
+from mumbai_gossip._protocol.members import Now
+from mumbai_gossip._wire.identifiers import address_of, is_address, is_integer
+from mumbai_gossip._wire.json_text import NOT_JSON, Object, canonical, parse
+from mumbai_gossip._wire.message import Skip, encode, read
 from mumbai_gossip.errors import Refused, Rejected
 from mumbai_gossip.events import EntryChanged, Event, MemberChanged, SeedsSilent
-from mumbai_gossip.identifiers import address_of, is_address, is_integer
-from mumbai_gossip.json_text import NOT_JSON, Object, canonical, parse
-from mumbai_gossip.machine import Machine
-from mumbai_gossip.members import Now
-from mumbai_gossip.message import Skip, encode, read
 from mumbai_gossip.parameters import ConfigError, Parameters, wire_name
 
 if TYPE_CHECKING:
-    from mumbai_gossip.sealed import Keyring
+    from mumbai_gossip._wire.sealed import Keyring
 
 PROFILES = ("core", "membership", "anti-entropy", "legacy", "sealed", "recovery", "networks", "leases")
 
@@ -207,7 +207,7 @@ def _member(request: Object, name: str, kind: type, default: Any = None) -> Any:
 def _keyring(request: Object) -> Keyring | None:
     if "keys" not in request:
         return None
-    from mumbai_gossip.sealed import Keyring
+    from mumbai_gossip._wire.sealed import Keyring
 
     return Keyring(_member(request, "keys", str), _member(request, "plain", str, "refuse"))
 

@@ -1,12 +1,15 @@
 """A gossip node: members, failure detection and a shared key/value store over UDP."""
 
+from typing import TYPE_CHECKING
+
+from . import _moved
+from ._api.metrics import Metric
+from ._api.node import NodeStopped, ProductionGossipProtocol, StartError
+from ._api.status import EntryStatus, MemberStatus
+from ._api.subscription import Subscription
 from .errors import Refused
 from .events import EntryChanged, Event, MemberChanged, Missed
-from .metrics import Metric
 from .parameters import ConfigError, Parameters
-from .production import NodeStopped, ProductionGossipProtocol, StartError
-from .status import EntryStatus, MemberStatus
-from .subscription import Subscription
 
 __version__ = "0.1.0"
 __all__ = [
@@ -25,3 +28,8 @@ __all__ = [
     "StartError",
     "Subscription",
 ]
+
+_moved.install_aliases()
+# Hidden from type checkers, which would otherwise accept any misspelled attribute of this package.
+if not TYPE_CHECKING:
+    __getattr__ = _moved.moved_module

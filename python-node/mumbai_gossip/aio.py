@@ -6,10 +6,10 @@ import asyncio
 from types import TracebackType
 from typing import Any
 
+from ._api.node import ProductionGossipProtocol
+from ._api.status import EntryStatus, MemberStatus
+from ._api.subscription import Subscription
 from .events import EntryChanged, MemberChanged
-from .production import ProductionGossipProtocol
-from .status import EntryStatus, MemberStatus
-from .subscription import Subscription
 
 
 class AsyncNode:

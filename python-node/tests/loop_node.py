@@ -11,11 +11,11 @@ from typing import Any
 import support  # noqa: F401
 
 import adapter
-from mumbai_gossip.config import Config
-from mumbai_gossip.decode import verdict
-from mumbai_gossip.identifiers import address_of, socket_address
-from mumbai_gossip.machine import Machine
-from mumbai_gossip.members import Now
+from mumbai_gossip._cli.decode import verdict
+from mumbai_gossip._protocol.config import Config
+from mumbai_gossip._protocol.machine import Machine
+from mumbai_gossip._protocol.members import Now
+from mumbai_gossip._wire.identifiers import address_of, socket_address
 from mumbai_gossip.parameters import Parameters, wire_name
 
 _FIELD = {wire_name(name): name for name in Parameters._fields}

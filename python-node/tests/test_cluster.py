@@ -8,14 +8,14 @@ from typing import Any
 
 from virtual import Cluster, address
 
-from mumbai_gossip.entry import Entry
+from mumbai_gossip._protocol.probes import Candidates
+from mumbai_gossip._protocol.store import Store, path
+from mumbai_gossip._runtime.event_log import _describe
+from mumbai_gossip._wire.entry import Entry
+from mumbai_gossip._wire.message import read
 from mumbai_gossip.errors import Refused, Rejected
-from mumbai_gossip.event_log import _describe
 from mumbai_gossip.events import ClockSkew, EntryChanged, IdConflict, Restarted, SeedsSilent
-from mumbai_gossip.message import read
 from mumbai_gossip.parameters import Parameters
-from mumbai_gossip.probes import Candidates
-from mumbai_gossip.store import Store, path
 
 ALIVE, SUSPECT, DEAD = "ALIVE", "SUSPECT", "DEAD"
 

@@ -16,7 +16,7 @@ from process import ADAPTER, COMMAND, ENVIRONMENT, OTHERS, NodeProcess, run
 from support import eventually
 
 from mumbai_gossip import ProductionGossipProtocol
-from mumbai_gossip.run import JsonLines
+from mumbai_gossip._cli.run import JsonLines
 
 
 class Usage(unittest.TestCase):

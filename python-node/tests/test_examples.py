@@ -27,7 +27,7 @@ class Examples(unittest.TestCase):
 
     def test_own_test_plays_the_vectors(self) -> None:
         [example] = examples("fixtures/README.md")
-        right = "from mumbai_gossip.decode import describe as decode"
+        right = "from mumbai_gossip._cli.decode import describe as decode"
         wrong = "decode = lambda datagram: {'verdict': 'accepted'}"
         for decoder, is_right in ((right, True), (wrong, False)):
             with self.subTest(is_right=is_right), tempfile.TemporaryDirectory() as name:

@@ -23,15 +23,15 @@ from process import ENVIRONMENT
 from support import eventually, vectors
 
 from mumbai_gossip import ConfigError, NodeStopped, Parameters, ProductionGossipProtocol, Refused, StartError
-from mumbai_gossip.demo import mumbai_distributed_system_demo
-from mumbai_gossip.entry import Entry
+from mumbai_gossip._api.subscription import Subscription
+from mumbai_gossip._cli.demo import mumbai_distributed_system_demo
+from mumbai_gossip._protocol.machine import Machine
+from mumbai_gossip._runtime.loop import Runtime
+from mumbai_gossip._runtime.seeds import Seeds
+from mumbai_gossip._wire.entry import Entry
+from mumbai_gossip._wire.json_text import parse
+from mumbai_gossip._wire.message import Message, encode, inflate, read
 from mumbai_gossip.events import EntryChanged, Event, IdConflict, MemberChanged, Missed, Synchronized
-from mumbai_gossip.json_text import parse
-from mumbai_gossip.machine import Machine
-from mumbai_gossip.message import Message, encode, inflate, read
-from mumbai_gossip.runtime import Runtime
-from mumbai_gossip.seeds import Seeds
-from mumbai_gossip.subscription import Subscription
 
 FAST = Parameters(
     gossip_interval=100, suspect_timeout=1_000, failure_timeout=2_000, verify_timeout=400, reconnect_interval=500

@@ -19,8 +19,8 @@ from support import eventually
 from virtual import Cluster, address
 
 from mumbai_gossip import ConfigError, ProductionGossipProtocol, StartError
-from mumbai_gossip.machine import Machine, Snapshot
-from mumbai_gossip.state_file import StateFile
+from mumbai_gossip._protocol.machine import Machine, Snapshot
+from mumbai_gossip._runtime.state_file import StateFile
 
 
 def entry(key: str, value: str) -> str:

@@ -20,12 +20,12 @@ from support import eventually
 from virtual import WALL, Cluster, address
 
 from mumbai_gossip import ConfigError, ProductionGossipProtocol
-from mumbai_gossip.message import inflate
+from mumbai_gossip._wire.message import inflate
 
 HAS_LIBRARY = find_spec("cryptography") is not None
 if HAS_LIBRARY or TYPE_CHECKING:
-    from mumbai_gossip.key_file import KeyFile
-    from mumbai_gossip.sealed import Keyring
+    from mumbai_gossip._runtime.key_file import KeyFile
+    from mumbai_gossip._wire.sealed import Keyring
 
 OLD, NEW = "00" * 32, "1f" * 32
 OLD_ID, NEW_ID = "6620b31f", "d93409d9"
@@ -279,7 +279,7 @@ class Warnings(unittest.TestCase):
     def test_the_old_key_gives_no_warning_until_a_minute_after_its_replacement(self) -> None:
         with (
             self.assertLogs("mumbai_gossip", "WARNING") as logs,
-            mock.patch("mumbai_gossip.event_log.time") as clock,
+            mock.patch("mumbai_gossip._runtime.event_log.time") as clock,
             ProductionGossipProtocol("a", "127.0.0.1", 0) as a,
         ):
             assert a._runtime is not None

@@ -10,10 +10,10 @@ from typing import Any
 
 import support  # noqa: F401
 
-from mumbai_gossip.config import Config
+from mumbai_gossip._protocol.config import Config
+from mumbai_gossip._protocol.machine import Machine, Snapshot
+from mumbai_gossip._protocol.members import Now
 from mumbai_gossip.events import Event
-from mumbai_gossip.machine import Machine, Snapshot
-from mumbai_gossip.members import Now
 from mumbai_gossip.parameters import Parameters
 
 WALL = 1_760_000_000_000

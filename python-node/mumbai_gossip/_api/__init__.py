@@ -1,0 +1,1 @@
+"""What applications call: the node class, subscriptions and result types."""

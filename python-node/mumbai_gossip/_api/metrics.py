@@ -1,0 +1,56 @@
+"""Figures of a node for the metrics of an application."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import NamedTuple
+
+from .._protocol.machine import Machine
+
+
+class Metric(NamedTuple):
+    """One metric with all its samples, in the terms of Prometheus."""
+
+    name: str
+    help: str
+    is_counter: bool
+    """Whether it only grows, except for a restart of the node. Otherwise it is a gauge."""
+    labels: tuple[str, ...]
+    samples: list[tuple[tuple[str, ...], int]]
+    """The values of the labels, and the value."""
+
+
+def metrics(machine: Machine, statistics: Counter[str]) -> list[Metric]:
+    """The metrics of a node. `statistics` are the counts of its socket."""
+
+    def gauge(name: str, help: str, value: int) -> Metric:
+        return Metric(f"mumbai_gossip_{name}", help, False, (), [((), value)])
+
+    def counter(name: str, help: str, key: str) -> Metric:
+        return Metric(f"mumbai_gossip_{name}_total", help, True, (), [((), statistics[key])])
+
+    def counters(name: str, help: str, label: str, values: Counter[str]) -> Metric:
+        return Metric(
+            f"mumbai_gossip_{name}_total", help, True, (label,), [((key,), value) for key, value in values.items()]
+        )
+
+    states = Counter(member.state for member in machine.members)
+    return [
+        Metric(
+            "mumbai_gossip_members",
+            "Other members by state",
+            False,
+            ("state",),
+            [((state.lower(),), states[state]) for state in ("ALIVE", "SUSPECT", "DEAD")],
+        ),
+        gauge("entries", "Entries that readers see", machine.count_visible()),
+        gauge("free_entries", "New keys that fit into the store", machine.store.free_entries),
+        gauge("synchronized", "Whether the node has loaded the entries of the cluster", machine.is_synchronized),
+        counter("sent_datagrams", "Datagrams sent", "messages_sent"),
+        counter("sent_bytes", "Bytes sent in datagrams", "bytes_sent"),
+        counter("failed_sends", "Datagrams that could not be sent", "failed_sends"),
+        counter("received_datagrams", "Datagrams received", "messages_received"),
+        counter("received_bytes", "Bytes received in datagrams", "bytes_received"),
+        counters("refused", "Rejected datagrams and skipped parts by reason", "reason", machine.counters),
+        counters("accepted", "Accepted datagrams by the id of their key", "key", machine.accepted_by_key),
+    ]

@@ -1,0 +1,81 @@
+"""The published demonstration: five nodes, of which two stop."""
+
+from __future__ import annotations
+
+import random
+import time
+from collections.abc import Callable
+
+from .._api.node import ProductionGossipProtocol
+
+SUBURBS = ("bandra", "andheri", "powai", "colaba", "worli")
+_DEADLINE = 15.0
+
+
+def mumbai_distributed_system_demo(first_port: int = 0) -> None:
+    """Runs five nodes in this process, and waits for each event that it shows.
+
+    `first_port` is the port of the first node; the others follow. 0 means any free ports.
+    """
+    print("Mumbai Distributed System Gossip Demo")
+    nodes: list[ProductionGossipProtocol] = []
+    try:
+        for number, suburb in enumerate(SUBURBS):
+            port = first_port + number if first_port else 0
+            seeds = [("127.0.0.1", node.port) for node in nodes[:2]]
+            node = ProductionGossipProtocol(f"mumbai_{suburb}", "127.0.0.1", port, seeds)
+            node.start()
+            nodes.append(node)
+            # All nodes write the first key, so the last write wins. The others belong to one node.
+            node.set_local_data("location", suburb)
+            node.set_local_data(f"{suburb}/service_type", random.choice(["web", "database", "cache", "queue"]))
+            node.set_local_data(f"{suburb}/load", random.randint(10, 90))
+        print(f"Started {len(nodes)} Mumbai nodes")
+        keys = 1 + 2 * len(SUBURBS)
+        _wait(lambda: all(_has_all(node, len(nodes) - 1, keys) for node in nodes), "all nodes have all entries")
+        print("\nCluster status from each Mumbai node:")
+        for node in nodes:
+            _show(node)
+        print("\nPowai leaves, Worli crashes...")
+        nodes[2].stop()
+        nodes[4].kill()
+        left = [node for number, node in enumerate(nodes) if number not in (2, 4)]
+        _wait(lambda: all(_states(node).count("dead") == 2 for node in left), "the other nodes mark both DEAD")
+        for node in left:
+            states = _states(node)
+            counts = ", ".join(f"{state.capitalize()}={states.count(state)}" for state in ("alive", "suspect", "dead"))
+            print(f"Node {node.node_id}: {counts}")
+    finally:
+        print("\nCleaning up Mumbai distributed system...")
+        for node in nodes:
+            node.stop()
+    print("Mumbai distributed system demo completed!")
+
+
+def _has_all(node: ProductionGossipProtocol, members: int, keys: int) -> bool:
+    status = node.get_cluster_status()
+    return len(status["cluster_nodes"]) == members and len(status["local_state"]) == keys
+
+
+def _states(node: ProductionGossipProtocol) -> list[str]:
+    return [member["state"] for member in node.get_cluster_status()["cluster_nodes"].values()]
+
+
+def _show(node: ProductionGossipProtocol) -> None:
+    status = node.get_cluster_status()
+    statistics = status["statistics"]
+    print(f"\nNode: {node.node_id}")
+    print(f"   Known nodes: {len(status['cluster_nodes'])}")
+    print(f"   Local state keys: {sorted(status['local_state'])}")
+    print(f"   Messages sent: {statistics['messages_sent']}, received: {statistics['messages_received']}")
+    print(f"   location: {node.get_cluster_data('location')}")
+
+
+def _wait(condition: Callable[[], bool], what: str) -> None:
+    deadline = time.monotonic() + _DEADLINE
+    begin = time.monotonic()
+    while not condition():
+        if time.monotonic() > deadline:
+            raise SystemExit(f"demo: not within {_DEADLINE:.0f} s: {what}")
+        time.sleep(0.02)
+    print(f"After {time.monotonic() - begin:.2f} s {what}.")

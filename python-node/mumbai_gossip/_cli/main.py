@@ -1,0 +1,80 @@
+"""The command line: `run`, `keygen`, `decode` and `demo`.
+
+Exit status: 0 for success, 1 for an error of this host, 2 for wrong usage. Errors are one line.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import sys
+from collections.abc import Sequence
+from difflib import get_close_matches
+from typing import Any, NoReturn
+
+from .. import __version__
+from .._api.node import StartError
+from .decode import decode_lines
+from .demo import mumbai_distributed_system_demo
+from .options import OPTIONS
+from .run import run
+
+
+class _Parser(argparse.ArgumentParser):
+    def __init__(self, **options: Any) -> None:
+        # A fixed width: finding out that of the terminal loads more modules.
+        options["formatter_class"] = lambda prog: argparse.HelpFormatter(prog, width=100)
+        super().__init__(allow_abbrev=False, **options)
+
+    def error(self, message: str) -> NoReturn:
+        given = next((word.strip(":") for word in message.split() if word.startswith("--")), "")
+        # Misspelt names, for which `argparse` has no advice.
+        similar = get_close_matches(given, ["--" + name.replace("_", "-") for name in OPTIONS], 1, 0.75)
+        meant = f"; did you mean {similar[0]}?" if similar and similar != [given] else ""
+        raise ValueError(f"{message}{meant}; see --help")
+
+
+def main(arguments: Sequence[str] | None = None) -> int:
+    """Runs the program; returns its exit status."""
+    try:
+        options = vars(_parser().parse_args(arguments))
+        command = options.pop("command")
+        if command == "run":
+            run(options)
+        elif command == "keygen":
+            from .._wire.sealed import new_key
+
+            print(new_key())
+        elif command == "decode":
+            decode_lines(sys.stdin.buffer, sys.stdout.buffer, legacy=options["legacy"] == "true")
+        else:
+            mumbai_distributed_system_demo(options["first_port"])
+    except BrokenPipeError:
+        # The reader closed the output: the interpreter must not write the rest at its end.
+        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+    except (StartError, OSError, ValueError) as why:
+        print("mumbai-gossip:", *str(why).split(), file=sys.stderr)
+        return 2 if isinstance(why, ValueError) else 1
+    except KeyboardInterrupt:
+        return 130
+    return 0
+
+
+def _parser() -> argparse.ArgumentParser:
+    top = _Parser(
+        prog="mumbai-gossip-python",
+        description="A gossip node: members, failure detection and a shared key/value store over UDP",
+    )
+    top.add_argument("--version", action="version", version=f"mumbai-gossip {__version__} (Python)")
+    commands = top.add_subparsers(dest="command", required=True, metavar="COMMAND", parser_class=_Parser)
+    about = "runs a node until SIGINT, SIGTERM or SIGHUP, on which it leaves"
+    run = commands.add_parser("run", help=about, description=about)
+    run.add_argument("--config", metavar="FILE", help="TOML file with the flags in snake_case; flags win")
+    for name, option in OPTIONS.items():
+        option.add_to(run, name)
+    commands.add_parser("keygen", help="prints a new key for the file of `run --key-file`")
+    decode = commands.add_parser("decode", help="decodes datagrams, one per line in hexadecimal")
+    OPTIONS["legacy"].add_to(decode, "legacy")
+    demo = commands.add_parser("demo", help="five suburbs of Mumbai in one process")
+    demo.add_argument("--first-port", type=int, default=0, metavar="PORT", help="port of the first node, 0 for any")
+    return top

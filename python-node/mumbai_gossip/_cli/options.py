@@ -1,0 +1,205 @@
+"""The settings of `run`: flags and the keys of its file."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import re
+import sys
+from collections.abc import Callable, Iterator
+from datetime import date, time
+from math import isfinite
+from typing import Any, NamedTuple
+
+from .._runtime import text_file
+from .._wire.json_text import canonical, parse
+from ..errors import Rejected
+from ..parameters import RANGES, ConfigError, Parameters, wire_name
+
+_KINDS = {
+    str: "text in quotes",
+    int: "a number",
+    bool: "true or false",
+    list: 'a list such as ["HOST:PORT"]',
+    dict: "a table such as {key = 1}",
+}
+
+
+class Option(NamedTuple):
+    """One flag, or key of the file. `read` converts the text of a flag; it raises ValueError."""
+
+    kind: type
+    """The type of its value in the file."""
+    metavar: str
+    help: str
+    read: Callable[[str], Any] = str
+
+    def add_to(self, parser: argparse.ArgumentParser, name: str) -> None:
+        """Adds the flag to a parser."""
+        flag = "--" + name.replace("_", "-")
+        if self.kind is bool:
+            # A script may say `--legacy false`.
+            parser.add_argument(
+                flag, metavar="BOOL", nargs="?", const="true", choices=("true", "false"), help=self.help
+            )
+        else:
+            action = "append" if self.kind in (list, dict) else "store"
+            parser.add_argument(flag, metavar=self.metavar, action=action, help=self.help)
+
+
+def _number(text: str) -> int:
+    if not (text.isascii() and text.isdigit() and len(text) < 20):
+        raise ValueError(f"takes a number, not `{text}`")
+    return int(text)
+
+
+def _json_or_text(text: str) -> Any:
+    try:
+        found = parse(f'{{"":{text}}}'.encode())
+    except (Rejected, UnicodeEncodeError) as why:
+        if isinstance(why, Rejected) and why.reason == "json.duplicate":
+            raise ValueError(f"`{text}` has a name twice; keep one of them") from None
+        return text
+    value = found[""] if len(found) == 1 else text
+    # A number that would change stays text, such as the version 1.10.
+    is_number = type(value) in (int, float)
+    return text if is_number and canonical({"": value}) != f'{{"":{text.strip()}}}' else value
+
+
+def _flag_name(parameter: str) -> str:
+    is_time = parameter.endswith(("_interval", "_timeout", "_retention", "_skew", "_window", "_warning"))
+    return parameter + ("_ms" if is_time else "")
+
+
+_PARAMETERS = {_flag_name(name): name for name in RANGES}
+_VALUE = "JSON or else text; may be repeated"
+OPTIONS = {
+    "id": Option(
+        str, "ID", "node id: 1 to 64 characters of A-Z a-z 0-9 . _ : - or @hostname [environment: MUMBAI_GOSSIP_ID]"
+    ),
+    "host": Option(str, "HOST", "address to listen on [default: 127.0.0.1]"),
+    "port": Option(int, "PORT", "UDP port to listen on, 0 for any free one [default: 0]", _number),
+    "advertise": Option(
+        str, "HOST[:PORT]", "address at which others reach this node [environment: MUMBAI_GOSSIP_ADVERTISE]"
+    ),
+    "seed": Option(list, "HOST:PORT", "host to join by, with all addresses of its name; may be repeated"),
+    "cluster": Option(str, "NAME", "name of the cluster"),
+    "metadata": Option(dict, "KEY=VALUE", f"metadata of this node, {_VALUE}", _json_or_text),
+    "set": Option(dict, "KEY=VALUE", f"writes a value at start, {_VALUE}", _json_or_text),
+    "register": Option(dict, "KEY=VALUE", f"registers a value at start, {_VALUE}", _json_or_text),
+    "legacy": Option(bool, "BOOL", "also accepts version 0 messages"),
+    "key_file": Option(str, "FILE", "file with the keys of the cluster, see `keygen`; may change at any time"),
+    "plain": Option(str, "MODE", "with keys: send, accept or refuse plain datagrams [default: refuse]"),
+    "state_dir": Option(str, "DIR", "directory of this node alone, from which it continues after a restart"),
+    "log": Option(str, "LEVEL", "off, error, warn, info, debug or trace [default: info]"),
+    "log_format": Option(str, "FORMAT", "text, or json for one object per line [default: text]"),
+    **{
+        flag: Option(int, "N", f"{RANGES[name][2]} [default: {Parameters._field_defaults[name]}]", _number)
+        for flag, name in _PARAMETERS.items()
+    },
+}
+
+_FROM_ENVIRONMENT = {"id": "MUMBAI_GOSSIP_ID", "advertise": "MUMBAI_GOSSIP_ADVERTISE"}
+
+
+def gather(options: dict[str, Any]) -> dict[str, Any]:
+    """The settings of flags, of the environment and of the file; the first wins.
+
+    `parameters` has those of chapter 11.
+
+    Raises ValueError with one line that names the flag or key, or OSError if the file cannot be read.
+    """
+    settings = {} if options["config"] is None else _read_file(options["config"])
+    for name, option in OPTIONS.items():
+        given = options[name]
+        if given is None and name in _FROM_ENVIRONMENT:
+            given = os.environ.get(_FROM_ENVIRONMENT[name]) or None
+        if given is not None:
+            try:
+                settings[name] = _read_flag(option, given, settings.get(name))
+            except ValueError as why:
+                raise ValueError(f"--{name.replace('_', '-')} {why}") from None
+    parameters = {name: settings.pop(flag) for flag, name in _PARAMETERS.items() if flag in settings}
+    try:
+        return {**settings, "parameters": Parameters(**parameters)}
+    except ConfigError as why:
+        line = str(why)
+        for flag, name in _PARAMETERS.items():
+            line = line.replace(wire_name(name), "--" + flag.replace("_", "-"))
+        raise ConfigError(line) from None
+
+
+def _read_flag(option: Option, given: Any, before: Any) -> Any:
+    if option.kind is bool:
+        return given == "true"
+    if option.kind is not dict:
+        return given if option.kind is list else option.read(given)
+    values = dict(before or {})
+    for pair in given:
+        key, equals, value = pair.partition("=")
+        if not equals:
+            raise ValueError(f"takes KEY=VALUE, not `{pair}`")
+        if key.endswith(" "):
+            # As in a configuration file.
+            key, value = key.rstrip(), value.lstrip()
+        values[key] = option.read(value)
+    return values
+
+
+def nearly_json(options: dict[str, Any]) -> Iterator[str]:
+    """The texts in flags that begin like JSON: some shells take the quotes out of it."""
+    for name, option in OPTIONS.items():
+        for pair in options[name] or () if option.kind is dict else ():
+            value = pair.partition("=")[2].lstrip()
+            if value.startswith(("{", "[")) and option.read(value) == value:
+                yield value
+
+
+def _read_file(path: str) -> dict[str, Any]:
+    if sys.version_info < (3, 11):
+        raise ValueError(f"cannot read {path}: TOML needs Python 3.11 or newer")
+    import tomllib
+
+    try:
+        text = text_file.decode(text_file.read(path))
+        settings = tomllib.loads(text)
+    except OSError as why:
+        error = OSError if text_file.may_pass(path, why) else ValueError
+        raise error(f"cannot read {path}: {why.strerror}") from None
+    except UnicodeError:
+        raise ValueError(f"cannot read {path}: it is neither UTF-8 nor UTF-16; save it as UTF-8") from None
+    except ValueError as why:
+        at = re.search(r"at line (\d+)", str(why))
+        faulty = text.split("\n")[int(at[1]) - 1 if at else -1]
+        remedy = "; write a path with \\ in single quotes" if "\\" in faulty else ""
+        raise ValueError(f"{path}: {why}{remedy}") from None
+
+    def place(key: str) -> str:
+        found = re.search(rf"(?m)^[ \t\[]*([\"']?){re.escape(key)}\1[ \t]*[=.\]]", text)
+        line = text.count("\n", 0, found.start()) + 1 if found else 1
+        return f"{path}: line {line}"
+
+    for name, value in settings.items():
+        if name not in OPTIONS:
+            raise ValueError(f"{place(name)}: unknown key `{name}`; {_advice(name, value)}")
+        kind = OPTIONS[name].kind
+        if type(value) is not kind:
+            raise ValueError(f"{place(name)}: `{name}` must be {_KINDS[kind]}, not {value!r}")
+        for key, entry in value.items() if isinstance(value, dict) else ():
+            if _has_no_json(entry):
+                raise ValueError(f"{place(key)}: write `{key}` in quotes: JSON has no dates, inf or nan")
+    return settings
+
+
+def _advice(unknown: str, value: Any) -> str:
+    if unknown.startswith("http") or unknown == "dns":
+        return "only the Rust node has it"
+    if (meant := unknown.replace("-", "_")) in OPTIONS:
+        return f"write `{meant}`"
+    return "settings need no section" if isinstance(value, dict) else "see --help"
+
+
+def _has_no_json(value: Any) -> bool:
+    if isinstance(value, (dict, list)):
+        return any(map(_has_no_json, value.values() if isinstance(value, dict) else value))
+    return isinstance(value, (date, time)) or (isinstance(value, float) and not isfinite(value))

@@ -1,0 +1,150 @@
+"""`run`: a node as a process."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import logging
+import os
+import signal
+import socket
+import time
+from typing import Any
+
+from .._api.node import ProductionGossipProtocol
+from ..errors import Refused
+from .options import gather, nearly_json
+
+_log = logging.getLogger("mumbai_gossip")
+_LEVELS = {
+    "off": logging.CRITICAL + 1,
+    "error": logging.ERROR,
+    "warn": logging.WARNING,
+    "info": logging.INFO,
+    "debug": logging.DEBUG,
+    "trace": 1,
+}
+# How long a start may wait for the entries of the cluster, in seconds.
+_LOADING = 5.0
+_LEVEL_NAMES = {number: name for name, number in _LEVELS.items()}
+
+
+def run(options: dict[str, Any]) -> None:
+    """Runs a node until SIGINT, SIGTERM or SIGHUP, then leaves; raises StartError, OSError or ValueError."""
+    settings = gather(options)
+    level = str(settings.get("log", "info")).lower()
+    if "id" not in settings:
+        raise ValueError("--id is missing, and MUMBAI_GOSSIP_ID is not set; see --help")
+    node_id = socket.gethostname() if settings["id"] == "@hostname" else settings["id"]
+    if level not in _LEVELS:
+        raise ValueError(f"--log takes {', '.join(_LEVELS)}, not `{level}`")
+    log_format = settings.get("log_format", "text").lower()
+    if log_format not in ("text", "json"):
+        raise ValueError(f"--log-format takes text or json, not `{log_format}`")
+    advertise = settings.get("advertise")
+    node = ProductionGossipProtocol(
+        node_id,
+        settings.get("host", "127.0.0.1"),
+        settings.get("port", 0),
+        [_host_and_port(str(seed)) for seed in settings.get("seed", ())],
+        cluster=settings.get("cluster", ""),
+        metadata=settings.get("metadata"),
+        advertise=None if advertise is None else _advertised(advertise),
+        parameters=settings["parameters"],
+        legacy=settings.get("legacy", False),
+        key_file=settings.get("key_file"),
+        plain=settings.get("plain"),
+        state_dir=settings.get("state_dir"),
+    )
+    logging.basicConfig(level=_LEVELS[level], format="%(asctime)s %(levelname)-7s %(message)s")
+    if log_format == "json":
+        logging.root.handlers[0].setFormatter(JsonLines(node.node_id))
+    for text in nearly_json(options):
+        _log.warning("%s: %r is stored as text: it is not JSON", node.node_id, text)
+    # Installed before the node starts, so that no signal is missed. Each writes a byte, because
+    # `Event.wait` would miss one that comes just before it blocks.
+    signals, sender = socket.socketpair()
+    sender.setblocking(False)
+    signal.set_wakeup_fd(sender.fileno())
+    for name in ("SIGINT", "SIGTERM", "SIGHUP"):
+        number = getattr(signal, name, None)
+        # `nohup` makes a process ignore SIGHUP. A shell does this with SIGINT in the background.
+        is_wanted = name != "SIGHUP" or signal.getsignal(signal.SIGHUP) != signal.SIG_IGN
+        if number is not None and is_wanted:
+            signal.signal(number, lambda _number, _frame: None)
+    for key, value in settings.get("set", {}).items():
+        node.set_local_data(key, value)
+    for key, value in settings.get("register", {}).items():
+        node.register(key, value)
+    try:
+        node.start()
+    except Refused as why:
+        raise ValueError(f"key `{why.key}` was refused: {why}") from None
+    # A closed output does not stop the node.
+    with contextlib.suppress(OSError):
+        print(f"mumbai-gossip {node.node_id} listening on {node.address}", flush=True)
+    _wait(node, signals)
+    signal.set_wakeup_fd(-1)
+    notify("STOPPING=1")
+    node.stop()
+
+
+def _wait(node: ProductionGossipProtocol, signals: socket.socket) -> None:
+    """Waits for a signal. Reports the start when the node has loaded the entries of the cluster, or after 5 seconds.
+
+    A host that boots first, or alone, would otherwise be restarted forever.
+    """
+    pause, end = 0.05, time.monotonic() + _LOADING
+    while not node.is_synchronized:
+        if pause < 1 and time.monotonic() > end:
+            notify("READY=1\nSTATUS=running, but the entries of the cluster are not loaded yet")
+            pause = 1.0
+        signals.settimeout(pause)
+        with contextlib.suppress(TimeoutError):
+            signals.recv(1)
+            return
+    notify("READY=1\nSTATUS=running")
+    signals.settimeout(None)
+    signals.recv(1)
+
+
+class JsonLines(logging.Formatter):
+    """Writes each log message as a JSON object on one line, with the id of the node."""
+
+    def __init__(self, node_id: str) -> None:
+        super().__init__("%(message)s")
+        self._node_id = node_id
+
+    def format(self, record: logging.LogRecord) -> str:
+        """The line for a message, with the trace of its exception."""
+        return json.dumps(
+            {
+                "time": time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(record.created)) + f".{int(record.msecs):03}Z",
+                "level": _LEVEL_NAMES.get(record.levelno, record.levelname.lower()),
+                "node": self._node_id,
+                "message": super().format(record).removeprefix(f"{self._node_id}: "),
+            },
+            separators=(",", ":"),
+        )
+
+
+def notify(state: str) -> None:
+    """Tells the service manager, such as systemd, if `NOTIFY_SOCKET` names its socket."""
+    path = os.environ.get("NOTIFY_SOCKET")
+    if path:
+        # `@` stands for a name that is not in the file system.
+        address = "\0" + path[1:] if path[0] == "@" else path
+        with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+            manager.sendto(state.encode(), address)
+
+
+def _advertised(text: str) -> tuple[str, int]:
+    is_host = text[-1:] == "]" or ":" not in text or (text[0] != "[" and text.count(":") > 1)
+    return (text, 0) if is_host else _host_and_port(text)
+
+
+def _host_and_port(text: str) -> tuple[str, int]:
+    host, colon, port = text.rpartition(":")
+    if not colon or not host or not port.isdigit() or (":" in host and host[0] != "["):
+        raise ValueError(f"`{text}` is not HOST:PORT")
+    return host, int(port)

@@ -1,0 +1,1 @@
+"""The protocol as a state machine. It has no I/O, threads, clock or random source of its own."""

@@ -1,0 +1,73 @@
+"""The configuration of a node."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Any
+
+from .._wire.identifiers import is_address, is_cluster, is_id
+from .._wire.json_text import NOT_JSON, Object, canonical, changed_integer, parse
+from .._wire.message import MAX_METADATA
+from ..errors import Rejected
+from ..parameters import ConfigError, Parameters
+
+if TYPE_CHECKING:
+    from .._wire.sealed import Keyring
+
+
+class Config:
+    """The configuration of a node; raises ConfigError for what other nodes would reject."""
+
+    def __init__(
+        self,
+        node_id: str,
+        address: str,
+        *,
+        cluster: str = "",
+        metadata: Object | None = None,
+        seeds: Iterable[str] | None = (),
+        legacy: bool = False,
+        parameters: Parameters | None = None,
+        keyring: Keyring | None = None,
+    ) -> None:
+        """`seeds` is None if they follow by `Machine.set_seeds`.
+
+        `legacy` also accepts the two formats that were published before version 1.
+
+        With a `keyring`, the node seals its datagrams.
+        """
+        if not is_id(node_id):
+            raise ConfigError(f"node id {node_id!r} is not 1 to 64 characters of A-Z a-z 0-9 . _ : -")
+        if not is_address(address):
+            raise ConfigError(f"others cannot reach {address}: advertise an address at which they can")
+        if not is_cluster(cluster):
+            raise ConfigError(f"cluster {cluster!r} is not up to 32 characters of A-Z a-z 0-9 . _ : -")
+        self.node_id = node_id
+        self.address = address
+        self.cluster = cluster
+        self.metadata = _checked(metadata or {})
+        self.seeds = None if seeds is None else tuple(seeds)
+        self.legacy = legacy
+        self.parameters = parameters or Parameters()
+        self.keyring = keyring
+        if keyring is not None:
+            if legacy and keyring.plain == "refuse":
+                raise ConfigError("legacy messages are plain datagrams: set plain to accept, or turn legacy off")
+            if 3 * self.parameters.seal_window > self.parameters.tombstone_retention:
+                raise ConfigError("sealWindow must be at most a third of tombstoneRetention")
+
+
+def _checked(metadata: Any) -> Object:
+    """A copy that other nodes accept (MGP1-MSG-004)."""
+    try:
+        text = canonical({"data": {"metadata": metadata}})
+        copy = parse(text.encode())["data"]["metadata"]
+    except (*NOT_JSON, Rejected) as why:
+        raise ConfigError(f"metadata is not valid JSON: {why}") from None
+    changed = changed_integer(metadata)
+    if changed is not None:
+        raise ConfigError(f"metadata: {changed} has more digits than a JSON number keeps; write it as text")
+    size = len(canonical(copy).encode())
+    if type(copy) is not dict or size > MAX_METADATA:
+        raise ConfigError(f"metadata must be an object of at most {MAX_METADATA} bytes, not of {size}")
+    return copy

@@ -1,0 +1,55 @@
+"""Entries that belong to their writer (chapter 6)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from .._wire.entry import Entry
+from .store import Store
+
+
+class Registrations:
+    """The registrations of this node since its start, and received entries with its id."""
+
+    def __init__(self, node_id: str, refresh: int) -> None:
+        """`refresh` is the age in milliseconds at which a registration is written again."""
+        self._node_id = node_id
+        self._refresh = refresh
+        self._own: dict[str, Entry] = {}
+        self._received: set[str] = set()
+        """Keys of received entries with the own id, from an earlier start or another node."""
+
+    def wrote(self, entry: Entry) -> None:
+        """Notes a local write."""
+        self._received.discard(entry.key)
+        if entry.registered:
+            self._own[entry.key] = entry
+        else:
+            self._own.pop(entry.key, None)
+
+    def received(self, entry: Entry) -> None:
+        """Notes a received entry that won. Another node may take over a registration."""
+        if entry.source_node == self._node_id:
+            self._received.add(entry.key)
+        else:
+            self._received.discard(entry.key)
+            self._own.pop(entry.key, None)
+
+    def own(self) -> list[str]:
+        """The keys that this node has registered since its start."""
+        return list(self._own)
+
+    def due(self, store: Store, wall: int, holds_id: bool) -> Iterator[tuple[str, Entry | None]]:
+        """The keys to write again with the value of an entry, or to delete."""
+        if holds_id:
+            for key in tuple(self._received):
+                held = store.get(key)
+                if key in self._own:
+                    yield key, self._own[key]
+                elif held is not None and held.registered:
+                    yield key, None
+            self._received.clear()
+        for key, entry in tuple(self._own.items()):
+            is_old = wall - entry.timestamp > self._refresh
+            if key not in self._received and (is_old or store.is_ahead(entry, wall)):
+                yield key, entry

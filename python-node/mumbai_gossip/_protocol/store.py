@@ -1,0 +1,259 @@
+"""The store (chapters 6 and 8): the newest entry of each key, and digests to compare stores."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from functools import lru_cache, reduce
+from hashlib import sha256
+from heapq import heapify, heappop, heappush
+from itertools import chain
+from operator import xor
+
+from .._wire.entry import Entry
+from .._wire.message import Skip
+from ..parameters import Parameters
+
+HEX = "0123456789abcdef"
+# Entries lie in buckets by the first three digits of their paths.
+_DIGITS = 3
+_BUCKETS = 16**_DIGITS
+_UNUSED: dict[str, Entry] = {}
+"""Stands for each bucket that never had an entry."""
+
+
+def path(key: str) -> str:
+    """The position of a key in the store: the SHA-256 of its bytes."""
+    return sha256(key.encode()).hexdigest()
+
+
+class Store:
+    """Entries, tombstones and registrations."""
+
+    def __init__(self, limits: Parameters, report: Callable[[Entry | None, Entry | None], None]) -> None:
+        """`report` gets the old and the new entry of each change."""
+        self._limits = limits
+        self._report = report
+        self._buckets = [_UNUSED] * _BUCKETS
+        self._digests = [0] * _BUCKETS
+        self._top: dict[str, str] | None = None
+        """The digests of the empty prefix, until an entry changes: each exchange needs them."""
+        self._count = 0
+        self._latest = 0
+        """The greatest timestamp, or more."""
+        self._end = 0
+        """This bucket and all after it hold only tombstones."""
+        self._tombstones = _ByAge()
+        self._registrations = _ByAge()
+
+    def __iter__(self) -> Iterator[Entry]:
+        return chain.from_iterable(bucket.values() for bucket in filter(None, self._buckets))
+
+    @property
+    def entry_count(self) -> int:
+        """The number of entries without tombstones."""
+        return self._count
+
+    @property
+    def free_entries(self) -> int:
+        """How many new keys this node may write (MGP1-STO-011)."""
+        return max(0, self._limits.max_entries - self._count)
+
+    def get(self, key: str) -> Entry | None:
+        """The entry or tombstone of a key."""
+        return self._buckets[_bucket(key)].get(key)
+
+    def registrations(self) -> list[Entry]:
+        """All registrations, also hidden ones."""
+        return [entry for key in self._registrations if (entry := self.get(key)) is not None]
+
+    def has_room(self, key: str) -> bool:
+        """Whether this node may write a key (MGP1-STO-011)."""
+        held = self.get(key)
+        return self.free_entries > 0 or (held is not None and not held.deleted)
+
+    def next_timestamp(self, key: str, wall: int) -> int:
+        """The timestamp with which a local write wins."""
+        held = self.get(key)
+        return wall if held is None or self.is_ahead(held, wall) else max(wall, held.timestamp + 1)
+
+    def is_ahead(self, entry: Entry, wall: int) -> bool:
+        """Whether an entry is dated too far ahead, so that it always loses (MGP1-STO-018)."""
+        return entry.timestamp > wall + self._limits.max_future_skew
+
+    def may_be_ahead(self, wall: int) -> bool:
+        """Whether it has held such an entry since `find_latest`."""
+        return self._latest > wall + self._limits.max_future_skew
+
+    def find_latest(self) -> None:
+        """Forgets the timestamps of entries that were replaced."""
+        self._latest = max((entry.timestamp for entry in self), default=0)
+
+    def merge(self, entry: Entry, wall: int, skipped: list[Skip]) -> bool:
+        """Takes a received entry if it wins; returns whether it did.
+
+        Adds refused and dropped entries to `skipped`.
+        """
+        if self.is_ahead(entry, wall):
+            skipped.append(Skip(entry.key, "entry.future"))
+            return False
+        if (entry.deleted or entry.registered) and entry.timestamp < wall - self._limits.tombstone_retention:
+            skipped.append(Skip(entry.key, "entry.expired"))
+            return False
+        number = _bucket(entry.key)
+        held = self._buckets[number].get(entry.key)
+        if held is not None and not entry.beats(held) and not self.is_ahead(held, wall):
+            return False
+        most = 2 * self._limits.max_entries
+        if held is None and not entry.deleted and self._count >= most and number >= self._end:
+            skipped.append(Skip(entry.key, "entry.capacity"))
+            return False
+        self._put(entry, number)
+        while self._count > most:
+            victim = self._last()
+            self.drop(victim)
+            skipped.append(Skip(victim.key, "entry.capacity"))
+        return self._buckets[number].get(entry.key) is entry
+
+    def put(self, entry: Entry) -> None:
+        """Replaces the entry of a key."""
+        self._put(entry, _bucket(entry.key))
+
+    def _put(self, entry: Entry, number: int) -> None:
+        held = self._buckets[number].get(entry.key)
+        if held is not None:
+            self._uncount(held, number)
+        elif self._buckets[number] is _UNUSED:
+            self._buckets[number] = {}
+        self._top = None
+        # Replaced in one step, because other threads read without a lock.
+        self._buckets[number][entry.key] = entry
+        self._digests[number] ^= entry.digest
+        self._latest = max(self._latest, entry.timestamp)
+        if not entry.deleted:
+            self._count += 1
+            self._end = max(self._end, number + 1)
+        if entry.registered:
+            self._registrations.add(entry)
+        if entry.deleted:
+            self._tombstones.add(entry)
+            while len(self._tombstones) > self._limits.max_tombstones:
+                self._drop_oldest(self._tombstones)
+        self._report(held, entry)
+
+    def expire(self, wall: int) -> None:
+        """Drops old tombstones and registrations (MGP1-STO-010)."""
+        for ages in (self._tombstones, self._registrations):
+            while ages and ages.oldest()[0] < wall - self._limits.tombstone_retention:
+                self._drop_oldest(ages)
+
+    def _drop_oldest(self, ages: _ByAge) -> None:
+        held = self.get(ages.oldest()[1])
+        assert held is not None
+        self.drop(held)
+
+    def drop(self, entry: Entry) -> None:
+        """Drops an entry that is held, without a tombstone."""
+        number = _bucket(entry.key)
+        self._uncount(entry, number)
+        del self._buckets[number][entry.key]
+        self._report(entry, None)
+
+    def _uncount(self, entry: Entry, number: int) -> None:
+        self._digests[number] ^= entry.digest
+        self._top = None
+        self._count -= not entry.deleted
+        self._tombstones.discard(entry)
+        self._registrations.discard(entry)
+
+    def _last(self) -> Entry:
+        """The entry with the greatest path; tombstones do not count."""
+        while True:
+            found = [entry for entry in self._buckets[self._end - 1].values() if not entry.deleted]
+            if found:
+                return max(found, key=lambda entry: path(entry.key))
+            self._end -= 1
+
+    def digests(self, prefix: str) -> dict[str, str]:
+        """The digests of all prefixes with entries that are one digit longer, by this digit."""
+        if prefix:
+            return self._find_digests(prefix)
+        if self._top is None:
+            self._top = self._find_digests("")
+        return dict(self._top)
+
+    def _find_digests(self, prefix: str) -> dict[str, str]:
+        found = {}
+        if len(prefix) < _DIGITS:
+            for digit in HEX:
+                below = _range(prefix + digit)
+                if any(self._buckets[below]):
+                    found[digit] = reduce(xor, filter(None, self._digests[below]), 0)
+        else:
+            for entry in self.below(prefix):
+                digit = path(entry.key)[len(prefix)]
+                found[digit] = found.get(digit, 0) ^ entry.digest
+        return {digit: f"{digest:016x}" for digit, digest in found.items()}
+
+    def digest(self, prefix: str) -> str | None:
+        """The digest of a prefix; None without entries."""
+        if prefix:
+            return self.digests(prefix[:-1]).get(prefix[-1])
+        return f"{reduce(xor, self._digests):016x}" if any(self._buckets) else None
+
+    def count(self, prefix: str) -> int:
+        """The number of entries below a prefix; for a long prefix an upper bound."""
+        return sum(map(len, self._buckets[_range(prefix)]))
+
+    def below(self, prefix: str) -> list[Entry]:
+        """The entries below a prefix."""
+        found = [entry for bucket in self._buckets[_range(prefix)] for entry in bucket.values()]
+        if len(prefix) <= _DIGITS:
+            return found
+        return [entry for entry in found if path(entry.key).startswith(prefix)]
+
+
+# Messages repeat recent entries many times.
+@lru_cache(maxsize=1024)
+def _bucket(key: str) -> int:
+    # A reader can name a key that no entry can have. It is not found.
+    return int.from_bytes(sha256(key.encode("utf-8", "surrogatepass")).digest()[:2], "big") >> 4
+
+
+def _range(prefix: str) -> slice:
+    """The buckets of a prefix."""
+    digits = prefix[:_DIGITS]
+    size = 16 ** (_DIGITS - len(digits))
+    first = int(digits or "0", 16) * size
+    return slice(first, first + size)
+
+
+class _ByAge:
+    """Keys of entries in the order of their timestamps."""
+
+    def __init__(self) -> None:
+        self._stamps: dict[str, int] = {}
+        self._heap: list[tuple[int, str, str]] = []
+        """With the paths between, which decide between equal timestamps (MGP1-REC-004)."""
+
+    def __len__(self) -> int:
+        return len(self._stamps)
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._stamps)
+
+    def add(self, entry: Entry) -> None:
+        self._stamps[entry.key] = entry.timestamp
+        heappush(self._heap, (entry.timestamp, path(entry.key), entry.key))
+
+    def discard(self, entry: Entry) -> None:
+        # Its item in the heap stays until `oldest` passes it or too many have gathered.
+        if self._stamps.pop(entry.key, None) is not None and len(self._heap) > 2 * len(self._stamps) + 100:
+            self._heap = [(stamp, path(key), key) for key, stamp in self._stamps.items()]
+            heapify(self._heap)
+
+    def oldest(self) -> tuple[int, str]:
+        """Timestamp and key of the oldest entry. There must be one."""
+        while self._stamps.get(self._heap[0][2]) != self._heap[0][0]:
+            heappop(self._heap)
+        timestamp, _, key = self._heap[0]
+        return timestamp, key

@@ -1,0 +1,1 @@
+"""What connects the state machine to the host: sockets, threads, clocks, files and the log."""

@@ -1,0 +1,64 @@
+"""The file with the keys of a node, which can change while the node runs (chapter 15)."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable
+
+from .._wire.sealed import Keyring
+from ..parameters import ConfigError
+from . import text_file
+
+
+class KeyFile:
+    """A keyring that follows its file."""
+
+    def __init__(self, path: str, plain: str, warn: Callable[[str], None]) -> None:
+        """Reads the file; raises ConfigError, or OSError if it exists but cannot be read.
+
+        `warn` gets one line for each later problem.
+        """
+        if re.search("[0-9a-fA-F]{32}", path) and not os.path.exists(path):
+            # The message must not show the key.
+            raise ConfigError("the name of the key file is a key: write the key into a file, and name that file")
+        self._path = path
+        self._warn = warn
+        self._is_open_to_all = False
+        self._used = self._last = self._read()
+        self.keyring = Keyring(self._used, plain, path)
+
+    def check(self) -> bool:
+        """Reads the file again; returns whether the keys changed.
+
+        Calls must be at least a second apart. Only a text that two calls in a row found is used,
+        because the file could be half written (MGP1-SEA-013).
+        """
+        last = self._last
+        try:
+            self._last = self._read()
+            if self._last != last or last == self._used:
+                return False
+            self.keyring.replace(last)
+        except (ConfigError, OSError) as why:
+            self._warn(f"{why}; the node keeps its keys")
+            return False
+        self._used = last
+        return True
+
+    def _read(self) -> str:
+        try:
+            data = text_file.read(self._path)
+            self._check_access(os.stat(self._path).st_mode)
+        except OSError as why:
+            error = OSError if text_file.may_pass(self._path, why) else ConfigError
+            raise error(f"{self._path}: {why.strerror}: provide a key file that this node can read") from None
+        if text_file.has_mark(data):
+            raise ConfigError(f"{self._path}: it is UTF-16, or begins with a byte-order mark; save it as plain UTF-8")
+        return data.decode(errors="replace")
+
+    def _check_access(self, mode: int) -> None:
+        # No error, because secrets in containers often have this mode.
+        was_open, self._is_open_to_all = self._is_open_to_all, os.name == "posix" and mode & 0o006 != 0
+        if self._is_open_to_all and not was_open:
+            self._warn(f"{self._path}: every user of this host can read or write the keys: run `chmod o= {self._path}`")

@@ -1,0 +1,270 @@
+"""A machine with a socket, a thread and clocks."""
+
+from __future__ import annotations
+
+import selectors
+import socket
+import threading
+import time
+from collections import Counter
+from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING, TypeVar
+
+from .._protocol.machine import Machine
+from .._protocol.members import Now
+from ..events import Event
+from .event_log import EventLog
+from .seeds import Seeds
+from .sockets import Sockets
+
+if TYPE_CHECKING:
+    from .key_file import KeyFile
+    from .state_file import StateFile
+
+_T = TypeVar("_T")
+_EVENTS_AT_ONCE = 64
+# Seconds that they may use in advance: a new node gets answers from all others at once.
+_ADVANCE = 1.0
+# Seconds for entries that wait for their broadcast when the node leaves.
+_LAST_ENTRIES = 5.0
+# Seconds between two look-ups of the seeds, without and with members.
+_LOOKUP_PAUSES = 2.0, 60.0
+
+
+class Runtime:
+    """Runs a machine until `stop`. All calls of the machine happen under `lock`."""
+
+    def __init__(
+        self,
+        machine: Machine,
+        sockets: Sockets,
+        event_log: EventLog,
+        statistics: Counter[str],
+        lock: threading.RLock,
+        seeds: Seeds,
+        key_file: KeyFile | None,
+        state_file: StateFile | None,
+        publish: Callable[[Iterable[Event]], None],
+    ) -> None:
+        self.machine = machine
+        self.is_running = True
+        self._sockets = sockets
+        self._event_log = event_log
+        self._publish = publish
+        self._statistics = statistics
+        self._lock = lock
+        self._sleeps_until = 0
+        self._blocked_until = 0.0
+        """Hosts that are not members get a quarter of the time. Until then they have used it up."""
+        self._wake_receiver, self._wake_sender = socket.socketpair()
+        self._flush()
+        self._joined = [_start_thread(machine.config.node_id, self._run)]
+        """The threads for which `stop` waits."""
+        # Threads of their own, because name servers and file systems can block.
+        self._seeds = seeds
+        self._look_up = threading.Event()
+        self._stopped = threading.Event()
+        _start_thread("seeds", self._follow_seeds)
+        self._state_file = state_file
+        if state_file is not None:
+            self._joined.append(_start_thread("state", self._keep_state, state_file))
+        if key_file is not None:
+            event_log.keys(key_file.keyring.ids)
+            _start_thread("keys", self._watch, key_file)
+
+    def call(self, action: Callable[[Machine], _T]) -> _T:
+        """Calls the machine, then sends its datagrams and reports its events."""
+        with self._lock:
+            result = action(self.machine)
+            self._flush()
+            if self.machine.wake < self._sleeps_until:
+                self._sleeps_until = 0
+                self._wake_sender.send(b"!")
+            return result
+
+    def leave(self) -> None:
+        """Sends the entries that others lack, for a limited time, and then the leave message."""
+        end = time.monotonic() + _LAST_ENTRIES
+        with self._lock:
+            if self.is_running:
+                self.call(lambda machine: machine.end_registrations(read_clocks()))
+                self.call(lambda machine: machine.confirm_entries(read_clocks()))
+        while self.is_running and time.monotonic() < end:
+            with self._lock:
+                if not self.machine.has_unsent_entries:
+                    break
+            time.sleep(0.005)
+        else:
+            if self.is_running:
+                self._event_log.warn("other nodes may lack the last entries: there was no time to send them")
+        with self._lock:
+            if self.is_running:
+                self.call(lambda machine: machine.leave(read_clocks()))
+
+    def stop(self) -> None:
+        """Ends the thread and closes the socket."""
+        with self._lock:
+            if not self.is_running:
+                return
+            self.is_running = False
+            self._wake_sender.close()
+            self._look_up.set()
+            self._stopped.set()
+        for thread in self._joined:
+            thread.join()
+        self._sockets.close()
+        self._event_log.stopped()
+        self._event_log.close()
+
+    def add_seed(self, host: str, port: int) -> None:
+        """Adds a host to join by."""
+        self._seeds.add(host, port)
+        self._look_up.set()
+
+    def abandon(self) -> None:
+        """Closes the sockets in the child process after a fork, which has no thread of the node."""
+        self.is_running = False
+        for inherited in (self._sockets, self._wake_sender, self._wake_receiver, self._state_file):
+            if inherited is not None:
+                inherited.close()
+
+    def _flush(self) -> None:
+        sent, events = self.machine.take_effects()
+        self._event_log.add(events)
+        self._publish(events)
+        for warning in self.machine.take_warnings():
+            self._event_log.warn(warning)
+        for address, datagram in sent:
+            try:
+                self._sockets.send(datagram, address)
+            except OSError as why:
+                # An address that cannot be reached must not affect the others (MGP1-ERR-004).
+                self._statistics["failed_sends"] += 1
+                if not isinstance(why, BlockingIOError):
+                    self._event_log.cannot_send(address, why, self._sockets.remedy(address))
+            else:
+                self._statistics["messages_sent"] += 1
+                self._statistics["bytes_sent"] += len(datagram)
+        self._sockets.answered()
+
+    def _run(self) -> None:
+        with self._wake_receiver, selectors.DefaultSelector() as selector:
+            self._sockets.register(selector)
+            selector.register(self._wake_receiver, selectors.EVENT_READ)
+            while self.is_running:
+                with self._lock:
+                    self._sleeps_until = self.machine.wake
+                try:
+                    ready = selector.select(max(0, self._sleeps_until - read_clocks().mono) / 1000)
+                    if any(key.fileobj is self._wake_receiver for key, _ in ready):
+                        self._wake_receiver.recv(4096)
+                    self._handle_events()
+                except Exception:
+                    # No input may end this thread (MGP1-ERR-004).
+                    self._event_log.failed()
+                    time.sleep(0.01)
+
+    def _follow_seeds(self) -> None:
+        next_lookup = 0.0
+        while self.is_running:
+            try:
+                with self._lock:
+                    is_due = self.machine.members.is_alone() or time.monotonic() >= next_lookup
+                if is_due or self._look_up.is_set():
+                    self._look_up.clear()
+                    for addresses, is_complete in self._seeds.look_up():
+                        self._use_seeds(addresses, is_complete)
+                    next_lookup = time.monotonic() + _LOOKUP_PAUSES[1]
+            except Exception:
+                self._event_log.failed()
+            self._look_up.wait(_LOOKUP_PAUSES[0])
+
+    def _use_seeds(self, addresses: list[str], is_complete: bool) -> None:
+        with self._lock:
+            if self.is_running:
+                self.call(lambda machine: machine.set_seeds(read_clocks(), addresses, is_complete))
+
+    def _keep_state(self, state_file: StateFile) -> None:
+        pause, is_last = 1.0, False
+        while not is_last:
+            is_last = self._stopped.wait(pause)
+            begin = time.monotonic()
+            try:
+                with self._lock:
+                    snapshot = self.machine.snapshot()
+                begin = time.monotonic()
+                state_file.write(snapshot)
+            except OSError as why:
+                self._event_log.warn(f"{why}; {'the last changes are not saved' if is_last else 'trying again'}")
+            except Exception:
+                # Such as MemoryError.
+                self._event_log.failed()
+            # A state that takes long to write is written less often.
+            pause = min(10.0, max(1.0, 20 * (time.monotonic() - begin)))
+        state_file.close()
+
+    def _watch(self, key_file: KeyFile) -> None:
+        while not self._stopped.wait(1):
+            try:
+                if key_file.check():
+                    self._event_log.keys(key_file.keyring.ids)
+                with self._lock:
+                    accepted = self.machine.accepted_by_key.copy()
+                self._event_log.other_keys(accepted, key_file.keyring.ids[0])
+            except Exception:
+                self._event_log.failed()
+
+    def _handle_events(self) -> None:
+        """Runs due timers and takes datagrams. Releases the lock now and then for other threads."""
+        with self._lock:
+            for _ in range(_EVENTS_AT_ONCE):
+                if not self.is_running:
+                    return
+                now = read_clocks()
+                if now.mono >= self.machine.wake:
+                    self.machine.tick(now)
+                    self._flush()
+                elif not self._receive(now):
+                    break
+
+    def _receive(self, now: Now) -> bool:
+        """Takes one datagram; returns false if there is none."""
+        try:
+            datagram, address = self._sockets.receive()
+        except BlockingIOError:
+            return False
+        except OSError:
+            # Some systems report here that an earlier datagram could not be delivered.
+            return True
+        self._statistics["messages_received"] += 1
+        self._statistics["bytes_received"] += len(datagram)
+        begin, is_member = time.monotonic(), self.machine.members.has_address(address)
+        if begin < self._blocked_until and not is_member:
+            self.machine.counters["sender.unknown"] += 1
+            return True
+        reason, skipped = self.machine.receive(now, address, datagram)
+        # Sent before the next datagram is read, so that the receivers need not wait.
+        self._flush()
+        if not is_member:
+            spent = time.monotonic() - begin
+            self._blocked_until = max(self._blocked_until, begin - _ADVANCE) + 4 * spent
+        if reason == "seal.time":
+            # Its clock is right if it is ALIVE: then this is a copy of an old datagram.
+            if not self.machine.members.is_alive(address):
+                self._event_log.other_clock(int.from_bytes(datagram[5:11], "big") - now.wall, address)
+        elif reason or skipped:
+            if reason == "frame.unknown" and datagram[0] == 0xE1 and self.machine.config.keyring is None:
+                reason = "frame.unknown (sealed)"
+            self._event_log.refused([reason] if reason else [skip.reason for skip in skipped], address)
+        return True
+
+
+def _start_thread(name: str, run: Callable[..., None], *arguments: object) -> threading.Thread:
+    thread = threading.Thread(target=run, args=arguments, name=f"gossip-{name}", daemon=True)
+    thread.start()
+    return thread
+
+
+def read_clocks() -> Now:
+    """The current time."""
+    return Now(time.time_ns() // 1_000_000, time.monotonic_ns() // 1_000_000)

@@ -1,0 +1,67 @@
+"""The hosts to join by. Their names can get other addresses at any time."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Callable, Iterable, Iterator
+
+from .._wire.identifiers import address_of
+
+
+class Seeds:
+    """Host names or IP literals with ports, and their last known addresses."""
+
+    def __init__(self, hosts: Iterable[tuple[str, int]], family: int, warn: Callable[[str], None]) -> None:
+        """`family` is that of the socket of this node. `warn` gets one line for each failure."""
+        self._found: dict[tuple[str, int], list[str] | None] = dict.fromkeys(hosts)
+        self._family = family
+        self._warn = warn
+
+    def add(self, host: str, port: int) -> None:
+        """Adds a host, which the next `look_up` includes."""
+        self._found.setdefault((host, port))
+
+    def look_up(self) -> Iterator[tuple[list[str], bool]]:
+        """Looks up each host; yields all known addresses, and whether those of each host are known.
+
+        Can block for many seconds. A host that has no address now keeps those that it had.
+        """
+        # IP literals first, because they need no name server.
+        for host, port in sorted(self._found, key=lambda seed: ":" not in seed[0] and not seed[0][-1:].isdigit()):
+            try:
+                # A socket for IPv6 also reaches IPv4.
+                found = find_addresses(host, port, self._family if self._family == socket.AF_INET else 0)
+                self._found[host, port] = found
+            except OSError as why:
+                self._warn(f"the seed {host} has no address: {why.strerror or why}; trying again")
+            known = [found for found in list(self._found.values()) if found is not None]
+            addresses = dict.fromkeys(address for found in known for address in found)
+            yield list(addresses), len(known) == len(self._found)
+
+
+def check_port(port: int) -> None:
+    """Raises ValueError for what is not a UDP port."""
+    if not 0 <= port <= 65535:
+        raise ValueError(f"{port} is not a UDP port")
+
+
+def resolve(host: str, port: int) -> str:
+    """The address of a host name or IP literal, IPv4 first; raises OSError, or ValueError for the port."""
+    check_port(port)
+    try:
+        addresses = find_addresses(host, port)
+    except OSError as why:
+        raise OSError(f"`{host}` has no address: {why.strerror or why}") from None
+    return min(addresses, key=lambda address: address[0] == "[")
+
+
+def find_addresses(host: str, port: int, family: int = 0) -> list[str]:
+    """All addresses of a host name or IP literal; raises OSError if there is none."""
+    host = host.strip("[]")
+    try:
+        # As bytes it needs no codec for international names, which takes long to load.
+        name = host.encode() if host.isascii() else host
+        found = socket.getaddrinfo(name, port, family, socket.SOCK_DGRAM)
+    except UnicodeError as why:
+        raise OSError(str(why)) from None
+    return [address_of(str(info[4][0]), int(info[4][1])) for info in found]

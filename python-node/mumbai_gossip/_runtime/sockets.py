@@ -1,0 +1,131 @@
+"""The UDP sockets of a node."""
+
+from __future__ import annotations
+
+import contextlib
+import selectors
+import socket
+import sys
+
+from .._wire.identifiers import address_of, socket_address
+
+# A larger buffer would only keep old datagrams.
+_RECEIVE_BUFFER = 1024 * 1024
+_LARGEST = 65_536
+_IS_WINDOWS = sys.platform == "win32"
+
+
+class Sockets:
+    """The socket of a node, and one for the address that it advertises.
+
+    A node that listens on all addresses needs the second one, because the system could choose any other
+    address as source (MGP1-ENV-002).
+    """
+
+    def __init__(self, listen: str) -> None:
+        """Listens on an address; raises OSError."""
+        self._main = _open(listen, shares_port=False)
+        self._advertised: socket.socket | None = None
+        self._other: str | None = None
+        """The source of the last datagram, if it was sent to another address of this host."""
+
+    @property
+    def family(self) -> int:
+        """The family of the addresses to which it can send. IPv6 includes IPv4."""
+        return self._main.family
+
+    @property
+    def port(self) -> int:
+        """The port on which it listens."""
+        port: int = self._main.getsockname()[1]
+        return port
+
+    def advertise(self, address: str) -> None:
+        """Sends from this address from now on, if this host has it and the node listens on all."""
+        host = socket_address(address)[0]
+        if self._main.getsockname()[0] not in ("0.0.0.0", "::") or _is_loopback(host):
+            return
+        # Behind NAT, it is not an address of this host.
+        with contextlib.suppress(OSError):
+            self._share_port(self._main, True)
+            try:
+                second = _open(address_of(host, self.port), shares_port=not _IS_WINDOWS)
+            finally:
+                self._share_port(self._main, False)
+            self._share_port(second, False)
+            self._advertised = second
+
+    @staticmethod
+    def _share_port(udp: socket.socket, is_shared: bool) -> None:
+        # Windows would let others share the port for ever.
+        if not _IS_WINDOWS:
+            udp.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, int(is_shared))
+
+    def register(self, selector: selectors.BaseSelector) -> None:
+        """Lets a selector wait for datagrams."""
+        for udp in filter(None, (self._main, self._advertised)):
+            selector.register(udp, selectors.EVENT_READ)
+
+    def receive(self) -> tuple[bytes, str]:
+        """A datagram and its source; raises BlockingIOError if there is none."""
+        self._other = None
+        if self._advertised is not None:
+            with contextlib.suppress(BlockingIOError):
+                datagram, source = self._advertised.recvfrom(_LARGEST)
+                return datagram, address_of(source[0], source[1])
+        datagram, source = self._main.recvfrom(_LARGEST)
+        self._other = address_of(source[0], source[1])
+        return datagram, self._other
+
+    def answered(self) -> None:
+        """The last datagram is answered."""
+        self._other = None
+
+    def send(self, datagram: bytes, to: str) -> None:
+        """Sends a datagram; raises OSError."""
+        host, port = socket_address(to)
+        second = self._advertised if to != self._other else None
+        if second is not None and (second.family == socket.AF_INET6) == (":" in host):
+            second.sendto(datagram, (host, port))
+        else:
+            is_mapped = self._main.family == socket.AF_INET6 and ":" not in host
+            self._main.sendto(datagram, (f"::ffff:{host}" if is_mapped else host, port))
+
+    def remedy(self, to: str) -> str:
+        """What to do if it cannot send to an address."""
+        own, host = self._main.getsockname()[0], socket_address(to)[0]
+        if _is_loopback(own) and not _is_loopback(host):
+            return "this node listens only for this host: start it with --host"
+        return "check the addresses, routes and firewall of this host"
+
+    def close(self) -> None:
+        """Frees the port."""
+        for udp in filter(None, (self._main, self._advertised)):
+            udp.close()
+
+
+def _is_loopback(host: str) -> bool:
+    return host == "::1" or host.startswith("127.")
+
+
+def _open(address: str, *, shares_port: bool) -> socket.socket:
+    host, port = socket_address(address)
+    is_v6 = ":" in host
+    udp = socket.socket(socket.AF_INET6 if is_v6 else socket.AF_INET, socket.SOCK_DGRAM)
+    try:
+        if is_v6:
+            udp.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
+        if _IS_WINDOWS:
+            # Without this, Windows gives a port to several sockets.
+            udp.setsockopt(socket.SOL_SOCKET, socket.SO_EXCLUSIVEADDRUSE, 1)  # type: ignore[attr-defined,unused-ignore]
+        if shares_port:
+            udp.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        with contextlib.suppress(OSError):
+            # Datagrams wait here while the thread is busy.
+            udp.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _RECEIVE_BUFFER)
+        udp.bind((host, port))
+        udp.setblocking(False)
+    except OSError:
+        udp.close()
+        raise
+    return udp

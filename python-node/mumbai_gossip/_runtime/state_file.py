@@ -1,0 +1,200 @@
+"""The file from which a node continues after a restart."""
+
+from __future__ import annotations
+
+import errno
+import json
+import math
+import os
+import shutil
+import time
+from collections.abc import Callable, Iterable
+from typing import Any
+
+from .._protocol.machine import Snapshot
+from .._wire.entry import Entry
+from .._wire.identifiers import is_address, is_integer
+from .._wire.json_text import NOT_JSON, canonical, parse
+from ..errors import Refused, Rejected
+from ..parameters import ConfigError
+
+try:
+    import fcntl
+except ImportError:  # Windows
+    fcntl = None  # type: ignore[assignment]
+
+_VERSION = 1
+
+
+class _Repeating:
+    """An object in which names repeat. It is not a JSON value, so an entry with it is invalid."""
+
+    def __init__(self, pairs: list[tuple[str, Any]]) -> None:
+        self._pairs = pairs
+
+    def items(self) -> list[tuple[str, Any]]:
+        """All names with their values."""
+        return self._pairs
+
+
+def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any] | _Repeating:
+    members = dict(pairs)
+    return members if len(members) == len(pairs) else _Repeating(pairs)
+
+
+def _integer(token: str) -> float:
+    # Python refuses to read longer ones, and the whole text with them.
+    return int(token) if len(token) <= 64 else math.inf
+
+
+_DECODER = json.JSONDecoder(object_pairs_hook=_object, parse_int=_integer)
+
+
+def _parse(data: bytes) -> dict[str, Any]:
+    """The fields of a file, in which single values may break the rules of chapter 3; empty if it is not an object."""
+    try:
+        found = _DECODER.decode(data.decode())
+    except (ValueError, RecursionError):
+        return {}
+    return found if type(found) is dict else {}
+
+
+def _entries(items: Iterable[tuple[str, Any]]) -> tuple[list[Entry], list[tuple[Any, str]]]:
+    """The valid entries, and the keys of the others with the reasons."""
+    valid: dict[str, Entry] = {}
+    skipped: list[tuple[Any, str]] = []
+    for key, item in items:
+        try:
+            entry = Entry(key, item)
+            # With as many levels around it as in a message, which others would reject as a whole.
+            parse(f'{{"":{{"":{{{entry.text}}}}}}}'.encode())
+            if valid.setdefault(key, entry) is not entry:
+                raise Rejected("json.duplicate")
+        except (Refused, Rejected) as why:
+            skipped.append((key, why.reason))
+        except NOT_JSON:
+            skipped.append((key, "entry.shape"))
+    return list(valid.values()), skipped
+
+
+class StateFile:
+    """`state.json` in a directory of this node. A crash leaves the last complete file."""
+
+    def __init__(self, directory: str, cluster: str, warn: Callable[[str], None]) -> None:
+        """Creates a missing directory, and keeps other nodes from using it until `close`.
+
+        `warn` gets a line for each problem. Raises OSError, and ConfigError if the path is that of a file.
+        """
+        self._path = os.path.join(directory, "state.json")
+        self._cluster = cluster
+        self._warn = warn
+        self._written: Snapshot | None = None
+        try:
+            os.makedirs(directory, exist_ok=True)
+            # The system releases the lock when the process ends. The time of the file says until
+            # when a node ran.
+            lock = os.path.join(directory, "lock")
+            self._last_run = os.path.getmtime(lock) if os.path.exists(lock) else time.time()
+            self._lock = os.open(lock, os.O_CREAT | os.O_RDWR, 0o666)
+            os.utime(lock)
+            self._touched = time.monotonic()
+        except FileExistsError:
+            raise ConfigError(f"{directory} is not a directory: name one that this node can write") from None
+        except OSError as why:
+            raise OSError(f"{directory}: {why.strerror}: name a directory that this node can write") from None
+        if fcntl is not None:
+            try:
+                fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except OSError as why:
+                # Some file systems have no locks.
+                if why.errno in (errno.EWOULDBLOCK, errno.EACCES):
+                    self.close()
+                    raise OSError(f"{directory}: another node uses this state directory: name another one") from None
+
+    def close(self) -> None:
+        """Lets other nodes use the directory."""
+        lock, self._lock = self._lock, -1
+        if lock >= 0:
+            os.close(lock)
+
+    def read(self) -> Snapshot | None:
+        """The last state; None if there is none. An invalid file is renamed, and the node begins without it.
+
+        Invalid entries and members are skipped, and a copy of their file is kept. Raises OSError if the file cannot be
+        read, and ConfigError if it belongs to another cluster or a later version of the node wrote it.
+        """
+        try:
+            with open(self._path, "rb") as file:
+                data = file.read()
+        except FileNotFoundError:
+            return None
+        except OSError as why:
+            raise OSError(f"{self._path}: {why.strerror}: let this node read it") from None
+        found = _parse(data)
+        version, cluster, updated = found.get("version"), found.get("cluster"), found.get("updated")
+        if is_integer(version) and version > _VERSION:
+            raise ConfigError(
+                f"{self._path} has version {version} of the format, and this node reads {_VERSION}: "
+                "start a newer version of the node, or name another directory"
+            )
+        members, entries = found.get("members"), found.get("entries")
+        if (
+            not is_integer(version)
+            or version != _VERSION
+            or type(cluster) is not str
+            or not is_integer(updated)
+            or type(members) is not list
+            or not isinstance(entries, (dict, _Repeating))
+        ):
+            os.replace(self._path, self._path + ".invalid")
+            self._warn(f"{self._path} is invalid: it is now {self._path}.invalid, and the node begins without it")
+            return None
+        if cluster != self._cluster:
+            raise ConfigError(f"{self._path} belongs to the cluster {cluster!r}: name another directory")
+        valid, skipped = _entries(entries.items())
+        skipped += [(member, "envelope.address") for member in members if not is_address(member)]
+        if skipped:
+            self._keep_copy(skipped)
+        return Snapshot(updated, [member for member in members if is_address(member)], valid)
+
+    def _keep_copy(self, skipped: list[tuple[Any, str]]) -> None:
+        """Keeps what the next write loses."""
+        copy = self._path + ".invalid"
+        try:
+            shutil.copyfile(self._path, copy)
+        except OSError as why:
+            raise OSError(f"cannot write {copy}: {why.strerror}") from None
+        name, reason = skipped[0]
+        self._warn(
+            f"{self._path} has invalid entries or members: the node skips {len(skipped)}, the first is "
+            f"{json.dumps(name, default=str)[:80]} ({reason}), and {copy} is a copy of the file"
+        )
+
+    def check_age(self, snapshot: Snapshot, retention: int) -> None:
+        """Warns if the entries are older than `retention`, in milliseconds: other nodes have forgotten deletions."""
+        away = time.time() - self._last_run
+        if snapshot.entries and 1000 * away > retention:
+            self._warn(
+                f"this node was away for {away / 3600:.0f} hours: if other nodes ran, keys that were deleted meanwhile "
+                f"are back on all nodes; delete them again, and empty {os.path.dirname(self._path)} before such a start"
+            )
+
+    def write(self, snapshot: Snapshot) -> None:
+        """Replaces the file if the state changed; raises OSError."""
+        if time.monotonic() - self._touched > 60:
+            self._touched = time.monotonic()
+            os.utime(os.path.join(os.path.dirname(self._path), "lock"))
+        if snapshot == self._written:
+            return
+        entries = ",".join([entry.text for entry in snapshot.entries])
+        others = canonical({"members": snapshot.members, "updated": snapshot.updated, "version": _VERSION})
+        new = self._path + ".new"
+        try:
+            with open(new, "wb") as file:
+                file.write(f'{{"cluster":"{self._cluster}","entries":{{{entries}}},{others[1:]}\n'.encode())
+                file.flush()
+                os.fsync(file.fileno())
+            os.replace(new, self._path)
+        except OSError as why:
+            raise OSError(f"cannot write {self._path}: {why.strerror}") from None
+        self._written = snapshot

@@ -1,0 +1,1 @@
+"""The wire format: datagrams, messages, entries and canonical JSON. No I/O."""

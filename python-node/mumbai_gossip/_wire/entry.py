@@ -1,0 +1,114 @@
+"""Entries of the store (chapter 6)."""
+
+from __future__ import annotations
+
+import json
+from hashlib import sha256
+from typing import Any
+
+from ..errors import Refused, Rejected
+from .identifiers import is_id, is_integer
+from .json_text import NOT_JSON, Object, TooLong, canonical, changed_integer, parse, quote
+
+_MAX_KEY = 256
+_NOT_JSON = "a value must be JSON, with finite numbers and texts as names, and at most 28 levels deep"
+_MAX_ENTRY = 640
+
+
+class Entry:
+    """One write of one key. It never changes: a new write is a new entry.
+
+    It keeps its value as text: the objects of `[{},{},…]` take fifty times as much memory.
+    """
+
+    __slots__ = ("_value_length", "deleted", "key", "registered", "source_node", "text", "timestamp")
+
+    def __init__(self, key: str, item: object) -> None:
+        """Reads the JSON value that a message holds for a key; raises Refused."""
+        if not 1 <= (len(key) if key.isascii() else len(key.encode())) <= _MAX_KEY:
+            raise Refused("entry.key")
+        if type(item) is not dict:
+            raise Refused("entry.shape")
+        value, timestamp, source = item.get("value"), item.get("timestamp"), item.get("sourceNode")
+        deleted, registered = item.get("deleted"), item.get("registered")
+        if (
+            not is_integer(timestamp)
+            or not is_id(source)
+            or (deleted is not None and type(deleted) is not bool)
+            or (registered is not None and type(registered) is not bool)
+        ):
+            raise Refused("entry.shape")
+        if deleted and (value is not None or registered):
+            raise Refused("entry.tombstone")
+        try:
+            written = canonical(value, _MAX_ENTRY)
+        except TooLong:
+            raise Refused("entry.size") from None
+        flags = ('"deleted":true,' if deleted else "") + ('"registered":true,' if registered else "")
+        text = f'{quote(key)}:{{{flags}"sourceNode":"{source}","timestamp":{timestamp},"value":{written}}}'
+        if len(text) > _MAX_ENTRY or (not text.isascii() and len(text.encode()) > _MAX_ENTRY):
+            raise Refused("entry.size")
+        self.key = key
+        self.timestamp = timestamp
+        self.source_node = source
+        self.deleted = deleted is True
+        self.registered = registered is True
+        self.text = text
+        """The canonical form, which is sent, measured and hashed."""
+        self._value_length = len(written)
+
+    @property
+    def value_text(self) -> str:
+        """The value as canonical JSON."""
+        return self.text[-1 - self._value_length : -1]
+
+    @property
+    def value(self) -> Any:
+        """A new copy of the value."""
+        return json.loads(self.value_text)
+
+    @property
+    def digest(self) -> int:
+        """The digest as a number, so that XOR and comparison are cheap."""
+        return int.from_bytes(sha256(self.text.encode()).digest()[:8], "big")
+
+    def beats(self, other: Entry) -> bool:
+        """Whether this entry replaces the other one (MGP1-STO-006)."""
+        if self.timestamp != other.timestamp:
+            return self.timestamp > other.timestamp
+        return self.text != other.text and self.digest > other.digest
+
+    def meaning(self) -> Object:
+        """All members, defaults included."""
+        return {
+            "value": self.value,
+            "timestamp": self.timestamp,
+            "sourceNode": self.source_node,
+            "deleted": self.deleted,
+            "registered": self.registered,
+        }
+
+
+def local_entry(
+    key: str, value: object, *, timestamp: int, source_node: str, deleted: bool = False, registered: bool = False
+) -> Entry:
+    """An entry of this node with a copy of the value; raises Refused.
+
+    It is parsed like a received message, so that no other node refuses it (MGP1-STO-005).
+    """
+    item = {
+        "value": value,
+        "timestamp": timestamp,
+        "sourceNode": source_node,
+        "deleted": deleted,
+        "registered": registered,
+    }
+    try:
+        text = canonical({"data": {"localData": {key: item}}})
+        item = parse(text.encode())["data"]["localData"][key]
+    except (*NOT_JSON, Rejected):
+        raise Refused("entry.shape", _NOT_JSON) from None
+    changed = changed_integer(value)
+    if changed is not None:
+        raise Refused("entry.shape", f"{changed} has more digits than a JSON number keeps; write it as text")
+    return Entry(key, item)
