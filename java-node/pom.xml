@@ -194,6 +194,34 @@
 
   <profiles>
     <profile>
+      <!-- Checks the formatting: mvn -P lint verify. To fix it: mvn -P lint spotless:apply.
+           It is a profile because the formatter uses javac's internals, which change between JDKs. -->
+      <id>lint</id>
+      <build>
+        <plugins>
+          <plugin>
+            <groupId>com.diffplug.spotless</groupId>
+            <artifactId>spotless-maven-plugin</artifactId>
+            <version>3.1.0</version>
+            <configuration>
+              <java>
+                <palantirJavaFormat>
+                  <version>2.83.0</version>
+                </palantirJavaFormat>
+              </java>
+            </configuration>
+            <executions>
+              <execution>
+                <goals>
+                  <goal>check</goal>
+                </goals>
+              </execution>
+            </executions>
+          </plugin>
+        </plugins>
+      </build>
+    </profile>
+    <profile>
       <!-- What Maven Central requires: mvn -P release deploy. -->
       <id>release</id>
       <build>
