@@ -8,5 +8,6 @@ module mumbai.gossip {
     exports mumbai.gossip;
     exports mumbai.gossip.config;
     // It makes the log manager of the command line.
-    exports mumbai.gossip.cli to java.logging;
+    exports mumbai.gossip.cli to
+            java.logging;
 }

@@ -11,8 +11,8 @@ public interface ChangeListener<T> {
      * next. Read the members or keys again. Unless overridden, this is a warning in the log.
      */
     default void missed(long changes) {
-        System.getLogger(ChangeListener.class.getName()).log(System.Logger.Level.WARNING,
-                "a listener was too slow and missed " + changes + " changes");
+        System.getLogger(ChangeListener.class.getName())
+                .log(System.Logger.Level.WARNING, "a listener was too slow and missed " + changes + " changes");
     }
 
     /**

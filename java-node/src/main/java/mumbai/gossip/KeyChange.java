@@ -7,5 +7,4 @@ package mumbai.gossip;
  * @param newValue the value now; null if there is none
  * @param deleted whether the key has disappeared; otherwise, null is a value of JSON
  */
-public record KeyChange(String key, Object oldValue, Object newValue, boolean deleted) {
-}
+public record KeyChange(String key, Object oldValue, Object newValue, boolean deleted) {}

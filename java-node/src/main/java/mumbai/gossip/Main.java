@@ -1,7 +1,7 @@
 package mumbai.gossip;
 
-import java.io.FileOutputStream;
 import java.io.FileDescriptor;
+import java.io.FileOutputStream;
 import java.io.PrintStream;
 import java.nio.charset.StandardCharsets;
 import java.util.List;
@@ -9,8 +9,7 @@ import mumbai.gossip.cli.CommandLine;
 
 /** The entry of the runnable jar. */
 public final class Main {
-    private Main() {
-    }
+    private Main() {}
 
     /** Runs the command line and ends the process with its exit code. */
     public static void main(String[] arguments) {

@@ -11,6 +11,10 @@ import mumbai.gossip.MumbaiGossipProtocol.MumbaiNode.NodeState;
  * @param started when it started or changed its metadata, by its own clock
  * @param lastSeen the last sign of life, by the clock of this node
  */
-public record Member(String id, InetSocketAddress address, NodeState state, Instant started, Instant lastSeen,
-        Map<String, Object> metadata) {
-}
+public record Member(
+        String id,
+        InetSocketAddress address,
+        NodeState state,
+        Instant started,
+        Instant lastSeen,
+        Map<String, Object> metadata) {}

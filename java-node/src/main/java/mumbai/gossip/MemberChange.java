@@ -9,5 +9,4 @@ import mumbai.gossip.MumbaiGossipProtocol.MumbaiNode.NodeState;
  * @param oldState the state before; null for a new member
  * @param newState the state now; null for a member that was removed from the list
  */
-public record MemberChange(String id, String address, NodeState oldState, NodeState newState) {
-}
+public record MemberChange(String id, String address, NodeState oldState, NodeState newState) {}

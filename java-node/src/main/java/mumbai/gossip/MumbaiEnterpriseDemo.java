@@ -12,7 +12,9 @@ import mumbai.gossip.wire.Address;
 
 /** Five offices on loopback: they find each other, share their data, and notice when one fails. */
 final class MumbaiEnterpriseDemo {
-    private static final String[] OFFICES = {"mumbai_bkc", "mumbai_nariman", "mumbai_andheri", "mumbai_powai", "mumbai_worli"};
+    private static final String[] OFFICES = {
+        "mumbai_bkc", "mumbai_nariman", "mumbai_andheri", "mumbai_powai", "mumbai_worli"
+    };
     private static final int FAILING = 3;
     private static final long TIMEOUT = 30_000;
     private static final long LOOK_AGAIN = 20;
@@ -53,7 +55,8 @@ final class MumbaiEnterpriseDemo {
         for (int i = 0; i < OFFICES.length; i++) {
             MumbaiGossipProtocol node = new MumbaiGossipProtocol(OFFICES[i], "127.0.0.1", 0);
             if (i > 0) {
-                node.addNode(OFFICES[0], "127.0.0.1", nodes.get(0).getLocalAddress().getPort());
+                node.addNode(
+                        OFFICES[0], "127.0.0.1", nodes.get(0).getLocalAddress().getPort());
             }
             node.register("office_location/" + OFFICES[i], OFFICES[i].substring("mumbai_".length()));
             node.setLocalData("employee_count/" + OFFICES[i], 50 + i * 25);
@@ -64,8 +67,12 @@ final class MumbaiEnterpriseDemo {
     }
 
     private boolean allSee(int count, NodeState state) {
-        return nodes.stream().filter(MumbaiGossipProtocol::isRunning)
-                .allMatch(node -> node.getMembers().values().stream().filter(member -> member.state == state).count() == count);
+        return nodes.stream()
+                .filter(MumbaiGossipProtocol::isRunning)
+                .allMatch(node -> node.getMembers().values().stream()
+                                .filter(member -> member.state == state)
+                                .count()
+                        == count);
     }
 
     private boolean allShare() {
@@ -87,7 +94,8 @@ final class MumbaiEnterpriseDemo {
     }
 
     private boolean registrationIsGone() {
-        return nodes.stream().filter(MumbaiGossipProtocol::isRunning)
+        return nodes.stream()
+                .filter(MumbaiGossipProtocol::isRunning)
                 .allMatch(node -> node.getClusterData("office_location/" + OFFICES[FAILING]) == null);
     }
 
@@ -107,13 +115,16 @@ final class MumbaiEnterpriseDemo {
             MumbaiGossipProtocol node = nodes.get(i);
             if (node.isRunning()) {
                 out.println("  " + OFFICES[i] + " sees " + count(node, NodeState.ALIVE) + " alive, "
-                        + count(node, NodeState.SUSPECT) + " suspect, " + count(node, NodeState.DEAD) + " dead; statistics: "
+                        + count(node, NodeState.SUSPECT) + " suspect, " + count(node, NodeState.DEAD)
+                        + " dead; statistics: "
                         + node.getClusterStatus().get("statistics"));
             }
         }
     }
 
     private static long count(MumbaiGossipProtocol node, NodeState state) {
-        return node.getMembers().values().stream().filter(member -> member.state == state).count();
+        return node.getMembers().values().stream()
+                .filter(member -> member.state == state)
+                .count();
     }
 }

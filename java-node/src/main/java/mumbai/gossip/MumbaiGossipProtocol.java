@@ -69,8 +69,8 @@ import mumbai.gossip.wire.RefusedException;
  */
 public class MumbaiGossipProtocol implements AutoCloseable {
     private static final System.Logger LOGGER = new BackgroundLogger(MumbaiGossipProtocol.class);
-    private static final TypeReference<Map<String, Object>> JSON_OBJECT = new TypeReference<>() { };
-    private static final TypeReference<Object> JSON_VALUE = new TypeReference<>() { };
+    private static final TypeReference<Map<String, Object>> JSON_OBJECT = new TypeReference<>() {};
+    private static final TypeReference<Object> JSON_VALUE = new TypeReference<>() {};
 
     /** Pause of a caller that waits for the node, in milliseconds. */
     private static final long LOOK_AGAIN = 10;
@@ -81,16 +81,15 @@ public class MumbaiGossipProtocol implements AutoCloseable {
     private final Seeds seeds;
     /** Writes before the first start. */
     private final Map<String, Write> waiting = new ConcurrentSkipListMap<>();
+
     private final List<Subscriber> subscribers = new CopyOnWriteArrayList<>();
     /** The node that runs or ran last. */
     private volatile UdpNode node;
 
-    private record Write(JsonNode value, boolean registered) {
-    }
+    private record Write(JsonNode value, boolean registered) {}
 
     /** A queue, and what puts selected events into it. */
-    private record Subscriber(ChangeQueue<?> queue, Consumer<Event> events) {
-    }
+    private record Subscriber(ChangeQueue<?> queue, Consumer<Event> events) {}
 
     /** A node with the default configuration. Nothing is opened before {@link #start()}. */
     public MumbaiGossipProtocol(String nodeId, String host, int port) {
@@ -137,21 +136,27 @@ public class MumbaiGossipProtocol implements AutoCloseable {
         try {
             Snapshot earlier = earlierSnapshot(stateFile);
             Map<String, Entry> seen = visibleEntries();
-            started = new UdpNode(listen, (port, now) -> {
-                Machine machine = new Machine(machineConfig(port, keyFile), now, earlier, seen);
-                waiting.forEach((key, write) -> write(machine, now, key, write));
-                return machine;
-            }, seeds, keyFile, stateFile, new UdpNode.Observer() {
-                @Override
-                public void observe(Event event) {
-                    publish(event);
-                }
+            started = new UdpNode(
+                    listen,
+                    (port, now) -> {
+                        Machine machine = new Machine(machineConfig(port, keyFile), now, earlier, seen);
+                        waiting.forEach((key, write) -> write(machine, now, key, write));
+                        return machine;
+                    },
+                    seeds,
+                    keyFile,
+                    stateFile,
+                    new UdpNode.Observer() {
+                        @Override
+                        public void observe(Event event) {
+                            publish(event);
+                        }
 
-                @Override
-                public void failed(Throwable cause) {
-                    endSubscriptions(cause);
-                }
-            });
+                        @Override
+                        public void failed(Throwable cause) {
+                            endSubscriptions(cause);
+                        }
+                    });
         } finally {
             if (started == null && stateFile != null) {
                 stateFile.close();
@@ -299,7 +304,13 @@ public class MumbaiGossipProtocol implements AutoCloseable {
         }
         requireNoFailure();
         try {
-            Entry.of(key, Entry.checked(key, write.value()), System.currentTimeMillis(), nodeId, false, write.registered());
+            Entry.of(
+                    key,
+                    Entry.checked(key, write.value()),
+                    System.currentTimeMillis(),
+                    nodeId,
+                    false,
+                    write.registered());
             waiting.put(key, write);
         } catch (RefusedException e) {
             throw new RefusedWriteException(key, e);
@@ -308,7 +319,8 @@ public class MumbaiGossipProtocol implements AutoCloseable {
 
     private void requireNoFailure() {
         if (node != null && node.hasFailed()) {
-            throw new IllegalStateException("the node " + nodeId + " has failed, and its log says why; start it again before you write");
+            throw new IllegalStateException(
+                    "the node " + nodeId + " has failed, and its log says why; start it again before you write");
         }
     }
 
@@ -371,8 +383,15 @@ public class MumbaiGossipProtocol implements AutoCloseable {
 
     /** The other members, those that are DEAD included. */
     public List<Member> members() {
-        return listedMembers().stream().map(member -> new Member(member.id(), Address.socket(member.address()), state(member.state()),
-                Instant.ofEpochMilli(member.updated()), Instant.ofEpochMilli(member.lastSeen()), plain(member.metadata()))).toList();
+        return listedMembers().stream()
+                .map(member -> new Member(
+                        member.id(),
+                        Address.socket(member.address()),
+                        state(member.state()),
+                        Instant.ofEpochMilli(member.updated()),
+                        Instant.ofEpochMilli(member.lastSeen()),
+                        plain(member.metadata())))
+                .toList();
     }
 
     /** The other members by id. Where two have one id, the one that started first. */
@@ -380,7 +399,8 @@ public class MumbaiGossipProtocol implements AutoCloseable {
         Map<String, MumbaiNode> members = new TreeMap<>();
         listedMembers().stream()
                 .sorted(Comparator.comparing((MemberStatus member) -> member.state() == State.DEAD)
-                        .thenComparing(MemberStatus::updated).thenComparing(MemberStatus::address))
+                        .thenComparing(MemberStatus::updated)
+                        .thenComparing(MemberStatus::address))
                 .forEach(member -> members.putIfAbsent(member.id(), new MumbaiNode(member)));
         return members;
     }
@@ -458,14 +478,17 @@ public class MumbaiGossipProtocol implements AutoCloseable {
     }
 
     private static Function<Event, Supplier<KeyChange>> keysBelow(String prefix) {
-        return event -> event instanceof Event.KeyChanged changed && changed.key().startsWith(prefix)
-                ? () -> new KeyChange(changed.key(), plain(changed.before()), plain(changed.after()),
-                        changed.after() == null) : null;
+        return event ->
+                event instanceof Event.KeyChanged changed && changed.key().startsWith(prefix)
+                        ? () -> new KeyChange(
+                                changed.key(), plain(changed.before()), plain(changed.after()), changed.after() == null)
+                        : null;
     }
 
     private static Supplier<MemberChange> memberChange(Event event) {
         return event instanceof Event.MemberChanged changed
-                ? () -> new MemberChange(changed.id(), changed.address(), state(changed.from()), state(changed.to())) : null;
+                ? () -> new MemberChange(changed.id(), changed.address(), state(changed.from()), state(changed.to()))
+                : null;
     }
 
     /** Ends a subscription. */
@@ -483,13 +506,26 @@ public class MumbaiGossipProtocol implements AutoCloseable {
         }
         Status status = current.status();
         UdpNode.Traffic traffic = current.traffic();
-        return new Statistics(count(status, State.ALIVE), count(status, State.SUSPECT), count(status, State.DEAD),
-                current.visibleEntries().size(), status.freeEntries(), status.isSynchronized(), traffic.sentDatagrams(), traffic.sentBytes(),
-                traffic.failedSends(), traffic.receivedDatagrams(), traffic.receivedBytes(), status.counters(), status.acceptedByKey());
+        return new Statistics(
+                count(status, State.ALIVE),
+                count(status, State.SUSPECT),
+                count(status, State.DEAD),
+                current.visibleEntries().size(),
+                status.freeEntries(),
+                status.isSynchronized(),
+                traffic.sentDatagrams(),
+                traffic.sentBytes(),
+                traffic.failedSends(),
+                traffic.receivedDatagrams(),
+                traffic.receivedBytes(),
+                status.counters(),
+                status.acceptedByKey());
     }
 
     private static long count(Status status, State wanted) {
-        return status.members().stream().filter(member -> member.state() == wanted).count();
+        return status.members().stream()
+                .filter(member -> member.state() == wanted)
+                .count();
     }
 
     /**
@@ -518,18 +554,26 @@ public class MumbaiGossipProtocol implements AutoCloseable {
         status.put("clusterNodes", nodes);
         status.put("localData", data);
         Statistics statistics = statistics();
-        status.put("statistics", Map.of("messagesSent", statistics.sentDatagrams(),
-                "messagesReceived", statistics.receivedDatagrams(),
-                "bytesTransferred", statistics.sentBytes() + statistics.receivedBytes()));
+        status.put(
+                "statistics",
+                Map.of(
+                        "messagesSent",
+                        statistics.sentDatagrams(),
+                        "messagesReceived",
+                        statistics.receivedDatagrams(),
+                        "bytesTransferred",
+                        statistics.sentBytes() + statistics.receivedBytes()));
         return status;
     }
 
     private Config machineConfig(int port, KeyFile keyFile) {
         InetSocketAddress advertised = config.advertised == null ? listen : config.advertised;
-        String address = Address.of(advertised.getAddress(),
+        String address = Address.of(
+                advertised.getAddress(),
                 config.advertised == null || advertised.getPort() == 0 ? port : advertised.getPort());
         // The addresses of seeds follow when the name service answers.
-        return config.of(nodeId, address, seeds.isEmpty() ? List.of() : null, keyFile == null ? null : keyFile.keyring());
+        return config.of(
+                nodeId, address, seeds.isEmpty() ? List.of() : null, keyFile == null ? null : keyFile.keyring());
     }
 
     private void publish(Event event) {
@@ -545,8 +589,12 @@ public class MumbaiGossipProtocol implements AutoCloseable {
 
     private void endSubscriptions(Throwable cause) {
         for (Subscriber subscriber : subscribers) {
-            subscriber.queue().fail(new IllegalStateException(
-                    "the node " + nodeId + " has failed, which ends this subscription; start it again, and subscribe again", cause));
+            subscriber
+                    .queue()
+                    .fail(new IllegalStateException(
+                            "the node " + nodeId
+                                    + " has failed, which ends this subscription; start it again, and subscribe again",
+                            cause));
             subscribers.remove(subscriber);
         }
     }
@@ -555,14 +603,19 @@ public class MumbaiGossipProtocol implements AutoCloseable {
         if (event instanceof Event.EntryChanged) {
             return System.Logger.Level.DEBUG;
         }
-        return event instanceof Event.IdConflict || event instanceof Event.ClockSkew || event instanceof Event.SeedSilent
-                || event instanceof Event.NetworkWarning ? System.Logger.Level.WARNING : System.Logger.Level.INFO;
+        return event instanceof Event.IdConflict
+                        || event instanceof Event.ClockSkew
+                        || event instanceof Event.SeedSilent
+                        || event instanceof Event.NetworkWarning
+                ? System.Logger.Level.WARNING
+                : System.Logger.Level.INFO;
     }
 
     /** The log message of an event, or null. */
     private static String describe(Event event) {
         if (event instanceof Event.EntryChanged changed) {
-            return "entry " + CanonicalJson.printable(new TextNode(changed.key())) + " was " + (changed.deleted() ? "deleted" : "changed");
+            return "entry " + CanonicalJson.printable(new TextNode(changed.key())) + " was "
+                    + (changed.deleted() ? "deleted" : "changed");
         } else if (event instanceof Event.MemberChanged changed) {
             String member = "member " + changed.id() + " at " + changed.address();
             return changed.to() == null ? member + " was removed from the list" : member + " is " + changed.to();
@@ -573,12 +626,16 @@ public class MumbaiGossipProtocol implements AutoCloseable {
         } else if (event instanceof Event.ClockSkew clock) {
             // The limit of that member is probably the default.
             boolean isRefused = -clock.difference() > Parameter.MAX_FUTURE_SKEW.defaultValue();
-            return String.format("the clock of %s at %s differs by %+.1f seconds from the clock of this host%s; set the wrong one",
-                    clock.id(), clock.address(), clock.difference() / 1_000.0,
+            return String.format(
+                    "the clock of %s at %s differs by %+.1f seconds from the clock of this host%s; set the wrong one",
+                    clock.id(),
+                    clock.address(),
+                    clock.difference() / 1_000.0,
                     isRefused ? ", so it refuses what this node writes" : "");
         }
         if (event instanceof Event.SeedSilent seed) {
-            return "the seed " + seed.address() + " does not answer; check its address, cluster and keys, and the firewall";
+            return "the seed " + seed.address()
+                    + " does not answer; check its address, cluster and keys, and the firewall";
         }
         if (event instanceof Event.NetworkWarning warning) {
             return warning.text();
@@ -642,15 +699,19 @@ public class MumbaiGossipProtocol implements AutoCloseable {
         private final String reason;
 
         RefusedWriteException(String key, RefusedException cause) {
-            super("the entry " + CanonicalJson.printable(new TextNode(key)) + " was refused: " + cause.getMessage() + advice(cause), cause);
+            super(
+                    "the entry " + CanonicalJson.printable(new TextNode(key)) + " was refused: " + cause.getMessage()
+                            + advice(cause),
+                    cause);
             this.reason = cause.reason().code();
         }
 
         private static String advice(RefusedException cause) {
             return switch (cause.reason()) {
                 case ENTRY_KEY -> ": a key must have 1 to 256 bytes";
-                case ENTRY_SIZE -> ": key, value and the id of the node must fit into 585 bytes, or 567 in a registration; "
-                        + "keep large data elsewhere, and write its address";
+                case ENTRY_SIZE ->
+                    ": key, value and the id of the node must fit into 585 bytes, or 567 in a registration; "
+                            + "keep large data elsewhere, and write its address";
                 case ENTRY_CAPACITY -> ": the store is full; delete keys, or raise --max-entries on all nodes";
                 default -> "";
             };
@@ -670,6 +731,7 @@ public class MumbaiGossipProtocol implements AutoCloseable {
         public final int fanout;
         /** Without effect: the protocol needs no history of messages. */
         public final int maxMessageHistory;
+
         public final int maxPacketSize;
         private final Map<Parameter, Long> parameters;
         private final String cluster;
@@ -703,7 +765,8 @@ public class MumbaiGossipProtocol implements AutoCloseable {
             plain = builder.plain == null ? Plain.REFUSE : builder.plain;
             stateDir = builder.stateDir;
             if (keyFile == null && builder.plain != null) {
-                throw new IllegalArgumentException("plain has no effect without a key file; name one or leave plain out");
+                throw new IllegalArgumentException(
+                        "plain has no effect without a key file; name one or leave plain out");
             }
         }
 
@@ -718,7 +781,16 @@ public class MumbaiGossipProtocol implements AutoCloseable {
         }
 
         private Config of(String nodeId, String address, List<String> allSeeds, Keyring keyring) {
-            return new Config(nodeId, address, cluster, metadata, allSeeds, legacy, keyring, new SecureRandom().nextLong(), parameters);
+            return new Config(
+                    nodeId,
+                    address,
+                    cluster,
+                    metadata,
+                    allSeeds,
+                    legacy,
+                    keyring,
+                    new SecureRandom().nextLong(),
+                    parameters);
         }
 
         /** Collects a configuration. Not thread-safe. */
@@ -734,8 +806,7 @@ public class MumbaiGossipProtocol implements AutoCloseable {
             private Plain plain;
             private Path stateDir;
 
-            private Builder() {
-            }
+            private Builder() {}
 
             /** Sets a time; fractions of a millisecond are dropped. */
             public Builder set(Parameter parameter, Duration value) {
@@ -841,13 +912,16 @@ public class MumbaiGossipProtocol implements AutoCloseable {
         public final int port;
         /** The last sign of life by the clock of this node: Unix time in milliseconds. */
         public final long lastSeen;
+
         public final NodeState state;
         public final Map<String, Object> metadata;
         private final InetSocketAddress address;
 
         /** The state of a member. */
         public enum NodeState {
-            ALIVE, SUSPECT, DEAD
+            ALIVE,
+            SUSPECT,
+            DEAD
         }
 
         MumbaiNode(MemberStatus member) {
@@ -878,6 +952,7 @@ public class MumbaiGossipProtocol implements AutoCloseable {
         public final long timestamp;
         /** 16 hexadecimal digits that differ between writes; empty before the start. */
         public final String version;
+
         public final String sourceNode;
 
         DataEntry(Entry entry) {
@@ -901,11 +976,16 @@ public class MumbaiGossipProtocol implements AutoCloseable {
         public final long timestamp;
         /** The {@code pingId} of a probe or an answer, otherwise an empty text. */
         public final String messageId;
+
         private final JsonNode meaning;
 
         /** The types of message. */
         public enum MessageType {
-            GOSSIP, PING, PONG, SYNC, MEMBERSHIP
+            GOSSIP,
+            PING,
+            PONG,
+            SYNC,
+            MEMBERSHIP
         }
 
         private GossipMessage(JsonNode meaning) {

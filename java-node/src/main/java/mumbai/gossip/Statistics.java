@@ -15,7 +15,17 @@ import java.util.Map;
  * @param refused rejected datagrams and skipped items by reason code
  * @param accepted accepted datagrams by the id of their key; empty for a node without keys
  */
-public record Statistics(long alive, long suspect, long dead, long entries, long freeEntries,
-        boolean isSynchronized, long sentDatagrams, long sentBytes, long failedSends, long receivedDatagrams, long receivedBytes, Map<String, Long> refused,
-        Map<String, Long> accepted) {
-}
+public record Statistics(
+        long alive,
+        long suspect,
+        long dead,
+        long entries,
+        long freeEntries,
+        boolean isSynchronized,
+        long sentDatagrams,
+        long sentBytes,
+        long failedSends,
+        long receivedDatagrams,
+        long receivedBytes,
+        Map<String, Long> refused,
+        Map<String, Long> accepted) {}

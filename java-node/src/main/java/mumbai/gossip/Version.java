@@ -7,6 +7,5 @@ public final class Version {
     /** The version of the program, not of the protocol. */
     public static final String NUMBER = "0.1.0";
 
-    private Version() {
-    }
+    private Version() {}
 }

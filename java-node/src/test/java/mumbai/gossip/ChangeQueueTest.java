@@ -99,7 +99,8 @@ class ChangeQueueTest {
         ChangeQueue.ForSubscriber<Integer> subscription = subscribe();
         subscription.queue().add(() -> 0);
         assertCalls("next 0");
-        IntStream.rangeClosed(1, ChangeQueue.CAPACITY + 1).forEach(change -> subscription.queue().add(() -> change));
+        IntStream.rangeClosed(1, ChangeQueue.CAPACITY + 1)
+                .forEach(change -> subscription.queue().add(() -> change));
         assertCalls("unsubscribed", "the subscriber was too slow and missed 1 changes");
     }
 }

@@ -14,9 +14,14 @@ class MicrometerExampleTest {
     void theFiguresOfANodeBecomeMeters() throws Exception {
         MeterRegistry registry = new SimpleMeterRegistry();
         try (MumbaiGossipProtocol node = new MumbaiGossipProtocol("a", "127.0.0.1", 0)) {
-            Gauge.builder("mumbai_gossip.members", node, it -> it.statistics().alive()).tag("state", "alive").register(registry);
-            FunctionCounter.builder("mumbai_gossip.sent_bytes", node, it -> it.statistics().sentBytes()).register(registry);
-            Gauge.builder("mumbai_gossip.entries", node, it -> it.statistics().entries()).register(registry);
+            Gauge.builder("mumbai_gossip.members", node, it -> it.statistics().alive())
+                    .tag("state", "alive")
+                    .register(registry);
+            FunctionCounter.builder("mumbai_gossip.sent_bytes", node, it -> it.statistics()
+                            .sentBytes())
+                    .register(registry);
+            Gauge.builder("mumbai_gossip.entries", node, it -> it.statistics().entries())
+                    .register(registry);
             node.start();
             node.setLocalData("k", 1);
             assertEquals(1, registry.get("mumbai_gossip.entries").gauge().value());

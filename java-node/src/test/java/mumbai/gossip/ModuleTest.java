@@ -48,27 +48,51 @@ class ModuleTest {
     /** The module and what it needs, without the reader of TOML. */
     private static String modulePath() {
         return Arrays.stream(System.getProperty("java.class.path").split(File.pathSeparator))
-                .filter(path -> path.endsWith("classes") && !path.endsWith("test-classes") || path.matches(".*jackson-(core|databind|annotations)[^/]*"))
+                .filter(path -> path.endsWith("classes") && !path.endsWith("test-classes")
+                        || path.matches(".*jackson-(core|databind|annotations)[^/]*"))
                 .collect(Collectors.joining(File.pathSeparator));
     }
 
     @Test
     void aModuleCanUseTheLibrary(@TempDir Path folder) throws Exception {
-        Path module = Files.writeString(folder.resolve("module-info.java"), "module consumer {\n    requires mumbai.gossip;\n}\n");
-        Path program = Files.writeString(Files.createDirectory(folder.resolve("consumer")).resolve("Consumer.java"), PROGRAM);
-        assertEquals(0, ToolProvider.findFirst("javac").orElseThrow().run(System.out, System.err, "-Werror", "-Xlint:all",
-                "--module-path", modulePath(), "-d", folder.resolve("out").toString(), module.toString(), program.toString()));
-        Process process = new ProcessBuilder(Path.of(System.getProperty("java.home"), "bin", "java").toString(), "--module-path",
-                modulePath() + File.pathSeparator + folder.resolve("out"), "--module", "consumer/consumer.Consumer")
-                .redirectError(folder.resolve("errors").toFile()).start();
-        assertEquals("KeyChange[key=k, oldValue=null, newValue={n=1}, deleted=false] [] 1 module mumbai.gossip\n",
-                new String(process.getInputStream().readAllBytes(), StandardCharsets.UTF_8), Files.readString(folder.resolve("errors")));
+        Path module = Files.writeString(
+                folder.resolve("module-info.java"), "module consumer {\n    requires mumbai.gossip;\n}\n");
+        Path program = Files.writeString(
+                Files.createDirectory(folder.resolve("consumer")).resolve("Consumer.java"), PROGRAM);
+        assertEquals(
+                0,
+                ToolProvider.findFirst("javac")
+                        .orElseThrow()
+                        .run(
+                                System.out,
+                                System.err,
+                                "-Werror",
+                                "-Xlint:all",
+                                "--module-path",
+                                modulePath(),
+                                "-d",
+                                folder.resolve("out").toString(),
+                                module.toString(),
+                                program.toString()));
+        Process process = new ProcessBuilder(
+                        Path.of(System.getProperty("java.home"), "bin", "java").toString(),
+                        "--module-path",
+                        modulePath() + File.pathSeparator + folder.resolve("out"),
+                        "--module",
+                        "consumer/consumer.Consumer")
+                .redirectError(folder.resolve("errors").toFile())
+                .start();
+        assertEquals(
+                "KeyChange[key=k, oldValue=null, newValue={n=1}, deleted=false] [] 1 module mumbai.gossip\n",
+                new String(process.getInputStream().readAllBytes(), StandardCharsets.UTF_8),
+                Files.readString(folder.resolve("errors")));
         assertEquals(0, process.waitFor());
     }
 
     @Test
     void theAdapterOfTheConformanceSuiteIsNotPartOfTheLibrary() {
-        assertNotEquals(MumbaiGossipProtocol.class.getProtectionDomain().getCodeSource().getLocation(),
+        assertNotEquals(
+                MumbaiGossipProtocol.class.getProtectionDomain().getCodeSource().getLocation(),
                 Adapter.class.getProtectionDomain().getCodeSource().getLocation());
     }
 }

@@ -59,8 +59,11 @@ class MumbaiGossipProtocolTest {
     }
 
     private static GossipConfig.Builder fast() {
-        return GossipConfig.builder().set(Parameter.GOSSIP_INTERVAL, 100).set(Parameter.SUSPECT_TIMEOUT, 1_000)
-                .set(Parameter.FAILURE_TIMEOUT, 2_000).set(Parameter.VERIFY_TIMEOUT, 500);
+        return GossipConfig.builder()
+                .set(Parameter.GOSSIP_INTERVAL, 100)
+                .set(Parameter.SUSPECT_TIMEOUT, 1_000)
+                .set(Parameter.FAILURE_TIMEOUT, 2_000)
+                .set(Parameter.VERIFY_TIMEOUT, 500);
     }
 
     private MumbaiGossipProtocol node(String id, int port) {
@@ -99,18 +102,25 @@ class MumbaiGossipProtocolTest {
     void whatReadersWouldNotSeeIsRefused(@TempDir Path folder) throws Exception {
         MumbaiGossipProtocol node = node("a", 0, fast().stateDir(folder));
         for (int start = 0; start < 2; start++) {
-            for (Object value : List.of(1_234_567_890_123_456_789L, List.of(Map.of("id", Long.MIN_VALUE)), BigInteger.TEN.pow(30))) {
-                RefusedWriteException refused = assertThrows(RefusedWriteException.class, () -> node.setLocalData("id", value));
-                assertTrue(refused.getMessage().endsWith("has more digits than a JSON number keeps; write it as text"), refused::getMessage);
+            for (Object value : List.of(
+                    1_234_567_890_123_456_789L, List.of(Map.of("id", Long.MIN_VALUE)), BigInteger.TEN.pow(30))) {
+                RefusedWriteException refused =
+                        assertThrows(RefusedWriteException.class, () -> node.setLocalData("id", value));
+                assertTrue(
+                        refused.getMessage().endsWith("has more digits than a JSON number keeps; write it as text"),
+                        refused::getMessage);
             }
             Map<String, Object> metadata = Map.of("id", Long.MAX_VALUE);
-            assertThrows(IllegalArgumentException.class, () -> node("b", 0, fast().metadata(metadata)).start());
+            assertThrows(IllegalArgumentException.class, () -> node("b", 0, fast().metadata(metadata))
+                    .start());
             node.setLocalData("exact", List.of(1_000_000_000_000_000_000L, -1, 1e300, BigInteger.TEN.pow(21)));
             for (String half : List.of("\uD83D", "a\uDE00\uD83D", "\uD83D\uD83D\uDE00")) {
-                for (Object value : List.of(half, List.of(half), Map.of(half, 1), JsonNodeFactory.instance.textNode(half))) {
+                for (Object value :
+                        List.of(half, List.of(half), Map.of(half, 1), JsonNodeFactory.instance.textNode(half))) {
                     assertThrows(RefusedWriteException.class, () -> node.setLocalData("k", value));
                 }
-                RefusedWriteException refused = assertThrows(RefusedWriteException.class, () -> node.setLocalData(half, 1));
+                RefusedWriteException refused =
+                        assertThrows(RefusedWriteException.class, () -> node.setLocalData(half, 1));
                 assertTrue(refused.getMessage().contains("half a surrogate pair"), refused::getMessage);
             }
             if (start == 0) {
@@ -222,7 +232,7 @@ class MumbaiGossipProtocolTest {
         MumbaiGossipProtocol b = started("b");
         await(() -> b.getClusterData("k") != null);
         try (RecordedLog log = new RecordedLog(ChangeListener.class)) {
-            a.watchMembers(change -> { });
+            a.watchMembers(change -> {});
             // The node writes its metadata when it answers.
             metadata.failNext(1);
             await(() -> !a.isRunning());
@@ -265,7 +275,11 @@ class MumbaiGossipProtocolTest {
         for (int run = 0; run < 3; run++) {
             MumbaiGossipProtocol a = node("a", 0, fast().stateDir(folder.resolve("a")));
             a.start();
-            MumbaiGossipProtocol b = node("b", 0, fast().stateDir(folder.resolve("b")).seed("localhost", a.getLocalAddress().getPort()));
+            MumbaiGossipProtocol b = node(
+                    "b",
+                    0,
+                    fast().stateDir(folder.resolve("b"))
+                            .seed("localhost", a.getLocalAddress().getPort()));
             b.start();
             assertEquals(run, a.getAll("k").size());
             assertNull(a.getClusterData("gone"));
@@ -325,7 +339,9 @@ class MumbaiGossipProtocolTest {
         a.setLocalData("other", 1);
         a.setLocalData("load/a", List.of(2));
         a.deleteLocalData("load/a");
-        await(() -> keys.equals(List.of(new KeyChange("load/a", null, 1, false), new KeyChange("load/a", 1, List.of(2), false),
+        await(() -> keys.equals(List.of(
+                new KeyChange("load/a", null, 1, false),
+                new KeyChange("load/a", 1, List.of(2), false),
                 new KeyChange("load/a", List.of(2), null, true))));
         subscription.close();
         a.setLocalData("load/a", 3);
@@ -343,7 +359,8 @@ class MumbaiGossipProtocolTest {
         MumbaiGossipProtocol b = started("b");
         await(b::isSynchronized);
         assertEquals(65_536, b.getAll("").size());
-        IllegalArgumentException full = assertThrows(IllegalArgumentException.class, () -> b.setLocalData("one more", 1));
+        IllegalArgumentException full =
+                assertThrows(IllegalArgumentException.class, () -> b.setLocalData("one more", 1));
         assertTrue(full.getMessage().contains("entry.capacity"));
     }
 
@@ -383,11 +400,13 @@ class MumbaiGossipProtocolTest {
 
     @Test
     void theLogNamesNewMembersAndSeedsThatDoNotAnswer() throws Exception {
-        try (RecordedLog log = new RecordedLog(MumbaiGossipProtocol.class); DatagramSocket silent = new DatagramSocket()) {
+        try (RecordedLog log = new RecordedLog(MumbaiGossipProtocol.class);
+                DatagramSocket silent = new DatagramSocket()) {
             MumbaiGossipProtocol a = started("a");
             a.addNode("silent", "localhost", silent.getLocalPort());
             MumbaiGossipProtocol b = started("b");
-            await(() -> log.contains("a: member b at 127.0.0.1:" + b.getLocalAddress().getPort() + " is ALIVE"));
+            await(() -> log.contains(
+                    "a: member b at 127.0.0.1:" + b.getLocalAddress().getPort() + " is ALIVE"));
             await(() -> log.contains("the seed 127.0.0.1:" + silent.getLocalPort() + " does not answer"));
             assertFalse(log.contains("the seed 127.0.0.1:" + a.getLocalAddress().getPort()));
             assertTrue(a.pingNode("b"));
@@ -403,7 +422,10 @@ class MumbaiGossipProtocolTest {
         for (String id : List.of("a", "b")) {
             MumbaiGossipProtocol node = new MumbaiGossipProtocol(id, "localhost", 0, config);
             nodes.add(node);
-            node.addNode("first", "localhost", Math.max(1, nodes.get(0).getLocalAddress().getPort()));
+            node.addNode(
+                    "first",
+                    "localhost",
+                    Math.max(1, nodes.get(0).getLocalAddress().getPort()));
             node.start();
         }
         await(() -> stateAt(nodes.get(0), "b") == NodeState.ALIVE);
@@ -416,7 +438,9 @@ class MumbaiGossipProtocolTest {
     @Test
     void anOldDatagramFromTheAddressOfAnAliveMemberIsNoWrongClock(@TempDir Path folder) throws Exception {
         String key = Keyring.generate();
-        GossipConfig config = GossipConfig.builder().keyFile(Files.writeString(folder.resolve("keys"), key)).build();
+        GossipConfig config = GossipConfig.builder()
+                .keyFile(Files.writeString(folder.resolve("keys"), key))
+                .build();
         MumbaiGossipProtocol a = new MumbaiGossipProtocol("a", "localhost", 0, config);
         MumbaiGossipProtocol b = new MumbaiGossipProtocol("b", "localhost", 0, config);
         nodes.addAll(List.of(a, b));
@@ -427,7 +451,8 @@ class MumbaiGossipProtocolTest {
         InetSocketAddress member = b.getLocalAddress();
         b.kill();
         byte[] old = new Keyring(key, Plain.REFUSE).seal(new byte[] {'{', '}'}, System.currentTimeMillis() - 400_000);
-        try (RecordedLog log = new RecordedLog(UdpNode.class); DatagramSocket forger = new DatagramSocket(member);
+        try (RecordedLog log = new RecordedLog(UdpNode.class);
+                DatagramSocket forger = new DatagramSocket(member);
                 DatagramSocket outside = new DatagramSocket()) {
             forger.send(new DatagramPacket(old, old.length, a.getLocalAddress()));
             outside.send(new DatagramPacket(old, old.length, a.getLocalAddress()));
@@ -440,11 +465,13 @@ class MumbaiGossipProtocolTest {
     void theLogNamesThePeerWhoseClockIsTooFarOff(@TempDir Path folder) throws Exception {
         String key = Keyring.generate();
         Path file = Files.writeString(folder.resolve("keys"), key);
-        MumbaiGossipProtocol node = new MumbaiGossipProtocol("a", "localhost", 0, GossipConfig.builder().keyFile(file).build());
+        MumbaiGossipProtocol node = new MumbaiGossipProtocol(
+                "a", "localhost", 0, GossipConfig.builder().keyFile(file).build());
         nodes.add(node);
         node.start();
         byte[] old = new Keyring(key, Plain.REFUSE).seal(new byte[] {'{', '}'}, System.currentTimeMillis() - 400_000);
-        try (RecordedLog log = new RecordedLog(UdpNode.class); DatagramSocket socket = new DatagramSocket()) {
+        try (RecordedLog log = new RecordedLog(UdpNode.class);
+                DatagramSocket socket = new DatagramSocket()) {
             await(() -> {
                 assertDoesNotThrow(() -> socket.send(new DatagramPacket(old, old.length, node.getLocalAddress())));
                 return log.contains("the clock of 127.0.0.1:" + socket.getLocalPort() + " differs by -40");
@@ -470,7 +497,10 @@ class MumbaiGossipProtocolTest {
                 for (byte[] invalid : List.of(new byte[0], new byte[65_507], duplicate)) {
                     assertDoesNotThrow(() -> socket.send(new DatagramPacket(invalid, invalid.length, to)));
                 }
-                return a.statistics().refused().keySet().containsAll(List.of("size.empty", "frame.unknown", "json.duplicate"));
+                return a.statistics()
+                        .refused()
+                        .keySet()
+                        .containsAll(List.of("size.empty", "frame.unknown", "json.duplicate"));
             });
         }
         started("b");
@@ -513,8 +543,9 @@ class MumbaiGossipProtocolTest {
 
     @Test
     void aMessageCanBeReadFromItsDatagramAndWrittenBack() throws IOException {
-        String text = "{\"address\":\"127.0.0.1:9100\",\"data\":{\"pingId\":\"q\"},\"protocolVersion\":1,\"senderId\":\"a\","
-                + "\"timestamp\":5,\"type\":\"PING\",\"updated\":4}";
+        String text =
+                "{\"address\":\"127.0.0.1:9100\",\"data\":{\"pingId\":\"q\"},\"protocolVersion\":1,\"senderId\":\"a\","
+                        + "\"timestamp\":5,\"type\":\"PING\",\"updated\":4}";
         GossipMessage message = GossipMessage.fromDatagram(text.getBytes(StandardCharsets.US_ASCII));
         assertEquals(GossipMessage.MessageType.PING, message.type);
         assertEquals(Map.of("pingId", "q"), message.data);

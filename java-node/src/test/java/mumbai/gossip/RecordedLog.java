@@ -14,7 +14,7 @@ public final class RecordedLog extends Handler implements AutoCloseable {
     private final Runnable action;
 
     public RecordedLog(Class<?> of) {
-        this(of, () -> { });
+        this(of, () -> {});
     }
 
     /** A log that first does something for each message. */

@@ -37,8 +37,7 @@ public final class CommandLine {
 
             """;
 
-    private CommandLine() {
-    }
+    private CommandLine() {}
 
     /** Runs one command and returns its exit code. */
     public static int run(List<String> arguments, InputStream in, PrintStream out, PrintStream err) {
@@ -72,8 +71,11 @@ public final class CommandLine {
             case "demo" -> MumbaiGossipProtocol.mumbaiEnterpriseDemo();
             case "--version" -> out.println(Version.NAME + " " + Version.NUMBER);
             case "--help" -> out.print(HELP + Options.help());
-            default -> throw new UsageException(command.isEmpty() ? "a command is missing; see --help"
-                    : "unknown command " + command + "; see --help");
+            default ->
+                throw new UsageException(
+                        command.isEmpty()
+                                ? "a command is missing; see --help"
+                                : "unknown command " + command + "; see --help");
         }
     }
 
@@ -88,7 +90,8 @@ public final class CommandLine {
                 byte[] datagram = HexFormat.of().parseHex(line);
                 out.write(CanonicalJson.bytes(codec.answer(datagram)));
             } catch (IllegalArgumentException e) {
-                out.write(("{\"error\":\"line " + number + " is not hexadecimal\"}").getBytes(StandardCharsets.US_ASCII));
+                out.write(
+                        ("{\"error\":\"line " + number + " is not hexadecimal\"}").getBytes(StandardCharsets.US_ASCII));
             }
             out.write('\n');
             if (!in.ready()) {

@@ -13,7 +13,8 @@ import mumbai.gossip.wire.CanonicalJson;
 
 /** Writes each log message as a JSON object on one line, with the id of the node. */
 final class JsonFormatter extends Formatter {
-    private static final DateTimeFormatter TIME = new DateTimeFormatterBuilder().appendInstant(3).toFormatter();
+    private static final DateTimeFormatter TIME =
+            new DateTimeFormatterBuilder().appendInstant(3).toFormatter();
     /** The names that {@code --log} takes. */
     private static final Map<Level, String> LEVELS =
             Map.of(Level.SEVERE, "error", Level.WARNING, "warn", Level.INFO, "info", Level.FINE, "debug");
@@ -34,8 +35,9 @@ final class JsonFormatter extends Formatter {
             line.getThrown().printStackTrace(new PrintWriter(trace, true));
             message += "\n" + trace;
         }
-        return "{\"time\":\"" + TIME.format(line.getInstant()) + "\",\"level\":\"" + LEVELS.getOrDefault(line.getLevel(), "trace")
-                + "\",\"node\":" + json(nodeId) + ",\"message\":" + json(message) + "}\n";
+        return "{\"time\":\"" + TIME.format(line.getInstant()) + "\",\"level\":\""
+                + LEVELS.getOrDefault(line.getLevel(), "trace") + "\",\"node\":" + json(nodeId) + ",\"message\":"
+                + json(message) + "}\n";
     }
 
     private static String json(String text) {

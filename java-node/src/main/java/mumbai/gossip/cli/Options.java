@@ -34,24 +34,33 @@ final class Options {
     private static final List<String> FROM_ENVIRONMENT = List.of("id", "advertise");
     private static final Map<String, Option> TABLE = new LinkedHashMap<>();
 
-    private record Option(String value, String help) {
-    }
+    private record Option(String value, String help) {}
 
     static {
         TABLE.put("id", new Option("ID", "node id: 1 to 64 of A-Z a-z 0-9 . _ : - or @hostname [$MUMBAI_GOSSIP_ID]"));
         TABLE.put("host", new Option("HOST", "where to listen [127.0.0.1]"));
         TABLE.put("port", new Option("PORT", "UDP port; 0 selects a free one [0]"));
-        TABLE.put("advertise", new Option("HOST[:PORT]",
-                "where others reach this node, if not where it listens [$MUMBAI_GOSSIP_ADVERTISE]"));
-        TABLE.put("seed", new Option("HOST:PORT", "node to join by, an address or a name with any number of them; can be repeated"));
+        TABLE.put(
+                "advertise",
+                new Option(
+                        "HOST[:PORT]",
+                        "where others reach this node, if not where it listens [$MUMBAI_GOSSIP_ADVERTISE]"));
+        TABLE.put(
+                "seed",
+                new Option(
+                        "HOST:PORT", "node to join by, an address or a name with any number of them; can be repeated"));
         TABLE.put("cluster", new Option("NAME", "name of the cluster"));
         TABLE.put("legacy", new Option("[BOOL]", "also receive the two formats of version 0 [false]"));
         TABLE.put("key-file", new Option("FILE", "keys that seal all datagrams, see keygen; the node follows changes"));
         TABLE.put("plain", new Option("MODE", "plain datagrams with --key-file: send, accept or refuse [refuse]"));
         TABLE.put("metadata", new Option("KEY=VALUE", "metadata of the node, JSON or text; can be repeated"));
         TABLE.put("set", new Option("KEY=VALUE", "entry to write at the start, JSON or text; can be repeated"));
-        TABLE.put("register", new Option("KEY=VALUE", "like --set, but visible only while this node runs; can be repeated"));
-        TABLE.put("state-dir", new Option("DIR", "directory of this node alone, from which it continues after a restart"));
+        TABLE.put(
+                "register",
+                new Option("KEY=VALUE", "like --set, but visible only while this node runs; can be repeated"));
+        TABLE.put(
+                "state-dir",
+                new Option("DIR", "directory of this node alone, from which it continues after a restart"));
         TABLE.put("config", new Option("FILE", "TOML with these names, _ for -; flags win"));
         TABLE.put("log", new Option("LEVEL", "off, error, warn, info, debug or trace [info]"));
         TABLE.put("log-format", new Option("FORMAT", "text, or json for one object per line [text]"));
@@ -66,13 +75,13 @@ final class Options {
     /** Where settings stand in the file, for errors. */
     private final Map<String, String> places = new HashMap<>();
 
-    private Options() {
-    }
+    private Options() {}
 
     /** One line for each flag. */
     static String help() {
         StringBuilder help = new StringBuilder();
-        TABLE.forEach((name, option) -> help.append(String.format("  --%-34s %s%n", name + " " + option.value(), option.help())));
+        TABLE.forEach((name, option) ->
+                help.append(String.format("  --%-34s %s%n", name + " " + option.value(), option.help())));
         return help.toString();
     }
 
@@ -81,7 +90,8 @@ final class Options {
         // The JVM has replaced what it could not read.
         boolean isUtf8 = System.getProperty("native.encoding", "UTF-8").equals("UTF-8");
         if (!isUtf8 && arguments.stream().anyMatch(argument -> argument.indexOf('\uFFFD') >= 0)) {
-            throw new UsageException("an argument has letters that this locale lacks; set LC_ALL=C.UTF-8, or use --config");
+            throw new UsageException(
+                    "an argument has letters that this locale lacks; set LC_ALL=C.UTF-8, or use --config");
         }
         Options flags = new Options();
         for (int i = 0; i < arguments.size(); i++) {
@@ -116,9 +126,12 @@ final class Options {
 
     /** Advice for a flag that is cut off or too long, such as `--seeds`. */
     private static String meant(String flag) {
-        return TABLE.keySet().stream().map(name -> "--" + name)
+        return TABLE.keySet().stream()
+                .map(name -> "--" + name)
                 .filter(known -> flag.length() > 4 && (flag.startsWith(known) || known.startsWith(flag)))
-                .findFirst().map(known -> "; did you mean " + known + "?").orElse("");
+                .findFirst()
+                .map(known -> "; did you mean " + known + "?")
+                .orElse("");
     }
 
     /** Whether a value is a date, or no finite number. */
@@ -131,7 +144,8 @@ final class Options {
     }
 
     private static String place(String path, String text, String key) {
-        Matcher found = Pattern.compile("(?m)^[ \t\\[]*([\"']?)" + Pattern.quote(key) + "\\1[ \t]*[=.\\]]").matcher(text);
+        Matcher found = Pattern.compile("(?m)^[ \t\\[]*([\"']?)" + Pattern.quote(key) + "\\1[ \t]*[=.\\]]")
+                .matcher(text);
         long before = found.find() ? text.substring(0, found.start()).lines().count() : 0;
         return path + ": line " + (before + 1) + ": `" + key + "`";
     }
@@ -155,27 +169,36 @@ final class Options {
     private static Options file(String path) throws UsageException, IOException {
         Options options = new Options();
         // Not a constant: few nodes need it, and it loads slowly. It keeps dates apart from texts.
-        TomlMapper toml = TomlMapper.builder().enable(TomlReadFeature.PARSE_JAVA_TIME).build();
+        TomlMapper toml =
+                TomlMapper.builder().enable(TomlReadFeature.PARSE_JAVA_TIME).build();
         String text = "";
         try {
             text = TextFile.decode(TextFile.read(path));
             for (Map.Entry<String, JsonNode> setting : toml.readTree(text).properties()) {
                 String name = setting.getKey().replace('_', '-');
                 JsonNode value = setting.getValue();
-                boolean known = TABLE.containsKey(name) && !name.equals("config") && setting.getKey().indexOf('-') < 0;
+                boolean known = TABLE.containsKey(name)
+                        && !name.equals("config")
+                        && setting.getKey().indexOf('-') < 0;
                 if (!known || PAIRS.contains(name) != value.isObject() || name.equals("seed") != value.isArray()) {
-                    throw new UsageException(place(path, text, setting.getKey()) + (known ? " must be " + kind(name) : unknown(name, value)));
+                    throw new UsageException(place(path, text, setting.getKey())
+                            + (known ? " must be " + kind(name) : unknown(name, value)));
                 }
                 options.places.put(name, place(path, text, setting.getKey()));
                 for (Map.Entry<String, JsonNode> pair : value.properties()) {
                     if (hasNoJson(pair.getValue())) {
-                        throw new UsageException(place(path, text, pair.getKey()) + " needs quotes: JSON has no dates, inf or nan");
+                        throw new UsageException(
+                                place(path, text, pair.getKey()) + " needs quotes: JSON has no dates, inf or nan");
                     }
-                    options.tables.computeIfAbsent(name, any -> new LinkedHashMap<>()).put(pair.getKey(), pair.getValue());
+                    options.tables
+                            .computeIfAbsent(name, any -> new LinkedHashMap<>())
+                            .put(pair.getKey(), pair.getValue());
                 }
                 for (JsonNode element : value.isArray() ? value : List.of(value)) {
                     // Such as the cluster 1.10, which would become 1.1.
-                    if (element.isFloatingPointNumber() && TABLE.get(name).value().length() > 1 && !name.equals("port")) {
+                    if (element.isFloatingPointNumber()
+                            && TABLE.get(name).value().length() > 1
+                            && !name.equals("port")) {
                         throw new UsageException(place(path, text, setting.getKey()) + " must be text in quotes");
                     }
                     if (!value.isObject()) {
@@ -186,8 +209,13 @@ final class Options {
             return options;
         } catch (JsonProcessingException e) {
             int line = e.getLocation() == null ? 0 : e.getLocation().getLineNr();
-            boolean hasPath = text.lines().skip(Math.max(0, line - 1)).findFirst().orElse("").contains("\\");
-            throw new UsageException(path + ": line " + line + ": " + e.getOriginalMessage().lines().findFirst().orElse("not TOML")
+            boolean hasPath = text.lines()
+                    .skip(Math.max(0, line - 1))
+                    .findFirst()
+                    .orElse("")
+                    .contains("\\");
+            throw new UsageException(path + ": line " + line + ": "
+                    + e.getOriginalMessage().lines().findFirst().orElse("not TOML")
                     + (hasPath ? "; write a path with \\ in single quotes" : ""));
         } catch (CharacterCodingException e) {
             throw new UsageException(path + " is neither UTF-8 nor UTF-16; save it as UTF-8");
@@ -269,7 +297,9 @@ final class Options {
                 if (value.startsWith("{") || value.startsWith("[")) {
                     // Some shells take its quotes out. The log starts after this class loads.
                     System.getLogger(Options.class.getName())
-                            .log(System.Logger.Level.WARNING, CanonicalJson.printable(json) + " is stored as text: it is not JSON");
+                            .log(
+                                    System.Logger.Level.WARNING,
+                                    CanonicalJson.printable(json) + " is stored as text: it is not JSON");
                 }
             }
             pairs.put(key, json);

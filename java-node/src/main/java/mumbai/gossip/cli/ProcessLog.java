@@ -11,16 +11,27 @@ import java.util.logging.Logger;
 /** The log of a process, on standard error. */
 public final class ProcessLog {
     private static final String MANAGER = "java.util.logging.manager";
-    private static final Map<String, Level> LEVELS = Map.of("off", Level.OFF, "error", Level.SEVERE, "warn", Level.WARNING,
-            "info", Level.INFO, "debug", Level.FINE, "trace", Level.FINEST);
+    private static final Map<String, Level> LEVELS = Map.of(
+            "off",
+            Level.OFF,
+            "error",
+            Level.SEVERE,
+            "warn",
+            Level.WARNING,
+            "info",
+            Level.INFO,
+            "debug",
+            Level.FINE,
+            "trace",
+            Level.FINEST);
 
     private static volatile boolean isStarted;
 
-    private ProcessLog() {
-    }
+    private ProcessLog() {}
 
     /** Starts the log. Must come before all use of logging. */
-    static void start(String nodeId, String levelName, String format) throws UsageException, UnsupportedEncodingException {
+    static void start(String nodeId, String levelName, String format)
+            throws UsageException, UnsupportedEncodingException {
         Level level = LEVELS.get(levelName.toLowerCase(Locale.ROOT));
         if (level == null) {
             throw new UsageException("--log must be off, error, warn, info, debug or trace, not " + levelName);

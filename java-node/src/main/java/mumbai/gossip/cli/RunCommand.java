@@ -25,10 +25,10 @@ import mumbai.gossip.wire.Address;
 final class RunCommand {
     private static final long LOOK_AGAIN = 1_000;
     /** A name, an IPv4 address, or an IPv6 address with or without brackets. */
-    private static final Pattern HOST = Pattern.compile("[^\\s:/,\\[\\]]+|\\[?[0-9A-Fa-f]*:[0-9A-Fa-f]*:[0-9A-Fa-f:.]*(%\\w+)?]?");
+    private static final Pattern HOST =
+            Pattern.compile("[^\\s:/,\\[\\]]+|\\[?[0-9A-Fa-f]*:[0-9A-Fa-f]*:[0-9A-Fa-f:.]*(%\\w+)?]?");
 
-    private RunCommand() {
-    }
+    private RunCommand() {}
 
     /** The name of this host. A service may not see the file that the kernel has. */
     private static String hostname() throws UsageException {
@@ -58,7 +58,8 @@ final class RunCommand {
         ProcessLog.start(id, options.text("log", "info"), options.text("log-format", "text"));
         MumbaiGossipProtocol node;
         try {
-            node = new MumbaiGossipProtocol(id, options.text("host", "127.0.0.1"), (int) options.number("port", 0), config(options));
+            node = new MumbaiGossipProtocol(
+                    id, options.text("host", "127.0.0.1"), (int) options.number("port", 0), config(options));
             options.pairs("set").forEach(node::setLocalData);
             options.pairs("register").forEach(node::register);
         } catch (IllegalArgumentException e) {
@@ -113,8 +114,10 @@ final class RunCommand {
 
     private static GossipConfig config(Options options) throws UsageException {
         Map<String, JsonNode> metadata = options.pairs("metadata");
-        GossipConfig.Builder config = GossipConfig.builder().cluster(options.text("cluster", ""))
-                .legacy(options.flag("legacy")).metadata(metadata);
+        GossipConfig.Builder config = GossipConfig.builder()
+                .cluster(options.text("cluster", ""))
+                .legacy(options.flag("legacy"))
+                .metadata(metadata);
         parameters(options).forEach(config::set);
         if (options.has("key-file")) {
             config.keyFile(Path.of(options.text("key-file", null)));

@@ -25,7 +25,8 @@ public enum Parameter {
     CLOCK_WARNING(Unit.MILLISECONDS, 5_000, 0, "clock difference that is reported");
 
     private enum Unit {
-        MILLISECONDS, NONE
+        MILLISECONDS,
+        NONE
     }
 
     private final Unit unit;
@@ -78,8 +79,8 @@ public enum Parameter {
      */
     public void check(long value) {
         if (value < least || value > most) {
-            throw new IllegalArgumentException(
-                    code() + " must be " + (value < least ? "at least " + least : "at most " + most) + ", not " + value);
+            throw new IllegalArgumentException(code() + " must be "
+                    + (value < least ? "at least " + least : "at most " + most) + ", not " + value);
         }
     }
 }

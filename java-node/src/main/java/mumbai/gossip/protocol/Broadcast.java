@@ -16,6 +16,7 @@ import mumbai.gossip.wire.Message.Type;
 final class Broadcast {
     /** No message holds more entries, so no more are kept. */
     private static final int CAPACITY = 1_000;
+
     private static final int REPEATED_INTERVALS = 3;
     /** More would overflow the buffers of the receivers. */
     private static final int DATAGRAMS_AT_ONCE = 4;
@@ -28,10 +29,10 @@ final class Broadcast {
     private final Deque<Item> loaded = new ArrayDeque<>();
     /** By key: of a key that changes often, only the newest value is broadcast. */
     private final Map<String, Entry> notBroadcast = new LinkedHashMap<>();
+
     private long lastBroadcast;
 
-    private record Item(Entry entry, long since) {
-    }
+    private record Item(Entry entry, long since) {}
 
     Broadcast(Config config, long now) {
         this.broadcastInterval = config.get(Parameter.BROADCAST_INTERVAL);
@@ -82,7 +83,8 @@ final class Broadcast {
 
     /** Whether there are entries that others may lack, apart from those that came in a SYNC. */
     boolean hasRecent(long now) {
-        return !notBroadcast.isEmpty() || !recent.isEmpty() && now - recent.getLast().since() <= repeatedFor;
+        return !notBroadcast.isEmpty()
+                || !recent.isEmpty() && now - recent.getLast().since() <= repeatedFor;
     }
 
     /** What is recent (MGP1-DIS-002), newest first. What came in a SYNC is last. */

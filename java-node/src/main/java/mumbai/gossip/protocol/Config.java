@@ -26,8 +26,16 @@ import mumbai.gossip.wire.RefusedException;
  * @param randomSeed source of all randomness; secret in production
  * @param parameters those that differ from their default
  */
-public record Config(String nodeId, String address, String cluster, ObjectNode metadata, List<String> seeds,
-        boolean legacy, Keyring keyring, long randomSeed, Map<Parameter, Long> parameters) {
+public record Config(
+        String nodeId,
+        String address,
+        String cluster,
+        ObjectNode metadata,
+        List<String> seeds,
+        boolean legacy,
+        Keyring keyring,
+        long randomSeed,
+        Map<Parameter, Long> parameters) {
     /** Fits with its headers into 1,280 bytes, the least that an IPv6 network carries. */
     private static final long SAFE_SIZE = 1_232;
 
@@ -41,7 +49,9 @@ public record Config(String nodeId, String address, String cluster, ObjectNode m
      */
     public Config {
         require(Names.isNodeId(nodeId), "the node id must be 1 to 64 characters of A-Z a-z 0-9 . _ : -, not " + nodeId);
-        require(Names.isCluster(cluster), "the cluster must be 0 to 32 characters of A-Z a-z 0-9 . _ : -, not " + cluster);
+        require(
+                Names.isCluster(cluster),
+                "the cluster must be 0 to 32 characters of A-Z a-z 0-9 . _ : -, not " + cluster);
         require(Address.isValid(address), "other nodes cannot reach " + address + ": advertise another address");
         require(Codec.isMetadata(metadata), "the metadata is longer than " + Codec.MAX_METADATA + " bytes");
         try {
@@ -55,11 +65,14 @@ public record Config(String nodeId, String address, String cluster, ObjectNode m
         }
         parameters = checkParameters(parameters);
         if (keyring != null) {
-            require(!legacy || keyring.plain() != Plain.REFUSE,
+            require(
+                    !legacy || keyring.plain() != Plain.REFUSE,
                     "version 0 messages are plain datagrams: let plain be accept, or legacy false");
             long most = parameters.get(Parameter.TOMBSTONE_RETENTION) / 3;
-            require(parameters.get(Parameter.SEAL_WINDOW) <= most,
-                    "sealWindow must be at most " + most + ", a third of tombstoneRetention, not " + parameters.get(Parameter.SEAL_WINDOW));
+            require(
+                    parameters.get(Parameter.SEAL_WINDOW) <= most,
+                    "sealWindow must be at most " + most + ", a third of tombstoneRetention, not "
+                            + parameters.get(Parameter.SEAL_WINDOW));
         }
     }
 
@@ -99,13 +112,17 @@ public record Config(String nodeId, String address, String cluster, ObjectNode m
     }
 
     private static void requireGreater(Map<Parameter, Long> all, Parameter parameter, Parameter other) {
-        require(all.get(parameter) > all.get(other), parameter.code() + " must be greater than " + other.code()
-                + " (" + all.get(other) + "), not " + all.get(parameter));
+        require(
+                all.get(parameter) > all.get(other),
+                parameter.code() + " must be greater than " + other.code() + " (" + all.get(other) + "), not "
+                        + all.get(parameter));
     }
 
     private static void requireAtLeast(Map<Parameter, Long> all, Parameter parameter, Parameter other) {
-        require(all.get(parameter) >= all.get(other), parameter.code() + " must be at least " + other.code()
-                + " (" + all.get(other) + "), not " + all.get(parameter));
+        require(
+                all.get(parameter) >= all.get(other),
+                parameter.code() + " must be at least " + other.code() + " (" + all.get(other) + "), not "
+                        + all.get(parameter));
     }
 
     private static void require(boolean good, String otherwise) {

@@ -5,6 +5,5 @@ import java.util.List;
 /** What a machine wants done, in order. */
 public record Effects(List<Outbound> sent, List<Event> events) {
     /** A datagram to send. */
-    public record Outbound(String to, byte[] datagram) {
-    }
+    public record Outbound(String to, byte[] datagram) {}
 }

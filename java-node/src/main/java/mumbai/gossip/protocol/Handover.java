@@ -15,6 +15,7 @@ final class Handover {
     private static final int CAPACITY = 1_000;
     /** A probe may have no room for more, so its answer does not show that they all arrived. */
     private static final int IN_A_PROBE = 10;
+
     private static final long NEVER = Long.MAX_VALUE;
 
     private final long pause;

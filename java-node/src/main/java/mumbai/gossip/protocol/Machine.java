@@ -31,13 +31,17 @@ import mumbai.gossip.wire.RefusedException;
  */
 public final class Machine {
     private enum Timer {
-        CHECK, GOSSIP, RECONNECT, BROADCAST
+        CHECK,
+        GOSSIP,
+        RECONNECT,
+        BROADCAST
     }
 
     private final Config config;
     private final long updated;
     /** The monotonic time of the start. */
     private final long started;
+
     private final Codec codec;
     private final Randomness random;
     private final Counters counters = new Counters();
@@ -53,10 +57,12 @@ public final class Machine {
     private final Handover handover;
     /** When each timer is due; empty after the node has left. */
     private final Map<Timer, Long> timers = new EnumMap<>(Timer.class);
+
     private Map<String, Long> shown = Map.of();
     private Snapshot snapshot;
     /** The digest of the store when {@link #snapshot} was made. */
     private String snapshotDigest;
+
     private Now now;
     private boolean hasSeeds = true;
     /** Whether others skip entries that this node holds, because its wall clock was ahead. */
@@ -95,7 +101,8 @@ public final class Machine {
         this.visible = new VisibleEntries(config.nodeId(), events::add, seen);
         this.store = new Store(config, counters, visible);
         this.handover = new Handover(config);
-        this.replica = new Replica(config, store, visible, members, outbox, handover, counters, events::add, now.mono());
+        this.replica =
+                new Replica(config, store, visible, members, outbox, handover, counters, events::add, now.mono());
         this.sync = new Sync(config, store, members, outbox, events::add, now.mono());
         this.reach = new Reach(config, events::add, now.mono());
         this.exchangesFrom = now.mono() + config.halfInterval();
@@ -114,10 +121,12 @@ public final class Machine {
             firstNodeAfter = now.mono() + config.get(Parameter.FAILURE_TIMEOUT);
         }
         earlier.entries().forEach(store::restore);
-        earlier.members().stream().filter(address -> !address.equals(config.address())).forEach(address -> {
-            members.remember(address, now.mono());
-            probes.addCandidate(address, now.mono());
-        });
+        earlier.members().stream()
+                .filter(address -> !address.equals(config.address()))
+                .forEach(address -> {
+                    members.remember(address, now.mono());
+                    probes.addCandidate(address, now.mono());
+                });
     }
 
     private void begin(Now time) {
@@ -145,7 +154,8 @@ public final class Machine {
         }
         try {
             Keyring keyring = config.keyring();
-            Opened opened = keyring == null ? null : keyring.open(datagram, time.wall(), config.get(Parameter.SEAL_WINDOW));
+            Opened opened =
+                    keyring == null ? null : keyring.open(datagram, time.wall(), config.get(Parameter.SEAL_WINDOW));
             Decoded decoded = codec.decode(opened == null ? datagram : opened.frame(), source);
             List<Skip> skipped = new ArrayList<>(decoded.skipped());
             receive(decoded.message(), source, skipped);
@@ -164,7 +174,8 @@ public final class Machine {
     /** Whether the sender has received messages from the address that it names (MGP1-NET-002). */
     private boolean provesAddress(Message message) {
         Member member = members.get(message.address());
-        return message.type() == Type.PONG ? probes.isOpen(message.body().pingId(), message.address())
+        return message.type() == Type.PONG
+                ? probes.isOpen(message.body().pingId(), message.address())
                 : member != null && member.isProvenBy(message);
     }
 
@@ -229,14 +240,16 @@ public final class Machine {
             sender.heard(sent);
         }
         if (body.heartbeats() != null) {
-            body.heartbeats().forEach((address, age) ->
-                    heartbeat(address, sent - age * Member.TENTH_OF_A_SECOND, message.type() == Type.PONG));
+            body.heartbeats()
+                    .forEach((address, age) ->
+                            heartbeat(address, sent - age * Member.TENTH_OF_A_SECOND, message.type() == Type.PONG));
             probes.probeCandidates(now);
         }
         if (now.mono() < settledAt) {
             message.leases().forEach((id, lease) -> members.takeLease(id, lease, now.mono()));
         }
-        boolean wasNew = body.localData() != null && replica.merge(body.localData(), message.type() != Type.SYNC, skipped, now);
+        boolean wasNew =
+                body.localData() != null && replica.merge(body.localData(), message.type() != Type.SYNC, skipped, now);
         if (message.type() == Type.SYNC && body.digests() != null) {
             if (body.prefix().isEmpty() && sync.compare(source, body, now.mono())) {
                 handover.arrived();
@@ -265,7 +278,8 @@ public final class Machine {
      * of a response can be slow, too (MGP1-REC-006, MGP1-REC-011).
      */
     private boolean isSlow(Message response) {
-        return isFuture(response.timestamp()) || hasSkipped && isFuture(Math.max(response.updated(), members.latestClock(now.mono())));
+        return isFuture(response.timestamp())
+                || hasSkipped && isFuture(Math.max(response.updated(), members.latestClock(now.mono())));
     }
 
     private boolean isFuture(long time) {
@@ -275,7 +289,10 @@ public final class Machine {
     private void answer(Message probe, String to, boolean isLong) {
         String pingId = probe.body().pingId();
         if (isLong) {
-            sendFull(to, Type.PONG, probe.body().heartbeats(),
+            sendFull(
+                    to,
+                    Type.PONG,
+                    probe.body().heartbeats(),
                     (heartbeats, entries) -> Body.pong(pingId, config.metadata(), heartbeats, entries));
         } else {
             outbox.send(to, outbox.encode(Type.PONG, Body.pong(pingId, config.metadata(), null, null)));
@@ -309,7 +326,8 @@ public final class Machine {
         members.heardLegacy(message, now.mono());
         checkRoom(message);
         if (message.type() == Type.PING) {
-            outbox.send(message.address(),
+            outbox.send(
+                    message.address(),
                     message.dialect().pong(config.nodeId(), message.body().pingId(), now.wall(), random.token()));
         } else if (message.type() == Type.GOSSIP) {
             replica.merge(message.body().localData(), true, skipped, now);
@@ -330,10 +348,14 @@ public final class Machine {
         long mono = now.mono();
         List<Entry> recent = replica.recent(mono);
         boolean separate = config.keyring() != null && !recent.isEmpty();
-        outbox.send(to, outbox.encode(type, members.fresher(received, mono), separate ? List.of() : recent, mono, body));
+        outbox.send(
+                to, outbox.encode(type, members.fresher(received, mono), separate ? List.of() : recent, mono, body));
         if (separate && (type == Type.GOSSIP || members.get(to).admitEntries(mono, interval() / 2))) {
             // Entries are not compressed, so heartbeats beside them would not be either (MGP1-SEA-002).
-            outbox.send(to, outbox.encode(Type.GOSSIP, List.of(), recent, mono, (none, entries) -> Body.gossip(null, none, entries)));
+            outbox.send(
+                    to,
+                    outbox.encode(
+                            Type.GOSSIP, List.of(), recent, mono, (none, entries) -> Body.gossip(null, none, entries)));
         }
     }
 
@@ -495,7 +517,9 @@ public final class Machine {
     /** Probes the members with an id; returns whether there is one. */
     public boolean probe(Now time, String id) {
         begin(time);
-        List<MemberStatus> named = members.statuses(now).stream().filter(member -> member.id().equals(id)).toList();
+        List<MemberStatus> named = members.statuses(now).stream()
+                .filter(member -> member.id().equals(id))
+                .toList();
         named.forEach(member -> probes.probe(member.address(), now));
         return !named.isEmpty();
     }
@@ -510,7 +534,9 @@ public final class Machine {
     public void setSeeds(Now time, List<String> addresses, boolean isComplete) {
         begin(time);
         if (addresses != null) {
-            List<String> others = addresses.stream().filter(address -> !address.equals(config.address())).toList();
+            List<String> others = addresses.stream()
+                    .filter(address -> !address.equals(config.address()))
+                    .toList();
             probes.setSeeds(others, now);
             hasSeeds = !isComplete || !others.isEmpty();
             becomeFirstNode();
@@ -562,8 +588,14 @@ public final class Machine {
 
     /** A copy of the state at the last call. */
     public Status status() {
-        MemberStatus self = new MemberStatus(config.nodeId(), config.address(), State.ALIVE, updated, config.metadata(), now.wall());
-        return new Status(self, members.statuses(now), store.freeEntries(), counters.byCode(), counters.acceptedByKey(),
+        MemberStatus self = new MemberStatus(
+                config.nodeId(), config.address(), State.ALIVE, updated, config.metadata(), now.wall());
+        return new Status(
+                self,
+                members.statuses(now),
+                store.freeEntries(),
+                counters.byCode(),
+                counters.acceptedByKey(),
                 sync.isSynchronized());
     }
 }

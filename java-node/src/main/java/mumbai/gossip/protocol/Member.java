@@ -18,6 +18,7 @@ final class Member {
     final String address;
     /** Whether it speaks version 0, and gets only answers (MGP1-LEG-006). */
     final boolean legacy;
+
     private String id;
     private long updated;
     /** The {@code run} of its last answer, or null. */
@@ -26,6 +27,7 @@ final class Member {
     private long lease;
     /** The least timestamp of its registrations that readers see. */
     long shownFrom;
+
     private ObjectNode metadata = JsonNodeFactory.instance.objectNode();
     private State state = State.ALIVE;
     private long heard;
@@ -69,7 +71,11 @@ final class Member {
 
     /** Whether the heartbeats and entries of a message from this address count. */
     boolean isVerified(Message message) {
-        return isLive() && !isUnverified() && !legacy && message.address().equals(address) && message.updated() == updated
+        return isLive()
+                && !isUnverified()
+                && !legacy
+                && message.address().equals(address)
+                && message.updated() == updated
                 && message.type() != Type.MEMBERSHIP;
     }
 
@@ -80,7 +86,11 @@ final class Member {
 
     /** Whether a message is one of a node of an earlier release, which has no {@code run}. */
     boolean isEarlier(Message message) {
-        return isLive() && !legacy && run == null && message.updated() == updated && message.senderId().equals(id);
+        return isLive()
+                && !legacy
+                && run == null
+                && message.updated() == updated
+                && message.senderId().equals(id);
     }
 
     long lease() {

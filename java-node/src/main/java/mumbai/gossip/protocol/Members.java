@@ -22,7 +22,8 @@ import mumbai.gossip.wire.Message;
 /** The members, and the addresses of removed ones. */
 final class Members {
     private static final int NEIGHBOURS_ON_EACH_SIDE = 2;
-    private static final Comparator<Member> RING = Comparator.comparing(Member::id).thenComparing(member -> member.address);
+    private static final Comparator<Member> RING =
+            Comparator.comparing(Member::id).thenComparing(member -> member.address);
 
     private final Config config;
     private final long updated;
@@ -42,8 +43,7 @@ final class Members {
     private List<Member> shownOf;
 
     /** Until when, and from which timestamp on, readers see registrations without their writer. */
-    private record Lease(long until, long from) {
-    }
+    private record Lease(long until, long from) {}
 
     /** {@code updated} is that of the node itself. */
     Members(Config config, long updated, Randomness random, Consumer<Event> events) {
@@ -87,7 +87,8 @@ final class Members {
         if (answer.lease() == 0) {
             return 0;
         }
-        boolean isSame = before != null && before.id().equals(answer.senderId())
+        boolean isSame = before != null
+                && before.id().equals(answer.senderId())
                 && (before.updated() == answer.updated() || before.isLive() && before.lease() > 0);
         if (isSame) {
             return before.shownFrom;
@@ -98,23 +99,31 @@ final class Members {
 
     /** The leases of the writers of the registrations among these entries (MGP1-LEA-004). */
     Map<String, Message.Lease> leases(List<Entry> entries, long now) {
-        Set<String> writers = entries.stream().filter(Entry::registered).map(Entry::sourceNode).collect(Collectors.toSet());
+        Set<String> writers = entries.stream()
+                .filter(Entry::registered)
+                .map(Entry::sourceNode)
+                .collect(Collectors.toSet());
         Map<String, Message.Lease> found = new HashMap<>();
         if (!writers.isEmpty()) {
             leases.forEach((id, lease) -> found.put(id, new Message.Lease(lease.until() - now, lease.from())));
             live().forEach(member -> found.put(member.id(), new Message.Lease(member.lease(), member.shownFrom)));
-            found.entrySet().removeIf(item -> !writers.contains(item.getKey()) || item.getValue().left() <= 0);
+            found.entrySet()
+                    .removeIf(item ->
+                            !writers.contains(item.getKey()) || item.getValue().left() <= 0);
         }
         return found;
     }
 
     /** Shows the registrations of a writer as another node does (MGP1-LEA-005). */
     void takeLease(String id, Message.Lease lease, long now) {
-        Member member = live().stream().filter(live -> live.id().equals(id)).findFirst().orElse(null);
+        Member member =
+                live().stream().filter(live -> live.id().equals(id)).findFirst().orElse(null);
         if (member != null) {
             member.shownFrom = Math.min(member.shownFrom, lease.from());
         } else if (leases.size() < config.get(Parameter.MAX_MEMBERS)) {
-            leases.putIfAbsent(id, new Lease(now + Math.min(lease.left(), config.get(Parameter.TOMBSTONE_RETENTION)), lease.from()));
+            leases.putIfAbsent(
+                    id,
+                    new Lease(now + Math.min(lease.left(), config.get(Parameter.TOMBSTONE_RETENTION)), lease.from()));
         }
         shown = null;
     }
@@ -137,7 +146,11 @@ final class Members {
 
     /** The latest time that the wall clock of a live member shows. */
     long latestClock(long now) {
-        return live().stream().filter(member -> !member.legacy).mapToLong(member -> member.wall(now)).max().orElse(0);
+        return live().stream()
+                .filter(member -> !member.legacy)
+                .mapToLong(member -> member.wall(now))
+                .max()
+                .orElse(0);
     }
 
     /** Whether no member can return: one that is DEAD and has not left may only be separated. */
@@ -257,7 +270,8 @@ final class Members {
     List<Member> fresher(Map<String, Long> received, long now) {
         List<Member> fresher = new ArrayList<>();
         for (Member member : live()) {
-            if (member.state() == State.ALIVE && member.age(now) < received.getOrDefault(member.address, Long.MAX_VALUE)) {
+            if (member.state() == State.ALIVE
+                    && member.age(now) < received.getOrDefault(member.address, Long.MAX_VALUE)) {
                 fresher.add(member);
             }
         }
@@ -285,19 +299,26 @@ final class Members {
 
     /** The longest-running ALIVE member, or null; not {@code avoid} if possible. */
     Member oldestAlive(String avoid) {
-        return alive(avoid).stream().min(Comparator.comparingLong(Member::updated)).orElse(null);
+        return alive(avoid).stream()
+                .min(Comparator.comparingLong(Member::updated))
+                .orElse(null);
     }
 
     /** Whether a member started before this node and each other ALIVE one (MGP1-REC-014). */
     boolean hasOutlivedAll(String address, long ownStart) {
         Member member = get(address);
-        return member != null && member.started() < ownStart && live().stream()
-                .allMatch(other -> other == member || other.state() != State.ALIVE || other.started() > member.started());
+        return member != null
+                && member.started() < ownStart
+                && live().stream()
+                        .allMatch(other ->
+                                other == member || other.state() != State.ALIVE || other.started() > member.started());
     }
 
     private List<Member> alive(String avoid) {
-        List<Member> alive = live().stream().filter(member -> member.state() == State.ALIVE).toList();
-        List<Member> others = alive.stream().filter(member -> !member.address.equals(avoid)).toList();
+        List<Member> alive =
+                live().stream().filter(member -> member.state() == State.ALIVE).toList();
+        List<Member> others =
+                alive.stream().filter(member -> !member.address.equals(avoid)).toList();
         return others.isEmpty() ? alive : others;
     }
 
@@ -356,8 +377,10 @@ final class Members {
 
     /** Whether this node is the holder of its id (MGP1-LIV-022). */
     boolean holdsOwnId() {
-        return live().stream().noneMatch(member -> member.id().equals(config.nodeId())
-                && (member.updated() < updated || member.updated() == updated && member.address.compareTo(config.address()) < 0));
+        return live().stream()
+                .noneMatch(member -> member.id().equals(config.nodeId())
+                        && (member.updated() < updated
+                                || member.updated() == updated && member.address.compareTo(config.address()) < 0));
     }
 
     private boolean isBefore(Member member) {
@@ -369,7 +392,9 @@ final class Members {
     private Member add(Message first, long now) {
         long most = config.get(Parameter.MAX_MEMBERS);
         if (members.size() >= most) {
-            members.values().stream().filter(member -> !member.isLive()).min(Comparator.comparingLong(Member::deadSince))
+            members.values().stream()
+                    .filter(member -> !member.isLive())
+                    .min(Comparator.comparingLong(Member::deadSince))
                     .ifPresent(longestDead -> remove(longestDead, now));
         }
         if (members.size() >= most) {

@@ -6,5 +6,4 @@ package mumbai.gossip.protocol;
  * @param wall Unix time, which may fall
  * @param mono monotonic time
  */
-public record Now(long wall, long mono) {
-}
+public record Now(long wall, long mono) {}

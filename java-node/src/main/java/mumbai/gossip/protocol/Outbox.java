@@ -50,9 +50,11 @@ final class Outbox {
     }
 
     private byte[] encode(Type type, Body body, Map<String, Message.Lease> named, long maxSize) {
-        Message message = new Message(null, config.cluster(), type, config.nodeId(), config.address(), updated, wall, body, run, 0, named);
+        Message message = new Message(
+                null, config.cluster(), type, config.nodeId(), config.address(), updated, wall, body, run, 0, named);
         long threshold = config.get(Parameter.COMPRESSION_THRESHOLD);
-        return config.keyring() == null ? Codec.encode(message, threshold, maxSize)
+        return config.keyring() == null
+                ? Codec.encode(message, threshold, maxSize)
                 : config.keyring().encode(message, threshold, maxSize, wall);
     }
 
@@ -75,7 +77,8 @@ final class Outbox {
             if (most < freshest.size()) {
                 freshest.sort(Comparator.comparingLong(member -> member.silence(now)));
             }
-            datagram[0] = encode(type, body.of(ages(freshest.subList(0, most), now), List.of()), Map.of(), forHeartbeats);
+            datagram[0] =
+                    encode(type, body.of(ages(freshest.subList(0, most), now), List.of()), Map.of(), forHeartbeats);
             return datagram[0] != null;
         });
         Map<String, Long> ages = ages(freshest.subList(0, count), now);

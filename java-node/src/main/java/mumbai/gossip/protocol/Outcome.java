@@ -10,5 +10,4 @@ import mumbai.gossip.wire.Reason;
  * @param rejected the reason, or null when it was accepted
  * @param skipped the items that were left out of an accepted one
  */
-public record Outcome(Reason rejected, List<Skip> skipped) {
-}
+public record Outcome(Reason rejected, List<Skip> skipped) {}

@@ -15,12 +15,12 @@ import mumbai.gossip.wire.Message;
 final class Probes {
     /** Above this, the oldest probes are forgotten: a flood must not fill the memory. */
     private static final int MAX_REMEMBERED = 65_536;
+
     private static final int CANDIDATES_AT_ONCE = 32;
     private static final long REPORT_INTERVAL = 60_000;
 
     /** A probe that was sent. */
-    record Probe(String address, Now sent) {
-    }
+    record Probe(String address, Now sent) {}
 
     private final Config config;
     private final Members members;
@@ -31,15 +31,22 @@ final class Probes {
     private final Map<String, Long> candidates = new LinkedHashMap<>();
     /** Seeds with the time at which it is reported that they do not answer. */
     private final Map<String, Long> seeds = new LinkedHashMap<>();
+
     private final Map<String, Probe> unanswered = new LinkedHashMap<>();
     /** Addresses and hosts with the time of their last probe, oldest first. */
     private final Map<String, Long> lastProbe = new LinkedHashMap<>();
+
     private boolean joined;
     /** When a member first accepted this node. */
     private long joinedAt;
 
     /** {@code sender} sends a probe to an address (first argument) with a ping id (second). */
-    Probes(Config config, Members members, Randomness random, BiConsumer<String, String> sender, Consumer<Event> events) {
+    Probes(
+            Config config,
+            Members members,
+            Randomness random,
+            BiConsumer<String, String> sender,
+            Consumer<Event> events) {
         this.config = config;
         this.members = members;
         this.random = random;
@@ -71,7 +78,8 @@ final class Probes {
 
     /** Whether an address was probed with this ping id. */
     boolean isOpen(String pingId, String address) {
-        return unanswered.containsKey(pingId) && unanswered.get(pingId).address().equals(address);
+        return unanswered.containsKey(pingId)
+                && unanswered.get(pingId).address().equals(address);
     }
 
     /** The probe that a PONG answers, or null; each has one answer (MGP1-LIV-004). */
@@ -124,7 +132,9 @@ final class Probes {
     /** Probes as many candidates as allowed (MGP1-LIV-015). */
     void probeCandidates(Now now) {
         candidates.values().removeIf(named -> now.mono() - named > config.get(Parameter.FAILURE_TIMEOUT));
-        long probed = candidates.keySet().stream().filter(address -> isPaused(address, now.mono())).count();
+        long probed = candidates.keySet().stream()
+                .filter(address -> isPaused(address, now.mono()))
+                .count();
         for (String address : List.copyOf(candidates.keySet())) {
             if (probed < CANDIDATES_AT_ONCE && probe(address, now)) {
                 probed++;
@@ -163,7 +173,9 @@ final class Probes {
         String host = Address.host(address);
         // One host can have any number of ports, so an attacker could name them all (MGP1-DIS-006).
         boolean limitsHost = !members.hasHost(host) && !seeds.containsKey(address);
-        if (address.equals(config.address()) || isPaused(address, now.mono()) || limitsHost && isPaused(host, now.mono())) {
+        if (address.equals(config.address())
+                || isPaused(address, now.mono())
+                || limitsHost && isPaused(host, now.mono())) {
             return false;
         }
         startPause(address, now.mono());

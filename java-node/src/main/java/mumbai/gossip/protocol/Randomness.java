@@ -16,7 +16,8 @@ final class Randomness {
 
     Randomness(long seed) {
         this.seed = seed;
-        this.choices = new SplittableRandom(ByteBuffer.wrap(Sha256.of("choices " + seed)).getLong());
+        this.choices = new SplittableRandom(
+                ByteBuffer.wrap(Sha256.of("choices " + seed)).getLong());
     }
 
     /** A new ping id, which cannot be guessed from earlier ones. */

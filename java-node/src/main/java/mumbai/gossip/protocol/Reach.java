@@ -22,6 +22,7 @@ final class Reach {
     private long alone;
     /** When a member last answered as to a member, or there was none. */
     private long accepted;
+
     private long ownWarningDue;
     private long otherWarningDue;
     private long fullWarningDue;
@@ -55,8 +56,8 @@ final class Reach {
     void misplaced(Member member, String from, long now) {
         if (now >= otherWarningDue) {
             otherWarningDue = now + PAUSE;
-            events.accept(new Event.NetworkWarning("ignored the entries of " + member.id() + ", because they come from " + from
-                    + " and not from " + member.address + ": update that node"));
+            events.accept(new Event.NetworkWarning("ignored the entries of " + member.id() + ", because they come from "
+                    + from + " and not from " + member.address + ": update that node"));
         }
     }
 
@@ -64,8 +65,9 @@ final class Reach {
     void refused(Message message, long now) {
         if (now >= fullWarningDue) {
             fullWarningDue = now + LONG_PAUSE;
-            events.accept(new Event.NetworkWarning("the member list is full with " + maxMembers + " members, so " + message.senderId()
-                    + " at " + message.address() + " was refused: start all nodes with a larger --max-members"));
+            events.accept(new Event.NetworkWarning(
+                    "the member list is full with " + maxMembers + " members, so " + message.senderId() + " at "
+                            + message.address() + " was refused: start all nodes with a larger --max-members"));
         }
     }
 
@@ -73,8 +75,9 @@ final class Reach {
     void full(long now) {
         if (now >= storeWarningDue) {
             storeWarningDue = now + LONG_PAUSE;
-            events.accept(new Event.NetworkWarning("the store is full with " + maxEntries + " entries, so new keys are refused: "
-                    + "delete some, or start all nodes with a larger --max-entries"));
+            events.accept(new Event.NetworkWarning(
+                    "the store is full with " + maxEntries + " entries, so new keys are refused: "
+                            + "delete some, or start all nodes with a larger --max-entries"));
         }
     }
 
@@ -86,12 +89,13 @@ final class Reach {
         boolean isIgnored = now - accepted >= patience;
         if (now >= ownWarningDue && (isIgnored || !isSynchronized && now - alone >= patience)) {
             ownWarningDue = now + PAUSE;
-            events.accept(new Event.NetworkWarning(isIgnored
-                    ? "the other nodes ignore this one, because they cannot reach it at " + address
-                            + ": check --advertise, port mappings and firewalls;"
-                            + " if they can, update them or raise their --max-members"
-                    : "the entries of the cluster do not arrive: the network may lose large datagrams; "
-                            + "start all nodes with --max-packet-size 1150"));
+            events.accept(new Event.NetworkWarning(
+                    isIgnored
+                            ? "the other nodes ignore this one, because they cannot reach it at " + address
+                                    + ": check --advertise, port mappings and firewalls;"
+                                    + " if they can, update them or raise their --max-members"
+                            : "the entries of the cluster do not arrive: the network may lose large datagrams; "
+                                    + "start all nodes with --max-packet-size 1150"));
         }
     }
 }

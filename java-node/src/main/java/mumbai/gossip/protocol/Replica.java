@@ -27,10 +27,19 @@ final class Replica {
     private final Map<String, Entry> registrations = new LinkedHashMap<>();
     /** Keys whose entry names this node as writer, but was received: an earlier run wrote it. */
     private final Set<String> inherited = new HashSet<>();
+
     private final Broadcast broadcast;
 
-    Replica(Config config, Store store, VisibleEntries visible, Members members, Outbox outbox, Handover handover,
-            Counters counters, Consumer<Event> events, long now) {
+    Replica(
+            Config config,
+            Store store,
+            VisibleEntries visible,
+            Members members,
+            Outbox outbox,
+            Handover handover,
+            Counters counters,
+            Consumer<Event> events,
+            long now) {
         this.config = config;
         this.store = store;
         this.visible = visible;
@@ -68,7 +77,8 @@ final class Replica {
     void write(String key, JsonNode value, boolean registered, Now now) throws RefusedException {
         // Others hide registrations from before the start of their writer (MGP1-LEA-003).
         long start = members.ownUpdated();
-        boolean isLate = registered && start > now.wall() && start <= now.wall() + config.get(Parameter.MAX_FUTURE_SKEW);
+        boolean isLate =
+                registered && start > now.wall() && start <= now.wall() + config.get(Parameter.MAX_FUTURE_SKEW);
         written(store.write(key, value, registered, isLate ? start : now.wall()), now);
     }
 
@@ -104,7 +114,9 @@ final class Replica {
      * @param isRight whether the clock is right: only then it touches those of other writers
      */
     void writeAgain(boolean isRight, Now now) {
-        for (Entry entry : store.all().stream().filter(held -> store.isAhead(held, now.wall())).toList()) {
+        for (Entry entry : store.all().stream()
+                .filter(held -> store.isAhead(held, now.wall()))
+                .toList()) {
             boolean isOwn = entry.sourceNode().equals(config.nodeId());
             try {
                 if (!entry.registered() && (isOwn || isRight)) {
@@ -128,7 +140,8 @@ final class Replica {
     void update(Now now) {
         store.expire(now.wall());
         for (Entry entry : List.copyOf(registrations.values())) {
-            if (now.wall() - entry.timestamp() > config.get(Parameter.TOMBSTONE_RETENTION) / 2 || store.isAhead(entry, now.wall())) {
+            if (now.wall() - entry.timestamp() > config.get(Parameter.TOMBSTONE_RETENTION) / 2
+                    || store.isAhead(entry, now.wall())) {
                 renew(entry.key(), now);
             }
         }

@@ -10,5 +10,4 @@ import mumbai.gossip.wire.Entry;
  * @param updated the value by which others know the earlier run
  * @param members the addresses of all members, the live ones first, and of removed ones
  */
-public record Snapshot(long updated, List<String> members, List<Entry> entries) {
-}
+public record Snapshot(long updated, List<String> members, List<Entry> entries) {}

@@ -2,5 +2,7 @@ package mumbai.gossip.protocol;
 
 /** The state of a member. */
 public enum State {
-    ALIVE, SUSPECT, DEAD
+    ALIVE,
+    SUSPECT,
+    DEAD
 }

@@ -12,14 +12,19 @@ import java.util.Map;
  * @param counters rejected datagrams and skipped items by reason
  * @param acceptedByKey accepted datagrams by the id of their key, or {@code plain}; empty without keys
  */
-public record Status(MemberStatus self, List<MemberStatus> members, long freeEntries, Map<String, Long> counters,
-        Map<String, Long> acceptedByKey, boolean isSynchronized) {
+public record Status(
+        MemberStatus self,
+        List<MemberStatus> members,
+        long freeEntries,
+        Map<String, Long> counters,
+        Map<String, Long> acceptedByKey,
+        boolean isSynchronized) {
     /**
      * A member.
      *
      * @param updated its wall clock at its start or last change, in milliseconds
      * @param lastSeen the wall clock of this node at the last sign of life, in milliseconds
      */
-    public record MemberStatus(String id, String address, State state, long updated, ObjectNode metadata, long lastSeen) {
-    }
+    public record MemberStatus(
+            String id, String address, State state, long updated, ObjectNode metadata, long lastSeen) {}
 }

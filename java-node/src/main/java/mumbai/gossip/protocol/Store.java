@@ -33,6 +33,7 @@ final class Store {
     /** Tombstones and registrations, which expire, oldest first. */
     private final TreeSet<Entry> expiring = new TreeSet<>(Comparator.comparingLong(Entry::timestamp)
             .thenComparing(entry -> Sha256.of(entry.key()), Arrays::compareUnsigned));
+
     private final Map<String, Below> kept = new HashMap<>();
     /** The greatest timestamp, or more. */
     private long latest;
@@ -190,7 +191,8 @@ final class Store {
     List<Entry> entriesBelow(String prefix) {
         byte[] first = HEX.parseHex(prefix + "0".repeat(PATH_DIGITS - prefix.length()));
         byte[] last = HEX.parseHex(prefix + "f".repeat(PATH_DIGITS - prefix.length()));
-        List<Entry> below = new ArrayList<>(entries.subMap(first, true, last, true).values());
+        List<Entry> below =
+                new ArrayList<>(entries.subMap(first, true, last, true).values());
         below.addAll(tombstones.subMap(first, true, last, true).values());
         return below;
     }
@@ -261,6 +263,7 @@ final class Store {
     }
 
     private boolean isExpired(Entry entry, long wall) {
-        return (entry.deleted() || entry.registered()) && wall - entry.timestamp() > config.get(Parameter.TOMBSTONE_RETENTION);
+        return (entry.deleted() || entry.registered())
+                && wall - entry.timestamp() > config.get(Parameter.TOMBSTONE_RETENTION);
     }
 }

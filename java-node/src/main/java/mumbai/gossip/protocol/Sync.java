@@ -35,10 +35,12 @@ final class Sync {
     private final DatagramFill fit = new DatagramFill();
     /** Prefixes to request, and requested ones with the time of the request. */
     private final Deque<String> waiting = new ArrayDeque<>();
+
     private final Map<String, Long> requested = new LinkedHashMap<>();
     private String peer;
     /** The last partner, if its exchange did not count: its clock may be fast. */
     private String avoided;
+
     private boolean broughtNewEntries;
     private boolean isSynchronized;
     private long nextExchange;
@@ -152,7 +154,8 @@ final class Sync {
         if (wasNew && !response.more().isEmpty()) {
             waiting.push(prefix);
         } else if (prefix.length() < LONGEST_PREFIX) {
-            DIGITS.chars().filter(digit -> response.more().indexOf(digit) >= 0)
+            DIGITS.chars()
+                    .filter(digit -> response.more().indexOf(digit) >= 0)
                     .forEach(digit -> waiting.push(prefix + (char) digit));
         }
         requestMore(now);
@@ -228,7 +231,8 @@ final class Sync {
 
     /** A response that holds all entries below some of the digits, or null when they do not fit. */
     private byte[] encode(String prefix, List<String> differing, List<String> whole) {
-        int count = whole.stream().mapToInt(digit -> store.count(prefix + digit)).sum();
+        int count =
+                whole.stream().mapToInt(digit -> store.count(prefix + digit)).sum();
         if (count > MOST_ENTRIES) {
             return null;
         }

@@ -36,7 +36,9 @@ final class VisibleEntries {
 
     /** Whether there is a registration that readers do not see. */
     boolean hideRegistrations() {
-        return registrations.values().stream().flatMap(entries -> entries.values().stream()).anyMatch(entry -> !isShown(entry, writers));
+        return registrations.values().stream()
+                .flatMap(entries -> entries.values().stream())
+                .anyMatch(entry -> !isShown(entry, writers));
     }
 
     /** Follows a change of what the store holds for a key; either entry can be null. */
@@ -45,7 +47,9 @@ final class VisibleEntries {
             registrations.get(before.sourceNode()).remove(before.key());
         }
         if (after != null && after.registered()) {
-            registrations.computeIfAbsent(after.sourceNode(), writer -> new HashMap<>()).put(after.key(), after);
+            registrations
+                    .computeIfAbsent(after.sourceNode(), writer -> new HashMap<>())
+                    .put(after.key(), after);
         }
         boolean hidden = after == null || after.deleted() || after.registered() && !isShown(after, writers);
         show(after == null ? before.key() : after.key(), hidden ? null : after);
@@ -53,7 +57,9 @@ final class VisibleEntries {
 
     private void show(String key, Entry entry) {
         Entry before = entry == null ? visible.remove(key) : visible.put(key, entry);
-        boolean isSame = before == null || entry == null ? before == entry : before.valueText().equals(entry.valueText());
+        boolean isSame = before == null || entry == null
+                ? before == entry
+                : before.valueText().equals(entry.valueText());
         if (!isSame) {
             events.accept(new Event.KeyChanged(key, before, entry));
         }

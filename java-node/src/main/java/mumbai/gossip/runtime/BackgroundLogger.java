@@ -16,8 +16,14 @@ public final class BackgroundLogger implements System.Logger {
     private static final int CAPACITY = 10_000;
     private static final AtomicLong MISSING = new AtomicLong();
     /** One for all nodes, which ends when there is nothing to write. */
-    private static final ThreadPoolExecutor THREAD = new ThreadPoolExecutor(1, 1, 1, TimeUnit.SECONDS,
-            new LinkedBlockingQueue<>(CAPACITY), BackgroundLogger::thread, (line, full) -> MISSING.incrementAndGet());
+    private static final ThreadPoolExecutor THREAD = new ThreadPoolExecutor(
+            1,
+            1,
+            1,
+            TimeUnit.SECONDS,
+            new LinkedBlockingQueue<>(CAPACITY),
+            BackgroundLogger::thread,
+            (line, full) -> MISSING.incrementAndGet());
 
     static {
         THREAD.allowCoreThreadTimeOut(true);
@@ -39,7 +45,7 @@ public final class BackgroundLogger implements System.Logger {
     /** Waits until all is written, but at most a second. */
     public static void flush() {
         try {
-            THREAD.submit(() -> { }).get(1, TimeUnit.SECONDS);
+            THREAD.submit(() -> {}).get(1, TimeUnit.SECONDS);
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
         } catch (ExecutionException | TimeoutException e) {
@@ -74,7 +80,13 @@ public final class BackgroundLogger implements System.Logger {
     }
 
     /** A message, which formatters name as its own source: they leave out classes of loggers. */
-    private record Line(System.Logger logger, Level level, ResourceBundle bundle, String text, Throwable thrown, Object[] parameters)
+    private record Line(
+            System.Logger logger,
+            Level level,
+            ResourceBundle bundle,
+            String text,
+            Throwable thrown,
+            Object[] parameters)
             implements Runnable {
         @Override
         public void run() {

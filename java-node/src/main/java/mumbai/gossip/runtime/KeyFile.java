@@ -40,7 +40,8 @@ public final class KeyFile {
         this.path = path;
         if (KEY.matcher(path.toString()).find() && !Files.exists(path)) {
             // The message must not show the key.
-            throw new IllegalArgumentException("the name of the key file is a key: write the key into a file, and name that file");
+            throw new IllegalArgumentException(
+                    "the name of the key file is a key: write the key into a file, and name that file");
         }
         try {
             last = read();
@@ -91,11 +92,15 @@ public final class KeyFile {
         accepted.forEach((key, count) -> {
             long more = count - reported.getOrDefault(key, 0L);
             if (more > 0 && key.equals(Keyring.PLAIN)) {
-                LOGGER.log(System.Logger.Level.WARNING, "accepted " + more
-                        + " plain datagrams in the last minute; the cluster is protected when all nodes run with --plain refuse");
+                LOGGER.log(
+                        System.Logger.Level.WARNING,
+                        "accepted " + more
+                                + " plain datagrams in the last minute; the cluster is protected when all nodes run with --plain refuse");
             } else if (more > 0 && !key.equals(first) && !isNew) {
-                LOGGER.log(System.Logger.Level.INFO, "accepted " + more + " datagrams in the last minute that are sealed with key "
-                        + key + " instead of " + first);
+                LOGGER.log(
+                        System.Logger.Level.INFO,
+                        "accepted " + more + " datagrams in the last minute that are sealed with key " + key
+                                + " instead of " + first);
             }
         });
         reported = accepted;
@@ -107,13 +112,16 @@ public final class KeyFile {
         }
         byte[] text = TextFile.read(path.toString());
         if (TextFile.hasMark(text)) {
-            throw new IllegalArgumentException("it is UTF-16, or begins with a byte-order mark; save it as plain UTF-8");
+            throw new IllegalArgumentException(
+                    "it is UTF-16, or begins with a byte-order mark; save it as plain UTF-8");
         }
         return new String(text, StandardCharsets.UTF_8);
     }
 
     private String describe(Exception e) {
-        return e instanceof IOException ? e.getMessage() + "; provide a key file that this node can read" : path + ": " + e.getMessage();
+        return e instanceof IOException
+                ? e.getMessage() + "; provide a key file that this node can read"
+                : path + ": " + e.getMessage();
     }
 
     /** Warns, but continues: secrets in containers often have such a mode. */
@@ -122,7 +130,8 @@ public final class KeyFile {
         boolean wasOpen = openToAll;
         openToAll = isPosix && !Collections.disjoint(Files.getPosixFilePermissions(path), OF_OTHERS);
         if (openToAll && !wasOpen) {
-            LOGGER.log(System.Logger.Level.WARNING,
+            LOGGER.log(
+                    System.Logger.Level.WARNING,
                     path + ": every user of this host can read or write the keys; run chmod o= " + path);
         }
     }

@@ -62,7 +62,10 @@ public final class Seeds {
         for (InetSocketAddress seed : addresses.keySet().stream().sorted(order).toList()) {
             // Not within the map, where it would hold up others.
             addresses.put(seed, resolve(seed, addresses.get(seed)));
-            List<String> known = addresses.values().stream().flatMap(Collection::stream).distinct().toList();
+            List<String> known = addresses.values().stream()
+                    .flatMap(Collection::stream)
+                    .distinct()
+                    .toList();
             user.use(known, addresses.values().stream().noneMatch(List::isEmpty));
         }
     }

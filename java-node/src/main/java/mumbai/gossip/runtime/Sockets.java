@@ -109,8 +109,12 @@ final class Sockets implements Closeable {
 
     /** Sends a datagram; returns the number of its bytes, or 0 if there was no room. */
     int send(byte[] datagram, InetSocketAddress to) throws IOException {
-        boolean fits = advertised != null && !to.equals(other)
-                && ((InetSocketAddress) advertised.getLocalAddress()).getAddress().getClass() == to.getAddress().getClass();
+        boolean fits = advertised != null
+                && !to.equals(other)
+                && ((InetSocketAddress) advertised.getLocalAddress())
+                                .getAddress()
+                                .getClass()
+                        == to.getAddress().getClass();
         return (fits ? advertised : main).send(ByteBuffer.wrap(datagram), to);
     }
 

@@ -58,6 +58,7 @@ public final class StateFile implements Closeable {
     private final FileChannel lock;
     /** Since a node last used the directory, in milliseconds. */
     private final long away;
+
     private long touched;
     private Snapshot written;
 
@@ -76,7 +77,8 @@ public final class StateFile implements Closeable {
         } catch (FileAlreadyExistsException e) {
             throw new IllegalArgumentException(directory + " is not a directory; name one that this node can write", e);
         } catch (IOException e) {
-            throw new IOException("cannot create the directory " + e.getMessage() + "; name one that this node can write", e);
+            throw new IOException(
+                    "cannot create the directory " + e.getMessage() + "; name one that this node can write", e);
         }
         this.directory = directory.toRealPath();
         long lastRun = directory.resolve("lock").toFile().lastModified();
@@ -174,7 +176,8 @@ public final class StateFile implements Closeable {
      */
     private Snapshot parse(List<String> skipped) throws IOException {
         // Unlike Files, this class says in words why it fails.
-        try (Reader in = new BufferedReader(new InputStreamReader(new FileInputStream(path.toFile()), StandardCharsets.UTF_8.newDecoder()))) {
+        try (Reader in = new BufferedReader(
+                new InputStreamReader(new FileInputStream(path.toFile()), StandardCharsets.UTF_8.newDecoder()))) {
             Map<String, Entry> entries = new LinkedHashMap<>();
             JsonNode json = Json.object(in, "entries", (key, item) -> {
                 try {
@@ -187,17 +190,23 @@ public final class StateFile implements Closeable {
             });
             JsonNode version = json.path("version");
             if (version.isLong() && version.longValue() > VERSION) {
-                throw new IllegalArgumentException(path + " has version " + version + " of the format, and this node reads " + VERSION
-                        + "; start a newer version of the node, or name another directory");
+                throw new IllegalArgumentException(
+                        path + " has version " + version + " of the format, and this node reads " + VERSION
+                                + "; start a newer version of the node, or name another directory");
             }
             String found = json.path("cluster").textValue();
-            boolean isValid = version.isLong() && version.longValue() == VERSION && json.path("updated").isLong()
-                    && json.path("members").isArray() && json.path("entries").isObject() && found != null;
+            boolean isValid = version.isLong()
+                    && version.longValue() == VERSION
+                    && json.path("updated").isLong()
+                    && json.path("members").isArray()
+                    && json.path("entries").isObject()
+                    && found != null;
             if (!isValid) {
                 return null;
             }
             if (!found.equals(cluster)) {
-                throw new IllegalArgumentException(path + " belongs to the cluster '" + found + "'; name another directory");
+                throw new IllegalArgumentException(
+                        path + " belongs to the cluster '" + found + "'; name another directory");
             }
             List<String> members = new ArrayList<>();
             for (JsonNode member : json.path("members")) {
@@ -225,10 +234,14 @@ public final class StateFile implements Closeable {
         try {
             Files.copy(path, copy, StandardCopyOption.REPLACE_EXISTING);
         } catch (IOException e) {
-            throw new IOException("cannot copy the file " + path + ", which has invalid entries, to " + copy + "; make room for it", e);
+            throw new IOException(
+                    "cannot copy the file " + path + ", which has invalid entries, to " + copy + "; make room for it",
+                    e);
         }
-        LOGGER.log(System.Logger.Level.WARNING, path + " has invalid entries or members: the node skips " + skipped.size()
-                + ", the first is " + skipped.get(0) + ", and " + copy + " is a copy of the file");
+        LOGGER.log(
+                System.Logger.Level.WARNING,
+                path + " has invalid entries or members: the node skips " + skipped.size() + ", the first is "
+                        + skipped.get(0) + ", and " + copy + " is a copy of the file");
     }
 
     private Snapshot setAside() throws IOException {
@@ -238,7 +251,9 @@ public final class StateFile implements Closeable {
         } catch (IOException e) {
             throw new IOException("cannot rename the invalid file " + path + "; remove it", e);
         }
-        LOGGER.log(System.Logger.Level.WARNING, path + " is invalid: it is now " + invalid + ", and the node begins without it");
+        LOGGER.log(
+                System.Logger.Level.WARNING,
+                path + " is invalid: it is now " + invalid + ", and the node begins without it");
         return null;
     }
 
@@ -249,9 +264,11 @@ public final class StateFile implements Closeable {
      */
     public void checkAge(Snapshot snapshot, long retention) {
         if (away > retention && !snapshot.entries().isEmpty()) {
-            LOGGER.log(System.Logger.Level.WARNING, "this node was away for " + TimeUnit.MILLISECONDS.toHours(away)
-                    + " hours: if other nodes ran, keys that were deleted meanwhile are back on all nodes; delete them again, and empty "
-                    + path.getParent() + " before such a start");
+            LOGGER.log(
+                    System.Logger.Level.WARNING,
+                    "this node was away for " + TimeUnit.MILLISECONDS.toHours(away)
+                            + " hours: if other nodes ran, keys that were deleted meanwhile are back on all nodes; delete them again, and empty "
+                            + path.getParent() + " before such a start");
         }
     }
 
@@ -287,11 +304,13 @@ public final class StateFile implements Closeable {
         out.write("{\"cluster\":" + CanonicalJson.text(new TextNode(cluster)) + ",\"entries\":{");
         String before = "";
         for (Entry entry : snapshot.entries()) {
-            out.write(before + CanonicalJson.text(new TextNode(entry.key())) + ":" + CanonicalJson.text(entry.json(false)));
+            out.write(before + CanonicalJson.text(new TextNode(entry.key())) + ":"
+                    + CanonicalJson.text(entry.json(false)));
             before = ",";
         }
         ArrayNode members = JsonNodeFactory.instance.arrayNode();
         snapshot.members().forEach(members::add);
-        out.write("},\"members\":" + CanonicalJson.text(members) + ",\"updated\":" + snapshot.updated() + ",\"version\":" + VERSION + "}\n");
+        out.write("},\"members\":" + CanonicalJson.text(members) + ",\"updated\":" + snapshot.updated()
+                + ",\"version\":" + VERSION + "}\n");
     }
 }

@@ -12,8 +12,7 @@ import java.nio.charset.StandardCharsets;
 public final class TextFile {
     private static final int MAX_BYTES = 1 << 20;
 
-    private TextFile() {
-    }
+    private TextFile() {}
 
     /**
      * Reads a file.
@@ -33,17 +32,21 @@ public final class TextFile {
 
     /** Whether a text begins with a byte-order mark. */
     public static boolean hasMark(byte[] text) {
-        return encoding(text) != StandardCharsets.UTF_8 || new String(text, StandardCharsets.UTF_8).startsWith("\uFEFF");
+        return encoding(text) != StandardCharsets.UTF_8
+                || new String(text, StandardCharsets.UTF_8).startsWith("\uFEFF");
     }
 
     private static Charset encoding(byte[] text) {
         int first = text.length < 2 ? 0 : (text[0] & 0xFF) << 8 | text[1] & 0xFF;
-        return first == 0xFEFF ? StandardCharsets.UTF_16BE : first == 0xFFFE ? StandardCharsets.UTF_16LE : StandardCharsets.UTF_8;
+        return first == 0xFEFF
+                ? StandardCharsets.UTF_16BE
+                : first == 0xFFFE ? StandardCharsets.UTF_16LE : StandardCharsets.UTF_8;
     }
 
     /** The text in UTF-8, or in UTF-16 with a mark. */
     public static String decode(byte[] text) throws CharacterCodingException {
-        String decoded = encoding(text).newDecoder().decode(ByteBuffer.wrap(text)).toString();
+        String decoded =
+                encoding(text).newDecoder().decode(ByteBuffer.wrap(text)).toString();
         return decoded.startsWith("\uFEFF") ? decoded.substring(1) : decoded;
     }
 }

@@ -37,10 +37,12 @@ public final class UdpNode {
     private static final int LAST_TRIES = 50;
     /** Seconds between two looks at the name service, without and with live members. */
     private static final int RESOLVE_ALONE = 5;
+
     private static final int RESOLVE = 60;
     private static final long SECOND = 1_000;
     /** A state that takes long to write is written less often, in milliseconds. */
     private static final long LONGEST_STATE_PAUSE = 10_000;
+
     private static final int STATE_SHARE = 20;
     /** How long a node sends the last entries before it leaves, in milliseconds. */
     private static final long LAST_ENTRIES = 5_000;
@@ -55,6 +57,7 @@ public final class UdpNode {
     private final RateLimitedLog clocks = new RateLimitedLog(LOGGER, 60);
     /** Fair, so that a program that writes in a loop cannot hold up the protocol. */
     private final ReentrantLock lock = new ReentrantLock(true);
+
     private final ByteBuffer buffer = ByteBuffer.allocate(MAX_DATAGRAM);
     private final Selector selector;
     private final Sockets sockets;
@@ -63,6 +66,7 @@ public final class UdpNode {
     private final Thread thread;
     /** Writes the last state when the node has ended; null without a state file. */
     private final Thread stateThread;
+
     private final CountDownLatch ended = new CountDownLatch(1);
     /** Has a permit when there is a seed that was not looked up. */
     private final Semaphore newSeeds = new Semaphore(1);
@@ -83,11 +87,13 @@ public final class UdpNode {
     private volatile Throwable failure;
     /** When the machine wants its next tick. */
     private volatile long due;
+
     private volatile Traffic traffic = new Traffic(0, 0, 0, 0, 0);
     private volatile Status status;
 
     /** Traffic of the socket. */
-    public record Traffic(long sentDatagrams, long sentBytes, long failedSends, long receivedDatagrams, long receivedBytes) {
+    public record Traffic(
+            long sentDatagrams, long sentBytes, long failedSends, long receivedDatagrams, long receivedBytes) {
         private Traffic sent(int bytes) {
             return new Traffic(sentDatagrams + 1, sentBytes + bytes, failedSends, receivedDatagrams, receivedBytes);
         }
@@ -138,8 +144,14 @@ public final class UdpNode {
      * @throws IOException when the port is taken, the address is not one of this host, or the state
      *     cannot be written
      */
-    public <E extends Exception> UdpNode(InetSocketAddress listen, Creation<E> creation, Seeds seeds, KeyFile keyFile,
-            StateFile stateFile, Observer observer) throws IOException, E {
+    public <E extends Exception> UdpNode(
+            InetSocketAddress listen,
+            Creation<E> creation,
+            Seeds seeds,
+            KeyFile keyFile,
+            StateFile stateFile,
+            Observer observer)
+            throws IOException, E {
         this.seeds = seeds;
         this.observer = observer;
         selector = Selector.open();
@@ -156,14 +168,16 @@ public final class UdpNode {
             thread = new NodeThread(this::run, "mumbai-gossip-" + local.getPort());
             thread.start();
             // Threads of their own, because file systems and name services can block.
-            startThread("seeds", this::followSeeds, () -> { });
-            stateThread = stateFile == null ? null : startThread("state", () -> keepState(stateFile), () -> {
-                try (stateFile) {
-                    saveState(stateFile);
-                }
-            });
+            startThread("seeds", this::followSeeds, () -> {});
+            stateThread = stateFile == null
+                    ? null
+                    : startThread("state", () -> keepState(stateFile), () -> {
+                        try (stateFile) {
+                            saveState(stateFile);
+                        }
+                    });
             if (keyFile != null) {
-                startThread("keys", () -> followKeys(keyFile), () -> { });
+                startThread("keys", () -> followKeys(keyFile), () -> {});
             }
             started = true;
         } finally {
@@ -267,7 +281,7 @@ public final class UdpNode {
                     pause(PAUSE_AFTER_ERROR);
                 }
             }
-            underLock(() -> { });
+            underLock(() -> {});
         } catch (Throwable e) {
             // Such as OutOfMemoryError: the machine may have stopped halfway through a change.
             failure = e;
@@ -297,7 +311,9 @@ public final class UdpNode {
             if (hasUnsentEntries && now().mono() < leavesBy) {
                 return false;
             } else if (hasUnsentEntries) {
-                LOGGER.log(System.Logger.Level.WARNING, "other nodes may lack the last entries: there was no time to send them");
+                LOGGER.log(
+                        System.Logger.Level.WARNING,
+                        "other nodes may lack the last entries: there was no time to send them");
             }
             underLock(() -> machine.leave(now()));
         }
@@ -305,8 +321,10 @@ public final class UdpNode {
     }
 
     private void reportFailure() {
-        LOGGER.log(System.Logger.Level.ERROR,
-                "the node at " + Address.of(local) + " has failed and sends nothing any more; start it again", failure);
+        LOGGER.log(
+                System.Logger.Level.ERROR,
+                "the node at " + Address.of(local) + " has failed and sends nothing any more; start it again",
+                failure);
     }
 
     private void notifyObserver() {
@@ -365,11 +383,13 @@ public final class UdpNode {
                     return;
                 }
                 double seconds = (Keyring.time(datagram) - System.currentTimeMillis()) / 1_000.0;
-                clocks.warn(() -> String.format("the clock of %s differs by %+.1f seconds from the clock of this host, "
-                        + "so its datagrams are rejected; set the wrong one", source, seconds));
+                clocks.warn(() -> String.format(
+                        "the clock of %s differs by %+.1f seconds from the clock of this host, "
+                                + "so its datagrams are rejected; set the wrong one",
+                        source, seconds));
             } else if (outcome.rejected() != null) {
-                rejections.warn(() -> "rejected " + datagram.length + " bytes from " + source + ": " + outcome.rejected().code()
-                        + remedy(outcome.rejected(), datagram));
+                rejections.warn(() -> "rejected " + datagram.length + " bytes from " + source + ": "
+                        + outcome.rejected().code() + remedy(outcome.rejected(), datagram));
             }
         });
         return true;
@@ -380,7 +400,8 @@ public final class UdpNode {
         return switch (reason) {
             case SEAL_MISSING -> "; if it is a node of this cluster, start it with --key-file";
             case SEAL_KEY -> "; if it is a node of this cluster, give both the same key file";
-            case FRAME_UNKNOWN -> Keyring.isSealed(datagram) ? "; that node has keys, so start this one with --key-file" : "";
+            case FRAME_UNKNOWN ->
+                Keyring.isSealed(datagram) ? "; that node has keys, so start this one with --key-file" : "";
             default -> "";
         };
     }
@@ -412,12 +433,14 @@ public final class UdpNode {
     private Thread startThread(String name, Work work, Work last) {
         RateLimitedLog failures = new RateLimitedLog(LOGGER, 60);
         RateLimitedLog lastFailure = new RateLimitedLog(LOGGER, 60);
-        Thread worker = new NodeThread(() -> {
-            while (ended.getCount() > 0) {
-                attempt(work, name, failures, "; the node continues and tries again");
-            }
-            attempt(last, name, lastFailure, "; the last changes are not saved");
-        }, "mumbai-gossip-" + name + "-" + local.getPort());
+        Thread worker = new NodeThread(
+                () -> {
+                    while (ended.getCount() > 0) {
+                        attempt(work, name, failures, "; the node continues and tries again");
+                    }
+                    attempt(last, name, lastFailure, "; the last changes are not saved");
+                },
+                "mumbai-gossip-" + name + "-" + local.getPort());
         worker.setDaemon(true);
         worker.start();
         return worker;
@@ -428,7 +451,9 @@ public final class UdpNode {
             work.run();
         } catch (Throwable e) {
             try {
-                failures.warn(() -> (e instanceof IOException ? e.getMessage() : "unexpected error in the thread for " + name + ": " + e)
+                failures.warn(() -> (e instanceof IOException
+                                ? e.getMessage()
+                                : "unexpected error in the thread for " + name + ": " + e)
                         + effect);
             } catch (Throwable unreported) {
                 // Such as a second OutOfMemoryError.
@@ -441,7 +466,8 @@ public final class UdpNode {
     private void followSeeds() throws InterruptedException {
         for (int second = 1; ended.getCount() > 0; second++) {
             boolean isAlone = status.members().stream().noneMatch(member -> member.state() != State.DEAD);
-            boolean isDue = newSeeds.tryAcquire(1, TimeUnit.SECONDS) || second % (isAlone ? RESOLVE_ALONE : RESOLVE) == 0;
+            boolean isDue =
+                    newSeeds.tryAcquire(1, TimeUnit.SECONDS) || second % (isAlone ? RESOLVE_ALONE : RESOLVE) == 0;
             if (isDue && ended.getCount() > 0) {
                 seeds.resolve((addresses, isComplete) -> call((node, now) -> {
                     node.setSeeds(now, addresses, isComplete);
@@ -472,7 +498,8 @@ public final class UdpNode {
         try {
             stateFile.write(current);
         } finally {
-            statePause = Math.min(LONGEST_STATE_PAUSE, Math.max(SECOND, STATE_SHARE * (System.nanoTime() - begin) / 1_000_000));
+            statePause = Math.min(
+                    LONGEST_STATE_PAUSE, Math.max(SECOND, STATE_SHARE * (System.nanoTime() - begin) / 1_000_000));
         }
     }
 
@@ -510,8 +537,10 @@ public final class UdpNode {
     }
 
     private String remedy(String to) {
-        boolean isForThisHost = local.getAddress().isLoopbackAddress() && !Address.socket(to).getAddress().isLoopbackAddress();
-        return isForThisHost ? "this node listens only for this host: start it with --host"
+        boolean isForThisHost = local.getAddress().isLoopbackAddress()
+                && !Address.socket(to).getAddress().isLoopbackAddress();
+        return isForThisHost
+                ? "this node listens only for this host: start it with --host"
                 : "check the addresses, routes and firewall of this host";
     }
 

@@ -12,8 +12,7 @@ import java.net.UnknownHostException;
 public final class Address {
     private static final int GROUPS = 8;
 
-    private Address() {
-    }
+    private Address() {}
 
     /** Whether a text is an address that a node can have. */
     public static boolean isValid(String text) {

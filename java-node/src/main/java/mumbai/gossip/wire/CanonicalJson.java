@@ -78,7 +78,10 @@ public final class CanonicalJson {
 
     /** For a log: escapes what controls a terminal or turns the direction of a line. */
     public static String printable(JsonNode value) {
-        return UNPRINTABLE.matcher(text(value)).replaceAll(found -> String.format("\\\\u%04x", (int) found.group().charAt(0)));
+        return UNPRINTABLE
+                .matcher(text(value))
+                .replaceAll(
+                        found -> String.format("\\\\u%04x", (int) found.group().charAt(0)));
     }
 
     private void object(JsonNode object) {
@@ -155,6 +158,8 @@ public final class CanonicalJson {
         if (point <= 0) {
             return "0." + "0".repeat(-point) + digits;
         }
-        return point >= length ? digits + "0".repeat(point - length) : digits.substring(0, point) + "." + digits.substring(point);
+        return point >= length
+                ? digits + "0".repeat(point - length)
+                : digits.substring(0, point) + "." + digits.substring(point);
     }
 }

@@ -65,13 +65,18 @@ public final class Codec {
 
     /** The answer of a decoder to a datagram that it rejects. */
     public static ObjectNode rejection(Reason reason) {
-        return JsonNodeFactory.instance.objectNode().put("reason", reason.code()).put("verdict", "rejected");
+        return JsonNodeFactory.instance
+                .objectNode()
+                .put("reason", reason.code())
+                .put("verdict", "rejected");
     }
 
     /** Skipped items as in the answer of a decoder. */
     public static ArrayNode json(List<Skip> skipped) {
         ArrayNode items = JsonNodeFactory.instance.arrayNode();
-        skipped.forEach(skip -> items.addObject().put("name", skip.name()).put("reason", skip.reason().code()));
+        skipped.forEach(skip -> items.addObject()
+                .put("name", skip.name())
+                .put("reason", skip.reason().code()));
         return items;
     }
 
@@ -113,10 +118,13 @@ public final class Codec {
     /** A message as it is sent, or with {@code all} members, as its meaning (chapter 10). */
     static ObjectNode json(Message message, boolean all) {
         ObjectNode json = JsonNodeFactory.instance.objectNode();
-        json.put("type", message.type().name()).put("senderId", message.senderId()).put("timestamp", message.timestamp());
+        json.put("type", message.type().name())
+                .put("senderId", message.senderId())
+                .put("timestamp", message.timestamp());
         json.set("data", json(message.type(), message.body(), all));
         if (message.dialect() != null) {
-            return json.put("protocolVersion", 0).put("dialect", message.dialect().code());
+            return json.put("protocolVersion", 0)
+                    .put("dialect", message.dialect().code());
         }
         if (all || !message.cluster().isEmpty()) {
             json.put("cluster", message.cluster());
@@ -125,7 +133,10 @@ public final class Codec {
             json.put("run", message.run());
         }
         if (!all) {
-            message.leases().forEach((id, lease) -> json.withObjectProperty("leases").putArray(id).add(lease.left()).add(lease.from()));
+            message.leases().forEach((id, lease) -> json.withObjectProperty("leases")
+                    .putArray(id)
+                    .add(lease.left())
+                    .add(lease.from()));
         }
         return json.put("protocolVersion", 1).put("address", message.address()).put("updated", message.updated());
     }
@@ -179,8 +190,19 @@ public final class Codec {
         Body body = body(type, json.get("data"), skipped);
         String run = json.path("run").textValue();
         return new Decoded(
-                new Message(null, of, type, senderId, address, updated, timestamp, body, Names.isRun(run) ? run : null,
-                        Math.max(0, integer(json.get("lease"))), leases(json.path("leases"))), skipped);
+                new Message(
+                        null,
+                        of,
+                        type,
+                        senderId,
+                        address,
+                        updated,
+                        timestamp,
+                        body,
+                        Names.isRun(run) ? run : null,
+                        Math.max(0, integer(json.get("lease"))),
+                        leases(json.path("leases"))),
+                skipped);
     }
 
     /** An invalid one counts as absent. */
@@ -204,12 +226,14 @@ public final class Codec {
                 String pingId = optional(data, "pingId") == null ? null : pingId(data);
                 Map<String, Long> heartbeats = heartbeats(data, skipped);
                 List<Entry> entries = entries(data, skipped);
-                yield Body.gossip(pingId, heartbeats == null ? Map.of() : heartbeats, entries == null ? List.of() : entries);
+                yield Body.gossip(
+                        pingId, heartbeats == null ? Map.of() : heartbeats, entries == null ? List.of() : entries);
             }
             case PONG -> {
                 String pingId = pingId(data);
                 JsonNode metadata = optional(data, "metadata");
-                ObjectNode object = metadata == null ? JsonNodeFactory.instance.objectNode()
+                ObjectNode object = metadata == null
+                        ? JsonNodeFactory.instance.objectNode()
                         : metadata instanceof ObjectNode given && isMetadata(given) ? given : null;
                 check(object != null, Reason.BODY_METADATA);
                 Map<String, Long> heartbeats = heartbeats(data, skipped);
@@ -227,7 +251,8 @@ public final class Codec {
         if (!isRequest) {
             JsonNode more = optional(data, "more");
             check(more == null || Names.isHex(more.textValue(), 0, Integer.MAX_VALUE), Reason.BODY_MORE);
-            return Body.syncResponse(prefix, entries == null ? List.of() : entries, more == null ? "" : more.textValue());
+            return Body.syncResponse(
+                    prefix, entries == null ? List.of() : entries, more == null ? "" : more.textValue());
         }
         Map<String, String> digests = new TreeMap<>();
         check(data.get("digests").isObject(), Reason.BODY_DIGESTS);

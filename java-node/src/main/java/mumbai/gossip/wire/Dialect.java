@@ -49,7 +49,8 @@ public enum Dialect {
 
     /** The answer to a PING (MGP1-LEG-005) as datagram; {@code messageId} is any new token. */
     public byte[] pong(String sender, String answeredId, long timestamp, String newId) {
-        ObjectNode json = JsonNodeFactory.instance.objectNode().put(senderId, sender).put(messageId, newId);
+        ObjectNode json =
+                JsonNodeFactory.instance.objectNode().put(senderId, sender).put(messageId, newId);
         json.putObject("data").put(pingId, answeredId);
         if (this == JAVA) {
             return CanonicalJson.bytes(json.put(type, "PONG").put("timestamp", timestamp));
@@ -81,7 +82,8 @@ public enum Dialect {
 
     private Entry entry(String key, JsonNode json) throws RefusedException {
         JsonNode value = json.get("value");
-        return Entry.of(key, value == null ? NullNode.instance : value, time(json.get("timestamp")), SOURCE_NODE, false, false);
+        return Entry.of(
+                key, value == null ? NullNode.instance : value, time(json.get("timestamp")), SOURCE_NODE, false, false);
     }
 
     /** The time in milliseconds, or -1. */

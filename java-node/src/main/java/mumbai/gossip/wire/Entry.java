@@ -18,7 +18,13 @@ import java.nio.charset.StandardCharsets;
  * @param registered whether this is a registration
  * @param digest the first 8 bytes of the hash of the canonical form
  */
-public record Entry(String key, String valueText, long timestamp, String sourceNode, boolean deleted, boolean registered,
+public record Entry(
+        String key,
+        String valueText,
+        long timestamp,
+        String sourceNode,
+        boolean deleted,
+        boolean registered,
         long digest) {
     private static final int MAX_KEY = 256;
     private static final int MAX_SIZE = 640;
@@ -30,8 +36,9 @@ public record Entry(String key, String valueText, long timestamp, String sourceN
      *
      * @throws RefusedException with the first reason of chapter 6 that applies
      */
-    public static Entry of(String key, JsonNode value, long timestamp, String sourceNode, boolean deleted,
-            boolean registered) throws RefusedException {
+    public static Entry of(
+            String key, JsonNode value, long timestamp, String sourceNode, boolean deleted, boolean registered)
+            throws RefusedException {
         checkKey(key);
         if (timestamp < 0 || timestamp > Json.MAX_INTEGER || !Names.isNodeId(sourceNode)) {
             throw new RefusedException(Reason.ENTRY_SHAPE);
@@ -44,7 +51,8 @@ public record Entry(String key, String valueText, long timestamp, String sourceN
             throw new RefusedException(Reason.ENTRY_SIZE);
         }
         Entry entry = new Entry(key, valueText, timestamp, sourceNode, deleted, registered, 0);
-        String form = CanonicalJson.text(JsonNodeFactory.instance.objectNode().set(key, entry.json(false)), MAX_SIZE + 2);
+        String form =
+                CanonicalJson.text(JsonNodeFactory.instance.objectNode().set(key, entry.json(false)), MAX_SIZE + 2);
         byte[] canonical = form.substring(1, form.length() - 1).getBytes(StandardCharsets.UTF_8);
         if (canonical.length > MAX_SIZE) {
             throw new RefusedException(Reason.ENTRY_SIZE);
@@ -69,14 +77,18 @@ public record Entry(String key, String valueText, long timestamp, String sourceN
      */
     public static JsonNode checked(String key, JsonNode value) throws RefusedException {
         try {
-            String text = CanonicalJson.text(JsonNodeFactory.instance.objectNode().set(key, value));
-            JsonNode read = Json.value(text, Json.MAX_DEPTH - DEPTH_AROUND_VALUE + 1).get(key);
+            String text =
+                    CanonicalJson.text(JsonNodeFactory.instance.objectNode().set(key, value));
+            JsonNode read =
+                    Json.value(text, Json.MAX_DEPTH - DEPTH_AROUND_VALUE + 1).get(key);
             checkIntegers(value);
             return read;
         } catch (RefusedException e) {
             throw switch (e.reason()) {
                 case JSON_DEPTH -> new RefusedException(Reason.ENTRY_SHAPE);
-                case JSON_SURROGATE -> new RefusedException(e.reason(), "it has half a surrogate pair, which is not a character; remove it");
+                case JSON_SURROGATE ->
+                    new RefusedException(
+                            e.reason(), "it has half a surrogate pair, which is not a character; remove it");
                 default -> e;
             };
         }
@@ -89,11 +101,14 @@ public record Entry(String key, String valueText, long timestamp, String sourceN
      */
     public static void checkIntegers(JsonNode value) throws RefusedException {
         // Databases return ids as decimals.
-        if (value.isIntegralNumber() || value.isBigDecimal() && value.decimalValue().scale() == 0) {
+        if (value.isIntegralNumber()
+                || value.isBigDecimal() && value.decimalValue().scale() == 0) {
             String text = CanonicalJson.text(value);
             BigDecimal read = text.indexOf('e') < 0 ? new BigDecimal(text) : new BigDecimal(Double.parseDouble(text));
             if (read.compareTo(value.decimalValue()) != 0) {
-                throw new RefusedException(Reason.ENTRY_SHAPE, value.asText() + " has more digits than a JSON number keeps; write it as text");
+                throw new RefusedException(
+                        Reason.ENTRY_SHAPE,
+                        value.asText() + " has more digits than a JSON number keeps; write it as text");
             }
         }
         for (JsonNode item : value) {
@@ -115,8 +130,12 @@ public record Entry(String key, String valueText, long timestamp, String sourceN
         if (deleted != null && !deleted.isBoolean() || registered != null && !registered.isBoolean()) {
             throw new RefusedException(Reason.ENTRY_SHAPE);
         }
-        return of(key, value == null ? NullNode.instance : value, Codec.integer(json.get("timestamp")),
-                sourceNode.textValue(), deleted != null && deleted.booleanValue(),
+        return of(
+                key,
+                value == null ? NullNode.instance : value,
+                Codec.integer(json.get("timestamp")),
+                sourceNode.textValue(),
+                deleted != null && deleted.booleanValue(),
                 registered != null && registered.booleanValue());
     }
 
@@ -128,7 +147,9 @@ public record Entry(String key, String valueText, long timestamp, String sourceN
 
     /** Whether this entry replaces another one for the same key (MGP1-STO-006). */
     public boolean beats(Entry other) {
-        return timestamp != other.timestamp ? timestamp > other.timestamp : Long.compareUnsigned(digest, other.digest) > 0;
+        return timestamp != other.timestamp
+                ? timestamp > other.timestamp
+                : Long.compareUnsigned(digest, other.digest) > 0;
     }
 
     /** The entry as sent, or with {@code all} members, as in a meaning. */
@@ -140,7 +161,9 @@ public record Entry(String key, String valueText, long timestamp, String sourceN
         if (all || registered) {
             json.put("registered", registered);
         }
-        json.put("sourceNode", sourceNode).put("timestamp", timestamp).putRawValue("value", new CanonicalJson.Text(valueText));
+        json.put("sourceNode", sourceNode)
+                .put("timestamp", timestamp)
+                .putRawValue("value", new CanonicalJson.Text(valueText));
         return json;
     }
 }

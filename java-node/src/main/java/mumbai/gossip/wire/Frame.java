@@ -21,8 +21,7 @@ final class Frame {
     /** One byte longer than allowed, to tell a text of the greatest length from a longer one. */
     private final byte[] buffer = new byte[MAX_TEXT + 1];
 
-    private Frame() {
-    }
+    private Frame() {}
 
     /** The text in a datagram, valid until the next call on this thread. */
     static ByteBuffer text(byte[] datagram) throws RefusedException {

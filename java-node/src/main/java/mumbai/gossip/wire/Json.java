@@ -42,7 +42,9 @@ public final class Json {
             .disable(JsonFactory.Feature.CANONICALIZE_FIELD_NAMES)
             .disable(JsonFactory.Feature.INTERN_FIELD_NAMES)
             .streamReadConstraints(StreamReadConstraints.builder()
-                    .maxNumberLength(Integer.MAX_VALUE).maxNameLength(Integer.MAX_VALUE).build())
+                    .maxNumberLength(Integer.MAX_VALUE)
+                    .maxNameLength(Integer.MAX_VALUE)
+                    .build())
             .build();
 
     private final JsonParser parser;
@@ -137,7 +139,8 @@ public final class Json {
             return value;
         } catch (JsonProcessingException e) {
             // The library checks names of members itself, and says what is wrong only here.
-            boolean surrogate = SURROGATE_MESSAGE.matcher(e.getOriginalMessage()).lookingAt();
+            boolean surrogate =
+                    SURROGATE_MESSAGE.matcher(e.getOriginalMessage()).lookingAt();
             throw new RefusedException(surrogate ? Reason.JSON_SURROGATE : Reason.JSON_SYNTAX);
         } catch (IOException e) {
             throw new UncheckedIOException(e);

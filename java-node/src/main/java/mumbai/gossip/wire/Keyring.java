@@ -43,8 +43,7 @@ public final class Keyring {
      * @param keyId the id of its key, or {@link #PLAIN}
      * @param counted the reason to count it for if it is accepted, or null
      */
-    public record Opened(byte[] frame, String keyId, Reason counted) {
-    }
+    public record Opened(byte[] frame, String keyId, Reason counted) {}
 
     /**
      * The keys in the text of a key file.
@@ -76,9 +75,12 @@ public final class Keyring {
             if (!digits.isEmpty()) {
                 String line = "line " + (i + 1);
                 Key key = key(digits, line);
-                require(read.stream().noneMatch(other -> other.number == key.number),
+                require(
+                        read.stream().noneMatch(other -> other.number == key.number),
                         line + " has a second key with the id " + key.id() + "; remove one of them");
-                require(read.size() < MAX_KEYS, line + " has one key more than the " + MAX_KEYS + " allowed; remove old keys");
+                require(
+                        read.size() < MAX_KEYS,
+                        line + " has one key more than the " + MAX_KEYS + " allowed; remove old keys");
                 read.add(key);
             }
         }
@@ -87,8 +89,12 @@ public final class Keyring {
     }
 
     private static Key key(String digits, String line) {
-        require(digits.length() == 2 * KEY, line + " has " + digits.length() + " characters instead of the 64 hex digits that keygen prints");
-        require(digits.chars().allMatch(HexFormat::isHexDigit), line + " has characters that are not hex digits; replace it with a line that keygen prints");
+        require(
+                digits.length() == 2 * KEY,
+                line + " has " + digits.length() + " characters instead of the 64 hex digits that keygen prints");
+        require(
+                digits.chars().allMatch(HexFormat::isHexDigit),
+                line + " has characters that are not hex digits; replace it with a line that keygen prints");
         return new Key(HexFormat.of().parseHex(digits));
     }
 
@@ -126,7 +132,11 @@ public final class Keyring {
     public byte[] seal(byte[] frame, long wall) {
         Key key = keys.get(0);
         byte[] sealed = new byte[frame.length + OVERHEAD];
-        ByteBuffer.wrap(sealed).put(MARK).putInt(key.number).putShort((short) (wall >> Integer.SIZE)).putInt((int) wall);
+        ByteBuffer.wrap(sealed)
+                .put(MARK)
+                .putInt(key.number)
+                .putShort((short) (wall >> Integer.SIZE))
+                .putInt((int) wall);
         try {
             Mac mac = key.mac();
             System.arraycopy(salt(mac, sealed, frame), 0, sealed, SALT, HEADER - SALT);
@@ -157,7 +167,8 @@ public final class Keyring {
         Codec.check(key != null, Reason.SEAL_KEY);
         try {
             Mac mac = key.mac();
-            byte[] frame = cipher(Cipher.DECRYPT_MODE, mac, datagram).doFinal(datagram, HEADER, datagram.length - HEADER);
+            byte[] frame =
+                    cipher(Cipher.DECRYPT_MODE, mac, datagram).doFinal(datagram, HEADER, datagram.length - HEADER);
             byte[] salt = Arrays.copyOfRange(datagram, SALT, HEADER);
             Codec.check(MessageDigest.isEqual(salt, salt(mac, datagram, frame)), Reason.SEAL_SALT);
             Codec.check(Math.abs(time(datagram) - wall) <= window, Reason.SEAL_TIME);
@@ -189,7 +200,10 @@ public final class Keyring {
     private static Cipher cipher(int mode, Mac mac, byte[] header) throws GeneralSecurityException {
         mac.update(header, 0, HEADER);
         Cipher cipher = Cipher.getInstance("AES/GCM/NoPadding");
-        cipher.init(mode, new SecretKeySpec(mac.doFinal(), "AES"), new GCMParameterSpec(TAG * Byte.SIZE, header, NONCE, HEADER - NONCE));
+        cipher.init(
+                mode,
+                new SecretKeySpec(mac.doFinal(), "AES"),
+                new GCMParameterSpec(TAG * Byte.SIZE, header, NONCE, HEADER - NONCE));
         cipher.updateAAD(header, 0, HEADER);
         return cipher;
     }

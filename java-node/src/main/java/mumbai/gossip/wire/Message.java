@@ -15,10 +15,27 @@ import java.util.Map;
  * @param lease how long its registrations outlive it (chapter 18), in milliseconds
  * @param leases the same for the writers of the registrations in the message, by id
  */
-public record Message(Dialect dialect, String cluster, Type type, String senderId, String address, long updated,
-        long timestamp, Body body, String run, long lease, Map<String, Lease> leases) {
+public record Message(
+        Dialect dialect,
+        String cluster,
+        Type type,
+        String senderId,
+        String address,
+        long updated,
+        long timestamp,
+        Body body,
+        String run,
+        long lease,
+        Map<String, Lease> leases) {
     /** A message without fields of later profiles. */
-    public Message(Dialect dialect, String cluster, Type type, String senderId, String address, long updated, long timestamp,
+    public Message(
+            Dialect dialect,
+            String cluster,
+            Type type,
+            String senderId,
+            String address,
+            long updated,
+            long timestamp,
             Body body) {
         this(dialect, cluster, type, senderId, address, updated, timestamp, body, null, 0, Map.of());
     }
@@ -29,12 +46,15 @@ public record Message(Dialect dialect, String cluster, Type type, String senderI
      * @param left for how many milliseconds
      * @param from the least timestamp
      */
-    public record Lease(long left, long from) {
-    }
+    public record Lease(long left, long from) {}
 
     /** The types of message. */
     public enum Type {
-        GOSSIP, PING, PONG, MEMBERSHIP, SYNC;
+        GOSSIP,
+        PING,
+        PONG,
+        MEMBERSHIP,
+        SYNC;
 
         /** The type of that name, or null. */
         static Type named(String name) {
@@ -54,8 +74,14 @@ public record Message(Dialect dialect, String cluster, Type type, String senderI
      * @param heartbeats address to tenths of a second since the last sign of life
      * @param digests digit to digest; only in a SYNC request
      */
-    public record Body(String pingId, ObjectNode metadata, Map<String, Long> heartbeats, List<Entry> localData,
-            String prefix, Map<String, String> digests, String more) {
+    public record Body(
+            String pingId,
+            ObjectNode metadata,
+            Map<String, Long> heartbeats,
+            List<Entry> localData,
+            String prefix,
+            Map<String, String> digests,
+            String more) {
         /** The body of a MEMBERSHIP. */
         public static final Body EMPTY = new Body(null, null, null, null, null, null, null);
 
@@ -75,7 +101,8 @@ public record Message(Dialect dialect, String cluster, Type type, String senderI
         }
 
         /** The body of a PONG; heartbeats and entries are null for an unverified sender. */
-        public static Body pong(String pingId, ObjectNode metadata, Map<String, Long> heartbeats, List<Entry> localData) {
+        public static Body pong(
+                String pingId, ObjectNode metadata, Map<String, Long> heartbeats, List<Entry> localData) {
             return new Body(pingId, metadata, heartbeats, localData, null, null, null);
         }
 
@@ -91,10 +118,8 @@ public record Message(Dialect dialect, String cluster, Type type, String senderI
     }
 
     /** An item that was left out of an accepted message. */
-    public record Skip(String name, Reason reason) {
-    }
+    public record Skip(String name, Reason reason) {}
 
     /** A message, and the items that were skipped: entries, then heartbeats, each by name. */
-    public record Decoded(Message message, List<Skip> skipped) {
-    }
+    public record Decoded(Message message, List<Skip> skipped) {}
 }

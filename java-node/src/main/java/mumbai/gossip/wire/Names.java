@@ -2,8 +2,7 @@ package mumbai.gossip.wire;
 
 /** Texts with a limited alphabet (chapters 4, 5 and 8). */
 public final class Names {
-    private Names() {
-    }
+    private Names() {}
 
     /** Whether a text is a node id: 1 to 64 characters of {@code A-Z a-z 0-9 . _ : -}. */
     public static boolean isNodeId(String text) {
@@ -26,7 +25,9 @@ public final class Names {
 
     /** Whether a text is {@code least} to {@code most} lower-case hexadecimal digits. */
     public static boolean isHex(String text, int least, int most) {
-        return text != null && text.length() >= least && text.length() <= most
+        return text != null
+                && text.length() >= least
+                && text.length() <= most
                 && text.chars().allMatch(c -> c >= '0' && c <= '9' || c >= 'a' && c <= 'f');
     }
 

@@ -14,8 +14,7 @@ public final class Sha256 {
         }
     });
 
-    private Sha256() {
-    }
+    private Sha256() {}
 
     /** The 32 bytes of the hash of a text's UTF-8 form. */
     public static byte[] of(String text) {

@@ -26,8 +26,7 @@ public final class Adapter {
     private static final Codec LEGACY_CODEC = new Codec(null, true);
     private static final CoreOps CORE = new CoreOps();
 
-    private Adapter() {
-    }
+    private Adapter() {}
 
     /** Handles one request per line of standard input until the input ends. */
     public static void main(String[] arguments) throws IOException {
@@ -63,12 +62,13 @@ public final class Adapter {
 
     private static ObjectNode result(Request request) throws AdapterException {
         String op = request.text("op");
-        ObjectNode result = switch (op) {
-            case "hello" -> hello();
-            case "decode" -> decode(request);
-            case "encode" -> encode(request);
-            default -> CORE.handle(op, request);
-        };
+        ObjectNode result =
+                switch (op) {
+                    case "hello" -> hello();
+                    case "decode" -> decode(request);
+                    case "encode" -> encode(request);
+                    default -> CORE.handle(op, request);
+                };
         if (result == null) {
             throw new AdapterException("unknown-op", "unknown operation " + op);
         }
@@ -76,9 +76,18 @@ public final class Adapter {
     }
 
     private static ObjectNode hello() {
-        ObjectNode hello = JsonNodeFactory.instance.objectNode().put("adapter", 1).put("name", Version.NAME);
+        ObjectNode hello =
+                JsonNodeFactory.instance.objectNode().put("adapter", 1).put("name", Version.NAME);
         hello.put("language", "Java").put("version", Version.NUMBER);
-        hello.putArray("profiles").add("core").add("membership").add("anti-entropy").add("legacy").add("sealed").add("recovery").add("networks").add("leases");
+        hello.putArray("profiles")
+                .add("core")
+                .add("membership")
+                .add("anti-entropy")
+                .add("legacy")
+                .add("sealed")
+                .add("recovery")
+                .add("networks")
+                .add("leases");
         hello.putArray("capabilities").add("codec").add("core");
         return hello;
     }
@@ -88,7 +97,8 @@ public final class Adapter {
         Keyring keyring = request.keyring();
         if (keyring != null) {
             try {
-                datagram = keyring.open(datagram, request.integer("wall"), Parameter.SEAL_WINDOW.defaultValue()).frame();
+                datagram = keyring.open(datagram, request.integer("wall"), Parameter.SEAL_WINDOW.defaultValue())
+                        .frame();
             } catch (RefusedException e) {
                 return Codec.rejection(e.reason());
             }
@@ -101,9 +111,15 @@ public final class Adapter {
         ObjectNode meaning = request.object("message").json();
         Keyring keyring = request.keyring();
         try {
-            byte[] datagram = keyring == null ? Codec.encode(meaning) : keyring.encode(Codec.message(meaning),
-                    Parameter.COMPRESSION_THRESHOLD.defaultValue(), Parameter.MAX_PACKET_SIZE.defaultValue(), request.integer("wall"));
-            return datagram == null ? result.put("refused", Reason.SIZE_PACKET.code())
+            byte[] datagram = keyring == null
+                    ? Codec.encode(meaning)
+                    : keyring.encode(
+                            Codec.message(meaning),
+                            Parameter.COMPRESSION_THRESHOLD.defaultValue(),
+                            Parameter.MAX_PACKET_SIZE.defaultValue(),
+                            request.integer("wall"));
+            return datagram == null
+                    ? result.put("refused", Reason.SIZE_PACKET.code())
                     : result.put("datagram", HexFormat.of().formatHex(datagram));
         } catch (RefusedException e) {
             return result.put("refused", e.reason().code());

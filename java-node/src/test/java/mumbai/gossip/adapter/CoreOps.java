@@ -24,8 +24,7 @@ final class CoreOps {
     private final Map<String, Node> nodes = new ConcurrentHashMap<>();
 
     /** A machine with its keys, or null. */
-    private record Node(Machine machine, Keyring keyring) {
-    }
+    private record Node(Machine machine, Keyring keyring) {}
 
     /** The result, or null if {@code core} does not have this operation. */
     ObjectNode handle(String op, Request request) throws AdapterException {
@@ -130,15 +129,20 @@ final class CoreOps {
         Effects effects = machine.takeEffects();
         ObjectNode result = JsonNodeFactory.instance.objectNode();
         ArrayNode sent = result.putArray("sent");
-        effects.sent().forEach(outbound ->
-                sent.addObject().put("to", outbound.to()).put("datagram", HexFormat.of().formatHex(outbound.datagram())));
+        effects.sent().forEach(outbound -> sent.addObject()
+                .put("to", outbound.to())
+                .put("datagram", HexFormat.of().formatHex(outbound.datagram())));
         ArrayNode events = result.putArray("events");
         effects.events().stream().map(ToJson::of).filter(Objects::nonNull).forEach(events::add);
         return result.put("wake", machine.wake()).put("unsent", machine.hasUnsentEntries());
     }
 
     private static ObjectNode outcome(Outcome outcome) {
-        return outcome.rejected() != null ? Codec.rejection(outcome.rejected())
-                : JsonNodeFactory.instance.objectNode().put("verdict", "accepted").set("skipped", Codec.json(outcome.skipped()));
+        return outcome.rejected() != null
+                ? Codec.rejection(outcome.rejected())
+                : JsonNodeFactory.instance
+                        .objectNode()
+                        .put("verdict", "accepted")
+                        .set("skipped", Codec.json(outcome.skipped()));
     }
 }

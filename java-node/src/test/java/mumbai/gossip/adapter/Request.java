@@ -24,7 +24,9 @@ import mumbai.gossip.wire.Keyring;
 record Request(ObjectNode json) {
     private static final JsonMapper MAPPER = JsonMapper.builder(JsonFactory.builder()
                     .streamReadConstraints(StreamReadConstraints.builder()
-                            .maxStringLength(Integer.MAX_VALUE).maxNumberLength(Integer.MAX_VALUE).build())
+                            .maxStringLength(Integer.MAX_VALUE)
+                            .maxNumberLength(Integer.MAX_VALUE)
+                            .build())
                     .build())
             .enable(DeserializationFeature.FAIL_ON_TRAILING_TOKENS)
             .build();
@@ -130,8 +132,16 @@ record Request(ObjectNode json) {
         String host = text("host");
         String address = (host.indexOf(':') < 0 ? host : "[" + host + "]") + ":" + integer("port");
         try {
-            return new Config(text("nodeId"), address, json.hasNonNull("cluster") ? text("cluster") : "", metadata(), seeds(),
-                    flag("legacy"), keyring(), integer("randomSeed"), parameters());
+            return new Config(
+                    text("nodeId"),
+                    address,
+                    json.hasNonNull("cluster") ? text("cluster") : "",
+                    metadata(),
+                    seeds(),
+                    flag("legacy"),
+                    keyring(),
+                    integer("randomSeed"),
+                    parameters());
         } catch (IllegalArgumentException e) {
             throw AdapterException.badRequest(e.getMessage());
         }

@@ -11,14 +11,15 @@ import mumbai.gossip.wire.Entry;
 
 /** States and events as the adapter protocol shows them. */
 final class ToJson {
-    private ToJson() {
-    }
+    private ToJson() {}
 
     static ObjectNode of(Status status, List<Entry> all) {
         ObjectNode json = JsonNodeFactory.instance.objectNode();
         json.set("self", of(status.self()).put("address", status.self().address()));
         ObjectNode members = json.putObject("members");
-        status.members().forEach(member -> members.set(member.address(), of(member).put("state", member.state().name())));
+        status.members()
+                .forEach(member -> members.set(
+                        member.address(), of(member).put("state", member.state().name())));
         ObjectNode entries = json.putObject("entries");
         all.forEach(entry -> entries.set(entry.key(), entry.json(true)));
         status.counters().forEach(json.putObject("counters")::put);
@@ -26,7 +27,8 @@ final class ToJson {
     }
 
     private static ObjectNode of(MemberStatus member) {
-        ObjectNode json = JsonNodeFactory.instance.objectNode().put("id", member.id()).put("updated", member.updated());
+        ObjectNode json =
+                JsonNodeFactory.instance.objectNode().put("id", member.id()).put("updated", member.updated());
         return json.set("metadata", member.metadata());
     }
 

@@ -36,8 +36,11 @@ class CommandLineTest {
     private final ByteArrayOutputStream err = new ByteArrayOutputStream();
 
     private int run(String input, String... arguments) {
-        return CommandLine.run(List.of(arguments), new ByteArrayInputStream(input.getBytes(StandardCharsets.UTF_8)),
-                new PrintStream(out, true, StandardCharsets.UTF_8), new PrintStream(err, true, StandardCharsets.UTF_8));
+        return CommandLine.run(
+                List.of(arguments),
+                new ByteArrayInputStream(input.getBytes(StandardCharsets.UTF_8)),
+                new PrintStream(out, true, StandardCharsets.UTF_8),
+                new PrintStream(err, true, StandardCharsets.UTF_8));
     }
 
     private List<String> answers() {
@@ -45,12 +48,34 @@ class CommandLineTest {
     }
 
     @ParameterizedTest
-    @ValueSource(strings = {"", "fly", "run", "run --id", "run --id a --port x", "run --id a --port 65536", "run --id a --colour red",
-        "run --id a stray", "run --id b@d", "run --id a --fanout 0", "run --id a --seed nowhere", "run --id a --metadata x",
-        "run --id a --config /nonexistent.toml", "decode me", "run --id a --suspect-timeout-ms 5", "run --id a --log loud",
-        "run --id a --legacy maybe", "run --id a --key-file /nonexistent", "run --id a --plain accept",
-        "run --id a --key-file /dev/null --plain maybe", "decode --legacy me", "run --id a --seed 127.0.0.1:0",
-        "run --id a --seed a:1,b:2", "run --id a --seed http://h:1", "run --id a --seed a:1:2"})
+    @ValueSource(
+            strings = {
+                "",
+                "fly",
+                "run",
+                "run --id",
+                "run --id a --port x",
+                "run --id a --port 65536",
+                "run --id a --colour red",
+                "run --id a stray",
+                "run --id b@d",
+                "run --id a --fanout 0",
+                "run --id a --seed nowhere",
+                "run --id a --metadata x",
+                "run --id a --config /nonexistent.toml",
+                "decode me",
+                "run --id a --suspect-timeout-ms 5",
+                "run --id a --log loud",
+                "run --id a --legacy maybe",
+                "run --id a --key-file /nonexistent",
+                "run --id a --plain accept",
+                "run --id a --key-file /dev/null --plain maybe",
+                "decode --legacy me",
+                "run --id a --seed 127.0.0.1:0",
+                "run --id a --seed a:1,b:2",
+                "run --id a --seed http://h:1",
+                "run --id a --seed a:1:2"
+            })
     void wrongUsageIsOneLineAndStatus2(String line) {
         assertEquals(2, run("", line.isEmpty() ? new String[0] : line.split(" ")));
         String text = err.toString(StandardCharsets.UTF_8);
@@ -60,8 +85,10 @@ class CommandLineTest {
     @Test
     void aTakenPortIsStatus1() throws IOException {
         try (DatagramSocket taken = new DatagramSocket(0, InetAddress.getLoopbackAddress())) {
-            assertEquals(1, run("", "run", "--id", "a", "--log", "OFF", "--port", Integer.toString(taken.getLocalPort())));
-            String expected = "mumbai-gossip: cannot listen on 127.0.0.1:" + taken.getLocalPort() + ": Address already in use";
+            assertEquals(
+                    1, run("", "run", "--id", "a", "--log", "OFF", "--port", Integer.toString(taken.getLocalPort())));
+            String expected =
+                    "mumbai-gossip: cannot listen on 127.0.0.1:" + taken.getLocalPort() + ": Address already in use";
             assertTrue(err.toString(StandardCharsets.UTF_8).startsWith(expected), err.toString(StandardCharsets.UTF_8));
         }
     }
@@ -72,7 +99,9 @@ class CommandLineTest {
         assumeTrue(Files.exists(full));
         Files.createSymbolicLink(folder.resolve("state.json.new"), full);
         assertEquals(1, run("", "run", "--id", "a", "--log", "off", "--state-dir", folder.toString()));
-        assertTrue(err.toString(StandardCharsets.UTF_8).contains("No space left on device"), err.toString(StandardCharsets.UTF_8));
+        assertTrue(
+                err.toString(StandardCharsets.UTF_8).contains("No space left on device"),
+                err.toString(StandardCharsets.UTF_8));
     }
 
     /** Otherwise a supervisor would start the node again for ever. */
@@ -80,21 +109,30 @@ class CommandLineTest {
     void theStateOfALaterVersionIsStatus2(@TempDir Path folder) throws IOException {
         Files.writeString(folder.resolve("state.json"), "{\"version\":2}");
         assertEquals(2, run("", "run", "--id", "a", "--log", "off", "--state-dir", folder.toString()));
-        assertTrue(err.toString(StandardCharsets.UTF_8).contains("start a newer version of the node"), err.toString(StandardCharsets.UTF_8));
+        assertTrue(
+                err.toString(StandardCharsets.UTF_8).contains("start a newer version of the node"),
+                err.toString(StandardCharsets.UTF_8));
     }
 
     @ParameterizedTest
     @ValueSource(strings = {"--host", "--advertise"})
     void aNameWithoutAnAddressIsStatus1(String flag) {
         assertEquals(1, run("", "run", "--id", "a", "--log", "off", flag, "unknown.invalid"));
-        assertEquals("mumbai-gossip: unknown host unknown.invalid", err.toString(StandardCharsets.UTF_8).strip());
+        assertEquals(
+                "mumbai-gossip: unknown host unknown.invalid",
+                err.toString(StandardCharsets.UTF_8).strip());
     }
 
     @Test
     void decodeAnswersEveryLineInOrder() {
         assertEquals(0, run("7b7d\nxyz\r\n\n1f8b", "decode"));
-        assertEquals(List.of("{\"reason\":\"version.unsupported\",\"verdict\":\"rejected\"}", "{\"error\":\"line 2 is not hexadecimal\"}",
-                "{\"reason\":\"size.empty\",\"verdict\":\"rejected\"}", "{\"reason\":\"frame.unknown\",\"verdict\":\"rejected\"}"), answers());
+        assertEquals(
+                List.of(
+                        "{\"reason\":\"version.unsupported\",\"verdict\":\"rejected\"}",
+                        "{\"error\":\"line 2 is not hexadecimal\"}",
+                        "{\"reason\":\"size.empty\",\"verdict\":\"rejected\"}",
+                        "{\"reason\":\"frame.unknown\",\"verdict\":\"rejected\"}"),
+                answers());
     }
 
     @Test
@@ -112,25 +150,34 @@ class CommandLineTest {
     }
 
     @ParameterizedTest
-    @CsvSource({"--suspect-timeout-ms, 5, --suspect-timeout-ms must be greater than --gossip-interval-ms (1000)",
-        "--sync-interval-ms, 5, --sync-interval-ms must be at least --gossip-interval-ms (1000)", "--fanout, 0, --fanout must be at least 1"})
+    @CsvSource({
+        "--suspect-timeout-ms, 5, --suspect-timeout-ms must be greater than --gossip-interval-ms (1000)",
+        "--sync-interval-ms, 5, --sync-interval-ms must be at least --gossip-interval-ms (1000)",
+        "--fanout, 0, --fanout must be at least 1"
+    })
     void anErrorNamesTheFlag(String flag, String value, String fault) {
         assertEquals(2, run("", "run", "--id", "a", "--log", "off", flag, value));
-        assertEquals("mumbai-gossip: " + fault + ", not " + value, err.toString(StandardCharsets.UTF_8).strip());
+        assertEquals(
+                "mumbai-gossip: " + fault + ", not " + value,
+                err.toString(StandardCharsets.UTF_8).strip());
     }
 
     @ParameterizedTest
     @CsvSource({"--seeds, ; did you mean --seed?", "--regist, ; did you mean --register?", "--colour, ''"})
     void aMisspeltFlagIsExplained(String flag, String advice) {
         assertEquals(2, run("", "run", flag, "x"));
-        assertEquals("mumbai-gossip: unknown flag " + flag + advice + "; see --help", err.toString(StandardCharsets.UTF_8).strip());
+        assertEquals(
+                "mumbai-gossip: unknown flag " + flag + advice + "; see --help",
+                err.toString(StandardCharsets.UTF_8).strip());
     }
 
     @Test
     void aFileSaysWhatFlagsSayAndFlagsWin(@TempDir Path folder) throws Exception {
         Path file = folder.resolve("node.toml");
-        Files.writeString(file, "id = 'a'\nfanout = 5\nseed = ['127.0.0.1:9100']\n[metadata]\nzone = '7'\n[set]\nk = 1\nl = 2\n");
-        Options options = Options.parse(List.of("--set", "k=3", "--seed=[::1]:9100", "--config", file.toString()), Map.of());
+        Files.writeString(
+                file, "id = 'a'\nfanout = 5\nseed = ['127.0.0.1:9100']\n[metadata]\nzone = '7'\n[set]\nk = 1\nl = 2\n");
+        Options options =
+                Options.parse(List.of("--set", "k=3", "--seed=[::1]:9100", "--config", file.toString()), Map.of());
         assertEquals(5, options.number("fanout", 3));
         assertEquals(List.of("[::1]:9100"), options.all("seed"));
         assertEquals("7", options.pairs("metadata").get("zone").textValue());
@@ -142,7 +189,12 @@ class CommandLineTest {
     @ValueSource(strings = {"UTF-8", "UTF-16LE", "UTF-16BE"})
     void aFileIsReadAsWindowsSavesIt(String encoding, @TempDir Path folder) throws Exception {
         Path file = Files.write(folder.resolve("node.toml"), "\uFEFFset.k = 'caf\u00e9'\r\n".getBytes(encoding));
-        assertEquals("caf\u00e9", Options.parse(List.of("--config", file.toString()), Map.of()).pairs("set").get("k").textValue());
+        assertEquals(
+                "caf\u00e9",
+                Options.parse(List.of("--config", file.toString()), Map.of())
+                        .pairs("set")
+                        .get("k")
+                        .textValue());
     }
 
     @Test
@@ -158,7 +210,8 @@ class CommandLineTest {
     @Test
     void aFileKeepsKeysAndNumbers(@TempDir Path folder) throws Exception {
         Path file = Files.writeString(folder.resolve("node.toml"), "[set]\n'a=b' = 1766484000000000000\nc = 1234e56");
-        Map<String, JsonNode> pairs = Options.parse(List.of("--config", file.toString()), Map.of()).pairs("set");
+        Map<String, JsonNode> pairs =
+                Options.parse(List.of("--config", file.toString()), Map.of()).pairs("set");
         assertEquals(1766484000000000000L, pairs.get("a=b").longValue());
         assertEquals("1.234e+59", CanonicalJson.text(pairs.get("c")));
     }
@@ -169,10 +222,14 @@ class CommandLineTest {
         MumbaiGossipProtocol node = new MumbaiGossipProtocol("a", "127.0.0.1", 0);
         for (String flag : List.of("--config=" + file, "--set=k={\"id\":1234567890123456789}")) {
             Map<String, JsonNode> pairs = Options.parse(List.of(flag), Map.of()).pairs("set");
-            String fault = assertThrows(IllegalArgumentException.class, () -> pairs.forEach(node::setLocalData), flag).getMessage();
-            assertTrue(fault.contains("1234567890123456789 has more digits than a JSON number keeps; write it as text"), fault);
+            String fault = assertThrows(IllegalArgumentException.class, () -> pairs.forEach(node::setLocalData), flag)
+                    .getMessage();
+            assertTrue(
+                    fault.contains("1234567890123456789 has more digits than a JSON number keeps; write it as text"),
+                    fault);
         }
-        assertThrows(IllegalArgumentException.class, () -> node.setLocalData("k", new BigDecimal("1234567890123456789")));
+        assertThrows(
+                IllegalArgumentException.class, () -> node.setLocalData("k", new BigDecimal("1234567890123456789")));
     }
 
     @Test
@@ -201,18 +258,27 @@ class CommandLineTest {
         Path file = folder.resolve("node.toml");
         Files.writeString(file, line);
         assertEquals(2, run("", "run", "--id", "a", "--config", file.toString()));
-        assertTrue(err.toString(StandardCharsets.UTF_8).startsWith("mumbai-gossip: " + file), err.toString(StandardCharsets.UTF_8));
+        assertTrue(
+                err.toString(StandardCharsets.UTF_8).startsWith("mumbai-gossip: " + file),
+                err.toString(StandardCharsets.UTF_8));
     }
 
     @ParameterizedTest
-    @CsvSource({"fan = 1, `fan` is unknown; see --help", "port = \"1s\", '`port` must be a number, not 1s'",
-        "k = {a = [2026-12-22]}, '`k` needs quotes: JSON has no dates, inf or nan'", "cluster = 1.10, `cluster` must be text in quotes",
-        "http = \"7100\", `http` is unknown; only the Rust node has it", "state-dir = \"a\", `state-dir` is unknown; write `state_dir`"})
+    @CsvSource({
+        "fan = 1, `fan` is unknown; see --help",
+        "port = \"1s\", '`port` must be a number, not 1s'",
+        "k = {a = [2026-12-22]}, '`k` needs quotes: JSON has no dates, inf or nan'",
+        "cluster = 1.10, `cluster` must be text in quotes",
+        "http = \"7100\", `http` is unknown; only the Rust node has it",
+        "state-dir = \"a\", `state-dir` is unknown; write `state_dir`"
+    })
     void aFaultInAFileHasALine(String line, String fault, @TempDir Path folder) throws Exception {
         Path file = folder.resolve("node.toml");
         Files.writeString(file, (line.startsWith("k") ? "[set]" : "fanout = 3") + "\n  " + line);
         assertEquals(2, run("", "run", "--id", "a", "--config", file.toString()));
-        assertEquals("mumbai-gossip: " + file + ": line 2: " + fault, err.toString(StandardCharsets.UTF_8).strip());
+        assertEquals(
+                "mumbai-gossip: " + file + ": line 2: " + fault,
+                err.toString(StandardCharsets.UTF_8).strip());
     }
 
     private void assertAdvises(String advice, String flag, Object value) {
@@ -228,9 +294,14 @@ class CommandLineTest {
         assertAdvises("has a name twice", "--set", "k={\"a\":1,\"a\":2}");
         assertAdvises("must fit into 585 bytes", "--set", "k=" + "x".repeat(590));
         assertAdvises("`seed` must be a list such as", "--config", Files.writeString(file, "seed = 'x:1'"));
-        assertAdvises("in single quotes", "--config", Files.writeString(file, "id = 'a'\nkey_file = \"C:\\Users\\a\"\n"));
-        assertAdvises("save it as UTF-8", "--config", Files.writeString(file, "# caf\u00e9", StandardCharsets.ISO_8859_1));
-        assertAdvises("save it as plain UTF-8", "--key-file", Files.writeString(file, Keyring.generate(), StandardCharsets.UTF_16));
+        assertAdvises(
+                "in single quotes", "--config", Files.writeString(file, "id = 'a'\nkey_file = \"C:\\Users\\a\"\n"));
+        assertAdvises(
+                "save it as UTF-8", "--config", Files.writeString(file, "# caf\u00e9", StandardCharsets.ISO_8859_1));
+        assertAdvises(
+                "save it as plain UTF-8",
+                "--key-file",
+                Files.writeString(file, Keyring.generate(), StandardCharsets.UTF_16));
         Files.write(file, new byte[2 << 20]);
         assertAdvises("more than 1 MB", "--config", file);
         assertAdvises("more than 1 MB", "--key-file", file);
@@ -244,15 +315,23 @@ class CommandLineTest {
     }
 
     @ParameterizedTest
-    @CsvSource({"'', there is no key", "'# comment', there is no key", "'KEY\n1KEY', line 2 has 65 characters", "'KEY\n\nKEY', line 3 has a second key",
-        "gKEY, line 1 has 65 characters"})
+    @CsvSource({
+        "'', there is no key",
+        "'# comment', there is no key",
+        "'KEY\n1KEY', line 2 has 65 characters",
+        "'KEY\n\nKEY', line 3 has a second key",
+        "gKEY, line 1 has 65 characters"
+    })
     void anInvalidKeyFileIsOneLineWithoutTheKey(String text, String fault, @TempDir Path folder) throws IOException {
         String key = Keyring.generate().substring(0, 64);
         Path file = folder.resolve("keys");
         Files.writeString(file, text.replace("\\n", "\n").replace("KEY", key));
         assertEquals(2, run("", "run", "--id", "a", "--log", "off", "--key-file", file.toString()));
         String error = err.toString(StandardCharsets.UTF_8);
-        assertTrue(error.startsWith("mumbai-gossip: " + file + ": " + fault) && error.lines().count() == 1, error);
+        assertTrue(
+                error.startsWith("mumbai-gossip: " + file + ": " + fault)
+                        && error.lines().count() == 1,
+                error);
         assertFalse(error.contains(key.substring(0, 8)), error);
     }
 }

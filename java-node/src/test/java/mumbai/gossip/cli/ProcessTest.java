@@ -34,6 +34,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 class ProcessTest {
     private final List<Process> processes = new ArrayList<>();
     private final MumbaiGossipProtocol here = new MumbaiGossipProtocol("here", "127.0.0.1", 0);
+
     @TempDir
     private Path folder;
 
@@ -56,15 +57,19 @@ class ProcessTest {
     }
 
     private Process run(List<String> jvm, String id, String... flags) throws IOException {
-        List<String> command = new ArrayList<>(List.of(Path.of(System.getProperty("java.home"), "bin", "java").toString()));
+        List<String> command = new ArrayList<>(
+                List.of(Path.of(System.getProperty("java.home"), "bin", "java").toString()));
         command.addAll(jvm);
         command.addAll(List.of("-cp", System.getProperty("java.class.path"), "mumbai.gossip.Main", "run", "--id", id));
         command.addAll(List.of(flags));
-        Process process = new ProcessBuilder(command).redirectError(log().toFile()).start();
+        Process process =
+                new ProcessBuilder(command).redirectError(log().toFile()).start();
         processes.add(process);
         BufferedReader out = process.inputReader();
         String line = out.readLine();
-        assertTrue(line != null && line.startsWith("mumbai-gossip " + id + " listening on 127.0.0.1:"), () -> line + logged());
+        assertTrue(
+                line != null && line.startsWith("mumbai-gossip " + id + " listening on 127.0.0.1:"),
+                () -> line + logged());
         return process;
     }
 
@@ -97,7 +102,8 @@ class ProcessTest {
     /** Whether child processes ignore a signal, as with nohup and in the background of a shell. */
     private static boolean isIgnored(int signal) throws IOException {
         Path status = Path.of("/proc/self/status");
-        String ignored = Files.exists(status) ? Files.readString(status).replaceAll("(?s).*SigIgn:\\s*(\\w+).*", "$1") : "0";
+        String ignored =
+                Files.exists(status) ? Files.readString(status).replaceAll("(?s).*SigIgn:\\s*(\\w+).*", "$1") : "0";
         return (Long.parseUnsignedLong(ignored, 16) >> signal - 1 & 1) != 0;
     }
 
@@ -105,10 +111,15 @@ class ProcessTest {
     @CsvSource({"TERM, 15", "INT, 2", "HUP, 1"})
     void aNodeLeavesOnEachSignal(String signal, int number) throws Exception {
         assumeFalse(isIgnored(number), "the JVM does not change this");
-        Process there = run("there", "--seed", address(), "--register", "service=up", "--metadata", "n=5", "--metadata", "t=x");
+        Process there =
+                run("there", "--seed", address(), "--register", "service=up", "--metadata", "n=5", "--metadata", "t=x");
         await(() -> here.getClusterData("service") != null);
         assertEquals(Map.of("n", 5, "t", "x"), here.getMembers().get("there").metadata);
-        assertEquals(0, new ProcessBuilder("kill", "-" + signal, Long.toString(there.pid())).start().waitFor());
+        assertEquals(
+                0,
+                new ProcessBuilder("kill", "-" + signal, Long.toString(there.pid()))
+                        .start()
+                        .waitFor());
         assertTrue(there.waitFor(10, TimeUnit.SECONDS), "it ends");
         assertEquals(0, there.exitValue());
         // Others take six seconds to notice a crash.
@@ -126,7 +137,14 @@ class ProcessTest {
         }
         // The entries do not fit. The other flags end the collection of garbage soon.
         List<String> small = List.of("-Xmx12m", "-XX:+UseParallelGC", "-XX:GCTimeLimit=10", "-XX:GCHeapFreeLimit=40");
-        Process there = hasStateFile ? run(small, "there", "--seed", address(), "--state-dir", folder.resolve("state").toString())
+        Process there = hasStateFile
+                ? run(
+                        small,
+                        "there",
+                        "--seed",
+                        address(),
+                        "--state-dir",
+                        folder.resolve("state").toString())
                 : run(small, "there", "--seed", address());
         assertEquals(1, there.waitFor(), () -> logged().toString());
         assertTrue(logged().stream().anyMatch(line -> line.contains("OutOfMemoryError")), () -> logged().toString());
@@ -145,7 +163,9 @@ class ProcessTest {
             String[] flags = {"--state-dir", directory.toString(), "--set", "k" + run + "=" + run, "--seed", address()};
             Process there = run("there", flags);
             int count = run + 1;
-            await(() -> here.getAll("k").size() == count && count(stateFile(), "\"x") == entries && count(stateFile(), "\"k") == count);
+            await(() -> here.getAll("k").size() == count
+                    && count(stateFile(), "\"x") == entries
+                    && count(stateFile(), "\"k") == count);
             here.setLocalData("x0", run);
             await(() -> Files.exists(incomplete));
             there.destroyForcibly().waitFor();
@@ -185,12 +205,16 @@ class ProcessTest {
             for (String line : logged()) {
                 JsonNode message = Json.value(line, Json.MAX_DEPTH);
                 assertEquals("there", message.get("node").textValue());
-                assertTrue(Instant.parse(message.get("time").textValue()).isBefore(Instant.now().plusSeconds(1)));
-                messages.add(message.get("level").textValue() + " " + message.get("message").textValue());
+                assertTrue(Instant.parse(message.get("time").textValue())
+                        .isBefore(Instant.now().plusSeconds(1)));
+                messages.add(message.get("level").textValue() + " "
+                        + message.get("message").textValue());
             }
             assertTrue(messages.contains("info member here at " + address() + " is ALIVE"), messages::toString);
             assertTrue(messages.contains("debug entry \"color\" was changed"), messages::toString);
-            assertTrue(messages.stream().anyMatch(line -> line.startsWith("warn the seed " + seed + " does not answer")), messages::toString);
+            assertTrue(
+                    messages.stream().anyMatch(line -> line.startsWith("warn the seed " + seed + " does not answer")),
+                    messages::toString);
         }
     }
 }

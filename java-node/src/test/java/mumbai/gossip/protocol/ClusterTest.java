@@ -59,10 +59,15 @@ class ClusterTest {
         for (int milliseconds : new int[] {500_000, 600_000}) {
             node.events.clear();
             network.run(milliseconds);
-            List<Event> warnings = node.events.stream().filter(Event.NetworkWarning.class::isInstance).toList();
+            List<Event> warnings = node.events.stream()
+                    .filter(Event.NetworkWarning.class::isInstance)
+                    .toList();
             assertEquals(1, warnings.size(), warnings::toString);
             String text = ((Event.NetworkWarning) warnings.get(0)).text();
-            assertTrue(text.matches("the member list is full with 3 members, so n\\d at 10.* was refused: .* --max-members"), text);
+            assertTrue(
+                    text.matches(
+                            "the member list is full with 3 members, so n\\d at 10.* was refused: .* --max-members"),
+                    text);
         }
     }
 
@@ -74,7 +79,9 @@ class ClusterTest {
         nodes.forEach(node -> node.events.clear());
         network.run(MINUTE);
         for (Node node : nodes) {
-            List<Event> warnings = node.events.stream().filter(Event.NetworkWarning.class::isInstance).toList();
+            List<Event> warnings = node.events.stream()
+                    .filter(Event.NetworkWarning.class::isInstance)
+                    .toList();
             assertEquals(1, warnings.size(), warnings::toString);
             assertTrue(((Event.NetworkWarning) warnings.get(0)).text().startsWith("the store is full with 1 entries"));
         }
@@ -117,8 +124,15 @@ class ClusterTest {
         List<Node> nodes = joined(10);
         nodes.get(3).kill();
         List<Node> others = nodes.stream().filter(node -> node != nodes.get(3)).toList();
-        within(7_500, network.until(() -> others.stream().allMatch(node -> node.state(Simulation.address(3)) == State.DEAD), MINUTE));
-        within(62_000, network.until(() -> others.stream().allMatch(node -> node.state(Simulation.address(3)) == null), 2 * MINUTE));
+        within(
+                7_500,
+                network.until(
+                        () -> others.stream().allMatch(node -> node.state(Simulation.address(3)) == State.DEAD),
+                        MINUTE));
+        within(
+                62_000,
+                network.until(
+                        () -> others.stream().allMatch(node -> node.state(Simulation.address(3)) == null), 2 * MINUTE));
     }
 
     @Test
@@ -136,8 +150,8 @@ class ClusterTest {
         nodes.get(3).pause(30_000);
         network.run(30_000);
         within(1_500, network.until(() -> network.notAlive() == 0, MINUTE));
-        assertTrue(nodes.get(3).events.stream().noneMatch(event ->
-                event instanceof Event.MemberChanged changed && changed.to() != State.ALIVE));
+        assertTrue(nodes.get(3).events.stream()
+                .noneMatch(event -> event instanceof Event.MemberChanged changed && changed.to() != State.ALIVE));
     }
 
     @Test
@@ -153,7 +167,8 @@ class ClusterTest {
     @Test
     void halvesOfAClusterFindEachOtherAgainAfterTheyForgotEachOther() {
         List<Node> nodes = joined(10);
-        Set<String> half = new HashSet<>(List.of(Simulation.address(0), Simulation.address(1), Simulation.address(2), Simulation.address(3)));
+        Set<String> half = new HashSet<>(
+                List.of(Simulation.address(0), Simulation.address(1), Simulation.address(2), Simulation.address(3)));
         network.cut = (from, to) -> half.contains(from) != half.contains(to);
         network.run(10 * MINUTE);
         assertNull(nodes.get(0).state(Simulation.address(7)));
@@ -188,8 +203,12 @@ class ClusterTest {
     void twoNodesWithOneIdReportEachOther() {
         List<Node> nodes = joined(5);
         Node duplicate = network.start("n3", Simulation.address(40), Simulation.address(0));
-        within(5_000, network.until(() -> nodes.get(3).events.contains(new Event.IdConflict(Simulation.address(40)))
-                && duplicate.events.contains(new Event.IdConflict(Simulation.address(3))), MINUTE));
+        within(
+                5_000,
+                network.until(
+                        () -> nodes.get(3).events.contains(new Event.IdConflict(Simulation.address(40)))
+                                && duplicate.events.contains(new Event.IdConflict(Simulation.address(3))),
+                        MINUTE));
         assertEquals(0, network.notAlive());
     }
 
@@ -199,7 +218,9 @@ class ClusterTest {
         Node shifted = network.start("shifted", Simulation.address(40), 2 * 24 * 60 * MINUTE, Simulation.address(0));
         within(2_000, network.until(() -> network.notAlive() == 0, MINUTE));
         Event.ClockSkew reported = (Event.ClockSkew) nodes.get(2).events.stream()
-                .filter(Event.ClockSkew.class::isInstance).findFirst().orElseThrow();
+                .filter(Event.ClockSkew.class::isInstance)
+                .findFirst()
+                .orElseThrow();
         assertEquals("shifted", reported.id());
         assertEquals(2 * 24 * 60 * MINUTE, reported.difference(), 100);
         assertTrue(reported(shifted, Event.ClockSkew.class));
@@ -262,7 +283,15 @@ class ClusterTest {
         });
         network.run(1_000);
         network.cut = (from, to) -> false;
-        within(60_000, network.until(() -> nodes.stream().map(node -> node.machine.digest("")).distinct().count() == 1, 2 * MINUTE));
+        within(
+                60_000,
+                network.until(
+                        () -> nodes.stream()
+                                        .map(node -> node.machine.digest(""))
+                                        .distinct()
+                                        .count()
+                                == 1,
+                        2 * MINUTE));
         assertEquals(200, nodes.get(0).machine.allEntries().size());
     }
 
@@ -274,7 +303,10 @@ class ClusterTest {
         nodes.get(3).kill();
         within(7_500, network.until(() -> nodes.get(0).read("service") == null, MINUTE));
         Node restarted = network.start("n3", Simulation.address(41), Simulation.address(0));
-        within(3_000, network.until(() -> restarted.machine.allEntries().stream().anyMatch(entry -> entry.deleted()), MINUTE));
+        within(
+                3_000,
+                network.until(
+                        () -> restarted.machine.allEntries().stream().anyMatch(entry -> entry.deleted()), MINUTE));
         restarted.register("service", 2);
         within(100, network.until(() -> Integer.valueOf(2).equals(nodes.get(0).read("service")), MINUTE));
     }

@@ -28,12 +28,18 @@ class ForgeryTest {
     private final Simulation network = new Simulation();
 
     enum Forgery {
-        HEARTBEATS, IDENTITY, LEAVE, MOVED, PONG, INVENTED
+        HEARTBEATS,
+        IDENTITY,
+        LEAVE,
+        MOVED,
+        PONG,
+        INVENTED
     }
 
     private void forge(Forgery kind, Node to) {
         String victim = Simulation.address(network.random.nextInt(NODES));
-        String invented = "198.51.100." + (1 + network.random.nextInt(250)) + ":" + (1 + network.random.nextInt(60_000));
+        String invented =
+                "198.51.100." + (1 + network.random.nextInt(250)) + ":" + (1 + network.random.nextInt(60_000));
         String id = "n" + network.random.nextInt(NODES);
         long updated = new long[] {0, WALL, WALL + 1, 1L << 52}[network.random.nextInt(4)];
         Map<String, Long> heartbeats = new TreeMap<>();
@@ -41,12 +47,20 @@ class ForgeryTest {
             heartbeats.put(Simulation.address(i), network.random.nextBoolean() ? 1 : 1L << 40);
         }
         switch (kind) {
-            case HEARTBEATS -> send(to, ATTACKER, ATTACKER, id, updated, Type.GOSSIP, Body.gossip(null, heartbeats, List.of()));
+            case HEARTBEATS ->
+                send(to, ATTACKER, ATTACKER, id, updated, Type.GOSSIP, Body.gossip(null, heartbeats, List.of()));
             case IDENTITY -> send(to, victim, victim, id, updated, Type.GOSSIP, Body.gossip(null, Map.of(), List.of()));
             case LEAVE -> send(to, victim, victim, id, updated, Type.MEMBERSHIP, Body.EMPTY);
             case MOVED -> send(to, ATTACKER, invented, id, updated, Type.PING, Body.ping("x"));
-            case PONG -> send(to, victim, victim, id, updated, Type.PONG,
-                    Body.pong("guess", JsonNodeFactory.instance.objectNode(), heartbeats, List.of()));
+            case PONG ->
+                send(
+                        to,
+                        victim,
+                        victim,
+                        id,
+                        updated,
+                        Type.PONG,
+                        Body.pong("guess", JsonNodeFactory.instance.objectNode(), heartbeats, List.of()));
             default -> send(to, ATTACKER, invented, "x", updated, Type.PING, Body.ping("x"));
         }
     }
@@ -68,8 +82,14 @@ class ForgeryTest {
         for (int second = 0; second < 10; second++) {
             network.run(1_000);
             assertEquals(0, network.dead(), "after " + second + " s");
-            nodes.get(0).machine.status().members().forEach(member ->
-                    assertEquals(member.address(), Simulation.address(Integer.parseInt(member.id().substring(1))), "took a false identity"));
+            nodes.get(0)
+                    .machine
+                    .status()
+                    .members()
+                    .forEach(member -> assertEquals(
+                            member.address(),
+                            Simulation.address(Integer.parseInt(member.id().substring(1))),
+                            "took a false identity"));
         }
         long healed = network.until(() -> network.notAlive() == 0, 60_000);
         assertTrue(healed >= 0 && healed <= 8_000, () -> "all ALIVE again after " + healed + " ms");
@@ -98,7 +118,9 @@ class ForgeryTest {
         };
         for (int i = 0; i < datagrams; i++) {
             String address = "198.51.100.7:" + (i + 1);
-            network.at(network.now() + i * 5L, () -> send(nodes.get(0), ATTACKER, address, "x", 1, Type.PING, Body.ping("x")));
+            network.at(
+                    network.now() + i * 5L,
+                    () -> send(nodes.get(0), ATTACKER, address, "x", 1, Type.PING, Body.ping("x")));
         }
         network.run(5_000);
         assertTrue(probes[0] >= 1 && probes[0] <= mostProbes, () -> probes[0] + " probes");

@@ -57,15 +57,23 @@ class SealedClusterTest {
         nodes.get(1).write("k", 1);
         replaceKeys(NEW + OLD);
         assertTrue(nodes.stream().allMatch(node -> count(node, "seal.other-key") > 0));
-        List<Long> counted = nodes.stream().map(node -> count(node, "seal.other-key")).toList();
+        List<Long> counted =
+                nodes.stream().map(node -> count(node, "seal.other-key")).toList();
         network.run(MINUTE);
-        assertEquals(counted, nodes.stream().map(node -> count(node, "seal.other-key")).toList(), "counts when all use the new key");
+        assertEquals(
+                counted,
+                nodes.stream().map(node -> count(node, "seal.other-key")).toList(),
+                "counts when all use the new key");
         replaceKeys(NEW);
         network.run(MINUTE);
         for (Node node : nodes) {
             assertEquals(1, node.read("k"));
-            assertTrue(node.events.stream().noneMatch(Event.MemberChanged.class::isInstance), () -> "reports " + node.events);
-            assertEquals(List.of("seal.other-key"), List.copyOf(node.machine.status().counters().keySet()));
+            assertTrue(
+                    node.events.stream().noneMatch(Event.MemberChanged.class::isInstance),
+                    () -> "reports " + node.events);
+            assertEquals(
+                    List.of("seal.other-key"),
+                    List.copyOf(node.machine.status().counters().keySet()));
         }
     }
 
@@ -86,8 +94,11 @@ class SealedClusterTest {
         }
         network.run(MINUTE);
         for (Node node : nodes) {
-            assertTrue(node.machine.status().counters().keySet().stream().noneMatch(reason -> reason.startsWith("seal.")));
-            assertEquals(List.of(OLD.substring(67, 75)), List.copyOf(node.machine.status().acceptedByKey().keySet()));
+            assertTrue(
+                    node.machine.status().counters().keySet().stream().noneMatch(reason -> reason.startsWith("seal.")));
+            assertEquals(
+                    List.of(OLD.substring(67, 75)),
+                    List.copyOf(node.machine.status().acceptedByKey().keySet()));
         }
     }
 
@@ -98,7 +109,10 @@ class SealedClusterTest {
         List<Effects.Outbound> sent = new ArrayList<>();
         network.observer = sent::add;
         network.run(10_000);
-        List<byte[]> old = sent.stream().filter(it -> it.to().equals(node.address)).map(Effects.Outbound::datagram).toList();
+        List<byte[]> old = sent.stream()
+                .filter(it -> it.to().equals(node.address))
+                .map(Effects.Outbound::datagram)
+                .toList();
         node.write("k", 1);
         network.run(200);
         int answered = 0;

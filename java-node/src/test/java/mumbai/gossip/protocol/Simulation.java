@@ -32,19 +32,20 @@ final class Simulation {
     final SplittableRandom random = new SplittableRandom(1);
     /** Makes the keys of the next node; null for a node without keys. */
     Supplier<Keyring> keyring = () -> null;
+
     double loss;
     /** Whether a datagram from one address to another gets lost. */
     BiPredicate<String, String> cut = (from, to) -> false;
     /** Gets each datagram when a node sends it. */
-    Consumer<Effects.Outbound> observer = outbound -> { };
+    Consumer<Effects.Outbound> observer = outbound -> {};
+
     long bytes;
     private final PriorityQueue<Action> actions =
             new PriorityQueue<>(Comparator.comparingLong(Action::at).thenComparingLong(Action::number));
     private long now;
     private long number;
 
-    private record Action(long at, long number, Runnable run) {
-    }
+    private record Action(long at, long number, Runnable run) {}
 
     /** A machine with its clock. */
     final class Node {
@@ -60,8 +61,20 @@ final class Simulation {
         private Node(String id, String address, long clock, Snapshot earlier, String... seeds) {
             this.address = address;
             this.clock = clock;
-            this.machine = new Machine(new Config(id, address, "", JsonNodeFactory.instance.objectNode(), seeds == null ? null : List.of(seeds),
-                    false, keyring.get(), random.nextLong(), parameters), time(), earlier, Map.of());
+            this.machine = new Machine(
+                    new Config(
+                            id,
+                            address,
+                            "",
+                            JsonNodeFactory.instance.objectNode(),
+                            seeds == null ? null : List.of(seeds),
+                            false,
+                            keyring.get(),
+                            random.nextLong(),
+                            parameters),
+                    time(),
+                    earlier,
+                    Map.of());
             finish();
         }
 
@@ -159,8 +172,11 @@ final class Simulation {
 
         /** The state of the member at an address, or null. */
         State state(String other) {
-            return machine.status().members().stream().filter(member -> member.address().equals(other))
-                    .map(MemberStatus::state).findFirst().orElse(null);
+            return machine.status().members().stream()
+                    .filter(member -> member.address().equals(other))
+                    .map(MemberStatus::state)
+                    .findFirst()
+                    .orElse(null);
         }
     }
 
@@ -233,7 +249,9 @@ final class Simulation {
     }
 
     private int count(boolean onlyDead) {
-        List<Node> running = nodes.values().stream().filter(node -> node.up && node.pausedUntil <= now).toList();
+        List<Node> running = nodes.values().stream()
+                .filter(node -> node.up && node.pausedUntil <= now)
+                .toList();
         int wrong = 0;
         for (Node node : running) {
             Map<String, State> states = new LinkedHashMap<>();

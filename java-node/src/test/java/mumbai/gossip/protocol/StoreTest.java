@@ -14,9 +14,17 @@ import org.junit.jupiter.api.Test;
 class StoreTest {
     @Test
     void aStoreOfAnEarlierRunShrinksToALowerLimit() throws RefusedException {
-        Config config = new Config("a", "127.0.0.1:9100", "", JsonNodeFactory.instance.objectNode(), List.of(), false, null, 1,
+        Config config = new Config(
+                "a",
+                "127.0.0.1:9100",
+                "",
+                JsonNodeFactory.instance.objectNode(),
+                List.of(),
+                false,
+                null,
+                1,
                 Map.of(Parameter.MAX_ENTRIES, 2L));
-        Store store = new Store(config, new Counters(), new VisibleEntries("a", event -> { }, Map.of()));
+        Store store = new Store(config, new Counters(), new VisibleEntries("a", event -> {}, Map.of()));
         for (int n = 0; n < 12; n++) {
             store.restore(entry("key-" + n));
         }

@@ -26,6 +26,7 @@ class KeyFileTest {
 
     @TempDir
     private Path folder;
+
     private Path path;
     private KeyFile file;
 
@@ -42,7 +43,9 @@ class KeyFileTest {
 
     private void assertKeysAfterCheck(String... lines) {
         file.check();
-        assertEquals(List.of(lines).stream().map(KeyFileTest::id).toList(), file.keyring().ids());
+        assertEquals(
+                List.of(lines).stream().map(KeyFileTest::id).toList(),
+                file.keyring().ids());
     }
 
     @Test
@@ -89,7 +92,9 @@ class KeyFileTest {
     void aPipeIsRefusedByName() throws Exception {
         Path pipe = folder.resolve("pipe");
         assumeTrue(Files.isExecutable(Path.of("/usr/bin/mkfifo")));
-        assertEquals(0, new ProcessBuilder("/usr/bin/mkfifo", pipe.toString()).start().waitFor());
+        assertEquals(
+                0,
+                new ProcessBuilder("/usr/bin/mkfifo", pipe.toString()).start().waitFor());
         Exception error = assertThrows(IllegalArgumentException.class, () -> new KeyFile(pipe, Plain.REFUSE));
         assertTrue(error.getMessage().startsWith(pipe + " is not a regular file"));
     }

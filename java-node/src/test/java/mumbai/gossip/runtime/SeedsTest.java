@@ -66,7 +66,9 @@ class SeedsTest {
         for (String local : List.of("::", "fd00::2")) {
             Seeds both = new Seeds(InetAddress.getByName(local), this::lookUp);
             both.add(InetSocketAddress.createUnresolved("gossip.example", 9100));
-            assertEquals(local.equals("::") ? List.of("10.0.0.1:9100", "[fd00::1]:9100") : List.of("[fd00::1]:9100"), resolve(both));
+            assertEquals(
+                    local.equals("::") ? List.of("10.0.0.1:9100", "[fd00::1]:9100") : List.of("[fd00::1]:9100"),
+                    resolve(both));
         }
     }
 

@@ -32,6 +32,7 @@ class StateFileTest {
 
     @TempDir
     private Path folder;
+
     private Path path;
     private Snapshot snapshot;
     private StateFile open;
@@ -39,8 +40,12 @@ class StateFileTest {
     @BeforeEach
     void makeSnapshot() throws Exception {
         path = folder.resolve("new/state.json");
-        snapshot = new Snapshot(5, List.of("127.0.0.1:9100", "[::1]:9101"), List.of(
-                Entry.of("é", new TextNode("ü"), 6, "a", false, false), Entry.of("gone", NullNode.instance, 7, "b", true, false)));
+        snapshot = new Snapshot(
+                5,
+                List.of("127.0.0.1:9100", "[::1]:9101"),
+                List.of(
+                        Entry.of("é", new TextNode("ü"), 6, "a", false, false),
+                        Entry.of("gone", NullNode.instance, 7, "b", true, false)));
     }
 
     /** A file as after a restart: the last one is closed. */
@@ -60,7 +65,8 @@ class StateFileTest {
     @Test
     void twoNodesCannotUseOneDirectory() throws IOException {
         file("c");
-        String error = assertThrows(IOException.class, () -> new StateFile(path.getParent(), "c")).getMessage();
+        String error = assertThrows(IOException.class, () -> new StateFile(path.getParent(), "c"))
+                .getMessage();
         assertEquals("another node uses the state directory " + path.getParent() + "; name another one", error);
         Path locks = Path.of("/proc/locks");
         if (Files.exists(locks)) {
@@ -77,7 +83,9 @@ class StateFileTest {
             file("c").checkAge(snapshot, day);
             file("c").checkAge(snapshot, day);
             assertFalse(log.contains("away"));
-            assertTrue(path.resolveSibling("lock").toFile().setLastModified(System.currentTimeMillis() - TimeUnit.HOURS.toMillis(49)));
+            assertTrue(path.resolveSibling("lock")
+                    .toFile()
+                    .setLastModified(System.currentTimeMillis() - TimeUnit.HOURS.toMillis(49)));
             file("c").checkAge(snapshot, day);
             assertTrue(log.contains("this node was away for 49 hours"));
         }
@@ -106,7 +114,8 @@ class StateFileTest {
         file.write(snapshot);
         // A directory in its place, so that the new file cannot be written.
         Files.createDirectory(path.resolveSibling("state.json.new"));
-        String error = assertThrows(IOException.class, () -> file.write(new Snapshot(6, List.of(), List.of()))).getMessage();
+        String error = assertThrows(IOException.class, () -> file.write(new Snapshot(6, List.of(), List.of())))
+                .getMessage();
         assertTrue(error.startsWith("cannot write " + path), error);
         assertEquals(snapshot, file.read());
     }
@@ -114,7 +123,12 @@ class StateFileTest {
     @Test
     void anInvalidFileIsRenamed() throws Exception {
         file("c").write(snapshot);
-        List<String> invalid = new ArrayList<>(List.of("", "[]", "{\"version\":1}", TEXT.substring(0, TEXT.length() - 3), TEXT.replace("\"version\"", "\"v\"")));
+        List<String> invalid = new ArrayList<>(List.of(
+                "",
+                "[]",
+                "{\"version\":1}",
+                TEXT.substring(0, TEXT.length() - 3),
+                TEXT.replace("\"version\"", "\"v\"")));
         for (String version : List.of("0", "-2", "2.5", "\"2\"", "true", "null")) {
             invalid.add(TEXT.replace("\"version\":1", "\"version\":" + version));
         }
@@ -132,10 +146,16 @@ class StateFileTest {
     @Test
     void theFileOfALaterVersionStays() throws Exception {
         file("c").write(snapshot);
-        for (String text : List.of("{\"version\":2}", "{\"entries\":[{\"a\":1,\"a\":2}],\"version\":2}\n", TEXT.replace("\"version\":1", "\"version\":2"))) {
+        for (String text : List.of(
+                "{\"version\":2}",
+                "{\"entries\":[{\"a\":1,\"a\":2}],\"version\":2}\n",
+                TEXT.replace("\"version\":1", "\"version\":2"))) {
             Files.writeString(path, text);
-            String error = assertThrows(IllegalArgumentException.class, file("c")::read).getMessage();
-            assertEquals(path + " has version 2 of the format, and this node reads 1; start a newer version of the node, or name another directory",
+            String error = assertThrows(IllegalArgumentException.class, file("c")::read)
+                    .getMessage();
+            assertEquals(
+                    path
+                            + " has version 2 of the format, and this node reads 1; start a newer version of the node, or name another directory",
                     error);
             assertEquals(text, Files.readString(path));
             assertTrue(Files.notExists(path.resolveSibling("state.json.invalid")));
@@ -148,20 +168,35 @@ class StateFileTest {
 
     /** A file with these entries and members. */
     private static String text(String entries, String members) {
-        return "{\"cluster\":\"c\",\"entries\":{" + entries + "},\"members\":[" + members + "],\"updated\":5,\"version\":1}\n";
+        return "{\"cluster\":\"c\",\"entries\":{" + entries + "},\"members\":[" + members
+                + "],\"updated\":5,\"version\":1}\n";
     }
 
     @Test
     void anInvalidEntryCostsNoOther() throws Exception {
         file("c").write(snapshot);
-        for (String invalid : List.of("\"k\":5", "\"k\":{}", "\"k\":[{\"sourceNode\":\"a\"}]",
-                "\"k\":{\"sourceNode\":\"a b\",\"timestamp\":6,\"value\":1}", "\"k\":{\"sourceNode\":\"a\",\"timestamp\":-6,\"value\":1}",
-                entry("k", "[{\"x\":1,\"x\":2},[3]]"), entry("k", "\"\\ud800\""), entry("k", "1e999"),
-                entry("", "1"), entry("k", "[".repeat(29) + "]".repeat(29)), entry("first", "2"))) {
-            String text = text(entry("first", "1") + " , " + invalid + " , " + entry("last", "[\"}\"]"), "\"127.0.0.1:9100\"");
+        for (String invalid : List.of(
+                "\"k\":5",
+                "\"k\":{}",
+                "\"k\":[{\"sourceNode\":\"a\"}]",
+                "\"k\":{\"sourceNode\":\"a b\",\"timestamp\":6,\"value\":1}",
+                "\"k\":{\"sourceNode\":\"a\",\"timestamp\":-6,\"value\":1}",
+                entry("k", "[{\"x\":1,\"x\":2},[3]]"),
+                entry("k", "\"\\ud800\""),
+                entry("k", "1e999"),
+                entry("", "1"),
+                entry("k", "[".repeat(29) + "]".repeat(29)),
+                entry("first", "2"))) {
+            String text = text(
+                    entry("first", "1") + " , " + invalid + " , " + entry("last", "[\"}\"]"), "\"127.0.0.1:9100\"");
             Files.writeString(path, text);
             Snapshot found = file("c").read();
-            assertEquals(List.of("first=1", "last=[\"}\"]"), found.entries().stream().map(it -> it.key() + "=" + it.valueText()).toList(), invalid);
+            assertEquals(
+                    List.of("first=1", "last=[\"}\"]"),
+                    found.entries().stream()
+                            .map(it -> it.key() + "=" + it.valueText())
+                            .toList(),
+                    invalid);
             assertEquals(List.of("127.0.0.1:9100"), found.members());
             assertEquals(text, Files.readString(path.resolveSibling("state.json.invalid")));
         }
@@ -190,7 +225,8 @@ class StateFileTest {
         Files.writeString(path, text(String.join(",", entries), ""));
         try (RecordedLog log = new RecordedLog(StateFile.class)) {
             assertEquals(4_999, file("c").read().entries().size());
-            assertTrue(log.contains(path + " has invalid entries or members: the node skips 1, the first is \"k2500\" (entry.shape), and "
+            assertTrue(log.contains(path
+                    + " has invalid entries or members: the node skips 1, the first is \"k2500\" (entry.shape), and "
                     + path + ".invalid is a copy of the file"));
         }
     }
@@ -198,10 +234,12 @@ class StateFileTest {
     @Test
     void errorsSayWhatToDo() throws Exception {
         file("c").write(snapshot);
-        String other = assertThrows(IllegalArgumentException.class, file("d")::read).getMessage();
+        String other =
+                assertThrows(IllegalArgumentException.class, file("d")::read).getMessage();
         assertEquals(path + " belongs to the cluster 'c'; name another directory", other);
         Path taken = Files.createFile(folder.resolve("file"));
-        String error = assertThrows(IllegalArgumentException.class, () -> new StateFile(taken, "c")).getMessage();
+        String error = assertThrows(IllegalArgumentException.class, () -> new StateFile(taken, "c"))
+                .getMessage();
         assertEquals(taken + " is not a directory; name one that this node can write", error);
     }
 }

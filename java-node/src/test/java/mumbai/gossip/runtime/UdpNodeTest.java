@@ -45,18 +45,34 @@ class UdpNodeTest {
     }
 
     private static UdpNode start(int wanted, Consumer<Event> events, Seeds seeds) throws IOException {
-        return new UdpNode(new InetSocketAddress(LOOPBACK, wanted), (port, now) -> new Machine(config(port, seeds), now), seeds, null, null,
+        return new UdpNode(
+                new InetSocketAddress(LOOPBACK, wanted),
+                (port, now) -> new Machine(config(port, seeds), now),
+                seeds,
+                null,
+                null,
                 events::accept);
     }
 
     private static Config config(int port, Seeds seeds) {
-        return new Config("a", "127.0.0.1:" + port, "", JsonNodeFactory.instance.objectNode(), seeds.isEmpty() ? List.of() : null, false,
-                null, 1, Map.of());
+        return new Config(
+                "a",
+                "127.0.0.1:" + port,
+                "",
+                JsonNodeFactory.instance.objectNode(),
+                seeds.isEmpty() ? List.of() : null,
+                false,
+                null,
+                1,
+                Map.of());
     }
 
     private static Thread threadOf(UdpNode node) {
         return Thread.getAllStackTraces().keySet().stream()
-                .filter(thread -> thread.getName().equals("mumbai-gossip-" + node.localAddress().getPort())).findFirst().orElseThrow();
+                .filter(thread -> thread.getName()
+                        .equals("mumbai-gossip-" + node.localAddress().getPort()))
+                .findFirst()
+                .orElseThrow();
     }
 
     @Test
@@ -76,7 +92,7 @@ class UdpNodeTest {
         thread.join();
         assertEquals(false, node.isRunning());
         node.stop(true);
-        start(node.localAddress().getPort(), event -> { }).stop(false);
+        start(node.localAddress().getPort(), event -> {}).stop(false);
     }
 
     private static void write(UdpNode node, String key) throws RefusedException {
@@ -91,8 +107,13 @@ class UdpNodeTest {
         Seeds none = new Seeds(LOOPBACK, host -> null);
         FailingValue value = new FailingValue();
         Snapshot earlier = new Snapshot(1, List.of(), List.of(Entry.of("earlier", value, 1, "a", false, false)));
-        UdpNode node = new UdpNode(new InetSocketAddress(LOOPBACK, 0), (port, now) -> new Machine(config(port, none), now, earlier, Map.of()),
-                none, null, new StateFile(folder, ""), event -> { });
+        UdpNode node = new UdpNode(
+                new InetSocketAddress(LOOPBACK, 0),
+                (port, now) -> new Machine(config(port, none), now, earlier, Map.of()),
+                none,
+                null,
+                new StateFile(folder, ""),
+                event -> {});
         value.failNext(2);
         write(node, "next");
         while (!Files.readString(folder.resolve("state.json")).contains("next")) {
@@ -101,13 +122,15 @@ class UdpNodeTest {
         write(node, "last");
         node.stop(false);
         try (StateFile free = new StateFile(folder, "")) {
-            assertEquals(Set.of("earlier", "next", "last"), free.read().entries().stream().map(Entry::key).collect(Collectors.toSet()));
+            assertEquals(
+                    Set.of("earlier", "next", "last"),
+                    free.read().entries().stream().map(Entry::key).collect(Collectors.toSet()));
         }
     }
 
     @Test
     void seedsAreLookedUpAfterAnErrorOfTheJvm() throws Exception {
-        UdpNode first = start(0, event -> { });
+        UdpNode first = start(0, event -> {});
         CountDownLatch errors = new CountDownLatch(1);
         Seeds seeds = new Seeds(LOOPBACK, host -> {
             if (errors.getCount() > 0) {
@@ -116,8 +139,9 @@ class UdpNodeTest {
             }
             return new InetAddress[] {LOOPBACK};
         });
-        seeds.add(InetSocketAddress.createUnresolved("a.example", first.localAddress().getPort()));
-        UdpNode second = start(0, event -> { }, seeds);
+        seeds.add(InetSocketAddress.createUnresolved(
+                "a.example", first.localAddress().getPort()));
+        UdpNode second = start(0, event -> {}, seeds);
         errors.await();
         second.resolveSeeds();
         while (second.status().members().isEmpty()) {
@@ -129,7 +153,7 @@ class UdpNodeTest {
 
     @Test
     void anInterruptDoesNotHarmTheNode() throws Exception {
-        UdpNode node = start(0, event -> { });
+        UdpNode node = start(0, event -> {});
         try (DatagramSocket socket = new DatagramSocket()) {
             threadOf(node).interrupt();
             while (node.status().counters().isEmpty()) {
@@ -142,7 +166,7 @@ class UdpNodeTest {
 
     @Test
     void aNodeJoinsWhenTheNameOfItsSeedGetsAnAddress() throws Exception {
-        UdpNode first = start(0, event -> { });
+        UdpNode first = start(0, event -> {});
         AtomicBoolean isKnown = new AtomicBoolean();
         Seeds seeds = new Seeds(LOOPBACK, host -> {
             if (!isKnown.getAndSet(true)) {
@@ -150,8 +174,9 @@ class UdpNodeTest {
             }
             return new InetAddress[] {LOOPBACK};
         });
-        seeds.add(InetSocketAddress.createUnresolved("late.example", first.localAddress().getPort()));
-        UdpNode second = start(0, event -> { }, seeds);
+        seeds.add(InetSocketAddress.createUnresolved(
+                "late.example", first.localAddress().getPort()));
+        UdpNode second = start(0, event -> {}, seeds);
         assertFalse(second.status().isSynchronized());
         while (second.status().members().isEmpty()) {
             Thread.sleep(5);
@@ -162,7 +187,7 @@ class UdpNodeTest {
 
     @Test
     void aSlowNameServiceHoldsUpNeitherTheStartNorOtherSeeds() throws Exception {
-        UdpNode first = start(0, event -> { });
+        UdpNode first = start(0, event -> {});
         CountDownLatch answer = new CountDownLatch(1);
         Seeds seeds = new Seeds(LOOPBACK, host -> {
             if (host.endsWith(".example")) {
@@ -171,9 +196,10 @@ class UdpNodeTest {
             return new InetAddress[] {LOOPBACK};
         });
         for (String host : List.of("a.example", "b.example", "c.example", "d.example", "e.example", "127.0.0.1")) {
-            seeds.add(InetSocketAddress.createUnresolved(host, first.localAddress().getPort()));
+            seeds.add(InetSocketAddress.createUnresolved(
+                    host, first.localAddress().getPort()));
         }
-        UdpNode second = start(0, event -> { }, seeds);
+        UdpNode second = start(0, event -> {}, seeds);
         while (second.status().members().isEmpty()) {
             Thread.sleep(5);
         }
@@ -184,7 +210,7 @@ class UdpNodeTest {
 
     @Test
     void readersDoNotWaitForTheProtocol() throws Exception {
-        UdpNode node = start(0, event -> { });
+        UdpNode node = start(0, event -> {});
         CountDownLatch isBusy = new CountDownLatch(1);
         CountDownLatch hasRead = new CountDownLatch(1);
         CompletableFuture<Boolean> call = CompletableFuture.supplyAsync(() -> node.call((machine, now) -> {

@@ -11,9 +11,25 @@ import org.junit.jupiter.params.provider.CsvSource;
 
 class CanonicalJsonTest {
     @ParameterizedTest
-    @CsvSource({"0,0", "-0.0,0", "1e21,1e+21", "1e20,100000000000000000000", "123456789012345678901,123456789012345680000",
-        "1e-6,0.000001", "1e-7,1e-7", "5e-324,5e-324", "9.9e-324,1e-323", "1.7976931348623157e308,1.7976931348623157e+308",
-        "0.1,0.1", "-1.5,-1.5", "9007199254740993,9007199254740992", "4.35,4.35", "2e-323,2e-323", "1.0,1", "12.5e3,12500"})
+    @CsvSource({
+        "0,0",
+        "-0.0,0",
+        "1e21,1e+21",
+        "1e20,100000000000000000000",
+        "123456789012345678901,123456789012345680000",
+        "1e-6,0.000001",
+        "1e-7,1e-7",
+        "5e-324,5e-324",
+        "9.9e-324,1e-323",
+        "1.7976931348623157e308,1.7976931348623157e+308",
+        "0.1,0.1",
+        "-1.5,-1.5",
+        "9007199254740993,9007199254740992",
+        "4.35,4.35",
+        "2e-323,2e-323",
+        "1.0,1",
+        "12.5e3,12500"
+    })
     void numbersAreWrittenAsEcmaScriptPrintsThem(String written, String canonical) throws RefusedException {
         assertEquals(canonical, CanonicalJson.text(Json.value(written, 1)));
     }
@@ -32,13 +48,16 @@ class CanonicalJsonTest {
 
     @Test
     void logsHaveNoCharactersThatControlATerminal() {
-        assertEquals("\"a\\u2028\\u202e\\u009b\\u001b$1é\"", CanonicalJson.printable(new TextNode("a\u2028\u202E\u009B\u001B$1é")));
+        assertEquals(
+                "\"a\\u2028\\u202e\\u009b\\u001b$1é\"",
+                CanonicalJson.printable(new TextNode("a\u2028\u202E\u009B\u001B$1é")));
     }
 
     @Test
     void membersAreSortedByUtf16CodeUnitsAndStringsEscapedAsLittleAsPossible() throws RefusedException {
         String text = "{\"\\uFFFD\":1,\"\\uD83D\\uDE00\":2,\"a\":\"\\u007f\\u2028\\/\\\"\\\\\\u001F\\t\"}";
-        assertEquals("{\"a\":\"\u007f\u2028/\\\"\\\\\\u001f\\t\",\"\uD83D\uDE00\":2,\"\uFFFD\":1}",
+        assertEquals(
+                "{\"a\":\"\u007f\u2028/\\\"\\\\\\u001f\\t\",\"\uD83D\uDE00\":2,\"\uFFFD\":1}",
                 CanonicalJson.text(Json.value(text, 1)));
     }
 }

@@ -22,7 +22,8 @@ class CodecTest {
             entries.add(Entry.of("é" + i, TextNode.valueOf("value \uD83D\uDE00" + i), TIME, "p1", false, false));
         }
         Body body = Body.gossip("q", Map.of("127.0.0.1:9001", 3L, "[2001:db8::1]:9001", 4L), entries);
-        return Codec.encode(new Message(null, "", Type.GOSSIP, "p1", "127.0.0.1:9001", TIME, TIME, body), threshold, 1_400);
+        return Codec.encode(
+                new Message(null, "", Type.GOSSIP, "p1", "127.0.0.1:9001", TIME, TIME, body), threshold, 1_400);
     }
 
     @Test
@@ -38,7 +39,9 @@ class CodecTest {
             }
             ObjectNode answer = codec.answer(damaged);
             rejected += answer.has("reason") ? 1 : 0;
-            assertEquals(answer.has("reason") ? "rejected" : "accepted", answer.get("verdict").textValue());
+            assertEquals(
+                    answer.has("reason") ? "rejected" : "accepted",
+                    answer.get("verdict").textValue());
         }
         assertTrue(rejected > 1_000 && rejected < 20_000, "rejected " + rejected);
     }
