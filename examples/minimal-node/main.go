@@ -39,6 +39,10 @@ func run(ctx context.Context, c *Config, log func(string, ...any)) error {
 	defer conn.Close()
 	conn.SetReadBuffer(1 << 20)
 	c.address = addressText(conn.LocalAddr().(*net.UDPAddr)) // with the port that port 0 became
+	listening := c.address
+	if c.advertise != "" {
+		c.address = c.advertise
+	}
 
 	var seed [32]byte
 	crypto.Read(seed[:])
@@ -61,7 +65,7 @@ func run(ctx context.Context, c *Config, log func(string, ...any)) error {
 			}
 		}
 	}
-	log("%s listens on %s", c.id, c.address)
+	log("%s listens on %s", c.id, listening)
 
 	defer context.AfterFunc(ctx, func() { conn.SetReadDeadline(started) })()
 	buffer := make([]byte, 65_535)
@@ -95,6 +99,7 @@ func run(ctx context.Context, c *Config, log func(string, ...any)) error {
 // A Config holds the command line. Times are in milliseconds.
 type Config struct {
 	id, address, cluster string
+	advertise            string // the address that peers use, if it differs from the listen address
 	seeds                []string
 	metadata             map[string]any
 	set, register        map[string]any // entries to write at the start
@@ -114,6 +119,13 @@ func parseFlags(arguments []string) (*Config, error) {
 		seed, err := net.ResolveUDPAddr("udp", text)
 		if err == nil {
 			c.seeds = append(c.seeds, addressText(seed))
+		}
+		return err
+	})
+	flags.Func("advertise", "`HOST:PORT` at which peers reach the node, if not --host and --port", func(text string) error {
+		address, err := net.ResolveUDPAddr("udp", text)
+		if err == nil {
+			c.advertise = addressText(address)
 		}
 		return err
 	})
