@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Starts Rust routers, Python workers and a Java service that find each other by gossip, kills and
-restarts some of them again and again, and shows on a web page who knows what.
+restarts some of them repeatedly, and shows on a web page which workers the routers know about.
 
     cargo build -p fleet-router -p mumbai-gossip
     python3 examples/fleet/fleet.py            # then open http://127.0.0.1:8080
@@ -282,12 +282,12 @@ def check(fleet: Fleet) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--workers", type=int, default=100)
-    parser.add_argument("--routers", type=int, default=3)
-    parser.add_argument("--port", type=int, default=8080, help="of the web page")
-    parser.add_argument("--gossip-port", type=int, default=9100, help="of the first router; the next ones follow")
+    parser.add_argument("--workers", type=int, default=100, help="number of Python workers")
+    parser.add_argument("--routers", type=int, default=3, help="number of Rust routers")
+    parser.add_argument("--port", type=int, default=8080, help="port of the web page")
+    parser.add_argument("--gossip-port", type=int, default=9100, help="UDP port of the first router; the rest count up")
     parser.add_argument("--calm", action="store_true", help="kill nothing, except with the buttons of the page")
-    parser.add_argument("--check", action="store_true", help="kill and restart parts once, then end")
+    parser.add_argument("--check", action="store_true", help="kill and restart parts once, then exit")
     arguments = parser.parse_args()
     for file in (ROUTER, AGENT):
         if not file.exists():

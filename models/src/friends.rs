@@ -12,10 +12,10 @@ use crate::runs::{Runs, happens, probability};
 
 #[derive(Debug, Args)]
 pub struct Rumor {
-    /// How many stories start at once
+    /// Number of stories that start at once
     #[arg(long, default_value_t = 1, value_parser = value_parser!(u32).range(1..=6))]
     stories: u32,
-    /// How often a person shares a story
+    /// Maximum number of times that a person shares a story
     #[arg(long, default_value_t = 5, value_parser = value_parser!(u32).range(1..=1000))]
     max_shares: u32,
     /// Range of the probability with which a person tells a friend

@@ -8,10 +8,10 @@ use crate::spreading::{Rumour, Strategy};
 
 #[derive(Debug, Args)]
 pub struct Growth {
-    /// Peers that each contacts in a round
+    /// Number of peers that each node contacts per round
     #[arg(long, default_value_t = 1, value_parser = value_parser!(u32).range(1..=1000))]
     fanout: u32,
-    /// Share of datagrams that is lost, in the last of the four curves
+    /// Fraction of messages that are lost, in the last of the four curves
     #[arg(long, default_value_t = 0.25, value_parser = runs::loss)]
     loss: f64,
 }

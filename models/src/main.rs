@@ -1,5 +1,7 @@
-//! Epidemic models. Those of a published text also run as printed there, beside its claims: `L57` is
-//! a line of it, and `spec/errata.md` names it. The same seed gives the same figures on every machine.
+//! Simulations of epidemic models. The same random seed gives the same results on every machine.
+//!
+//! Most models come from the published text that `spec/errata.md` names. With `--published`, they
+//! also run as printed there, and a reference such as `L57` is a line number in that text.
 
 #![forbid(unsafe_code)]
 
@@ -23,7 +25,7 @@ use clap::{Parser, Subcommand};
 use runs::Runs;
 use spreading::Strategy;
 
-/// Epidemic models: how fast a rumour, a write or a message reaches everybody
+/// Simulate how fast a rumor, a write or a message reaches everyone
 #[derive(Parser)]
 #[command(version)]
 struct Arguments {
@@ -31,10 +33,10 @@ struct Arguments {
     model: Model,
     #[command(flatten)]
     runs: Runs,
-    /// Compare with the text that the model comes from: its claims, and its program as printed
+    /// Compare the results with the claims and the program of the model's published source
     #[arg(long, global = true)]
     published: bool,
-    /// Print the figures and curves as JSON
+    /// Print the results and curves as JSON
     #[arg(long, global = true)]
     json: bool,
     /// Write the curves to this file as SVG
@@ -44,21 +46,21 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Model {
-    /// A rumour in a train: the equations, and the same rates person by person
+    /// Run the SIR model, as differential equations and person by person
     Sir(sir::Sir),
-    /// People who know a rumour tell others
+    /// Run push gossip, in which informed nodes tell random peers
     Push(spreading::Spreading),
-    /// People who do not know it ask others
+    /// Run pull gossip, in which uninformed nodes ask random peers
     Pull(spreading::Spreading),
-    /// Both at once
+    /// Run push and pull gossip together
     PushPull(spreading::Spreading),
-    /// Rounds until all know, among a hundred participants, a thousand and so on
+    /// Show how the number of rounds grows with the number of nodes
     Growth(growth::Growth),
-    /// Rumour mongering: among friends, or with -k by the rules of Demers and others (1987)
+    /// Run rumor mongering among friends, or with -k as in Demers et al. (1987)
     Rumor(friends::Rumor),
-    /// A building society that compares its books
+    /// Run anti-entropy between neighbors who compare their records
     AntiEntropy,
-    /// The messenger network on a festival evening
+    /// Simulate a messaging network under peak load
     Whatsapp(messenger::Festival),
 }
 

@@ -15,13 +15,13 @@ use crate::runs::{Runs, happens};
 
 #[derive(Debug, Args)]
 pub struct Festival {
-    /// How many messages are sent
+    /// Number of messages to send
     #[arg(long, default_value_t = 1000, value_parser = value_parser!(u32).range(1..=10_000_000))]
     messages: u32,
-    /// In what time, such as 500ms or 5m
+    /// Time within which the messages are sent, such as 500ms or 5m
     #[arg(long, default_value = "1s", value_parser = time)]
     within: Micros,
-    /// How many of a hundred messages stay in the sender's city
+    /// Percentage of messages that stay in the sender's city
     #[arg(long, default_value_t = 0, value_parser = value_parser!(u32).range(..=100))]
     local_percent: u32,
 }

@@ -9,22 +9,22 @@ use crate::runs::{Runs, happens, loss};
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Args)]
 pub struct Mongering {
-    /// Rumour mongering: who has told k times in vain stops
+    /// Stop spreading after K contacts with nodes that were already informed
     #[arg(short, conflicts_with_all = ["stories", "max_shares", "enthusiasm"], value_parser = value_parser!(u32).range(1..=1000))]
     k: Option<u32>,
-    /// Count every telling, not only the vain ones
+    /// Count every contact toward K, including contacts with uninformed nodes
     #[arg(long, requires = "k")]
     blind: bool,
     /// Stop with probability 1/k each time instead of counting
     #[arg(long, requires = "k")]
     coin: bool,
-    /// Everybody asks, instead of being told
+    /// Spread by pull instead of push
     #[arg(long, requires = "k")]
     pull: bool,
-    /// Share of tellings that is lost; such a one is vain
+    /// Fraction of messages that are lost; a lost message counts toward K
     #[arg(long, requires = "k", default_value_t = 0.0, value_parser = loss)]
     loss: f64,
-    /// Measure the paper's three tables again
+    /// Reproduce the three tables of the paper
     #[arg(long, conflicts_with_all = ["k", "stories", "max_shares", "enthusiasm"])]
     demers: bool,
 }

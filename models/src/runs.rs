@@ -6,13 +6,13 @@ use simulation::random::Stream;
 /// How often a model runs, and among how many.
 #[derive(Debug, Default, Args)]
 pub struct Runs {
-    /// How many participants [default: as published]
+    /// Number of participants [default: as published]
     #[arg(long, global = true, value_parser = value_parser!(u32).range(2..=10_000_000))]
     pub nodes: Option<u32>,
-    /// How many independent runs [default: 100, down to 5 where a run is long]
+    /// Number of independent runs [default: 100, or as few as 5 for slow models]
     #[arg(long, global = true, value_parser = value_parser!(u32).range(1..=1_000_000))]
     pub trials: Option<u32>,
-    /// Seed of all random numbers
+    /// Random seed
     #[arg(long, global = true, default_value_t = 1)]
     pub seed: u64,
 }

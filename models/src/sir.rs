@@ -12,13 +12,13 @@ const MINUTES: usize = 100;
 
 #[derive(Debug, Args)]
 pub struct Sir {
-    /// How many others somebody who tells reaches in a minute
+    /// Number of people that a spreader tells per minute
     #[arg(long, default_value_t = 2.5, value_parser = rate)]
     pub beta: f64,
-    /// How often in a minute somebody stops telling
+    /// Rate per minute at which spreaders stop
     #[arg(long, default_value_t = 0.1, value_parser = rate)]
     pub gamma: f64,
-    /// How many know at the start
+    /// Number of people who are informed at the start
     #[arg(long, default_value_t = 1, value_parser = value_parser!(u32).range(1..))]
     pub sources: u32,
 }

@@ -11,10 +11,10 @@ use crate::runs::{self, Runs, happens};
 
 #[derive(Debug, Args)]
 pub struct Spreading {
-    /// Peers that each contacts in a round, corrected [default: as published]
+    /// Number of peers that each node contacts per round [default: as published]
     #[arg(long, value_parser = value_parser!(u32).range(1..=1000))]
     fanout: Option<u32>,
-    /// Share of datagrams that is lost, corrected [default: as published]
+    /// Fraction of messages that are lost [default: as published]
     #[arg(long, value_parser = runs::loss)]
     loss: Option<f64>,
 }

@@ -28,18 +28,19 @@ use tokio::time::timeout;
 /// A worker that takes longer is replaced by another one.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// Forwards requests for a model to the workers that serve it.
+/// Forward requests for a model to the workers that serve it.
 #[derive(Parser)]
 struct Arguments {
+    /// Unique node id
     #[arg(long)]
     id: String,
-    /// Address of the node in the cluster
+    /// UDP address of the embedded node
     #[arg(long, value_name = "HOST:PORT")]
     gossip: SocketAddr,
-    /// Address for requests
+    /// Address on which to serve HTTP requests
     #[arg(long, value_name = "HOST:PORT")]
     http: SocketAddr,
-    /// Addresses of nodes through which to join
+    /// Seed nodes through which to join the cluster
     #[arg(long, value_name = "HOST:PORT", num_args = 1..)]
     seed: Vec<SocketAddr>,
 }
