@@ -7,8 +7,7 @@ mod join;
 
 use clap::{Parser, Subcommand};
 use conformance::cluster::{Cluster, FORGERIES, Mixed, Setup, mixed, send_forgeries};
-use conformance::driver::Stop;
-use conformance::verdict::Verdict;
+use conformance::verdict::{CaseError, Verdict};
 use simulation::random::{Probability, Stream};
 use simulation::time::Micros;
 
@@ -78,16 +77,16 @@ fn main() -> Result<(), String> {
         Measurement::ForgedDatagrams { nodes } => forged_datagrams(&mut adapter, nodes),
         Measurement::Join { .. } => Ok(()),
     };
-    measured.map_err(|stop| format!("{:?}", Verdict::from(stop)))
+    measured.map_err(|error| format!("{:?}", Verdict::from(error)))
 }
 
 /// An idle cluster in which all members are ALIVE.
-fn settled(adapter: &mut Mixed, setup: Setup) -> Result<Cluster<'_>, Stop> {
+fn settled(adapter: &mut Mixed, setup: Setup) -> Result<Cluster<'_>, CaseError> {
     let mut cluster = Cluster::new(adapter, setup)?;
     cluster.run(Micros::seconds(1))?;
     match cluster.until(TIME_LIMIT, |cluster| Ok(cluster.all_alive()))? {
         Some(_) => cluster.run(Micros::seconds(10))?,
-        None => return Err(Stop::Case("the nodes did not all become ALIVE".to_owned())),
+        None => return Err(CaseError::Invalid("the nodes did not all become ALIVE".to_owned())),
     }
     Ok(cluster)
 }
@@ -118,7 +117,7 @@ fn broadcast(
     nodes: &[usize],
     loss: &[u32],
     writes: usize,
-) -> Result<(), Stop> {
+) -> Result<(), CaseError> {
     println!(
         "| nodes | loss | | write to all nodes, mean | maximum | reached all nodes | idle bytes/s per node |\n|---|---|---|---|---|---|---|"
     );
@@ -127,7 +126,7 @@ fn broadcast(
             let mut setup = Setup::new(nodes, 7);
             setup.link.loss = Probability::new(f64::from(loss) / 100.0).unwrap_or_default();
             let chitchat = chitchat::measure(&setup, writes)
-                .map_err(|error| Stop::Case(format!("{error:#}")))?;
+                .map_err(|error| CaseError::Invalid(format!("{error:#}")))?;
             mumbai_gossip(adapter, setup, writes)?.row("mumbai-gossip", nodes, loss);
             chitchat.row("chitchat", nodes, loss);
         }
@@ -135,7 +134,11 @@ fn broadcast(
     Ok(())
 }
 
-fn mumbai_gossip(adapter: &mut Mixed, setup: Setup, writes: usize) -> Result<Broadcasts, Stop> {
+fn mumbai_gossip(
+    adapter: &mut Mixed,
+    setup: Setup,
+    writes: usize,
+) -> Result<Broadcasts, CaseError> {
     let nodes = setup.nodes;
     let mut random = Stream::new(setup.seed, "writes");
     let mut cluster = settled(adapter, setup)?;
@@ -155,7 +158,7 @@ fn mumbai_gossip(adapter: &mut Mixed, setup: Setup, writes: usize) -> Result<Bro
     Ok(Broadcasts { times, idle })
 }
 
-fn kill(adapter: &mut Mixed, nodes: usize, runs: u64) -> Result<(), Stop> {
+fn kill(adapter: &mut Mixed, nodes: usize, runs: u64) -> Result<(), CaseError> {
     let mut times = Vec::new();
     for seed in 0..runs {
         let mut cluster = settled(adapter, Setup::new(nodes, seed))?;
@@ -177,7 +180,7 @@ fn kill(adapter: &mut Mixed, nodes: usize, runs: u64) -> Result<(), Stop> {
     Ok(())
 }
 
-fn pause(adapter: &mut Mixed, nodes: usize, pauses: usize) -> Result<(), Stop> {
+fn pause(adapter: &mut Mixed, nodes: usize, pauses: usize) -> Result<(), CaseError> {
     let mut random = Stream::new(1, "pauses");
     let mut cluster = settled(adapter, Setup::new(nodes, 1))?;
     cluster.reports.clear();
@@ -214,7 +217,7 @@ const FORGED: [&str; FORGERIES as usize] = [
     "heartbeats in the name of a member",
 ];
 
-fn forged_datagrams(adapter: &mut Mixed, nodes: usize) -> Result<(), Stop> {
+fn forged_datagrams(adapter: &mut Mixed, nodes: usize) -> Result<(), CaseError> {
     println!("| forged | live members marked DEAD | all ALIVE again after |\n|---|---|---|");
     for kind in (0..FORGERIES).map(Some).chain([None]) {
         let mut cluster = settled(adapter, Setup::new(nodes, 1))?;

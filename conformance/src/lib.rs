@@ -3,9 +3,9 @@
 //! | module | contents |
 //! |---|---|
 //! | [`spec`] | requirements, parameters and golden vectors, read from the repository |
-//! | [`oracle`] | reference decoder and store; shares no code with any node |
+//! | [`oracle`] | reference decoder and store; a separate crate that depends on no node |
 //! | [`implementation`] | what is tested and how to reach it: adapters and node processes |
-//! | [`driver`] | runs the state machine of an adapter in virtual time |
+//! | [`virtual_time`] | runs the nodes of an adapter in virtual time |
 //! | [`udp`] | the suite as a peer of node processes over UDP |
 //! | [`cases`] | the test cases; each ends in a [`verdict`] |
 //! | [`cluster`] | clusters of state machines in virtual time, and what must hold in them |
@@ -26,16 +26,17 @@ pub mod audit;
 pub mod cases;
 pub mod cli;
 pub mod cluster;
-pub mod driver;
 pub mod implementation;
 pub mod observe;
-pub mod oracle;
 pub mod report;
 pub mod run;
 pub mod search;
 pub mod spec;
 pub mod udp;
 pub mod verdict;
+pub mod virtual_time;
+
+pub use conformance_oracle as oracle;
 
 /// Locks, also after another thread has panicked with the lock.
 fn lock<T: ?Sized>(shared: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -78,7 +78,7 @@ fn qualification(reached: &Arc<Reached>) -> Trial {
     let reached = Arc::clone(reached);
     Trial::test(format!("{}::adapter-is-sane", reached.implementation.name), move || {
         let mut adapter = reached.implementation.adapter()?;
-        let qualified = conformance::implementation::adapter::qualify::qualify(adapter.as_mut())?;
+        let qualified = conformance::implementation::adapter::preflight::check(adapter.as_mut())?;
         let claimed = qualified.profiles;
         if claimed != reached.implementation.profiles {
             return Err(Failed::from(format!(

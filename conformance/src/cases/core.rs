@@ -4,15 +4,13 @@ use rand::seq::SliceRandom;
 use serde_json::{Map, Value, json};
 
 use super::{Case, Needs, Procedure};
-use crate::driver::{Stage, Stop, verdict_of};
 use crate::implementation::{Adapter, AdapterError};
 use crate::oracle::varying_bits;
 use crate::spec::fixtures::{Digest, Kind, Merge, Timeline, Vector, load, one_peer};
 use crate::spec::message;
-use crate::verdict::Verdict;
+use crate::verdict::CaseError;
+use crate::virtual_time::{TimelineRunner, WALL, run_timeline};
 
-/// The wall clock when a node is created.
-pub(super) const WALL: u64 = 1_760_000_000_000;
 /// Orders of a merge vector that are tried.
 const ORDERS: usize = 24;
 
@@ -42,14 +40,14 @@ fn written() -> [Case; 5] {
             &[],
             "rounds at an exact interval, in step for ever",
             Needs::Core,
-            |adapter| jitter(adapter).err().unwrap_or(Verdict::Pass),
+            jitter,
         ),
         Case::adapter(
             "MGP1-ENV-007/restarted",
             &[],
             "a pingId that comes again after a restart",
             Needs::Core,
-            |adapter| restarted(adapter).err().unwrap_or(Verdict::Pass),
+            restarted,
         ),
         Case::adapter(
             "MGP1-MSG-004/metadata",
@@ -70,54 +68,52 @@ fn written() -> [Case; 5] {
 
 /// A node starts with metadata of 512 bytes, and not with one byte more, in one or in two
 /// characters.
-fn metadata(adapter: &mut dyn Adapter) -> Verdict {
+fn metadata(adapter: &mut dyn Adapter) -> Result<(), CaseError> {
     const RULE: &str = "MGP1-MSG-004";
     let start = |adapter: &mut dyn Adapter, text: String| {
         // `{"m":"…"}` has eight bytes beside the text.
         let config = json!({"metadata": {"m": text}});
         let config = config.as_object().cloned().unwrap_or_default();
-        verdict_of(adapter, RULE, &config, WALL, &one_peer(), |_| Ok(()))
+        run_timeline(adapter, RULE, &config, WALL, &one_peer(), |_| Ok(()))
     };
-    match start(adapter, "x".repeat(504)) {
-        Verdict::Pass => {}
-        other => return other,
-    }
+    start(adapter, "x".repeat(504))?;
     for text in ["x".repeat(505), "é".repeat(253)] {
         let expected = format!("`create` refused with {} bytes of metadata", text.len() + 8);
         match start(adapter, text) {
-            Verdict::Error(why) if why.contains("bad-request") => {}
-            Verdict::Pass => return Verdict::fail(RULE, expected, "it started"),
+            Err(CaseError::Adapter(AdapterError::Refused { code, .. }))
+                if code == "bad-request" => {}
+            Ok(()) => return Err(CaseError::violated(RULE, expected, "it started")),
             other => return other,
         }
     }
-    Verdict::Pass
+    Ok(())
 }
 
 /// The first exchange begins when there is a member, and the next one a round after one that
 /// brought something.
-fn syncs_soon(adapter: &mut dyn Adapter) -> Verdict {
+fn syncs_soon(adapter: &mut dyn Adapter) -> Result<(), CaseError> {
     const RULE: &str = "MGP1-SYN-008";
-    verdict_of(adapter, RULE, &Map::new(), WALL, &one_peer(), |stage| {
-        let begins = |stage: &mut Stage<'_>, until: u64| {
-            stage.sent.clear();
-            stage.advance(until)?;
-            let begins = stage
+    run_timeline(adapter, RULE, &Map::new(), WALL, &one_peer(), |runner| {
+        let begins = |runner: &mut TimelineRunner<'_>, until: u64| {
+            runner.sent.clear();
+            runner.advance(until)?;
+            let begins = runner
                 .sent
                 .iter()
                 .any(|sent| sent.message["type"] == "SYNC" && sent.message["data"]["prefix"] == "");
             if begins {
                 Ok(())
             } else {
-                Err(stage.failed("a SYNC for the empty prefix", format!("none until {until} ms")))
+                Err(runner.failed("a SYNC for the empty prefix", format!("none until {until} ms")))
             }
         };
-        begins(stage, 600)?;
+        begins(runner, 600)?;
         let peer = &one_peer()[0];
         let data = json!({"prefix": "", "localData": {"k": message::entry(json!(1), WALL, "p1")}});
         let answer =
-            message::envelope("SYNC", &peer.id, peer.address, WALL, stage.now().wall, data);
-        stage.deliver(peer.address, answer.to_string().as_bytes())?;
-        begins(stage, 2_600)
+            message::envelope("SYNC", &peer.id, peer.address, WALL, runner.now().wall, data);
+        runner.deliver(peer.address, answer.to_string().as_bytes())?;
+        begins(runner, 2_600)
     })
 }
 
@@ -126,25 +122,25 @@ fn questions(
     adapter: &mut dyn Adapter,
     rule: &str,
     seed: u64,
-) -> Result<Vec<(u64, Value)>, Verdict> {
+) -> Result<Vec<(u64, Value)>, CaseError> {
     let mut questions = Vec::new();
     let config = Map::from_iter([("randomSeed".to_owned(), json!(seed))]);
-    let verdict = verdict_of(adapter, rule, &config, WALL, &one_peer(), |stage| {
-        stage.advance(33_000)?;
+    run_timeline(adapter, rule, &config, WALL, &one_peer(), |runner| {
+        runner.advance(33_000)?;
         let sent =
-            stage.sent.iter().filter(|sent| sent.at > 3_000 && sent.message["type"] == "GOSSIP");
+            runner.sent.iter().filter(|sent| sent.at > 3_000 && sent.message["type"] == "GOSSIP");
         questions.extend(sent.map(|sent| (sent.at, sent.message["data"]["pingId"].clone())));
         if questions.len() < 20 {
             return Err(
-                stage.failed("a question in each round", format!("{} in 30 s", questions.len()))
+                runner.failed("a question in each round", format!("{} in 30 s", questions.len()))
             );
         }
         Ok(())
-    });
-    if verdict == Verdict::Pass { Ok(questions) } else { Err(verdict) }
+    })?;
+    Ok(questions)
 }
 
-fn jitter(adapter: &mut dyn Adapter) -> Result<(), Verdict> {
+fn jitter(adapter: &mut dyn Adapter) -> Result<(), CaseError> {
     const RULE: &str = "MGP1-DIS-001";
     let times: Vec<u64> = questions(adapter, RULE, 1)?.iter().map(|(at, _)| *at).collect();
     let mut gaps: Vec<u64> = times.windows(2).map(|pair| pair[1] - pair[0]).collect();
@@ -152,18 +148,18 @@ fn jitter(adapter: &mut dyn Adapter) -> Result<(), Verdict> {
     gaps.dedup();
     let is_right = gaps.len() > 3 && gaps[0] >= 899 && gaps[gaps.len() - 1] <= 1_101;
     let expected = "rounds 900 to 1,100 ms apart, at random";
-    if is_right { Ok(()) } else { Err(Verdict::fail(RULE, expected, format!("{gaps:?} ms"))) }
+    if is_right { Ok(()) } else { Err(CaseError::violated(RULE, expected, format!("{gaps:?} ms"))) }
 }
 
 /// Members in a fixed order have their turns in that order for ever.
-fn order(adapter: &mut dyn Adapter) -> Verdict {
+fn order(adapter: &mut dyn Adapter) -> Result<(), CaseError> {
     const RULE: &str = "MGP1-DIS-001";
     let mut peers = [one_peer(), one_peer()].concat();
     peers[1].id = "p2".to_owned();
     peers[1].address.set_port(9002);
-    verdict_of(adapter, RULE, &Map::new(), WALL, &peers, |stage| {
-        stage.advance(33_000)?;
-        let rounds = stage.sent.iter().filter(|sent| {
+    run_timeline(adapter, RULE, &Map::new(), WALL, &peers, |runner| {
+        runner.advance(33_000)?;
+        let rounds = runner.sent.iter().filter(|sent| {
             sent.at > 3_000
                 && sent.message["type"] == "GOSSIP"
                 && sent.message["data"]["pingId"] != Value::Null
@@ -172,17 +168,17 @@ fn order(adapter: &mut dyn Adapter) -> Verdict {
         if turns.windows(2).any(|pair| pair[0] == pair[1]) {
             return Ok(());
         }
-        Err(stage.failed("a random member in each round", "two members strictly in turn"))
+        Err(runner.failed("a random member in each round", "two members strictly in turn"))
     })
 }
 
-fn restarted(adapter: &mut dyn Adapter) -> Result<(), Verdict> {
+fn restarted(adapter: &mut dyn Adapter) -> Result<(), CaseError> {
     const RULE: &str = "MGP1-ENV-007";
     let first = questions(adapter, RULE, 1)?;
     let second = questions(adapter, RULE, 2)?;
     match second.iter().find(|(_, id)| first.iter().any(|(_, known)| known == id)) {
         Some((_, id)) => {
-            Err(Verdict::fail(RULE, "other pingIds in each run", format!("{id} in two")))
+            Err(CaseError::violated(RULE, "other pingIds in each run", format!("{id} in two")))
         }
         None => {
             let ids = first.iter().chain(&second).filter_map(|(_, id)| id.as_str());
@@ -192,7 +188,7 @@ fn restarted(adapter: &mut dyn Adapter) -> Result<(), Verdict> {
             if bits >= 48.0 {
                 return Ok(());
             }
-            Err(Verdict::fail(RULE, expected, format!("only {bits:.0} bits vary in 30 s")))
+            Err(CaseError::violated(RULE, expected, format!("only {bits:.0} bits vary in 30 s")))
         }
     }
 }
@@ -201,11 +197,11 @@ fn restarted(adapter: &mut dyn Adapter) -> Result<(), Verdict> {
 pub(super) fn case<D: Kind + Send + Sync + 'static>(
     needs: Needs,
     vector: Vector<D>,
-    run: impl Fn(&str, &D, &mut dyn Adapter) -> Verdict + Send + Sync + 'static,
+    run: impl Fn(&str, &D, &mut dyn Adapter) -> Result<(), CaseError> + Send + Sync + 'static,
 ) -> Case {
     let Vector { id, requirements, fault, data } = vector;
     let rule = requirements[0].clone();
-    let procedure = Procedure::Adapter(Box::new(move |adapter| run(&rule, &data, adapter)));
+    let procedure = Procedure::adapter(move |adapter| run(&rule, &data, adapter));
     Case { id, requirements, fault, needs, procedure }
 }
 
@@ -215,7 +211,7 @@ fn timeline(
     vector: &Timeline,
     repetitions: usize,
     adapter: &mut dyn Adapter,
-) -> Verdict {
+) -> Result<(), CaseError> {
     let seeds = [
         crate::cases::seed::number("timeline"),
         crate::cases::seed::number("timeline again"),
@@ -224,44 +220,37 @@ fn timeline(
     for seed in seeds.into_iter().take(repetitions) {
         let mut config = vector.config.clone();
         config.insert("randomSeed".to_owned(), json!(seed));
-        let verdict = verdict_of(adapter, rule, &config, vector.wall, &vector.peers, |stage| {
-            vector.steps.iter().try_for_each(|step| stage.step(step))
-        });
-        if verdict != Verdict::Pass {
-            return verdict;
-        }
+        run_timeline(adapter, rule, &config, vector.wall, &vector.peers, |runner| {
+            vector.steps.iter().try_for_each(|step| runner.step(step))
+        })?;
     }
-    Verdict::Pass
+    Ok(())
 }
 
-fn merge(rule: &str, vector: &Merge, adapter: &mut dyn Adapter) -> Verdict {
+fn merge(rule: &str, vector: &Merge, adapter: &mut dyn Adapter) -> Result<(), CaseError> {
     for order in orders(vector.local_data.len()) {
-        let mut verdict =
-            verdict_of(adapter, rule, &vector.config, vector.wall, &one_peer(), |stage| {
-                for _ in 0..2 {
-                    order.iter().try_for_each(|index| tell(stage, &vector.local_data[*index]))?;
-                    stage.check(&vector.expect)?;
-                }
-                Ok(())
-            });
-        if let Verdict::Fail(failure) = &mut verdict {
-            failure.actual = format!("{} (messages in the order {order:?})", failure.actual);
-        }
-        if verdict != Verdict::Pass {
-            return verdict;
-        }
+        run_timeline(adapter, rule, &vector.config, vector.wall, &one_peer(), |runner| {
+            for _ in 0..2 {
+                order.iter().try_for_each(|index| tell(runner, &vector.local_data[*index]))?;
+                runner.check(&vector.expect)?;
+            }
+            Ok(())
+        })
+        .map_err(|error| {
+            error.map_actual(|actual| format!("{actual} (messages in the order {order:?})"))
+        })?;
     }
-    Verdict::Pass
+    Ok(())
 }
 
 /// The first peer sends these entries in a GOSSIP.
-pub(super) fn tell(stage: &mut Stage<'_>, entries: &Value) -> Result<(), Stop> {
+pub(super) fn tell(runner: &mut TimelineRunner<'_>, entries: &Value) -> Result<(), CaseError> {
     let peer = &one_peer()[0];
-    let now = stage.now();
+    let now = runner.now();
     let data = json!({"localData": entries});
     let gossip =
         message::envelope("GOSSIP", &peer.id, peer.address, now.wall - now.mono, now.wall, data);
-    stage.deliver(peer.address, gossip.to_string().as_bytes())
+    runner.deliver(peer.address, gossip.to_string().as_bytes())
 }
 
 /// The given order, its reverse, and others by chance.
@@ -279,23 +268,23 @@ fn orders(count: usize) -> Vec<Vec<usize>> {
     orders
 }
 
-fn digest(rule: &str, vector: &Digest, adapter: &mut dyn Adapter) -> Verdict {
+fn digest(rule: &str, vector: &Digest, adapter: &mut dyn Adapter) -> Result<(), CaseError> {
     let mut is_offered = true;
-    let verdict = verdict_of(adapter, rule, &vector.config, vector.wall, &one_peer(), |stage| {
+    let result = run_timeline(adapter, rule, &vector.config, vector.wall, &one_peer(), |runner| {
         // As many entries at a time as a datagram of any size surely has room for.
         for (key, entry) in &vector.local_data {
-            tell(stage, &Value::Object(Map::from_iter([(key.clone(), entry.clone())])))?;
+            tell(runner, &Value::Object(Map::from_iter([(key.clone(), entry.clone())])))?;
         }
         for (prefix, wanted) in &vector.digests {
-            let answer = match stage.ask("digest", json!({"prefix": prefix})) {
+            let answer = match runner.ask("digest", json!({"prefix": prefix})) {
                 Err(error) if error.is_unknown_op() => {
                     is_offered = false;
                     return Ok(());
                 }
-                answer => answer.map_err(|error: AdapterError| Stop::Adapter(error))?,
+                answer => answer?,
             };
             if answer["digest"] != *wanted {
-                return Err(stage.failed(
+                return Err(runner.failed(
                     format!("{wanted} for the prefix {prefix:?}"),
                     answer["digest"].to_string(),
                 ));
@@ -304,8 +293,8 @@ fn digest(rule: &str, vector: &Digest, adapter: &mut dyn Adapter) -> Verdict {
         Ok(())
     });
     if is_offered {
-        verdict
+        result
     } else {
-        Verdict::Skipped("its adapter does not offer digest".to_owned())
+        Err(CaseError::Skipped("its adapter does not offer digest".to_owned()))
     }
 }

@@ -3,13 +3,11 @@
 use serde_json::{Map, Value, json};
 
 use super::{Case, Needs};
-use crate::driver::{Stage, Stop, verdict_of};
 use crate::implementation::Adapter;
 use crate::oracle::frame;
 use crate::spec::fixtures::one_peer;
-use crate::verdict::Verdict;
-
-const WALL: u64 = 1_760_000_000_000;
+use crate::verdict::CaseError;
+use crate::virtual_time::{TimelineRunner, WALL, run_timeline};
 
 pub(super) fn cases() -> Vec<Case> {
     vec![Case::adapter(
@@ -21,11 +19,11 @@ pub(super) fn cases() -> Vec<Case> {
     )]
 }
 
-fn named(adapter: &mut dyn Adapter) -> Verdict {
+fn named(adapter: &mut dyn Adapter) -> Result<(), CaseError> {
     let mut peers = one_peer();
     peers[0].answers = false;
     let from = peers[0].address;
-    verdict_of(adapter, "MGP1-LEA-004", &Map::new(), WALL, &peers, |stage| {
+    run_timeline(adapter, "MGP1-LEA-004", &Map::new(), WALL, &peers, |runner| {
         let answer = json!({"pingId": {"$pingId": [from, 1]}, "heartbeats": {}});
         let service =
             json!({"value": 1, "timestamp": WALL, "sourceNode": "p1", "registered": true});
@@ -35,14 +33,14 @@ fn named(adapter: &mut dyn Adapter) -> Verdict {
             json!({"type": "GOSSIP", "data": {"pingId": "recent"}}),
             json!({"type": "SYNC", "data": {"prefix": "", "digests": {}}}),
         ] {
-            stage.play(json!({"at": 100, "receive": {"from": from, "message": message}}))?;
+            runner.play(json!({"at": 100, "receive": {"from": from, "message": message}}))?;
         }
         let expected = json!({"p1": [5_000, WALL]});
         for kind in ["PONG", "SYNC"] {
-            let actual = leases(stage, kind)?;
+            let actual = leases(runner, kind)?;
             if actual != expected {
                 let expected = format!("a {kind} with the registration and `leases` {expected}");
-                return Err(stage.failed(expected, actual.to_string()));
+                return Err(runner.failed(expected, actual.to_string()));
             }
         }
         Ok(())
@@ -50,13 +48,14 @@ fn named(adapter: &mut dyn Adapter) -> Verdict {
 }
 
 /// The field of the last message of that type with the registration.
-fn leases(stage: &Stage<'_>, kind: &str) -> Result<Value, Stop> {
+fn leases(runner: &TimelineRunner<'_>, kind: &str) -> Result<Value, CaseError> {
     let has_it = |message: &Value| {
         message["type"] == kind && message["data"]["localData"]["key"].is_object()
     };
-    let Some(sent) = stage.sent.iter().rfind(|sent| has_it(&sent.message)) else {
+    let Some(sent) = runner.sent.iter().rfind(|sent| has_it(&sent.message)) else {
         return Ok(Value::Null);
     };
-    let (_, text) = frame::text_of(&sent.bytes).map_err(|why| Stop::Case(why.to_owned()))?;
+    let (_, text) =
+        frame::text_of(&sent.bytes).map_err(|why| CaseError::Invalid(why.to_owned()))?;
     Ok(serde_json::from_slice::<Value>(&text).unwrap_or_default()["leases"].take())
 }

@@ -5,13 +5,12 @@ use std::collections::BTreeSet;
 use serde_json::{Map, Value, json};
 
 use super::{Case, Needs};
-use crate::driver::{Stop, verdict_of};
 use crate::implementation::Adapter;
 use crate::oracle::frame;
 use crate::spec::fixtures::one_peer;
-use crate::verdict::Verdict;
+use crate::verdict::CaseError;
+use crate::virtual_time::{WALL, run_timeline};
 
-const WALL: u64 = 1_760_000_000_000;
 /// Fits with its headers into 1,280 bytes.
 const SAFE_SIZE: usize = 1_232;
 
@@ -30,16 +29,17 @@ pub(super) fn cases() -> Vec<Case> {
             "sends datagrams that some networks lose",
             Needs::Core,
             |adapter| {
-                verdict_of(adapter, "MGP1-NET-005", &Map::new(), WALL, &one_peer(), |stage| {
+                run_timeline(adapter, "MGP1-NET-005", &Map::new(), WALL, &one_peer(), |runner| {
                     for key in 0..200 {
                         let value = format!("{:x}", 0x9e37_79b9_7f4a_7c15_u128 * (key + 1));
-                        stage.command("set", json!({"key": format!("k/{key}"), "value": value}))?;
+                        runner
+                            .command("set", json!({"key": format!("k/{key}"), "value": value}))?;
                     }
-                    stage.advance(5_000)?;
-                    match stage.sent.iter().map(|sent| sent.bytes.len()).max() {
+                    runner.advance(5_000)?;
+                    match runner.sent.iter().map(|sent| sent.bytes.len()).max() {
                         Some(most) if most > SAFE_SIZE => {
                             let expected = format!("datagrams of at most {SAFE_SIZE} bytes");
-                            Err(stage.failed(expected, format!("{most} bytes")))
+                            Err(runner.failed(expected, format!("{most} bytes")))
                         }
                         _ => Ok(()),
                     }
@@ -50,16 +50,17 @@ pub(super) fn cases() -> Vec<Case> {
 }
 
 /// Starts a node twice, and compares the `run` of all its messages.
-fn runs(adapter: &mut dyn Adapter) -> Verdict {
+fn runs(adapter: &mut dyn Adapter) -> Result<(), CaseError> {
     let mut seen = BTreeSet::new();
     for seed in 1..=2 {
         let config = Map::from_iter([("randomSeed".to_owned(), json!(seed))]);
-        let verdict = verdict_of(adapter, "MGP1-NET-001", &config, WALL, &one_peer(), |stage| {
-            stage.command("set", json!({"key": "k", "value": 1}))?;
-            stage.advance(12_000)?;
+        run_timeline(adapter, "MGP1-NET-001", &config, WALL, &one_peer(), |runner| {
+            runner.command("set", json!({"key": "k", "value": 1}))?;
+            runner.advance(12_000)?;
             let mut runs = BTreeSet::new();
-            for sent in &stage.sent {
-                let text = frame::text_of(&sent.bytes).map_err(|why| Stop::Case(why.to_owned()))?;
+            for sent in &runner.sent {
+                let text = frame::text_of(&sent.bytes)
+                    .map_err(|why| CaseError::Invalid(why.to_owned()))?;
                 let message: Value = serde_json::from_slice(&text.1).unwrap_or_default();
                 runs.insert(message["run"].as_str().unwrap_or_default().to_owned());
             }
@@ -69,16 +70,13 @@ fn runs(adapter: &mut dyn Adapter) -> Verdict {
                     if seen.insert(run.clone()) {
                         return Ok(());
                     }
-                    Err(stage.failed("another `run` after another start", run.as_str()))
+                    Err(runner.failed("another `run` after another start", run.as_str()))
                 }
-                _ => Err(stage.failed(expected, format!("{runs:?}"))),
+                _ => Err(runner.failed(expected, format!("{runs:?}"))),
             }
-        });
-        if verdict != Verdict::Pass {
-            return verdict;
-        }
+        })?;
     }
-    Verdict::Pass
+    Ok(())
 }
 
 fn is_run(text: &str) -> bool {

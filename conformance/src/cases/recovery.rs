@@ -8,14 +8,11 @@ use simulation::time::Micros;
 use super::clusters::case;
 use super::{Case, Needs};
 use crate::cluster::{Cluster, Scenario, Setup};
-use crate::driver::{Stage, Stop, verdict_of};
 use crate::implementation::Adapter;
 use crate::oracle::store::path;
 use crate::spec::fixtures::{PeerSpec, one_peer};
-use crate::verdict::Verdict;
-
-/// The wall clock of a node at its start.
-const WALL: u64 = 1_760_000_000_000;
+use crate::verdict::CaseError;
+use crate::virtual_time::{TimelineRunner, WALL, run_timeline};
 
 const TWO_DAYS: i64 = 2 * 86_400_000;
 
@@ -147,19 +144,19 @@ pub(super) fn cases() -> Vec<Case> {
         Needs::Core,
         |adapter| {
             let config = Map::from_iter([("maxTombstones".to_owned(), json!(2))]);
-            verdict_of(adapter, "MGP1-REC-004", &config, WALL, &one_peer(), |stage| {
+            run_timeline(adapter, "MGP1-REC-004", &config, WALL, &one_peer(), |runner| {
                 let mut keys: Vec<String> = (0..6).map(|number| format!("key-{number}")).collect();
                 for key in &keys {
-                    stage.command("set", json!({"key": key, "value": 1}))?;
+                    runner.command("set", json!({"key": key, "value": 1}))?;
                 }
-                stage.advance(100)?;
-                stage.tick(100)?;
+                runner.advance(100)?;
+                runner.tick(100)?;
                 for key in &keys {
-                    stage.command("delete", json!({"key": key}))?;
+                    runner.command("delete", json!({"key": key}))?;
                 }
-                stage.advance(5_000)?;
+                runner.advance(5_000)?;
                 keys.sort_by_key(|key| path(key));
-                let state = stage.ask("state", json!({}))?;
+                let state = runner.ask("state", json!({}))?;
                 let held =
                     state["entries"].as_object().into_iter().flat_map(|entries| entries.keys());
                 let mut held: Vec<&String> = held.collect();
@@ -167,7 +164,7 @@ pub(super) fn cases() -> Vec<Case> {
                 if held.iter().copied().eq(&keys[4..]) {
                     return Ok(());
                 }
-                Err(stage
+                Err(runner
                     .failed(format!("the tombstones of {:?}", &keys[4..]), format!("{held:?}")))
             })
         },
@@ -184,20 +181,20 @@ pub(super) fn cases() -> Vec<Case> {
 
 /// Counts the probes of a member that died a few seconds ago. Another one keeps the node from being
 /// alone.
-fn recent_death(adapter: &mut dyn Adapter) -> Verdict {
+fn recent_death(adapter: &mut dyn Adapter) -> Result<(), CaseError> {
     let peers = peers(2);
     let lost = peers[1].address;
-    verdict_of(adapter, "MGP1-REC-008", &Map::new(), WALL, &peers, |stage| {
-        stage.play(json!({"at": 3_000, "silence": ["p2"]}))?;
-        stage.advance(12_000)?;
-        stage.sent.clear();
-        stage.advance(42_000)?;
-        let count = stage.sent.iter().filter(|sent| sent.to == lost).count();
+    run_timeline(adapter, "MGP1-REC-008", &Map::new(), WALL, &peers, |runner| {
+        runner.play(json!({"at": 3_000, "silence": ["p2"]}))?;
+        runner.advance(12_000)?;
+        runner.sent.clear();
+        runner.advance(42_000)?;
+        let count = runner.sent.iter().filter(|sent| sent.to == lost).count();
         if count >= 8 {
             return Ok(());
         }
         let expected = "a PING to a member that died a few seconds ago every 3 s";
-        Err(stage.failed(expected, format!("{count} in 30 s")))
+        Err(runner.failed(expected, format!("{count} in 30 s")))
     })
 }
 
@@ -208,59 +205,63 @@ fn members_return(
     away: &[&str],
     back: u64,
     end: u64,
-) -> Verdict {
+) -> Result<(), CaseError> {
     let peers = peers(3);
-    verdict_of(adapter, requirement, &Map::new(), WALL, &peers, |stage| {
+    run_timeline(adapter, requirement, &Map::new(), WALL, &peers, |runner| {
         let mut waiting: Vec<_> = peers.iter().filter(|peer| away.contains(&&*peer.id)).collect();
         for at in (100..=end).step_by(100) {
             let is_away = (1_000..back).contains(&at);
-            stage.play(json!({"at": at, if is_away { "silence" } else { "speak" }: away}))?;
-            for sent in std::mem::take(&mut stage.sent) {
+            runner.play(json!({"at": at, if is_away { "silence" } else { "speak" }: away}))?;
+            for sent in std::mem::take(&mut runner.sent) {
                 let is_lost = is_away && waiting.iter().any(|peer| peer.address == sent.to);
                 if sent.message["type"] == "SYNC" && !is_lost {
                     waiting.retain(|peer| at < back || peer.address != sent.to);
-                    sync(stage, sent.to, json!({"prefix": "", "localData": {}, "more": ""}))?;
+                    sync(runner, sent.to, json!({"prefix": "", "localData": {}, "more": ""}))?;
                 }
             }
         }
         let Some(peer) = waiting.first() else { return Ok(()) };
         let expected = format!("a SYNC request to {}, which answers again from {back} ms", peer.id);
-        Err(stage.failed(expected, "none"))
+        Err(runner.failed(expected, "none"))
     })
 }
 
-fn other_digests(adapter: &mut dyn Adapter) -> Verdict {
+fn other_digests(adapter: &mut dyn Adapter) -> Result<(), CaseError> {
     let peers = peers(1);
-    verdict_of(adapter, "MGP1-REC-001", &Map::new(), WALL, &peers, |stage| {
-        stage.advance(2_000)?;
-        sync(stage, peers[0].address, json!({"prefix": "", "localData": {}, "more": ""}))?;
-        stage.advance(4_000)?;
-        stage.sent.clear();
-        sync(stage, peers[0].address, json!({"prefix": "", "digests": {"0": "0123456789abcdef"}}))?;
-        stage.advance(5_250)?;
-        if stage.sent.iter().any(|sent| sent.message["data"]["digests"].is_object()) {
+    run_timeline(adapter, "MGP1-REC-001", &Map::new(), WALL, &peers, |runner| {
+        runner.advance(2_000)?;
+        sync(runner, peers[0].address, json!({"prefix": "", "localData": {}, "more": ""}))?;
+        runner.advance(4_000)?;
+        runner.sent.clear();
+        sync(
+            runner,
+            peers[0].address,
+            json!({"prefix": "", "digests": {"0": "0123456789abcdef"}}),
+        )?;
+        runner.advance(5_250)?;
+        if runner.sent.iter().any(|sent| sent.message["data"]["digests"].is_object()) {
             return Ok(());
         }
-        Err(stage.failed("a SYNC request after one with other digests at 4000 ms", "none"))
+        Err(runner.failed("a SYNC request after one with other digests at 4000 ms", "none"))
     })
 }
 
 /// The only member is silent from before the writes until after the node was told to stop.
-fn rounds(adapter: &mut dyn Adapter) -> Verdict {
-    verdict_of(adapter, "MGP1-REC-010", &Map::new(), WALL, &peers(1), |stage| {
-        stage.play(json!({"at": 3_000, "silence": ["p1"]}))?;
+fn rounds(adapter: &mut dyn Adapter) -> Result<(), CaseError> {
+    run_timeline(adapter, "MGP1-REC-010", &Map::new(), WALL, &peers(1), |runner| {
+        runner.play(json!({"at": 3_000, "silence": ["p1"]}))?;
         let keys: Vec<String> = (0..300).map(|number| format!("key-{number}")).collect();
         for key in &keys {
-            stage.command("set", json!({"key": key, "value": 1}))?;
+            runner.command("set", json!({"key": key, "value": 1}))?;
         }
-        stage.play(json!({"at": 3_500}))?;
-        stage.stop()?;
-        stage.advance(4_200)?;
-        stage.sent.clear();
-        stage.advance(5_200)?;
-        let entries = || stage.sent.iter().map(|sent| &sent.message["data"]["localData"]);
+        runner.play(json!({"at": 3_500}))?;
+        runner.stop()?;
+        runner.advance(4_200)?;
+        runner.sent.clear();
+        runner.advance(5_200)?;
+        let entries = || runner.sent.iter().map(|sent| &sent.message["data"]["localData"]);
         match keys.iter().find(|key| !entries().any(|entries| entries[*key].is_object())) {
-            Some(key) => Err(stage.failed(
+            Some(key) => Err(runner.failed(
                 "all writes again in each second after `stop`, because nobody has answered",
                 format!("no GOSSIP with {key}"),
             )),
@@ -269,9 +270,9 @@ fn rounds(adapter: &mut dyn Adapter) -> Verdict {
     })
 }
 
-fn sync(stage: &mut Stage<'_>, from: SocketAddr, data: Value) -> Result<(), Stop> {
+fn sync(runner: &mut TimelineRunner<'_>, from: SocketAddr, data: Value) -> Result<(), CaseError> {
     let receive = json!({"from": from, "message": {"type": "SYNC", "data": data}});
-    stage.play(json!({"at": stage.now().mono, "receive": receive}))
+    runner.play(json!({"at": runner.now().mono, "receive": receive}))
 }
 
 /// Peers with the ids `p1`, `p2` and so on.
@@ -288,8 +289,8 @@ fn peers(count: u16) -> Vec<PeerSpec> {
 /// Something goes wrong with the clocks of four nodes. The last write of node 3 is `new`.
 fn newest_value_stays(
     adapter: &mut dyn Adapter,
-    wrong: fn(&mut Cluster<'_>) -> Result<(), Stop>,
-) -> Result<(), Stop> {
+    wrong: fn(&mut Cluster<'_>) -> Result<(), CaseError>,
+) -> Result<(), CaseError> {
     let mut cluster = Cluster::new(adapter, Setup::new(4, 1))?;
     cluster.run(Micros::seconds(3))?;
     wrong(&mut cluster)?;
@@ -298,7 +299,7 @@ fn newest_value_stays(
         return Ok(());
     }
     let actual = cluster.get(1, "key")?.to_string();
-    Err(Stop::broken("MGP1-REC-012", "the last value, \"new\", on all nodes", actual))
+    Err(CaseError::violated("MGP1-REC-012", "the last value, \"new\", on all nodes", actual))
 }
 
 fn step_clocks(
@@ -306,12 +307,12 @@ fn step_clocks(
     nodes: &[usize],
     by: i64,
     seconds: u64,
-) -> Result<(), Stop> {
+) -> Result<(), CaseError> {
     nodes.iter().for_each(|node| cluster.step_clock(*node, by));
     cluster.run(Micros::seconds(seconds))
 }
 
-fn writer_is_gone(cluster: &mut Cluster<'_>) -> Result<(), Stop> {
+fn writer_is_gone(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
     step_clocks(cluster, &[0, 3], TWO_DAYS, 0)?;
     cluster.set(3, "key", "new")?;
     cluster.run(Micros::seconds(1))?;
@@ -319,7 +320,7 @@ fn writer_is_gone(cluster: &mut Cluster<'_>) -> Result<(), Stop> {
     step_clocks(cluster, &[0], -TWO_DAYS, 0)
 }
 
-fn writer_goes_on(cluster: &mut Cluster<'_>) -> Result<(), Stop> {
+fn writer_goes_on(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
     step_clocks(cluster, &[0, 3], TWO_DAYS, 4)?;
     cluster.set(3, "key", "old")?;
     cluster.run(Micros::seconds(1))?;
@@ -328,7 +329,7 @@ fn writer_goes_on(cluster: &mut Cluster<'_>) -> Result<(), Stop> {
     step_clocks(cluster, &[3], -TWO_DAYS, 0)
 }
 
-fn clocks_are_slow(cluster: &mut Cluster<'_>) -> Result<(), Stop> {
+fn clocks_are_slow(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
     cluster.set(3, "key", "old")?;
     cluster.run(Micros::seconds(1))?;
     cluster.separate(&[2]);
@@ -340,7 +341,7 @@ fn clocks_are_slow(cluster: &mut Cluster<'_>) -> Result<(), Stop> {
     step_clocks(cluster, &[0, 1], TWO_DAYS, 0)
 }
 
-fn oldest_is_fast(adapter: &mut dyn Adapter) -> Result<(), Stop> {
+fn oldest_is_fast(adapter: &mut dyn Adapter) -> Result<(), CaseError> {
     let mut cluster = Cluster::new(adapter, Setup::new(2, 1))?;
     cluster.run(Micros::seconds(3))?;
     let oldest = usize::from(cluster.nodes()[1].updated < cluster.nodes()[0].updated);
@@ -348,17 +349,20 @@ fn oldest_is_fast(adapter: &mut dyn Adapter) -> Result<(), Stop> {
     let new = cluster.join(None, 0)?;
     match cluster.until(Micros::seconds(25), |cluster| Ok(cluster.nodes()[new].is_synchronized))? {
         Some(_) => Ok(()),
-        None => Err(Stop::broken("MGP1-REC-013", "a new node is synchronized", "not after 25 s")),
+        None => {
+            Err(CaseError::violated("MGP1-REC-013", "a new node is synchronized", "not after 25 s"))
+        }
     }
 }
 
 /// Runs a scenario. It must break no promise.
-fn replay(adapter: &mut dyn Adapter, case: &str, file: &str) -> Result<(), Stop> {
+fn replay(adapter: &mut dyn Adapter, case: &str, file: &str) -> Result<(), CaseError> {
     let requirement = case.split('/').next().unwrap_or(case);
-    let scenario: Scenario = toml::from_str(file).map_err(|why| Stop::Case(why.to_string()))?;
+    let scenario: Scenario =
+        toml::from_str(file).map_err(|why| CaseError::Invalid(why.to_string()))?;
     let result = scenario.run(adapter)?;
     let Some(broken) = result.broken.first() else { return Ok(()) };
     let (_, expected) = broken.promise.text();
     let actual = format!("at {}: {}", broken.at, broken.what);
-    Err(Stop::broken(requirement, expected, actual))
+    Err(CaseError::violated(requirement, expected, actual))
 }

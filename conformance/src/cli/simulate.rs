@@ -9,8 +9,8 @@ use simulation::time::Micros;
 
 use super::{BROKEN, print};
 use crate::cluster::{Scenario, ScenarioEvent, Write, adapters};
-use crate::driver::Stop;
 use crate::implementation::command::CommandLine;
+use crate::verdict::{CaseError, Violation};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Simulate {
@@ -109,14 +109,15 @@ pub(super) fn main(simulate: &Simulate) -> Result<u8, String> {
             eprintln!("took {:.1} s", began.elapsed().as_secs_f64());
             Ok(u8::from(!findings.holds()))
         }
-        Err(Stop::Broken { requirement, expected, actual }) => {
+        Err(CaseError::Violated(Violation { requirement, expected, actual, .. })) => {
             print(&format!("{requirement} broken\n  expected {expected}\n  actual   {actual}\n"));
             Ok(1)
         }
-        Err(Stop::Adapter(error)) => {
+        Err(CaseError::Adapter(error)) => {
             eprintln!("mumbai-conformance: {error}");
             Ok(BROKEN)
         }
-        Err(Stop::Case(why)) => Err(why),
+        Err(CaseError::Invalid(why)) => Err(why),
+        Err(other) => Err(format!("{other:?}")),
     }
 }

@@ -8,9 +8,9 @@ use serde_json::Value;
 use simulation::time::Micros;
 
 use super::Cluster;
-use crate::driver::Stop;
 use crate::oracle::store::Entry;
 use crate::spec::parameters;
+use crate::verdict::CaseError;
 
 /// A cluster without writes sends fewer datagrams per node and second.
 const MAX_RATE: u64 = 30;
@@ -152,7 +152,7 @@ fn read(entries: &Value) -> Held {
     entries.filter_map(|(key, entry)| Some((key.clone(), Entry::read(entry)?))).collect()
 }
 
-fn held(cluster: &mut Cluster<'_>, node: usize) -> Result<Held, Stop> {
+fn held(cluster: &mut Cluster<'_>, node: usize) -> Result<Held, CaseError> {
     Ok(read(&cluster.state(node)?["entries"]))
 }
 
@@ -169,7 +169,7 @@ impl Ledger {
         cluster: &mut Cluster<'_>,
         node: usize,
         keys: Vec<String>,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), CaseError> {
         if keys.is_empty() || !cluster.nodes()[node].is_up() {
             return Ok(());
         }
@@ -190,7 +190,11 @@ impl Ledger {
     }
 
     /// A node is about to crash: what only it holds is lost.
-    pub(super) fn crashes(&mut self, cluster: &mut Cluster<'_>, node: usize) -> Result<(), Stop> {
+    pub(super) fn crashes(
+        &mut self,
+        cluster: &mut Cluster<'_>,
+        node: usize,
+    ) -> Result<(), CaseError> {
         if running(cluster).contains(&node) {
             let entries = held(cluster, node)?;
             self.note_renewals(&entries);
@@ -207,7 +211,12 @@ impl Ledger {
         }
     }
 
-    fn loses(&mut self, cluster: &mut Cluster<'_>, node: usize, all: Held) -> Result<(), Stop> {
+    fn loses(
+        &mut self,
+        cluster: &mut Cluster<'_>,
+        node: usize,
+        all: Held,
+    ) -> Result<(), CaseError> {
         let mut others = Vec::new();
         for other in running(cluster).into_iter().filter(|other| *other != node) {
             others.push(held(cluster, other)?);
@@ -224,7 +233,11 @@ impl Ledger {
     }
 
     /// A node is about to start. What it has to load is known if all others are synchronized.
-    pub(super) fn starts(&mut self, cluster: &mut Cluster<'_>, node: usize) -> Result<(), Stop> {
+    pub(super) fn starts(
+        &mut self,
+        cluster: &mut Cluster<'_>,
+        node: usize,
+    ) -> Result<(), CaseError> {
         // Those that start now may find this one first.
         self.baselines.clear();
         self.writes_before = self.writes.len();
@@ -256,7 +269,11 @@ impl Ledger {
     }
 
     /// Looks at what the nodes reported since the last call.
-    pub(super) fn look(&mut self, cluster: &mut Cluster<'_>, rules: &Rules) -> Result<(), Stop> {
+    pub(super) fn look(
+        &mut self,
+        cluster: &mut Cluster<'_>,
+        rules: &Rules,
+    ) -> Result<(), CaseError> {
         let new = cluster.reports[self.seen..].iter();
         let ready =
             new.filter(|report| report.event["event"] == "synchronized").map(|report| report.node);
@@ -329,7 +346,7 @@ impl Ledger {
         cluster: &mut Cluster<'_>,
         rules: &Rules,
         agrees: bool,
-    ) -> Result<Vec<Broken>, Stop> {
+    ) -> Result<Vec<Broken>, CaseError> {
         for death in cluster.wrong_deaths.clone() {
             let id = &cluster.nodes()[death.node].id;
             let what = format!("{id} calls {} DEAD", death.event["id"]);
@@ -373,7 +390,11 @@ impl Ledger {
     }
 
     /// Breaks a link. Only then do nodes depend on heartbeats, and on the clock of their sender.
-    fn judge_detour(&mut self, cluster: &mut Cluster<'_>, [a, b]: [usize; 2]) -> Result<(), Stop> {
+    fn judge_detour(
+        &mut self,
+        cluster: &mut Cluster<'_>,
+        [a, b]: [usize; 2],
+    ) -> Result<(), CaseError> {
         let time = cluster.detection_time();
         for _ in 0..DETOURS {
             let seen = cluster.reports.len();
@@ -393,7 +414,7 @@ impl Ledger {
         Ok(())
     }
 
-    fn judge_spread(&mut self, cluster: &mut Cluster<'_>, writer: usize) -> Result<(), Stop> {
+    fn judge_spread(&mut self, cluster: &mut Cluster<'_>, writer: usize) -> Result<(), CaseError> {
         const KEY: &str = "spread";
         cluster.set(writer, KEY, 1)?;
         cluster.run(AT_ONCE)?;
@@ -452,7 +473,7 @@ impl Ledger {
         cluster: &mut Cluster<'_>,
         rules: &Rules,
         held: &Held,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), CaseError> {
         let mut found = Vec::new();
         for (key, entry) in held.iter().filter(|(_, entry)| entry.registered) {
             let is_same = |accepted: &&Accepted| {

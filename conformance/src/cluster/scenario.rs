@@ -13,10 +13,10 @@ use simulation::time::Micros;
 use super::promises::{Broken, Ledger, Rules};
 use super::steps::steps;
 use super::{Cluster, EPOCH, Report, SEEDS, Setup};
-use crate::driver::Stop;
 use crate::implementation::Adapter;
 use crate::oracle::store::Entry;
 use crate::spec::parameters;
+use crate::verdict::CaseError;
 
 /// Seconds after the end of a scenario in which the nodes must agree.
 const AGREE_WITHIN: u64 = 120;
@@ -295,8 +295,8 @@ impl Scenario {
     /// Runs it.
     ///
     /// # Errors
-    /// [`Stop`]: a node broke a requirement, or its adapter broke.
-    pub fn run(&self, adapter: &mut dyn Adapter) -> Result<ScenarioResult, Stop> {
+    /// [`CaseError`]: a node broke a requirement, or its adapter broke.
+    pub fn run(&self, adapter: &mut dyn Adapter) -> Result<ScenarioResult, CaseError> {
         self.run_with(adapter, true)
     }
 
@@ -305,7 +305,7 @@ impl Scenario {
         &self,
         adapter: &mut dyn Adapter,
         is_checked: bool,
-    ) -> Result<ScenarioResult, Stop> {
+    ) -> Result<ScenarioResult, CaseError> {
         let probability = |share| Probability::new(share).unwrap_or_default();
         let latency = Latency { median: self.latency, sigma: 0.4 };
         let mut setup = Setup::new(self.nodes, self.seed);
@@ -329,7 +329,7 @@ impl Scenario {
         result.and_then(|result| if result.holds() { ended.map(|()| result) } else { Ok(result) })
     }
 
-    fn play(&self, cluster: &mut Cluster<'_>) -> Result<ScenarioResult, Stop> {
+    fn play(&self, cluster: &mut Cluster<'_>) -> Result<ScenarioResult, CaseError> {
         let mut run = Run {
             joined: None,
             gone: BTreeSet::new(),
@@ -424,7 +424,7 @@ struct Run {
 
 impl Run {
     /// Lets time pass, and sets `joined` when all nodes have joined.
-    fn pass(&mut self, cluster: &mut Cluster<'_>, time: Micros) -> Result<(), Stop> {
+    fn pass(&mut self, cluster: &mut Cluster<'_>, time: Micros) -> Result<(), CaseError> {
         cluster.until(time, |cluster| {
             if self.joined.is_none() && cluster.is_started() && cluster.all_alive() {
                 self.joined = Some(cluster.now());
@@ -435,7 +435,7 @@ impl Run {
         Ok(())
     }
 
-    fn begin(&mut self, cluster: &mut Cluster<'_>, event: &ScenarioEvent) -> Result<(), Stop> {
+    fn begin(&mut self, cluster: &mut Cluster<'_>, event: &ScenarioEvent) -> Result<(), CaseError> {
         if !event.cut.is_empty() {
             cluster.separate(&event.cut);
         }
@@ -483,7 +483,7 @@ impl Run {
         self.ledger.wrote(cluster, write.node, accepted)
     }
 
-    fn end(&mut self, cluster: &mut Cluster<'_>, event: &ScenarioEvent) -> Result<(), Stop> {
+    fn end(&mut self, cluster: &mut Cluster<'_>, event: &ScenarioEvent) -> Result<(), CaseError> {
         if !event.cut.is_empty() {
             cluster.rejoin(&event.cut);
         }

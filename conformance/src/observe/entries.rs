@@ -6,10 +6,11 @@ use std::net::SocketAddr;
 
 use serde_json::Value;
 
+use crate::oracle::json_equal;
 use crate::oracle::pattern::short;
 use crate::oracle::store::Entry;
-use crate::oracle::{Breach, json_equal};
 use crate::spec::parameters;
+use crate::verdict::Violation;
 
 /// What the nodes of one cluster sent.
 #[derive(Default)]
@@ -27,12 +28,12 @@ impl Entries {
     }
 
     /// Checks the entries of a message that a node sent.
-    pub(super) fn check(&mut self, node: SocketAddr, message: &Value) -> Option<Breach> {
+    pub(super) fn check(&mut self, node: SocketAddr, message: &Value) -> Option<Violation> {
         let timestamp = message["timestamp"].as_u64().unwrap_or_default();
         let entries = message["data"]["localData"].as_object()?;
         let retention = parameters::default("tombstoneRetention");
         let sent = self.sent.entry(node).or_default();
-        let mut breach = None;
+        let mut violation = None;
         for (key, value) in entries {
             let Ok(entry) = Entry::check(key, value) else { continue };
             let is_writer = message["senderId"] == entry.source_node;
@@ -51,18 +52,18 @@ impl Entries {
                     format!("{key:?} as its writer sent it: {}", short(&versions[0].to_value()));
                 // Others relay this version: only the first node that sends it is reported.
                 versions.push(entry.clone());
-                breach.get_or_insert(if is_writer {
+                violation.get_or_insert(if is_writer {
                     let expected = format!("a new timestamp for each write of {key:?}");
                     let actual = format!(
                         "{} and {}",
                         short(&versions[0].to_value()),
                         short(&entry.to_value())
                     );
-                    Breach::new("MGP1-STO-008", expected, actual)
+                    Violation::new("MGP1-STO-008", expected, actual)
                 } else {
                     let actual =
                         format!("{}, from this node or one before it", short(&entry.to_value()));
-                    Breach::new("MGP1-JSN-014", expected, actual)
+                    Violation::new("MGP1-JSN-014", expected, actual)
                 });
             }
             match sent.get(key) {
@@ -76,7 +77,7 @@ impl Entries {
                     if !can_go && timestamp > *at {
                         let expected =
                             format!("{key:?} not older than before: {}", short(&before.to_value()));
-                        breach.get_or_insert(Breach::new(
+                        violation.get_or_insert(Violation::new(
                             "MGP1-STO-006",
                             expected,
                             short(&entry.to_value()),
@@ -86,6 +87,6 @@ impl Entries {
                 _ => drop(sent.insert(key.clone(), (entry, timestamp))),
             }
         }
-        breach
+        violation
     }
 }

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use serde_json::Value;
 
 use super::capture::{Capture, Datagram};
-use super::{ObservedNode, Survey};
+use super::{CaptureSummary, ObservedNode};
 use crate::spec::parameters;
 
 /// Fewer probes without an answer can be bad luck.
@@ -82,16 +82,16 @@ pub(super) fn of(
     capture: &Capture,
     nodes: &[ObservedNode],
     traffic: &Traffic,
-    survey: &Survey,
+    summary: &CaptureSummary,
 ) -> Vec<String> {
-    let timeout = u128::from(parameters::scaled("failureTimeout", survey.usual_interval));
+    let timeout = u128::from(parameters::scaled("failureTimeout", summary.usual_interval));
     let mut hints = shared_ids(nodes);
     hints.extend(clocks(nodes));
     hints.extend(without_answers(nodes, traffic));
     hints.extend(other_clusters(nodes, traffic));
     hints.extend(separate_parts(nodes, traffic));
     hints.extend(other_protocols(nodes, traffic));
-    let usual = survey.usual_interval;
+    let usual = summary.usual_interval;
     for node in nodes {
         let name = node.name();
         let silence = capture.end.saturating_sub(node.last);
@@ -108,7 +108,7 @@ pub(super) fn of(
                 node.changes
             ));
         }
-        if let Some(interval) = survey.intervals.get(&node.address)
+        if let Some(interval) = summary.intervals.get(&node.address)
             && (interval * 5 < usual * 3 || interval * 3 > usual * 5)
         {
             hints.push(format!(

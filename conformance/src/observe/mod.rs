@@ -6,10 +6,10 @@
 
 pub mod capture;
 mod entries;
-mod habits;
 mod hints;
 mod packet;
 pub mod report;
+mod statistics;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -20,12 +20,16 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::oracle::sealed::{self, Keyring, Plain};
-use crate::oracle::{Breach, Decoded, Sender, Watch, decode, decode_legacy, frame, judge, reasons};
+use crate::oracle::{
+    Decoded, Sender, TrafficChecker, check_datagram, decode, decode_legacy, frame, reasons,
+};
 use crate::spec::parameters;
+use crate::spec::requirements::RequirementId;
+use crate::verdict::Violation;
 use capture::{Capture, Datagram, Omitted};
 use entries::Entries;
-use habits::Habits;
 use hints::Traffic;
+use statistics::Statistics;
 
 /// A broken MUST.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,14 +45,14 @@ pub struct Finding {
     /// Where the node sent it.
     pub to: SocketAddr,
     /// The requirement, and what is wrong with this datagram.
-    pub breach: Breach,
+    pub violation: Violation,
 }
 
 impl Finding {
     /// What a datagram shows. [`Observer::add`] fills in the node and the start of the capture.
-    fn new(datagram: &Datagram, breach: Breach) -> Self {
+    fn new(datagram: &Datagram, violation: Violation) -> Self {
         let Datagram { number, at, to, .. } = *datagram;
-        Self { node: String::new(), count: 1, number, at, to, breach }
+        Self { node: String::new(), count: 1, number, at, to, violation }
     }
 }
 
@@ -83,7 +87,7 @@ pub struct ObservedNode {
     /// A time in milliseconds that advances with the faster of these two clocks. Neither a delay
     /// nor a clock that is set makes its probes look more frequent than they are.
     elapsed: u64,
-    watch: Watch,
+    checker: TrafficChecker,
 }
 
 impl ObservedNode {
@@ -138,23 +142,27 @@ fn content(datagram: &Datagram, is_node: impl Fn(&SocketAddr) -> bool) -> Conten
 
 /// Checks a capture. `max_packet_size` is that of the cluster, in bytes.
 pub fn observe(capture: &Capture, max_packet_size: usize) -> Observation {
-    let survey = Survey::of(capture);
+    let summary = CaptureSummary::of(capture);
     let mut observer = Observer {
         start: capture.start,
         max_packet_size,
         // Timers are not exact, and the real interval can be a little shorter.
-        gossip_interval: survey.gossip_interval * 4 / 5,
+        gossip_interval: summary.gossip_interval * 4 / 5,
         nodes: BTreeMap::new(),
         findings: BTreeMap::new(),
         entries: BTreeMap::new(),
-        habits: Habits::new(survey.gossip_interval, survey.usual_interval, max_packet_size),
+        statistics: Statistics::new(
+            summary.gossip_interval,
+            summary.usual_interval,
+            max_packet_size,
+        ),
         traffic: Traffic::default(),
         seen: HashSet::new(),
         rejected: HashMap::new(),
     };
     let (mut legacy, mut others) = (Omitted::default(), capture.dropped);
     for datagram in &capture.datagrams {
-        match content(datagram, |source| survey.sources.contains(source)) {
+        match content(datagram, |source| summary.sources.contains(source)) {
             Content::Message(message) => observer.message(datagram, &message),
             Content::Invalid => observer.invalid(datagram),
             Content::Legacy => legacy.add(datagram.number),
@@ -164,16 +172,16 @@ pub fn observe(capture: &Capture, max_packet_size: usize) -> Observation {
             }
         }
     }
-    observer.add_habits();
+    observer.add_statistics();
     let nodes: Vec<ObservedNode> = observer.nodes.into_values().collect();
-    let hints = hints::of(capture, &nodes, &observer.traffic, &survey);
+    let hints = hints::of(capture, &nodes, &observer.traffic, &summary);
     let mut findings: Vec<Finding> = observer.findings.into_values().collect();
     findings.sort_by_key(|finding| (Reverse(finding.count), finding.number));
     Observation { nodes, findings, hints, legacy, others }
 }
 
 /// What must be known before the first datagram can be checked.
-struct Survey {
+struct CaptureSummary {
     /// Addresses that send messages.
     sources: HashSet<SocketAddr>,
     /// The median time between the GOSSIPs of each node whose traffic the capture has, in
@@ -186,7 +194,7 @@ struct Survey {
     usual_interval: u64,
 }
 
-impl Survey {
+impl CaptureSummary {
     fn of(capture: &Capture) -> Self {
         /// Fewer GOSSIPs show no interval.
         const MIN_GAPS: usize = 10;
@@ -256,10 +264,10 @@ struct Observer {
     max_packet_size: usize,
     gossip_interval: u64,
     nodes: BTreeMap<NodeKey, ObservedNode>,
-    findings: BTreeMap<(NodeKey, &'static str), Finding>,
+    findings: BTreeMap<(NodeKey, RequirementId), Finding>,
     /// By cluster.
     entries: BTreeMap<String, Entries>,
-    habits: Habits,
+    statistics: Statistics,
     traffic: Traffic,
     /// Hashes of the messages so far, without answers.
     seen: HashSet<u64>,
@@ -296,7 +304,7 @@ impl Observer {
             node.changes += u64::from(node.updated.is_some());
             (node.id, node.cluster, node.left) = (text("senderId"), cluster.clone(), None);
             node.updated = Some(updated);
-            node.watch = Watch::of_part(sender.clone(), interval);
+            node.checker = TrafficChecker::of_part(sender.clone(), interval);
         }
         let at = u64::try_from(datagram.at.as_millis()).unwrap_or(u64::MAX);
         // The datagram that was delayed least shows the clock best. Both numbers are below 2^63.
@@ -309,50 +317,50 @@ impl Observer {
         if message["type"] == "MEMBERSHIP" {
             node.left = Some(timestamp);
         } else if has_left {
-            node.watch.leaves();
+            node.checker.leaves();
         }
         let judged = if named == datagram.from {
-            node.watch.sent(datagram.to, &datagram.payload, node.elapsed, None)
+            node.checker.sent(datagram.to, &datagram.payload, node.elapsed, None)
         } else {
-            judge(&datagram.payload, &sender, None)
+            check_datagram(&datagram.payload, &sender, None)
         };
         let entries = self.entries.entry(cluster).or_default();
         if is_new {
             entries.restarted(named);
         }
-        // The habits of the node show whether the network repeats its probes.
-        let is_second_answer = |breach: &Breach| {
-            breach.requirement == "MGP1-LIV-001" && breach.actual.starts_with("a PONG")
+        // The statistical checks show whether the network repeats its probes.
+        let is_second_answer = |violation: &Violation| {
+            violation.requirement == "MGP1-LIV-001" && violation.actual.starts_with("a PONG")
         };
-        let breach = judged.err().filter(|breach| !is_second_answer(breach));
-        let breach = breach.or_else(|| entries.check(named, message));
-        let breach = breach.or_else(|| self.accepted_probe(datagram, message));
-        if let Some(breach) = breach {
-            self.add(key, Finding::new(datagram, breach));
+        let violation = judged.err().filter(|violation| !is_second_answer(violation));
+        let violation = violation.or_else(|| entries.check(named, message));
+        let violation = violation.or_else(|| self.accepted_probe(datagram, message));
+        if let Some(violation) = violation {
+            self.add(key, Finding::new(datagram, violation));
         }
         if named == datagram.from {
-            self.habits.message(datagram, message);
+            self.statistics.message(datagram, message);
         }
         self.traffic.message(datagram, message);
         if let Some(receiver) = self.nodes.get_mut(&(datagram.to, datagram.to.ip())) {
             for _ in 0..=datagram.copies {
-                receiver.watch.received_message(datagram.from, message);
+                receiver.checker.received_message(datagram.from, message);
             }
         }
     }
 
     /// Whether this answers a probe that had to be rejected.
-    fn accepted_probe(&self, datagram: &Datagram, message: &Value) -> Option<Breach> {
+    fn accepted_probe(&self, datagram: &Datagram, message: &Value) -> Option<Violation> {
         let id = message["data"]["pingId"].as_str().filter(|_| message["type"] == "PONG")?;
         let reason = self.rejected.get(&(datagram.to, datagram.from, id.to_owned()))?;
         let expected = format!("no answer to a datagram that must be rejected with {reason}");
         let actual = format!("a PONG with the pingId {id:?} to {}", datagram.to);
-        Some(Breach::new(reasons::requirement_of(reason)?, expected, actual))
+        Some(Violation::new(reasons::requirement_of(reason)?, expected, actual))
     }
 
     /// Checks a datagram that a node should not send.
     fn invalid(&mut self, datagram: &Datagram) {
-        self.habits.invalid(datagram);
+        self.statistics.invalid(datagram);
         if let Decoded::Rejected { reason } = decode(&datagram.payload)
             && let Some(id) = ping_id(&datagram.payload)
         {
@@ -367,8 +375,8 @@ impl Observer {
         {
             node.id = value["senderId"].as_str().unwrap_or_default().to_owned();
         }
-        if let Err(breach) = judge(&datagram.payload, &sender, None) {
-            self.add(key, Finding::new(datagram, breach));
+        if let Err(violation) = check_datagram(&datagram.payload, &sender, None) {
+            self.add(key, Finding::new(datagram, violation));
         }
     }
 
@@ -407,7 +415,7 @@ impl Observer {
             updated: None,
             heard: (0, 0),
             elapsed: 0,
-            watch: Watch::of_part(unknown, 0),
+            checker: TrafficChecker::of_part(unknown, 0),
         });
         node.datagrams += 1;
         let overhead = if datagram.is_sealed { sealed::OVERHEAD } else { 0 };
@@ -417,10 +425,10 @@ impl Observer {
     }
 
     /// Adds what shows only in many datagrams.
-    fn add_habits(&mut self) {
-        for (address, finding) in std::mem::take(&mut self.habits).findings() {
+    fn add_statistics(&mut self) {
+        for (address, finding) in std::mem::take(&mut self.statistics).findings() {
             let key = (address, address.ip());
-            let is_known = self.findings.contains_key(&(key, finding.breach.requirement));
+            let is_known = self.findings.contains_key(&(key, finding.violation.requirement));
             if self.nodes.contains_key(&key) && !is_known {
                 self.add(key, finding);
             }
@@ -430,7 +438,7 @@ impl Observer {
     /// Of several findings about a node and a requirement, the first one is shown.
     fn add(&mut self, key: NodeKey, finding: Finding) {
         let (node, at) = (self.nodes[&key].name(), finding.at.saturating_sub(self.start));
-        let (requirement, count) = (finding.breach.requirement, finding.count);
+        let (requirement, count) = (finding.violation.requirement, finding.count);
         let first = self.findings.entry((key, requirement));
         first.or_insert(Finding { node, at, count: 0, ..finding }).count += count;
     }

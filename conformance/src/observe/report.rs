@@ -11,7 +11,6 @@ use comfy_table::{CellAlignment, Table, presets};
 use super::capture::{Capture, Omitted};
 use super::{Finding, Observation, ObservedNode};
 use crate::report::printable;
-use crate::spec::requirements;
 
 /// The whole report. Times are seconds since the first packet, as Wireshark shows them.
 pub fn render(capture: &Capture, observation: &Observation) -> String {
@@ -91,15 +90,15 @@ fn most<T: ToString>(counts: &BTreeMap<T, u64>) -> String {
 }
 
 fn describe(finding: &Finding, text: &mut String) {
-    let Finding { node, count, number, at, to, breach } = finding;
-    let sentence = requirements::find(breach.requirement).map_or("", |rule| rule.sentence.as_str());
-    let _ = writeln!(text, "{node} breaks {} ({count}×)", breach.requirement);
+    let Finding { node, count, number, at, to, violation } = finding;
+    let sentence = &violation.requirement.requirement().sentence;
+    let _ = writeln!(text, "{node} breaks {} ({count}×)", violation.requirement);
     let first = format!("packet {number}, at {:.3} s, to {to}", at.as_secs_f64());
     for (label, content) in [
         ("rule", sentence),
         ("first", &first),
-        ("expected", &breach.expected),
-        ("actual", &breach.actual),
+        ("expected", &violation.expected),
+        ("actual", &violation.actual),
     ] {
         let _ = writeln!(text, "  {label:<10}{content}");
     }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::Serialize;
 
-use crate::cases::{Rung, is_basic};
+use crate::cases::{Level, is_basic};
 use crate::run::{Outcome, Results, Status};
 use crate::spec::requirements;
 use crate::verdict::Verdict;
@@ -31,8 +31,7 @@ pub struct CommonCause {
 impl CommonCause {
     /// Whether that failure is among those that share the requirement.
     pub fn explains(&self, outcome: &Outcome) -> bool {
-        let is_broken =
-            matches!(&outcome.verdict, Verdict::Fail(it) if it.requirement == self.requirement);
+        let is_broken = matches!(&outcome.verdict, Verdict::Fail(it) if it.requirement == self.requirement.as_str());
         outcome.implementation == self.implementation
             && outcome.status() == Status::Fail
             && (is_broken || outcome.requirements.contains(&self.requirement))
@@ -64,17 +63,17 @@ pub fn in_order(results: &Results) -> Vec<&Outcome> {
 
 /// How far a failure can be from its cause: a fault in a rule fails the cases about this rule, and
 /// then those that rely on it. Equally distant ones keep the order of the cases.
-fn distance(outcome: &Outcome) -> (bool, Rung) {
-    let rung = Rung::of(&outcome.case);
-    let Verdict::Fail(failure) = &outcome.verdict else { return (false, rung) };
+fn distance(outcome: &Outcome) -> (bool, Level) {
+    let level = Level::of(&outcome.case);
+    let Verdict::Fail(failure) = &outcome.verdict else { return (false, level) };
     let is_about = |group: &str| failure.requirement.contains(group);
-    match outcome.requirements.contains(&failure.requirement) {
-        true => (false, rung),
+    match outcome.requirements.contains(&failure.requirement.to_string()) {
+        true => (false, level),
         // A datagram of the node is wrong in itself, whatever the case is about.
         false if ["-FRM-", "-JSN-", "-ENV-", "-MSG-", "-STO-"].into_iter().any(is_about) => {
-            (false, Rung::Basic)
+            (false, Level::Basic)
         }
-        false => (true, rung),
+        false => (true, level),
     }
 }
 
@@ -89,7 +88,7 @@ pub fn common_causes(results: &Results) -> Vec<CommonCause> {
             Some(cause) => cause,
             None => causes.push_mut(CommonCause {
                 implementation: outcome.implementation.clone(),
-                requirement: failure.requirement.clone(),
+                requirement: failure.requirement.to_string(),
                 failures: 0,
                 all_failures: 0,
                 first_case: outcome.case.clone(),

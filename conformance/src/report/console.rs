@@ -11,7 +11,7 @@ use super::{common_causes, datagram, evidence, in_order, matrix, printable};
 use crate::implementation::command::quote;
 use crate::run::{self, Counts, NotRun, Outcome, Results};
 use crate::spec::requirements::{self, Requirement};
-use crate::verdict::{Failure, LoggedDatagram, Verdict};
+use crate::verdict::{LoggedDatagram, Verdict, Violation};
 
 pub use super::progress::Ticker;
 
@@ -74,7 +74,7 @@ fn cargo_run() -> String {
     }
 }
 
-fn describe(failure: &Failure, datagrams: &[LoggedDatagram], text: &mut String) {
+fn describe(failure: &Violation, datagrams: &[LoggedDatagram], text: &mut String) {
     let sentence = requirements::find(&failure.requirement)
         .map_or("(not in the specification)", |r| r.sentence.as_str());
     line(text, "rule", &format!("{} {sentence}", failure.requirement));
@@ -153,7 +153,7 @@ fn others<'a>(outcomes: impl Iterator<Item = &'a Outcome>) -> String {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for outcome in outcomes {
         let requirement = match &outcome.verdict {
-            Verdict::Fail(failure) => &failure.requirement,
+            Verdict::Fail(failure) => failure.requirement.as_str(),
             _ => outcome.requirements.first().unwrap_or(&outcome.case),
         };
         *counts.entry(requirement).or_default() += 1;

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use crate::oracle::sealed;
-use crate::verdict::{Direction, Failure, LoggedDatagram};
+use crate::verdict::{Direction, LoggedDatagram, Violation};
 
 /// How many datagrams a failure shows.
 const MAX_DATAGRAMS: usize = 12;
 
 /// The places of the datagrams to show: those with a `pingId`, key or prefix that the failure
 /// quotes; otherwise the last ones between the addresses that it names, or the last ones of all.
-pub fn select(failure: &Failure, datagrams: &[LoggedDatagram]) -> Vec<usize> {
+pub fn select(failure: &Violation, datagrams: &[LoggedDatagram]) -> Vec<usize> {
     let text = format!("{} {}", failure.expected, failure.actual);
     let quoted: BTreeSet<&str> = text.split('"').skip(1).step_by(2).collect();
     let quoted: Vec<String> = quoted
@@ -72,11 +72,7 @@ mod tests {
             bytes: format!("{{\"data\":{{\"pingId\":\"id-{place}\"}}}}").into_bytes(),
         };
         let datagrams: Vec<LoggedDatagram> = (0..40).map(logged).collect();
-        let failure = Failure {
-            requirement: "MGP1-LIV-001".to_owned(),
-            expected: expected.to_owned(),
-            actual: actual.to_owned(),
-        };
+        let failure = Violation::new("MGP1-LIV-001", expected.to_owned(), actual.to_owned());
         select(&failure, &datagrams)
     }
 

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::{NotRun, Progress, Results, judge, out_of_time};
 use crate::cases::{Case, Needs, Procedure, is_basic};
-use crate::implementation::adapter::qualify;
+use crate::implementation::adapter::preflight;
 use crate::implementation::adapter::recording::RecordingAdapter;
 use crate::implementation::{Adapter, AdapterError, Implementation};
 use crate::verdict::Verdict;
@@ -31,8 +31,8 @@ pub(super) fn run(
         Ok(adapter) => adapter,
         Err(why) => return results.not_run.push(NotRun::failed(implementation, WHAT, why)),
     };
-    let qualified = match qualify::qualify(adapter.as_mut()) {
-        Ok(qualified) => qualified,
+    let info = match preflight::check(adapter.as_mut()) {
+        Ok(info) => info,
         Err(why) => {
             let why = format!(
                 "the adapter does not work: {why}\n  see: mumbai-conformance smoke {}",
@@ -41,8 +41,8 @@ pub(super) fn run(
             return results.not_run.push(NotRun::failed(implementation, WHAT, why));
         }
     };
-    results.descriptions.insert(implementation.name.clone(), qualified.description.clone());
-    if let Err(why) = settle_profiles(implementation, &qualified.profiles) {
+    results.descriptions.insert(implementation.name.clone(), info.description.clone());
+    if let Err(why) = settle_profiles(implementation, &info.profiles) {
         return results.not_run.push(NotRun::failed(implementation, WHAT, why));
     }
     progress.begin(&implementation.name, implementation.transport(Needs::Core), cases.len());
@@ -51,7 +51,7 @@ pub(super) fn run(
         failure: None,
         ends: Instant::now(),
         limit: implementation.limits.case,
-        encodes: qualified.encodes(),
+        encodes: info.encodes(),
         lacked_encode: false,
         internal_error: None,
     };
@@ -65,9 +65,9 @@ pub(super) fn run(
         monitored.ends = began + monitored.limit;
         let mut transcript = Vec::new();
         let mut outcome = judge(implementation, case, || match &case.procedure {
-            _ if !qualified.offers(case.needs) => Verdict::Skipped(format!(
+            _ if !info.offers(case.needs) => Verdict::Skipped(format!(
                 "the adapter does not offer {}",
-                qualify::capability(case.needs)
+                preflight::capability(case.needs)
             )),
             _ if failed_basic.is_some() && case.needs != Needs::Codec => Verdict::Skipped(format!(
                 "{} must pass first",

@@ -8,8 +8,8 @@ use crate::cases::Case;
 use crate::cases::glob::matches;
 use crate::implementation::Implementation;
 use crate::spec::requirements;
-use crate::udp::{RATE_LIMITS, Trial};
-use crate::verdict::Verdict;
+use crate::udp::{Attempt, RATE_LIMITS};
+use crate::verdict::{CaseError, Verdict, verdict_of};
 
 /// Requirements about answers. A case knows better than the log why one was wrong.
 const DETAILS: [&str; 3] = ["MGP1-LIV-001", "MGP1-LIV-002", "MGP1-DIS-007"];
@@ -65,30 +65,29 @@ fn known_failure(
 
 /// The verdict of a case over UDP: it also fails if a node ended, wrote a key, or sent a datagram
 /// that breaks a MUST.
-pub fn verdict_of(trial: Trial) -> Verdict {
-    if trial.has_written_key {
+pub fn attempt_verdict(attempt: Attempt) -> Verdict {
+    if attempt.has_written_key {
         let expected = "output of the node without its keys";
         return Verdict::fail("MGP1-SEA-016", expected, "a key");
     }
-    let verdict = match (trial.result, &trial.ended) {
-        (Err(Verdict::Fail(mut failure)), Some(output)) => {
-            failure.actual += &format!("; the process of the node ended; {output}");
-            Err(Verdict::Fail(failure))
+    let result =
+        match (attempt.result, &attempt.ended) {
+            (Err(error @ CaseError::Violated(_)), Some(output)) => Err(error
+                .map_actual(|actual| format!("{actual}; the process of the node ended; {output}"))),
+            // Other errors are about the suite or its command.
+            (Err(CaseError::Inconclusive(_) | CaseError::Skipped(_)), Some(output)) => {
+                let ended = format!("the process of the node ended; {output}");
+                Err(CaseError::violated("MGP1-ERR-004", "a node that keeps running", ended))
+            }
+            (result, _) => result,
+        };
+    let is_detail = |id: &str| DETAILS.contains(&id) || RATE_LIMITS.contains(&id);
+    verdict_of(match attempt.violation {
+        Some(violation) if result.is_ok() || !is_detail(&violation.requirement) => {
+            Err(violation.into())
         }
-        // An error is about the suite or its command.
-        (Err(verdict), Some(output)) if !matches!(verdict, Verdict::Error(_)) => {
-            let ended = format!("the process of the node ended; {output}");
-            Err(Verdict::fail("MGP1-ERR-004", "a node that keeps running", ended))
-        }
-        (result, _) => result,
-    };
-    let is_detail = |breach: &str| DETAILS.contains(&breach) || RATE_LIMITS.contains(&breach);
-    match trial.breach {
-        Some(breach) if verdict.is_ok() || !is_detail(breach.requirement) => {
-            Verdict::fail(breach.requirement, breach.expected, breach.actual)
-        }
-        _ => verdict.err().unwrap_or(Verdict::Pass),
-    }
+        _ => result,
+    })
 }
 
 impl Outcome {
@@ -99,10 +98,10 @@ impl Outcome {
                 Status::Known
             }
             Verdict::Pass => Status::Pass,
-            Verdict::Fail(failure) => match requirements::find(&failure.requirement) {
-                Some(requirement) if !requirement.keyword.is_absolute() => Status::Warning,
-                _ => Status::Fail,
-            },
+            Verdict::Fail(failure) if failure.requirement.requirement().keyword.is_absolute() => {
+                Status::Fail
+            }
+            Verdict::Fail(_) => Status::Warning,
             Verdict::Inconclusive(_) => Status::Inconclusive,
             Verdict::Error(_) => Status::Error,
             Verdict::Skipped(_) => Status::Skipped,
@@ -115,7 +114,7 @@ mod tests {
     use super::*;
     use crate::cases::{Needs, Procedure};
     use crate::implementation::KnownFailure;
-    use crate::oracle::Breach;
+    use crate::verdict::Violation;
 
     fn judged(verdict: Verdict) -> Outcome {
         let mut implementation = Implementation::named("n", String::new());
@@ -134,7 +133,7 @@ mod tests {
         let outcome = judged(Verdict::fail("MGP1-FRM-010", "x", "y"));
         assert_eq!(outcome.status(), Status::Known);
         assert_eq!(outcome.known_failure.as_deref(), Some("not yet"));
-        assert_eq!(judged(Verdict::open("x", "y")).status(), Status::Known);
+        assert_eq!(judged(Verdict::inconclusive("x", "y")).status(), Status::Known);
         assert_eq!(judged(Verdict::Pass).status(), Status::Pass);
     }
 
@@ -144,24 +143,28 @@ mod tests {
         assert_eq!(outcome.verdict, Verdict::Skipped("profile legacy is not claimed".to_owned()));
     }
 
-    fn named(result: Result<(), Verdict>, breach: Option<&'static str>, has_ended: bool) -> String {
-        let verdict = verdict_of(Trial {
+    fn named(
+        result: Result<(), CaseError>,
+        violation: Option<&'static str>,
+        has_ended: bool,
+    ) -> String {
+        let verdict = attempt_verdict(Attempt {
             result,
-            breach: breach.map(|requirement| Breach::new(requirement, "x", "y")),
+            violation: violation.map(|requirement| Violation::new(requirement, "x", "y")),
             ended: has_ended.then(String::new),
             has_written_key: false,
             was_machine_busy: false,
             datagrams: Vec::new(),
         });
         match verdict {
-            Verdict::Fail(failure) => failure.requirement,
+            Verdict::Fail(failure) => failure.requirement.to_string(),
             verdict => format!("{verdict:?}"),
         }
     }
 
     #[test]
     fn a_datagram_that_breaks_another_requirement_fails_the_case() {
-        let failure = || Err(Verdict::fail("MGP1-SYN-003", "x", "y"));
+        let failure = || Err(CaseError::violated("MGP1-SYN-003", "x", "y"));
         assert_eq!(named(Ok(()), Some("MGP1-JSN-009"), false), "MGP1-JSN-009");
         assert_eq!(named(failure(), Some("MGP1-JSN-009"), false), "MGP1-JSN-009");
         assert_eq!(named(failure(), Some("MGP1-LIV-001"), false), "MGP1-SYN-003");
@@ -170,6 +173,6 @@ mod tests {
     #[test]
     fn a_node_that_ends_breaks_a_requirement_unless_the_case_passes() {
         assert_eq!(named(Ok(()), None, true), "Pass");
-        assert_eq!(named(Err(Verdict::open("x", "y")), None, true), "MGP1-ERR-004");
+        assert_eq!(named(Err(CaseError::inconclusive("x", "y")), None, true), "MGP1-ERR-004");
     }
 }

@@ -4,13 +4,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Instant;
 
-use super::judge::verdict_of;
+use super::judge::attempt_verdict;
 use super::{NotRun, Outcome, Progress, Results, judge, out_of_time};
 use crate::cases::{Case, Needs, Procedure, is_basic};
 use crate::implementation::{Implementation, NodeSettings, Timing};
 use crate::lock;
 use crate::oracle::pattern::excerpt;
-use crate::udp::{Nodes, Testbed};
+use crate::udp::{Nodes, UdpHarness};
 use crate::verdict::{LoggedDatagram, Verdict};
 
 /// After so many failures the other cases are skipped, so that a broken node takes seconds.
@@ -41,7 +41,7 @@ pub(super) fn run(
         };
         let nodes = nodes.of_profiles(&implementation.profiles);
         let nodes = if implementation.is_sealed { nodes.with_keys() } else { nodes };
-        Testbed::new("", &nodes).shared_node().map_err(|verdict| match verdict {
+        UdpHarness::new("", &nodes).shared_node().map_err(|error| match Verdict::from(error) {
             Verdict::Error(why) | Verdict::Skipped(why) => why,
             other => format!("{other:?}"),
         })?;
@@ -78,7 +78,7 @@ pub(super) fn run(
             let is_known = outcome.known_failure.is_some();
             failures.fetch_add(usize::from(!is_known), Ordering::Relaxed);
             // A datagram that breaks another requirement does not affect the other cases.
-            if is_basic(&case.id) && case.requirements.contains(&failure.requirement) {
+            if is_basic(&case.id) && case.requirements.contains(&failure.requirement.to_string()) {
                 failed_basic.get_or_init(|| (case.id.clone(), is_known));
             }
         }
@@ -167,19 +167,20 @@ pub fn udp_verdict(
     let Procedure::Wire(procedure) = &case.procedure else {
         return (Verdict::Error("this case needs an adapter".to_owned()), Vec::new());
     };
-    let attempt = |nodes: &Nodes| {
-        let testbed = Testbed::new(&case.id, nodes);
+    let run_once = |nodes: &Nodes| {
+        let harness = UdpHarness::new(&case.id, nodes);
         // A node that lacks something basic should not take a minute to show it.
-        let testbed = if is_basic(&case.id) { testbed.with_short_timeouts() } else { testbed };
-        let mut trial = testbed.run(procedure);
-        let (datagrams, was_busy) = (std::mem::take(&mut trial.datagrams), trial.was_machine_busy);
-        let (has_ended, breach) = (trial.ended.is_some(), trial.breach.clone());
-        let verdict = verdict_of(trial);
-        let is_proven = matches!((&verdict, breach), (Verdict::Fail(failure), Some(breach))
-            if failure.requirement == breach.requirement && breach.is_certain());
+        let harness = if is_basic(&case.id) { harness.with_short_timeouts() } else { harness };
+        let mut attempt = harness.run(procedure);
+        let (datagrams, was_busy) =
+            (std::mem::take(&mut attempt.datagrams), attempt.was_machine_busy);
+        let (has_ended, violation) = (attempt.ended.is_some(), attempt.violation.clone());
+        let verdict = attempt_verdict(attempt);
+        let is_proven = matches!((&verdict, violation), (Verdict::Fail(failure), Some(violation))
+            if failure.requirement == violation.requirement && violation.is_certain());
         (verdict, datagrams, was_busy, has_ended, is_proven)
     };
-    let (mut verdict, mut datagrams, mut was_busy, has_ended, is_proven) = attempt(nodes);
+    let (mut verdict, mut datagrams, mut was_busy, has_ended, is_proven) = run_once(nodes);
     if is_proven {
         return (verdict, datagrams);
     }
@@ -200,10 +201,10 @@ pub fn udp_verdict(
         slowdown = MAX_SLOWDOWN.min(2 * slowdown);
         let slower = nodes.slower(slowdown);
         let ended_alone;
-        (verdict, datagrams, was_busy, ended_alone, _) = attempt(&slower);
+        (verdict, datagrams, was_busy, ended_alone, _) = run_once(&slower);
         // The machine was idle, so the node fails now and then. It seldom passes twice.
         if verdict == Verdict::Pass && was_idle {
-            (verdict, datagrams, was_busy, ..) = attempt(&slower);
+            (verdict, datagrams, was_busy, ..) = run_once(&slower);
         }
         if verdict == Verdict::Pass {
             let line = format!("{implementation} {}; before: {}", case.id, excerpt(&first_failure));

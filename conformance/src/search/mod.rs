@@ -11,8 +11,8 @@ use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use simulation::time::Micros;
 
 use crate::cluster::{Promise, Scenario, ScenarioResult};
-use crate::driver::Stop;
 use crate::implementation::{Adapter, AdapterError};
+use crate::verdict::{CaseError, Violation};
 
 /// A smaller schedule may need other random numbers to fail.
 const SEEDS: u64 = 4;
@@ -70,21 +70,21 @@ pub struct Found {
 }
 
 /// What a schedule broke, with the details.
-fn judge(result: Result<&ScenarioResult, &Stop>) -> Result<Option<(Fault, String)>, AdapterError> {
+fn first_fault(
+    result: Result<&ScenarioResult, &CaseError>,
+) -> Result<Option<(Fault, String)>, AdapterError> {
     match result {
         Ok(result) => Ok(result
             .broken
             .first()
             .map(|broken| (Fault::Promise(broken.promise), broken.to_string()))),
-        Err(Stop::Broken { requirement, expected, actual }) => {
+        Err(CaseError::Violated(Violation { requirement, expected, actual, .. })) => {
             let what = format!("{requirement}: expected {expected}\n  got {actual}");
-            Ok(Some((Fault::Requirement(requirement.clone()), what)))
+            Ok(Some((Fault::Requirement(requirement.to_string()), what)))
         }
-        Err(Stop::Adapter(error)) => Err(error.clone()),
+        Err(CaseError::Adapter(error)) => Err(error.clone()),
         // The generator makes only valid scenarios.
-        Err(Stop::Case(why)) => {
-            Ok(Some((Fault::Requirement("the search".to_owned()), why.clone())))
-        }
+        Err(error) => Ok(Some((Fault::Requirement("the search".to_owned()), format!("{error:?}")))),
     }
 }
 
@@ -113,7 +113,7 @@ impl Search {
                 scenario.check().map_err(|why| format!("schedule {}: {why}", number + 1))?;
                 let is_checked = number.is_multiple_of(CHECKED);
                 let result = scenario.run_with(&mut *adapter, is_checked);
-                let fault = judge(result.as_ref()).map_err(|error| error.to_string())?;
+                let fault = first_fault(result.as_ref()).map_err(|error| error.to_string())?;
                 let mut all = lock();
                 all.schedules += 1;
                 all.agreed.extend(result.ok().and_then(|result| result.agreed()));
@@ -161,7 +161,7 @@ fn shrink(
 ) -> (Scenario, String) {
     let began = Instant::now();
     let mut fails = |scenario: &Scenario| {
-        let found = judge(scenario.run(adapter).as_ref()).ok().flatten();
+        let found = first_fault(scenario.run(adapter).as_ref()).ok().flatten();
         found.filter(|(found, _)| found == fault).map(|(_, what)| what)
     };
     let (mut best, mut why) = (tree.current(), what);

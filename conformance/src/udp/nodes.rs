@@ -6,12 +6,12 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use super::timeouts::slowdown;
-use super::{LOCALHOST, Watches};
+use super::{LOCALHOST, TrafficCheckers};
 use crate::implementation::node::key_file::KeyFile;
 use crate::implementation::node::process::free_port;
 use crate::implementation::{Launcher, NodeProcess, NodeSettings, NotLaunched, Timing};
 use crate::lock;
-use crate::oracle::{Plain, Sender, Watch};
+use crate::oracle::{Plain, Sender, TrafficChecker};
 use crate::spec::parameters;
 
 /// One process starts at a time: a virtual machine that starts takes a whole processor, and the
@@ -55,7 +55,7 @@ pub struct Nodes {
     /// The keys of nodes whose settings have none.
     key_file: Option<KeyFile>,
     shared: Mutex<BTreeMap<&'static str, Slot>>,
-    pub(super) watches: Arc<Watches>,
+    pub(super) checkers: Arc<TrafficCheckers>,
     confirmed_failures: Mutex<usize>,
     /// Whether only one process starts at a time.
     one_start: bool,
@@ -74,7 +74,7 @@ impl Nodes {
             slowdown,
             key_file: None,
             shared: Mutex::default(),
-            watches: Arc::default(),
+            checkers: Arc::default(),
             confirmed_failures: Mutex::default(),
             one_start: true,
         }
@@ -89,7 +89,7 @@ impl Nodes {
     /// The same, judged only by the requirements of these profiles.
     #[must_use]
     pub fn of_profiles(self, profiles: &[String]) -> Self {
-        Self { watches: Arc::new(Watches::of_profiles(profiles)), ..self }
+        Self { checkers: Arc::new(TrafficCheckers::of_profiles(profiles)), ..self }
     }
 
     /// The same, but all nodes have keys.
@@ -102,7 +102,7 @@ impl Nodes {
     #[must_use]
     pub fn slower(&self, slowdown: u64) -> Self {
         Self {
-            watches: Arc::new(self.watches.for_other_nodes()),
+            checkers: Arc::new(self.checkers.for_other_nodes()),
             key_file: self.key_file.clone(),
             one_start: self.one_start,
             ..Self::with_slowdown(Arc::clone(&self.launcher), slowdown)
@@ -154,9 +154,10 @@ impl Nodes {
         };
         // Timestamps are whole milliseconds, and nodes measure time with another clock.
         let interval = timing.gossip_interval * 9 / 10;
-        let watch = Watch::new(sender, settings.seeds.clone(), interval, settings.legacy)
-            .with_broadcast_interval(parameters::default("broadcastInterval"));
-        self.watches.add(settings.listen, watch);
+        let checker =
+            TrafficChecker::new(sender, settings.seeds.clone(), interval, settings.legacy)
+                .with_broadcast_interval(parameters::default("broadcastInterval"));
+        self.checkers.add(settings.listen, checker);
         let process = {
             let _only_one = self.one_start.then(|| lock(&STARTING));
             Mutex::new(self.launcher.launch(&settings)?)

@@ -11,9 +11,9 @@ use serde_json::{Value, json};
 
 use super::{DatagramLog, Timeout};
 use crate::lock;
-use crate::oracle::{self, Breach, Decoded, sealed, store};
+use crate::oracle::{self, Decoded, sealed, store};
 use crate::spec::message::{self, wall_ms};
-use crate::verdict::Verdict;
+use crate::verdict::{CaseError, Violation};
 
 /// The host of peers that need no other.
 pub const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -223,7 +223,7 @@ impl Peer {
     ///
     /// # Errors
     /// MGP1-LIV-001 after a timeout.
-    pub fn answer(&self, id: &str) -> Result<Received, Verdict> {
+    pub fn answer(&self, id: &str) -> Result<Received, CaseError> {
         let is_answer =
             |received: &Received| received.kind() == "PONG" && received.get("data/pingId") == id;
         self.wait_since(0, is_answer).ok_or_else(|| {
@@ -236,12 +236,12 @@ impl Peer {
                     received.get("data/pingId")
                 )
             });
-            Verdict::fail("MGP1-LIV-001", expected, actual)
+            CaseError::violated("MGP1-LIV-001", expected, actual)
         })
     }
 
     /// Sends a PING or GOSSIP and returns the answer. Datagrams can be lost, so it sends up to four.
-    pub fn probe(&self, kind: &str, data: Value) -> Result<Received, Verdict> {
+    pub fn probe(&self, kind: &str, data: Value) -> Result<Received, CaseError> {
         for _ in 0..3 {
             let mark = self.mark();
             let id = self.send_probe(kind, data.clone());
@@ -256,17 +256,17 @@ impl Peer {
     }
 
     /// Whether it is a verified member: only then do answers have heartbeats (MGP1-LIV-002).
-    pub fn is_member(&self) -> Result<bool, Verdict> {
+    pub fn is_member(&self) -> Result<bool, CaseError> {
         Ok(!self.probe("GOSSIP", json!({}))?.get("data/heartbeats").is_null())
     }
 
     /// An answer with the heartbeats of all members that are ALIVE for the node.
-    pub fn heartbeats(&self) -> Result<Received, Verdict> {
+    pub fn heartbeats(&self) -> Result<Received, CaseError> {
         self.probe("GOSSIP", json!({"heartbeats": {}}))
     }
 
     /// Whether another member is ALIVE for the node.
-    pub fn sees_alive(&self, other: &Self) -> Result<bool, Verdict> {
+    pub fn sees_alive(&self, other: &Self) -> Result<bool, CaseError> {
         Ok(self.heartbeats()?.heartbeat(other.address()).is_some())
     }
 
@@ -283,14 +283,14 @@ impl Peer {
     ///
     /// # Errors
     /// MGP1-SYN-002 after a timeout.
-    pub fn entry(&self, key: &str, prefix: &str, mark: usize) -> Result<Option<Value>, Verdict> {
+    pub fn entry(&self, key: &str, prefix: &str, mark: usize) -> Result<Option<Value>, CaseError> {
         let response = self.response(prefix, mark, self.timeout);
         Ok(response.ok_or_else(|| self.no_response(prefix))?.entry(key).cloned())
     }
 
-    fn no_response(&self, prefix: &str) -> Verdict {
+    fn no_response(&self, prefix: &str) -> CaseError {
         let expected = format!("a SYNC response for {prefix:?} within {:?}", self.timeout);
-        Verdict::fail("MGP1-SYN-002", expected, "no response")
+        CaseError::violated("MGP1-SYN-002", expected, "no response")
     }
 
     /// Repeats a SYNC request until a response comes: datagrams can be lost, and a busy machine can
@@ -298,7 +298,7 @@ impl Peer {
     ///
     /// # Errors
     /// MGP1-SYN-002 after a timeout.
-    pub fn ask(&self, request: impl Fn() -> String) -> Result<Received, Verdict> {
+    pub fn ask(&self, request: impl Fn() -> String) -> Result<Received, CaseError> {
         for _ in 0..3 {
             let (mark, prefix) = (self.mark(), request());
             if let Some(response) = self.response(&prefix, mark, self.timeout / 4) {
@@ -320,7 +320,7 @@ impl Peer {
     }
 
     /// The entry that the node holds for a key, tombstones included.
-    pub fn read(&self, key: &str) -> Result<Option<Value>, Verdict> {
+    pub fn read(&self, key: &str) -> Result<Option<Value>, CaseError> {
         Ok(self.ask(|| self.request_entry(key))?.entry(key).cloned())
     }
 
@@ -433,7 +433,7 @@ impl Shared {
             {
                 let expected = format!("all datagrams of {0} from {0}", self.node);
                 let actual = format!("one from {from}");
-                self.log.add_breach(Breach::new("MGP1-ENV-002", expected, actual));
+                self.log.add_violation(Violation::new("MGP1-ENV-002", expected, actual));
             }
             return;
         }

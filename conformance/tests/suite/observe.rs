@@ -275,7 +275,7 @@ fn observed(messages: &[Sent]) -> Observation {
 /// The requirements that each node breaks.
 fn broken(messages: &[Sent]) -> Vec<(String, &'static str)> {
     let findings = observed(messages).findings.into_iter();
-    findings.map(|finding| (finding.node, finding.breach.requirement)).collect()
+    findings.map(|finding| (finding.node, finding.violation.requirement.as_str())).collect()
 }
 
 fn entry(value: Value, timestamp: u64) -> Value {
@@ -369,7 +369,8 @@ fn an_answer_to_an_invalid_probe_is_a_fault() {
         whole(1, packet(2, node(2), node(1), answer.as_bytes())),
     ];
     let observation = observe(&read(&pcap(DataLink::IPV4, &packets)), 1_400);
-    let findings = observation.findings.iter().map(|it| (&*it.node, it.breach.requirement));
+    let findings =
+        observation.findings.iter().map(|it| (&*it.node, it.violation.requirement.as_str()));
     let reported: Vec<_> = findings.filter(|it| it.0.starts_with("b ")).collect();
     assert_eq!(reported, [("b 127.0.0.1:2", "MGP1-JSN-004")]);
 }
@@ -413,8 +414,9 @@ fn sealed_datagrams_are_checked_with_their_key() {
     let mut capture = read(&file);
     capture.unseal(Keyring::read(&sealed::key_line(0)).as_ref());
     let observation = observe(&capture, 1_400);
-    let breaches = observation.findings.iter().map(|it| (it.breach.requirement, it.number));
-    assert_eq!(breaches.collect::<Vec<_>>(), [("MGP1-SEA-002", 2)]);
+    let violations =
+        observation.findings.iter().map(|it| (it.violation.requirement.as_str(), it.number));
+    assert_eq!(violations.collect::<Vec<_>>(), [("MGP1-SEA-002", 2)]);
 
     assert!(Keyring::read(&format!("0x{}", sealed::key_line(0))).is_none(), "MGP1-SEA-012");
     for other in [None, Keyring::read(&sealed::key_line(1))] {
@@ -505,7 +507,7 @@ fn named(fault: &Fault) -> (Vec<String>, bool) {
     let findings = observe(&trial::capture(&traffic, None), 1_400).findings;
     let (suspect, others): (Vec<_>, Vec<_>) =
         findings.into_iter().partition(|finding| finding.node == trial::SUSPECT);
-    let named = suspect.iter().map(|finding| finding.breach.requirement.to_owned()).collect();
+    let named = suspect.iter().map(|finding| finding.violation.requirement.to_string()).collect();
     (named, !others.is_empty())
 }
 

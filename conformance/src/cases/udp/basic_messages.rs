@@ -6,8 +6,8 @@ use serde_json::json;
 use super::sync::is_request;
 use super::{Case, fail};
 use crate::spec::message::{entry, tombstone, wall_ms};
-use crate::udp::Testbed;
-use crate::verdict::Verdict;
+use crate::udp::UdpHarness;
+use crate::verdict::CaseError;
 
 /// In this order, because each needs what the ones before it show.
 pub(super) fn cases() -> Vec<Case> {
@@ -22,7 +22,7 @@ pub(super) fn cases() -> Vec<Case> {
             "MGP1-LIV-003/plain-pong",
             &["MGP1-LIV-001", "MGP1-LIV-002", "MGP1-LIV-005"],
             "does not add a peer that answers its probe",
-            |testbed| testbed.member("pong", &*testbed.shared_node()?).map(drop),
+            |harness| harness.member("pong", &*harness.shared_node()?).map(drop),
         ),
         Case::udp("MGP1-SYN-002/plain-sync", &[], "does not respond to SYNC", plain_sync),
         Case::udp(
@@ -34,12 +34,12 @@ pub(super) fn cases() -> Vec<Case> {
     ]
 }
 
-fn plain_ping(testbed: &Testbed<'_>) -> Result<(), Verdict> {
-    let node = testbed.shared_node()?;
+fn plain_ping(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
+    let node = harness.shared_node()?;
     // It never becomes a member, and yet gets an answer.
-    testbed.silent_peer("stranger", node.address)?.probe("PING", json!({}))?;
-    let peer = testbed.peer("ping", node.address)?;
-    let elsewhere = testbed.silent_peer("elsewhere", node.address)?;
+    harness.silent_peer("stranger", node.address)?.probe("PING", json!({}))?;
+    let peer = harness.peer("ping", node.address)?;
+    let elsewhere = harness.silent_peer("elsewhere", node.address)?;
     peer.change(|behaviour| behaviour.address = elsewhere.address());
     peer.probe("PING", json!({})).map(drop).or_else(|verdict| {
         if elsewhere.received_since(0).iter().all(|received| received.kind() != "PONG") {
@@ -51,9 +51,9 @@ fn plain_ping(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     })
 }
 
-fn plain_sync(testbed: &Testbed<'_>) -> Result<(), Verdict> {
-    let node = testbed.shared_node()?;
-    match testbed.member("sync", &node)?.read("nothing")? {
+fn plain_sync(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
+    let node = harness.shared_node()?;
+    match harness.member("sync", &node)?.read("nothing")? {
         None => Ok(()),
         Some(entry) => {
             fail("MGP1-SYN-003", "no entry for a key that nobody wrote", entry.to_string())
@@ -61,9 +61,9 @@ fn plain_sync(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     }
 }
 
-fn plain_gossip(testbed: &Testbed<'_>) -> Result<(), Verdict> {
-    let node = testbed.shared_node()?;
-    let peer = testbed.member("gossip", &node)?;
+fn plain_gossip(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
+    let node = harness.shared_node()?;
+    let peer = harness.member("gossip", &node)?;
     let (now, id) = (wall_ms(), "gossip");
     for (key, sent) in [("plain", entry(json!(1), now, id)), ("deleted", tombstone(now, id))] {
         let mark = peer.mark();

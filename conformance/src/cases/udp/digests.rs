@@ -10,8 +10,8 @@ use crate::oracle::REVERSED;
 use crate::oracle::store::{Entry, digest, path};
 use crate::spec::fixtures::{Digest, load};
 use crate::spec::message::{wall_ms, with};
-use crate::udp::{Peer, Received, Testbed};
-use crate::verdict::Verdict;
+use crate::udp::{Peer, Received, UdpHarness};
+use crate::verdict::CaseError;
 
 pub(super) fn cases() -> Vec<Case> {
     vec![Case::udp(
@@ -23,8 +23,8 @@ pub(super) fn cases() -> Vec<Case> {
 }
 
 /// Sends the entries of the golden vectors, and compares the digest that the node has of each.
-fn canonical_form(testbed: &Testbed<'_>) -> Result<(), Verdict> {
-    let peer = testbed.member("digests", &*testbed.shared_node()?)?;
+fn canonical_form(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
+    let peer = harness.member("digests", &*harness.shared_node()?)?;
     let mut has_digests = false;
     for (index, vector) in load::<Digest>().0.iter().enumerate() {
         // Many entries only show how digests are combined.
@@ -32,7 +32,7 @@ fn canonical_form(testbed: &Testbed<'_>) -> Result<(), Verdict> {
             let key = format!("{key}-digest-{index}");
             let sent = with(sent.clone(), "timestamp", json!(wall_ms()));
             let Ok(entry) = Entry::check(&key, &sent) else { continue };
-            hold(testbed, &peer, &key, || send_reversed(&peer, &key, &sent))?;
+            hold(harness, &peer, &key, || send_reversed(&peer, &key, &sent))?;
             let texts = entry.likely_texts(&key);
             let mut hashed = None;
             for (attempt, text) in texts.iter().enumerate() {
@@ -48,7 +48,7 @@ fn canonical_form(testbed: &Testbed<'_>) -> Result<(), Verdict> {
                 Some(text) => format!("{}, because the node hashed {text}", digest(text)),
                 // A node may return all entries, whatever the digests in the request.
                 None if !has_digests => continue,
-                None => shown_digest(testbed, &key, &sent).unwrap_or("another digest".to_owned()),
+                None => shown_digest(harness, &key, &sent).unwrap_or("another digest".to_owned()),
             };
             let (canonical, id, fault) = (&texts[0], &vector.id, &vector.fault);
             let digest = digest(canonical);
@@ -70,7 +70,7 @@ fn send_reversed(peer: &Peer, key: &str, entry: &Value) {
 
 /// Whether the node has that digest of an entry: then its response lacks the entry. Each `attempt`
 /// has a prefix of its own, which tells the responses apart.
-fn has_digest(peer: &Peer, key: &str, digest: &str, attempt: usize) -> Result<bool, Verdict> {
+fn has_digest(peer: &Peer, key: &str, digest: &str, attempt: usize) -> Result<bool, CaseError> {
     let path = path(key);
     let (prefix, rest) = path.split_at(16 + attempt);
     let response = peer.ask(|| {
@@ -81,9 +81,9 @@ fn has_digest(peer: &Peer, key: &str, digest: &str, attempt: usize) -> Result<bo
 }
 
 /// The digest in the SYNC requests of a node that holds only this entry, if it sends any.
-fn shown_digest(testbed: &Testbed<'_>, key: &str, entry: &Value) -> Option<String> {
-    let node = testbed.start_node(NodeSettings::default()).ok()?;
-    let peer = testbed.member("digests", &node).ok()?;
+fn shown_digest(harness: &UdpHarness<'_>, key: &str, entry: &Value) -> Option<String> {
+    let node = harness.start_node(NodeSettings::default()).ok()?;
+    let peer = harness.member("digests", &node).ok()?;
     send_reversed(&peer, key, entry);
     let shown = |received: &Received| {
         Some(received.get("data/digests").as_object()?.values().next()?.clone())

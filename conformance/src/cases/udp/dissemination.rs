@@ -13,8 +13,8 @@ use crate::implementation::NodeSettings;
 use crate::oracle::{self, Sender};
 use crate::spec::message::{entry, wall_ms};
 use crate::spec::parameters;
-use crate::udp::{Peer, Received, Testbed};
-use crate::verdict::Verdict;
+use crate::udp::{Peer, Received, UdpHarness};
+use crate::verdict::CaseError;
 
 pub(super) fn cases() -> Vec<Case> {
     vec![
@@ -77,11 +77,11 @@ fn gossips_since(peers: &[Peer], time: u64) -> (Vec<&Peer>, Vec<Received>) {
     gossips.into_iter().unzip()
 }
 
-fn periodic_gossip(testbed: &Testbed<'_>) -> Result<(), Verdict> {
+fn periodic_gossip(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
     // A busy machine spreads the gaps of a node without jitter too, but seldom shortens one. A
     // coarse timer hides short gaps, unless the interval is longer.
     let slower = NodeSettings { gossip_interval_ms: 300, ..NodeSettings::default() };
-    if has_short_gaps(testbed, NodeSettings::default())? || has_short_gaps(testbed, slower)? {
+    if has_short_gaps(harness, NodeSettings::default())? || has_short_gaps(harness, slower)? {
         return Ok(());
     }
     let expected = "gaps between GOSSIPs that are up to 10 % shorter than `gossipInterval`, too";
@@ -89,10 +89,10 @@ fn periodic_gossip(testbed: &Testbed<'_>) -> Result<(), Verdict> {
 }
 
 /// Checks the periodic GOSSIPs of a new node. Returns whether one of them came early.
-fn has_short_gaps(testbed: &Testbed<'_>, settings: NodeSettings) -> Result<bool, Verdict> {
-    let node = testbed.start_node(settings)?;
+fn has_short_gaps(harness: &UdpHarness<'_>, settings: NodeSettings) -> Result<bool, CaseError> {
+    let node = harness.start_node(settings)?;
     let interval = node.timing.gossip_interval;
-    let peers = ["first", "second", "third", "fourth"].map(|id| testbed.member(id, &node));
+    let peers = ["first", "second", "third", "fourth"].map(|id| harness.member(id, &node));
     let peers = peers.into_iter().collect::<Result<Vec<_>, _>>()?;
     let started = wall_ms() + interval;
     let (mut gaps, mut is_random) = (Vec::new(), false);
@@ -102,7 +102,7 @@ fn has_short_gaps(testbed: &Testbed<'_>, settings: NodeSettings) -> Result<bool,
     for rounds in 1..=40 {
         // Members that are not silent get no other probes.
         peers.iter().for_each(|peer| peer.send("GOSSIP", json!({})));
-        testbed.sleep_until(started + rounds * interval);
+        harness.sleep_until(started + rounds * interval);
         let (recipients, gossips) = gossips_since(&peers, started);
         gaps = sorted_gaps(&gossips);
         // In turn, nearly each goes to the same member as the fourth one before.
@@ -133,16 +133,16 @@ fn has_short_gaps(testbed: &Testbed<'_>, settings: NodeSettings) -> Result<bool,
 }
 
 /// They get too few periodic GOSSIPs to stay ALIVE, so the node has to probe them in addition.
-fn six_members(testbed: &Testbed<'_>) -> Result<(), Verdict> {
-    let node = testbed.start_node(NodeSettings::default())?;
+fn six_members(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
+    let node = harness.start_node(NodeSettings::default())?;
     let interval = node.timing.gossip_interval;
     let ids = ["first", "second", "third", "fourth", "fifth", "sixth"];
-    let peers = ids.map(|id| testbed.member(id, &node)).into_iter();
+    let peers = ids.map(|id| harness.member(id, &node)).into_iter();
     let peers = peers.collect::<Result<Vec<_>, _>>()?;
     let started = wall_ms();
     let recent = entry(json!(1), started, "second");
     peers[1].send_entries(json!({"recent-1": recent, "recent-2": recent}));
-    testbed.sleep_until(started + 20 * interval);
+    harness.sleep_until(started + 20 * interval);
     let (recipients, gossips) = gossips_since(&peers, started);
 
     // A busy machine delays a few datagrams. A node that breaks these rules breaks them often.
@@ -189,14 +189,14 @@ fn six_members(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     Ok(())
 }
 
-fn broadcast_recipients(testbed: &Testbed<'_>) -> Result<(), Verdict> {
+fn broadcast_recipients(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
     const KEYS: [&str; 4] = ["new-1", "new-2", "new-3", "new-4"];
-    let node = testbed.start_node(NodeSettings::default())?;
+    let node = harness.start_node(NodeSettings::default())?;
     // In the order of the ring, the node `iut` is between the last `a` and the first `m`.
     let ids = ["a1", "a2", "a3", "a4", "a5", "a6", "m1", "m2", "m3", "m4", "m5", "m6"];
     let neighbours = BTreeSet::from(["a5", "a6", "m1", "m2"]);
     let peers =
-        ids.map(|id| testbed.member(id, &node)).into_iter().collect::<Result<Vec<_>, _>>()?;
+        ids.map(|id| harness.member(id, &node)).into_iter().collect::<Result<Vec<_>, _>>()?;
     let most = neighbours.len() + usize::try_from(parameters::default("fanout")).unwrap_or(0);
     let recipients = |key: &str| -> Vec<&str> {
         let count = |peer: &Peer| broadcasts(peer, key);
@@ -209,7 +209,7 @@ fn broadcast_recipients(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         let new = json!({key: entry(json!(1), wall_ms(), "a1")});
         peers[0].send_entries(new.clone());
         // Together with the next one it could go to the same members.
-        if !testbed.wait_briefly(|| neighbours.iter().all(|id| recipients(key).contains(id))) {
+        if !harness.wait_briefly(|| neighbours.iter().all(|id| recipients(key).contains(id))) {
             let expected = format!("a new entry to be broadcast to the neighbours {neighbours:?}");
             return fail("MGP1-DIS-003", expected, format!("it went to {:?}", recipients(key)));
         }
@@ -218,7 +218,7 @@ fn broadcast_recipients(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     }
     let in_sync = json!({"prefix": "", "localData": {"in-sync": entry(json!(1), wall_ms(), "a1")}});
     peers[0].send("SYNC", in_sync);
-    testbed.sleep_until(wall_ms() + 2 * node.timing.gossip_interval);
+    harness.sleep_until(wall_ms() + 2 * node.timing.gossip_interval);
 
     let mut random = BTreeSet::new();
     for key in KEYS {
@@ -246,10 +246,10 @@ fn broadcast_recipients(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     // Its neighbour a6 is DEAD soon.
     peers[5].stop_answering();
     let times = node.timing;
-    testbed.sleep_until(wall_ms() + times.failure_timeout + 3 * times.gossip_interval);
+    harness.sleep_until(wall_ms() + times.failure_timeout + 3 * times.gossip_interval);
     peers[0].send_entries(json!({"later": entry(json!(1), wall_ms(), "a1")}));
     let is_sent = || Ok(["a4", "a5", "m1", "m2"].iter().all(|id| recipients("later").contains(id)));
-    let is_complete = testbed.wait_until(is_sent)?;
+    let is_complete = harness.wait_until(is_sent)?;
     if recipients("later").contains(&"a6") {
         return fail("MGP1-DIS-007", "no broadcast to a DEAD member", "one to a6");
     }
@@ -264,9 +264,9 @@ fn broadcast_recipients(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     Ok(())
 }
 
-fn broadcast_at_once(testbed: &Testbed<'_>) -> Result<(), Verdict> {
-    let node = testbed.shared_node_with("slow", slow_node())?;
-    let (writer, reader) = (testbed.member("writer", &node)?, testbed.member("reader", &node)?);
+fn broadcast_at_once(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
+    let node = harness.shared_node_with("slow", slow_node())?;
+    let (writer, reader) = (harness.member("writer", &node)?, harness.member("reader", &node)?);
     // `broadcastInterval` is 10 ms, however long the rounds are.
     let limit = (node.timing.gossip_interval / 10).min(500);
     let mut delays = ["urgent-1", "urgent-2", "urgent-3"].map(|key| {
@@ -294,13 +294,13 @@ fn broadcast_at_once(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     Ok(())
 }
 
-fn compresses(testbed: &Testbed<'_>) -> Result<(), Verdict> {
+fn compresses(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
     // Long entries leave less room for heartbeats, so this is not the node of most cases.
-    let node = testbed.shared_node_with("vectors", NodeSettings::default())?;
-    let peer = testbed.member("compresses", &node)?;
+    let node = harness.shared_node_with("vectors", NodeSettings::default())?;
+    let peer = harness.member("compresses", &node)?;
     if peer.has_keys() {
         let why = "nodes with keys do not compress entries (MGP1-SEA-002)";
-        return Err(Verdict::Skipped(why.to_owned()));
+        return Err(CaseError::Skipped(why.to_owned()));
     }
     let value = Value::from("a text that repeats ".repeat(20));
     peer.send_entries(json!({"long": entry(value, wall_ms(), "compresses")}));
@@ -315,11 +315,11 @@ fn compresses(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         peer.send_entries(entries.collect());
     }
     peer.probe("GOSSIP", json!({}))?;
-    match oracle::judge(&long.bytes, &Sender::default(), None) {
+    match oracle::check_datagram(&long.bytes, &Sender::default(), None) {
         Ok(judged) => match judged.advice {
-            Some(advice) => fail(advice.requirement, advice.expected, advice.actual),
+            Some(advice) => Err(advice.into()),
             None => Ok(()),
         },
-        Err(breach) => fail(breach.requirement, breach.expected, breach.actual),
+        Err(violation) => Err(violation.into()),
     }
 }

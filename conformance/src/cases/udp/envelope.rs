@@ -7,8 +7,8 @@ use serde_json::json;
 use super::{Case, fail};
 use crate::implementation::NodeSettings;
 use crate::spec::message::wall_ms;
-use crate::udp::{Behaviour, Peer, Testbed};
-use crate::verdict::Verdict;
+use crate::udp::{Behaviour, Peer, UdpHarness};
+use crate::verdict::CaseError;
 
 pub(super) fn cases() -> Vec<Case> {
     vec![
@@ -34,7 +34,7 @@ pub(super) fn cases() -> Vec<Case> {
 }
 
 /// Whether the node answers a PING of a peer with another behaviour.
-fn is_answered(peer: &Peer, change: impl FnOnce(&mut Behaviour)) -> Result<bool, Verdict> {
+fn is_answered(peer: &Peer, change: impl FnOnce(&mut Behaviour)) -> Result<bool, CaseError> {
     let (mut usual, mark) = (None, peer.mark());
     peer.change(|behaviour| {
         usual = Some(behaviour.clone());
@@ -50,13 +50,13 @@ fn is_answered(peer: &Peer, change: impl FnOnce(&mut Behaviour)) -> Result<bool,
         .any(|received| received.get("data/pingId") == ping_id.as_str()))
 }
 
-fn clusters(testbed: &Testbed<'_>) -> Result<(), Verdict> {
+fn clusters(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
     let (cluster, started) = ("prod".to_owned(), wall_ms());
     let node =
-        testbed.start_node(NodeSettings { cluster: cluster.clone(), ..NodeSettings::default() })?;
-    let peer = testbed.peer("peer", node.address)?;
+        harness.start_node(NodeSettings { cluster: cluster.clone(), ..NodeSettings::default() })?;
+    let peer = harness.peer("peer", node.address)?;
     peer.change(|behaviour| behaviour.cluster = cluster);
-    testbed.join(&peer)?;
+    harness.join(&peer)?;
     let updated = peer.heartbeats()?.get("updated").as_u64().unwrap_or_default();
     if !(started..=wall_ms()).contains(&updated) {
         let expected = format!("the wall clock at its start as `updated`, about {started}");
@@ -71,8 +71,8 @@ fn clusters(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     Ok(())
 }
 
-fn own_address(testbed: &Testbed<'_>) -> Result<(), Verdict> {
-    let peer = testbed.peer("mirror", testbed.shared_node()?.address)?;
+fn own_address(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
+    let peer = harness.peer("mirror", harness.shared_node()?.address)?;
     if is_answered(&peer, |behaviour| behaviour.address = peer.node())? {
         let expected = "no answer to a PING whose `address` is that of the node itself";
         return fail("MGP1-ENV-006", expected, "a PONG");
@@ -80,16 +80,16 @@ fn own_address(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     Ok(())
 }
 
-fn closed_ports(testbed: &Testbed<'_>) -> Result<(), Verdict> {
-    let node = testbed.shared_node()?;
-    let peer = testbed.member("stays", &node)?;
+fn closed_ports(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
+    let node = harness.shared_node()?;
+    let peer = harness.member("stays", &node)?;
     for id in ["closed-1", "closed-2", "closed-3"] {
-        drop(testbed.member(id, &node)?);
+        drop(harness.member(id, &node)?);
     }
     // The node probes the closed ports until these members are DEAD.
     let end = wall_ms() + node.timing.failure_timeout;
     while wall_ms() < end {
-        if !testbed.wait_until(|| peer.is_member())? {
+        if !harness.wait_until(|| peer.is_member())? {
             let expected = "a node that keeps its members while other ports are closed";
             return fail("MGP1-ERR-004", expected, "an answer without heartbeats");
         }

@@ -9,8 +9,8 @@ use serde_json::json;
 use super::{Case, fail};
 use crate::implementation::NodeSettings;
 use crate::spec::message::{wall_ms, with};
-use crate::udp::{Peer, Received, Testbed};
-use crate::verdict::Verdict;
+use crate::udp::{Peer, Received, UdpHarness};
+use crate::verdict::CaseError;
 
 pub(super) fn cases() -> Vec<Case> {
     vec![
@@ -74,29 +74,29 @@ pub(super) fn pauses(prober: &Peer, since: u64, limit: u64, gossip_interval: u64
     gaps.filter(|(is_due, gap)| *gap > shortest(*is_due)).map(|(_, gap)| gap).sum()
 }
 
-fn silent_member(testbed: &Testbed<'_>) -> Result<(), Verdict> {
+fn silent_member(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
     // On a busy machine, the node may send nothing while the member is SUSPECT.
     for attempt in 0..4 {
-        match member_falls_silent(testbed, attempt) {
-            Err(Verdict::Inconclusive(_)) => {}
+        match member_falls_silent(harness, attempt) {
+            Err(CaseError::Inconclusive(_)) => {}
             seen => return seen,
         }
     }
-    member_falls_silent(testbed, 4)
+    member_falls_silent(harness, 4)
 }
 
-fn member_falls_silent(testbed: &Testbed<'_>, attempt: usize) -> Result<(), Verdict> {
-    let node = testbed.shared_node()?;
+fn member_falls_silent(harness: &UdpHarness<'_>, attempt: usize) -> Result<(), CaseError> {
+    let node = harness.shared_node()?;
     let (interval, limit) = (node.timing.gossip_interval, node.timing.suspect_timeout);
-    let watcher = testbed.member(&format!("watcher-{attempt}"), &node)?;
-    let lost = testbed.member(&format!("lost-{attempt}"), &node)?;
-    let gone = testbed.member(&format!("gone-{attempt}"), &node)?;
+    let watcher = harness.member(&format!("watcher-{attempt}"), &node)?;
+    let lost = harness.member(&format!("lost-{attempt}"), &node)?;
+    let gone = harness.member(&format!("gone-{attempt}"), &node)?;
     let busy = || {
         let missing = "an answer of the node in time, because the machine is busy";
-        Verdict::open(missing, "repeat the case while the machine is idle")
+        CaseError::inconclusive(missing, "repeat the case while the machine is idle")
     };
     let is_for_a_member = |answer: &Received| !answer.get("data/heartbeats").is_null();
-    testbed.join(&lost)?;
+    harness.join(&lost)?;
     lost.stop_answering();
     gone.stop_answering();
     // Their last signs of life come between two answers, which must be close together.
@@ -200,7 +200,7 @@ fn member_falls_silent(testbed: &Testbed<'_>, attempt: usize) -> Result<(), Verd
     }
     for _ in 0..3 {
         let (mark, started) = (lost.mark(), wall_ms());
-        testbed.wait_until(|| {
+        harness.wait_until(|| {
             watcher.send_probe("GOSSIP", json!({"heartbeats": {lost.address().to_string(): 1}}));
             let quarter = Duration::from_millis(interval / 4);
             Ok(lost.wait_within(mark, quarter, Received::is_probe).is_some())
@@ -211,7 +211,7 @@ fn member_falls_silent(testbed: &Testbed<'_>, attempt: usize) -> Result<(), Verd
             let expected = "a PING to a DEAD member after another sent a new heartbeat of it";
             return fail("MGP1-LIV-024", expected, format!("no PING for {} ms", 2 * interval));
         }
-        testbed.sleep_until(started + 3 * interval);
+        harness.sleep_until(started + 3 * interval);
     }
 
     if watcher.sees_alive(&lost)? {
@@ -220,33 +220,33 @@ fn member_falls_silent(testbed: &Testbed<'_>, attempt: usize) -> Result<(), Verd
     }
 
     lost.change(|behaviour| behaviour.answers = true);
-    testbed.join(&lost)?;
+    harness.join(&lost)?;
     if !watcher.sees_alive(&lost)? {
         return fail("MGP1-LIV-008", "a heartbeat of a member that answers again", "no heartbeat");
     }
     Ok(())
 }
 
-fn signs_of_life(testbed: &Testbed<'_>) -> Result<(), Verdict> {
+fn signs_of_life(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
     const HOUR: i64 = 3_600_000;
-    let node = testbed.shared_node()?;
-    let watcher = testbed.member("watcher", &node)?;
-    let not_a_member = testbed.silent_peer("not-a-member", node.address)?;
+    let node = harness.shared_node()?;
+    let watcher = harness.member("watcher", &node)?;
+    let not_a_member = harness.silent_peer("not-a-member", node.address)?;
     let with_clock = |id: &str, clock: i64| {
-        let peer = testbed.peer(id, node.address)?;
+        let peer = harness.peer(id, node.address)?;
         peer.change(|behaviour| behaviour.clock = clock);
-        testbed.join(&peer).map(|()| peer)
+        harness.join(&peer).map(|()| peer)
     };
     // None of them answers once all have joined.
     let sender = with_clock("sender", -HOUR)?;
     let replayed = with_clock("replayed", HOUR)?;
-    let vouched_for = testbed.member("vouched-for", &node)?;
-    let rumoured = testbed.member("rumoured", &node)?;
-    let misnamed = testbed.member("misnamed", &node)?;
+    let vouched_for = harness.member("vouched-for", &node)?;
+    let rumoured = harness.member("rumoured", &node)?;
+    let misnamed = harness.member("misnamed", &node)?;
     // This one answers, but an old message of it arrives again and again.
-    let present = testbed.member("present", &node)?;
+    let present = harness.member("present", &node)?;
     for peer in [&replayed, &rumoured, &misnamed, &sender, &vouched_for] {
-        testbed.join(peer)?;
+        harness.join(peer)?;
         peer.stop_answering();
     }
     let hour_ago = wall_ms().saturating_add_signed(-HOUR);
@@ -304,13 +304,13 @@ fn signs_of_life(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     Ok(())
 }
 
-fn leave_and_restart(testbed: &Testbed<'_>) -> Result<(), Verdict> {
-    let node = testbed.shared_node()?;
+fn leave_and_restart(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
+    let node = harness.shared_node()?;
     let interval = node.timing.gossip_interval;
     // A member that is silent for `failureTimeout` is DEAD anyway.
     let silence = node.timing.failure_timeout;
     let limit = node.timing.verify_timeout.min(silence);
-    let watcher = testbed.member("watcher", &node)?;
+    let watcher = harness.member("watcher", &node)?;
     let events = [
         ("a MEMBERSHIP message", (|peer| peer.send("MEMBERSHIP", json!({}))) as fn(&Peer)),
         ("another `updated`", |peer| {
@@ -320,33 +320,33 @@ fn leave_and_restart(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     ];
     let mut most_probes = 0;
     for (event, send) in events {
-        let present = testbed.member("present", &node)?;
+        let present = harness.member("present", &node)?;
         let mark = present.mark();
         send(&present);
         if present.wait_since(mark, Received::is_probe).is_none() {
             return fail("MGP1-LIV-010", format!("a probe to a member after {event}"), "no probe");
         }
-        testbed.join(&present)?;
+        harness.join(&present)?;
         if !watcher.sees_alive(&present)? {
             let expected = format!("a member that answers after {event} to stay ALIVE");
             return fail("MGP1-LIV-011", expected, "no heartbeat of it");
         }
 
-        let quiet = testbed.member("quiet", &node)?;
+        let quiet = harness.member("quiet", &node)?;
         quiet.stop_answering();
         let mark = quiet.mark();
         send(&quiet);
-        testbed.sleep_until(wall_ms() + limit);
+        harness.sleep_until(wall_ms() + limit);
         most_probes = most_probes.max(quiet.probes_since(mark).len());
 
         let joins = wall_ms();
-        let gone = testbed.member("gone", &node)?;
+        let gone = harness.member("gone", &node)?;
         gone.stop_answering();
         let (mark, sent) = (gone.mark(), wall_ms());
         send(&gone);
         // Neither its own messages nor heartbeats of it verify it again.
         let mut dead = None;
-        testbed.wait_until(|| {
+        harness.wait_until(|| {
             gone.send_probe("PING", json!({}));
             watcher.send("GOSSIP", json!({"heartbeats": {gone.address().to_string(): 1}}));
             std::thread::sleep(Duration::from_millis(interval / 5));
@@ -372,37 +372,37 @@ fn leave_and_restart(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     Ok(())
 }
 
-fn same_id(testbed: &Testbed<'_>) -> Result<(), Verdict> {
-    let node = testbed.shared_node()?;
-    let watcher = testbed.member("watcher", &node)?;
+fn same_id(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
+    let node = harness.shared_node()?;
+    let watcher = harness.member("watcher", &node)?;
     // The last one has the id of the node itself.
-    let twins = ["twin", "twin", "iut"].map(|id| testbed.member(id, &node));
+    let twins = ["twin", "twin", "iut"].map(|id| harness.member(id, &node));
     let twins = twins.into_iter().collect::<Result<Vec<_>, _>>()?;
-    testbed.sleep_until(wall_ms() + node.timing.failure_timeout + node.timing.gossip_interval);
+    harness.sleep_until(wall_ms() + node.timing.failure_timeout + node.timing.gossip_interval);
     let are_alive = || {
         // On a busy machine, one can be DEAD because its answer was late. It joins again.
         twins.iter().try_for_each(|twin| twin.is_member().map(drop))?;
         let answer = watcher.heartbeats()?;
         Ok(twins.iter().all(|twin| answer.heartbeat(twin.address()).is_some()))
     };
-    if testbed.wait_until(are_alive)? {
+    if harness.wait_until(are_alive)? {
         return Ok(());
     }
     let expected = "members with one id and different addresses to stay ALIVE";
     fail("MGP1-LIV-011", expected, "never a heartbeat of all")
 }
 
-fn paused_process(testbed: &Testbed<'_>) -> Result<(), Verdict> {
-    let node = testbed.start_node(NodeSettings::default())?;
-    let members = [testbed.member("one", &node)?, testbed.member("other", &node)?];
+fn paused_process(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
+    let node = harness.start_node(NodeSettings::default())?;
+    let members = [harness.member("one", &node)?, harness.member("other", &node)?];
     // This one has some of its `verifyTimeout` left.
-    let unverified = testbed.member("unverified", &node)?;
+    let unverified = harness.member("unverified", &node)?;
     unverified.stop_answering();
     let mark = unverified.mark();
     unverified.send("MEMBERSHIP", json!({}));
     unverified.wait_since(mark, Received::is_probe);
     if !node.process().stop() {
-        return Err(Verdict::Skipped("this system cannot pause a process".to_owned()));
+        return Err(CaseError::Skipped("this system cannot pause a process".to_owned()));
     }
     std::thread::sleep(Duration::from_millis(2 * node.timing.failure_timeout));
     let marks = members.each_ref().map(Peer::mark);

@@ -13,8 +13,8 @@ use super::{Case, fail};
 use crate::implementation::NodeSettings;
 use crate::oracle::frame;
 use crate::spec::message::{entry, wall_ms, with};
-use crate::udp::{Node, Peer, Received, Testbed};
-use crate::verdict::Verdict;
+use crate::udp::{Node, Peer, Received, UdpHarness};
+use crate::verdict::CaseError;
 
 pub(super) fn cases() -> Vec<Case> {
     vec![
@@ -45,13 +45,13 @@ pub(super) struct Network {
 }
 
 impl Network {
-    pub(super) fn new(testbed: &Testbed<'_>, node: Arc<Node>) -> Result<Self, Verdict> {
-        let watcher = testbed.member("watcher", &node)?;
+    pub(super) fn new(harness: &UdpHarness<'_>, node: Arc<Node>) -> Result<Self, CaseError> {
+        let watcher = harness.member("watcher", &node)?;
         let peer_on = |last: u8, id: &str| {
-            testbed.peer_on(IpAddr::V4(Ipv4Addr::new(127, 0, 0, last)), id, node.address)
+            harness.peer_on(IpAddr::V4(Ipv4Addr::new(127, 0, 0, last)), id, node.address)
         };
         let victims = [peer_on(2, "victim-2")?, peer_on(3, "victim-3")?];
-        victims.iter().try_for_each(|victim| testbed.join(victim))?;
+        victims.iter().try_for_each(|victim| harness.join(victim))?;
         let joined = victims.each_ref().map(Peer::mark);
         let outsiders = [4, 4, 4, 4, 4, 4, 4, 4, 5].map(|last| peer_on(last, "outsider"));
         let outsiders = outsiders.into_iter().collect::<Result<Vec<_>, _>>()?;
@@ -96,7 +96,7 @@ impl Network {
     }
 
     /// Checks that no victim was DEAD, not even for a moment: a DEAD member gets a PING.
-    fn check_members(&self, after: &str) -> Result<(), Verdict> {
+    fn check_members(&self, after: &str) -> Result<(), CaseError> {
         for (victim, joined) in self.victims.iter().zip(self.joined) {
             if victim.probes_since(joined).iter().any(|probe| probe.kind() == "PING") {
                 let expected = format!("{} to stay a member after {after}", victim.address());
@@ -109,12 +109,12 @@ impl Network {
     /// Checks that all victims are ALIVE at the end.
     pub(super) fn check_all_alive(
         &self,
-        testbed: &Testbed<'_>,
+        harness: &UdpHarness<'_>,
         after: &str,
-    ) -> Result<(), Verdict> {
+    ) -> Result<(), CaseError> {
         self.check_members(after)?;
         for victim in &self.victims {
-            if !testbed.wait_until(|| self.watcher.sees_alive(victim))? {
+            if !harness.wait_until(|| self.watcher.sees_alive(victim))? {
                 let expected = format!("{} to stay ALIVE after {after}", victim.address());
                 return fail("MGP1-LIV-011", expected, "no heartbeat of it");
             }
@@ -129,8 +129,8 @@ pub(super) fn datagram(message: &Value) -> Vec<u8> {
     if text.len() > 1_400 { frame::deflate(&text, 9) } else { text }
 }
 
-fn forged_datagrams(testbed: &Testbed<'_>) -> Result<(), Verdict> {
-    let network = Network::new(testbed, testbed.shared_node()?)?;
+fn forged_datagrams(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
+    let network = Network::new(harness, harness.shared_node()?)?;
     for (sender, what, message) in network.forged() {
         let marks = network.victims.each_ref().map(Peer::mark);
         sender.send_bytes(&datagram(&message));
@@ -145,15 +145,15 @@ fn forged_datagrams(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     }
     // Until an unverified or silent member would be DEAD.
     let times = network.node.timing;
-    testbed.sleep_until(wall_ms() + times.failure_timeout + times.gossip_interval);
-    network.check_all_alive(testbed, "forged datagrams")
+    harness.sleep_until(wall_ms() + times.failure_timeout + times.gossip_interval);
+    network.check_all_alive(harness, "forged datagrams")
 }
 
-fn flood(testbed: &Testbed<'_>) -> Result<(), Verdict> {
+fn flood(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
     const DATAGRAMS: usize = 2_000;
     /// Bytes that may reach hosts that never answered, for each byte that the attacker sends.
     const LARGEST_GAIN: usize = 10;
-    let network = Network::new(testbed, testbed.start_node(NodeSettings::default())?)?;
+    let network = Network::new(harness, harness.start_node(NodeSettings::default())?)?;
     // 1,000 datagrams per second at a `gossipInterval` of 100 ms.
     let pause = Duration::from_micros(network.node.timing.gossip_interval * 10);
     let forged = network.forged();
@@ -185,9 +185,9 @@ fn flood(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         return fail("MGP1-DIS-006", expected, format!("{received} bytes for {sent}"));
     }
     network.watcher.send_entries(json!({"afterwards": entry(json!(1), wall_ms(), "watcher")}));
-    if !testbed.wait_until(|| Ok(network.watcher.read("afterwards")?.is_some()))? {
+    if !harness.wait_until(|| Ok(network.watcher.read("afterwards")?.is_some()))? {
         let expected = "a node that stores the entries of a member after a flood";
         return fail("MGP1-ERR-004", expected, "no entry");
     }
-    network.check_all_alive(testbed, "a flood of forged datagrams")
+    network.check_all_alive(harness, "a flood of forged datagrams")
 }

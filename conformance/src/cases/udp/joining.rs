@@ -9,8 +9,8 @@ use super::{Case, fail, sorted_gaps};
 use crate::implementation::NodeSettings;
 use crate::implementation::node::ready::{NO_SIGNAL, still_answers};
 use crate::spec::message::wall_ms;
-use crate::udp::{Peer, Received, Testbed};
-use crate::verdict::Verdict;
+use crate::udp::{Peer, Received, UdpHarness};
+use crate::verdict::CaseError;
 
 pub(super) fn cases() -> Vec<Case> {
     vec![
@@ -37,29 +37,29 @@ pub(super) fn cases() -> Vec<Case> {
             "MGP1-LIV-019/sigterm",
             &["MGP1-LIV-020"],
             "leaves without telling its members, or sends more afterwards",
-            |testbed| leaves(testbed, "SIGTERM"),
+            |harness| leaves(harness, "SIGTERM"),
         ),
         Case::udp(
             "MGP1-LIV-020/sigint",
             &["MGP1-LIV-019"],
             "does not leave on SIGINT",
-            |testbed| leaves(testbed, "SIGINT"),
+            |harness| leaves(harness, "SIGINT"),
         ),
     ]
 }
 
-fn silent_seeds(testbed: &Testbed<'_>) -> Result<(), Verdict> {
+fn silent_seeds(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
     const PROBES: usize = 8;
-    let listen = testbed.free_address()?;
-    let silent = testbed.silent_peer("silent", listen)?;
-    let incomplete = testbed.peer("incomplete", listen)?;
+    let listen = harness.free_address()?;
+    let silent = harness.silent_peer("silent", listen)?;
+    let incomplete = harness.peer("incomplete", listen)?;
     incomplete.change(|behaviour| behaviour.heartbeats = Value::Null);
     let seeds = vec![silent.address(), incomplete.address()];
-    let node = testbed.start_node(NodeSettings { listen, seeds, ..NodeSettings::default() })?;
+    let node = harness.start_node(NodeSettings { listen, seeds, ..NodeSettings::default() })?;
     let times = node.timing;
 
     for seed in [&silent, &incomplete] {
-        testbed.wait_until(|| Ok(seed.probes_since(0).len() >= PROBES))?;
+        harness.wait_until(|| Ok(seed.probes_since(0).len() >= PROBES))?;
         let probes = seed.probes_since(0);
         let gap = sorted_gaps(&probes).get(PROBES / 2).copied().unwrap_or_default();
         if probes.len() < PROBES || gap > times.gossip_interval * 3 / 4 {
@@ -73,12 +73,12 @@ fn silent_seeds(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     }
 
     incomplete.change(|behaviour| behaviour.heartbeats = json!({}));
-    testbed.join(&incomplete)?;
+    harness.join(&incomplete)?;
     let mark = incomplete.mark();
     incomplete.wait_since(mark, Received::is_probe);
     let mark = silent.mark();
     let time = 2 * (times.reconnect_interval + 2 * times.gossip_interval);
-    testbed.sleep_until(wall_ms() + time);
+    harness.sleep_until(wall_ms() + time);
     let count = silent.probes_since(mark).len();
     // The first one can be a late probe from before the answer.
     if !(2..=4).contains(&count) {
@@ -92,19 +92,19 @@ fn silent_seeds(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     Ok(())
 }
 
-fn no_members_left(testbed: &Testbed<'_>) -> Result<(), Verdict> {
-    let listen = testbed.free_address()?;
-    let seed = testbed.peer("seed", listen)?;
-    let node = testbed.start_node(NodeSettings {
+fn no_members_left(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
+    let listen = harness.free_address()?;
+    let seed = harness.peer("seed", listen)?;
+    let node = harness.start_node(NodeSettings {
         listen,
         seeds: vec![seed.address()],
         dead_retention_ms: Some(500),
         ..NodeSettings::default()
     })?;
-    testbed.join(&seed)?;
+    harness.join(&seed)?;
     // Until the answer to a GOSSIP, it would probe its seed anyway (MGP1-LIV-014).
     seed.wait_since(0, |received| received.is_probe() && received.kind() == "GOSSIP");
-    let member = testbed.member("member", &node)?;
+    let member = harness.member("member", &node)?;
     seed.stop_answering();
     member.stop_answering();
     let silent = member.mark();
@@ -121,7 +121,7 @@ fn no_members_left(testbed: &Testbed<'_>) -> Result<(), Verdict> {
             let mark = if count == 0 { 0 } else { peer.mark() };
             let is_late_probe =
                 |received: &Received| received.is_probe() && received.sent() > removed;
-            if peer.wait_within(mark, left.max(testbed.timeout()), is_late_probe).is_none() {
+            if peer.wait_within(mark, left.max(harness.timeout()), is_late_probe).is_none() {
                 let expected =
                     format!("a PING to {name} every {interval} ms while no member answers");
                 // A node that only forgets the address probes it while the member is DEAD.
@@ -152,14 +152,14 @@ fn no_members_left(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     Ok(())
 }
 
-fn candidates(testbed: &Testbed<'_>) -> Result<(), Verdict> {
+fn candidates(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
     const NAMED: usize = 33;
     const AT_A_TIME: usize = 32;
-    let node = testbed.shared_node()?;
+    let node = harness.shared_node()?;
     let (interval, limit) = (node.timing.gossip_interval, node.timing.failure_timeout);
-    let member = testbed.member("member", &node)?;
-    let in_gossip = testbed.silent_peer("in-gossip", node.address)?;
-    let named = (0..NAMED).map(|_| testbed.silent_peer("candidate", node.address));
+    let member = harness.member("member", &node)?;
+    let in_gossip = harness.silent_peer("in-gossip", node.address)?;
+    let named = (0..NAMED).map(|_| harness.silent_peer("candidate", node.address));
     let named = named.collect::<Result<Vec<_>, _>>()?;
     member.send("GOSSIP", json!({"heartbeats": {in_gossip.address().to_string(): 1}}));
 
@@ -167,7 +167,7 @@ fn candidates(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     let mut heartbeats: Value =
         named.iter().map(|peer| (peer.address().to_string(), json!(1))).collect();
     heartbeats[node.address.to_string()] = json!(1);
-    let misnamed = testbed.silent_peer("misnamed", node.address)?;
+    let misnamed = harness.silent_peer("misnamed", node.address)?;
     heartbeats[format!("127.0.0.1:0{}", misnamed.address().port())] = json!(1);
     let mark = member.mark();
     member.change(|behaviour| behaviour.heartbeats = heartbeats);
@@ -228,24 +228,24 @@ fn candidates(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     Ok(())
 }
 
-fn leaves(testbed: &Testbed<'_>, signal: &str) -> Result<(), Verdict> {
+fn leaves(harness: &UdpHarness<'_>, signal: &str) -> Result<(), CaseError> {
     if cfg!(not(unix)) {
-        return Err(Verdict::Skipped(format!("this system has no {signal}")));
+        return Err(CaseError::Skipped(format!("this system has no {signal}")));
     }
-    let node = testbed.start_node(NodeSettings::default())?;
-    let (alive, joins) = (testbed.member("alive", &node)?, wall_ms());
-    let suspect = testbed.member("suspect", &node)?;
+    let node = harness.start_node(NodeSettings::default())?;
+    let (alive, joins) = (harness.member("alive", &node)?, wall_ms());
+    let suspect = harness.member("suspect", &node)?;
     suspect.stop_answering();
-    testbed.wait_until(|| alive.sees_alive(&suspect).map(|is_alive| !is_alive))?;
+    harness.wait_until(|| alive.sees_alive(&suspect).map(|is_alive| !is_alive))?;
     let status = if signal == "SIGINT" {
-        node.process().interrupt(testbed.timeout())
+        node.process().interrupt(harness.timeout())
     } else {
-        node.process().terminate(testbed.timeout())
+        node.process().terminate(harness.timeout())
     };
     // `go run` ignores SIGINT, and SIGTERM ends it without the node.
-    let has_ended = status.is_some() || node.process().terminate(testbed.timeout()).is_some();
+    let has_ended = status.is_some() || node.process().terminate(harness.timeout()).is_some();
     if has_ended && still_answers(node.address) {
-        return Err(Verdict::Error(format!("{signal} does not reach the node: {NO_SIGNAL}")));
+        return Err(CaseError::Suite(format!("{signal} does not reach the node: {NO_SIGNAL}")));
     }
     let Some(status) = status else {
         return fail("MGP1-LIV-020", format!("exit status 0 after {signal}"), "it still runs");
@@ -256,7 +256,7 @@ fn leaves(testbed: &Testbed<'_>, signal: &str) -> Result<(), Verdict> {
     let mut left = u64::MAX;
     for peer in [&alive, &suspect] {
         // It was sent before the process ended.
-        let leave = peer.wait_within(0, testbed.timeout() / 4, is_leave);
+        let leave = peer.wait_within(0, harness.timeout() / 4, is_leave);
         // On a busy machine, the second one can be DEAD by then.
         if leave.is_none() && (left == u64::MAX || left < joins + node.timing.failure_timeout) {
             let expected = format!("a MEMBERSHIP message to {} member after {signal}", name(peer));

@@ -7,14 +7,14 @@ use super::{Case, fail};
 use crate::implementation::NodeSettings;
 use crate::oracle::decode_legacy;
 use crate::spec::fixtures::{Legacy, Vector, load};
-use crate::udp::{Peer, Testbed};
-use crate::verdict::Verdict;
+use crate::udp::{Peer, UdpHarness};
+use crate::verdict::CaseError;
 
 pub(super) fn cases() -> Vec<Case> {
-    let run = |testbed: &Testbed<'_>| {
+    let run = |harness: &UdpHarness<'_>| {
         let settings = NodeSettings { legacy: true, ..NodeSettings::default() };
-        let member = testbed.member("member", &*testbed.shared_node_with("legacy", settings)?)?;
-        load::<Legacy>().0.iter().try_for_each(|vector| check(testbed, &member, vector))
+        let member = harness.member("member", &*harness.shared_node_with("legacy", settings)?)?;
+        load::<Legacy>().0.iter().try_for_each(|vector| check(harness, &member, vector))
     };
     vec![Case::udp(
         "MGP1-LEG-001/datagrams",
@@ -25,7 +25,11 @@ pub(super) fn cases() -> Vec<Case> {
 }
 
 /// A PING of version 0 is answered, and its entries are stored. The log checks the answer.
-fn check(testbed: &Testbed<'_>, member: &Peer, vector: &Vector<Legacy>) -> Result<(), Verdict> {
+fn check(
+    harness: &UdpHarness<'_>,
+    member: &Peer,
+    vector: &Vector<Legacy>,
+) -> Result<(), CaseError> {
     let datagram = &vector.data.0.datagram;
     let decoded = decode_legacy(datagram);
     let message = decoded.message().cloned().unwrap_or_default();
@@ -38,7 +42,7 @@ fn check(testbed: &Testbed<'_>, member: &Peer, vector: &Vector<Legacy>) -> Resul
     };
     let entries = message["data"]["localData"].as_object().cloned().unwrap_or_default();
     let before = entries.keys().map(|key| member.read(key)).collect::<Result<Vec<_>, _>>()?;
-    let old = testbed.silent_peer("old", member.node())?;
+    let old = harness.silent_peer("old", member.node())?;
     old.send_unsealed(datagram);
     member.probe("PING", json!({}))?;
 

@@ -9,8 +9,8 @@ use super::{Case, fail};
 use crate::implementation::NodeSettings;
 use crate::oracle::store::path;
 use crate::spec::message::{entry, tombstone, wall_ms};
-use crate::udp::{Peer, Received, Testbed};
-use crate::verdict::Verdict;
+use crate::udp::{Peer, Received, UdpHarness};
+use crate::verdict::CaseError;
 
 pub(super) fn cases() -> Vec<Case> {
     vec![
@@ -36,22 +36,22 @@ pub(super) fn cases() -> Vec<Case> {
             "MGP1-STO-005/too-deep",
             &["MGP1-JSN-009"],
             "writes a value that others reject",
-            |testbed| {
+            |harness| {
                 let value = (0..29).fold(json!(1), |value, _| json!([value]));
                 let settings =
                     NodeSettings { set: vec![("deep".to_owned(), value)], ..Default::default() };
-                check_refused(testbed, "MGP1-STO-005", "a value of 29 levels", settings)
+                check_refused(harness, "MGP1-STO-005", "a value of 29 levels", settings)
             },
         ),
         Case::udp(
             "MGP1-STO-011/one-too-many",
             &[],
             "writes more entries than maxEntries",
-            |testbed| {
+            |harness| {
                 let set = ["1", "2"].map(|key| (key.to_owned(), json!(1))).to_vec();
                 let limits = vec![("max_entries", 1)];
                 let settings = NodeSettings { set, limits, ..Default::default() };
-                check_refused(testbed, "MGP1-STO-011", "two entries with maxEntries 1", settings)
+                check_refused(harness, "MGP1-STO-011", "two entries with maxEntries 1", settings)
             },
         ),
     ]
@@ -59,16 +59,16 @@ pub(super) fn cases() -> Vec<Case> {
 
 /// Checks that a node does not write the last entry of its command: it ends, or runs without it.
 fn check_refused(
-    testbed: &Testbed<'_>,
+    harness: &UdpHarness<'_>,
     requirement: &str,
     what: &str,
     settings: NodeSettings,
-) -> Result<(), Verdict> {
+) -> Result<(), CaseError> {
     let key = settings.set.last().map(|(key, _)| key.clone()).unwrap_or_default();
     // A program that never starts shows nothing.
-    testbed.shared_node()?;
-    let Some(node) = testbed.start_unless_refused(settings)? else { return Ok(()) };
-    let held = testbed.member("reader", &node).and_then(|peer| peer.read(&key));
+    harness.shared_node()?;
+    let Some(node) = harness.start_unless_refused(settings)? else { return Ok(()) };
+    let held = harness.member("reader", &node).and_then(|peer| peer.read(&key));
     // It may have answered before it wrote its entries.
     if !node.process().is_running() {
         return Ok(());
@@ -79,35 +79,35 @@ fn check_refused(
     }
 }
 
-fn metadata(testbed: &Testbed<'_>) -> Result<(), Verdict> {
+fn metadata(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
     // `{"m":"…"}` has eight bytes beside the text.
     let with = |text: String| NodeSettings {
         metadata: vec![("m".to_owned(), json!(text))],
         ..Default::default()
     };
-    let node = testbed.start_node(with("é".repeat(252)))?;
+    let node = harness.start_node(with("é".repeat(252)))?;
     // The log checks the metadata in each answer.
-    testbed.silent_peer("stranger", node.address)?.probe("PING", json!({}))?;
-    testbed.member("member", &node)?.heartbeats()?;
-    if testbed.is_started(with(format!("{}x", "é".repeat(252))))? {
+    harness.silent_peer("stranger", node.address)?.probe("PING", json!({}))?;
+    harness.member("member", &node)?.heartbeats()?;
+    if harness.is_started(with(format!("{}x", "é".repeat(252))))? {
         let expected = "a program that ends at once with 513 bytes of metadata";
         return fail("MGP1-MSG-004", expected, "it started");
     }
     Ok(())
 }
 
-fn full_store(testbed: &Testbed<'_>) -> Result<(), Verdict> {
+fn full_store(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
     const MAX_ENTRIES: usize = 4;
-    let retention = 20 * testbed.timing().gossip_interval;
+    let retention = 20 * harness.timing().gossip_interval;
     let mut limits = vec![("max_entries", MAX_ENTRIES as u64), ("max_tombstones", 3)];
     // With keys, it must be at least three times `sealWindow`.
-    if !testbed.has_keys() {
+    if !harness.has_keys() {
         limits.push(("tombstone_retention_ms", retention));
     }
     let register = vec![("service".to_owned(), json!("new"))];
-    let node = testbed.start_node(NodeSettings { register, limits, ..Default::default() })?;
-    let peer = testbed.member("peer", &node)?;
-    let registered = |peer: &Peer| -> Result<u64, Verdict> {
+    let node = harness.start_node(NodeSettings { register, limits, ..Default::default() })?;
+    let peer = harness.member("peer", &node)?;
+    let registered = |peer: &Peer| -> Result<u64, CaseError> {
         Ok(peer.read("service")?.and_then(|entry| entry["timestamp"].as_u64()).unwrap_or_default())
     };
     let first = registered(&peer)?;
@@ -147,7 +147,7 @@ fn full_store(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     }
 
     let half = Duration::from_millis(retention / 2);
-    if !testbed.has_keys() && !testbed.wait_longer(half, || Ok(registered(&peer)? > first))? {
+    if !harness.has_keys() && !harness.wait_longer(half, || Ok(registered(&peer)? > first))? {
         let expected = format!(
             "a registration to be written again after {half:?}, half of tombstoneRetention"
         );
@@ -156,18 +156,18 @@ fn full_store(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     Ok(())
 }
 
-fn full_lists(testbed: &Testbed<'_>) -> Result<(), Verdict> {
+fn full_lists(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
     const MAX_MEMBERS: usize = 3;
-    let remembered = 25 * testbed.timing().gossip_interval;
-    let node = testbed.start_node(NodeSettings {
+    let remembered = 25 * harness.timing().gossip_interval;
+    let node = harness.start_node(NodeSettings {
         dead_retention_ms: Some(100),
         limits: vec![("max_members", MAX_MEMBERS as u64), ("remembered_retention_ms", remembered)],
         ..Default::default()
     })?;
     let times = node.timing;
     let interval = times.gossip_interval;
-    let join = || -> Result<Vec<Peer>, Verdict> {
-        (0..MAX_MEMBERS).map(|_| testbed.member("member", &node)).collect()
+    let join = || -> Result<Vec<Peer>, CaseError> {
+        (0..MAX_MEMBERS).map(|_| harness.member("member", &node)).collect()
     };
     let probed = |peers: &[Peer], marks: &[usize]| {
         let is_probed = |(peer, mark): &(&Peer, &usize)| !peer.probes_since(**mark).is_empty();
@@ -176,7 +176,7 @@ fn full_lists(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     let marks = |peers: &[Peer]| peers.iter().map(Peer::mark).collect::<Vec<_>>();
 
     let mut former = join()?;
-    let extra = testbed.peer("extra", node.address)?;
+    let extra = harness.peer("extra", node.address)?;
     for _ in 0..5 {
         if extra.is_member()? {
             let expected = format!("at most {MAX_MEMBERS} members, as maxMembers says");
@@ -186,7 +186,7 @@ fn full_lists(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     }
     extra.stop_answering();
 
-    let named = (0..4 * MAX_MEMBERS).map(|_| testbed.silent_peer("candidate", node.address));
+    let named = (0..4 * MAX_MEMBERS).map(|_| harness.silent_peer("candidate", node.address));
     let named = named.collect::<Result<Vec<_>, _>>()?;
     let heartbeats: Value =
         named.iter().map(|peer| (peer.address().to_string(), json!(1))).collect();
@@ -194,7 +194,7 @@ fn full_lists(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     former[0].change(|behaviour| behaviour.heartbeats = heartbeats);
     former[0].wait_since(mark, Received::is_probe);
     former[0].change(|behaviour| behaviour.heartbeats = json!({}));
-    testbed.sleep_until(wall_ms() + times.failure_timeout);
+    harness.sleep_until(wall_ms() + times.failure_timeout);
     let count = probed(&named, &vec![0; named.len()]);
     if count > MAX_MEMBERS {
         let expected = format!("probes to at most {MAX_MEMBERS} new addresses (maxMembers)");
@@ -207,22 +207,22 @@ fn full_lists(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     // All of them are removed, then others take their places and are removed, too.
     let removed = times.failure_timeout + times.dead_retention + 2 * interval;
     former.iter().for_each(Peer::stop_answering);
-    testbed.sleep_until(wall_ms() + removed);
+    harness.sleep_until(wall_ms() + removed);
     let others = join()?;
     others.iter().for_each(Peer::stop_answering);
-    testbed.sleep_until(wall_ms() + removed);
+    harness.sleep_until(wall_ms() + removed);
     let last_removed = wall_ms();
     former.extend(others);
     let since = marks(&former);
-    testbed.sleep_until(last_removed + 12 * interval);
+    harness.sleep_until(last_removed + 12 * interval);
     let count = probed(&former, &since);
     if count > MAX_MEMBERS {
         let expected = format!("probes to at most {MAX_MEMBERS} former members (maxMembers)");
         return fail("MGP1-LIV-007", expected, format!("probes to {count}"));
     }
-    testbed.sleep_until(last_removed + remembered + interval);
+    harness.sleep_until(last_removed + remembered + interval);
     let since = marks(&former);
-    testbed.sleep_until(wall_ms() + 5 * interval);
+    harness.sleep_until(wall_ms() + 5 * interval);
     if probed(&former, &since) > 0 {
         let expected = "no probe to a former member after rememberedRetention";
         return fail("MGP1-LIV-016", expected, "a PING");

@@ -3,7 +3,7 @@
 //! To add one, copy a case of `store.rs`: an id, the other requirements that it tests, the fault
 //! that it finds, and a function that talks to a node. Cases run at the same time and share nodes,
 //! so use peers and keys of your own. Everything that a node sends is checked as well
-//! ([`crate::oracle::Watch`]). Take times from the node's timestamps: a busy machine delays the
+//! ([`crate::oracle::TrafficChecker`]). Take times from the node's timestamps: a busy machine delays the
 //! suite, too.
 
 mod basic_messages;
@@ -23,7 +23,7 @@ mod vectors;
 
 use super::Case;
 use crate::udp::Received;
-use crate::verdict::Verdict;
+use crate::verdict::CaseError;
 
 /// All cases. A report lists failures in this order: first what many other cases need, then those
 /// that start nodes of their own, the longest at the top.
@@ -63,6 +63,6 @@ fn fail<T>(
     requirement: &str,
     expected: impl Into<String>,
     actual: impl Into<String>,
-) -> Result<T, Verdict> {
-    Err(Verdict::fail(requirement, expected, actual))
+) -> Result<T, CaseError> {
+    Err(CaseError::violated(requirement, expected, actual))
 }

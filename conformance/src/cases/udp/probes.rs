@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use super::{Case, fail};
 use crate::implementation::NodeSettings;
 use crate::spec::message::{entry, wall_ms};
-use crate::udp::{Peer, Received, Testbed};
-use crate::verdict::Verdict;
+use crate::udp::{Peer, Received, UdpHarness};
+use crate::verdict::CaseError;
 
 pub(super) fn cases() -> Vec<Case> {
     vec![
@@ -32,11 +32,11 @@ pub(super) fn cases() -> Vec<Case> {
     ]
 }
 
-fn answers(testbed: &Testbed<'_>) -> Result<(), Verdict> {
-    let node = testbed.shared_node()?;
-    let (member, other) = (testbed.member("member", &node)?, testbed.member("other", &node)?);
-    let elsewhere = testbed.silent_peer("elsewhere", node.address)?;
-    let sender = testbed.silent_peer("sender", node.address)?;
+fn answers(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
+    let node = harness.shared_node()?;
+    let (member, other) = (harness.member("member", &node)?, harness.member("other", &node)?);
+    let elsewhere = harness.silent_peer("elsewhere", node.address)?;
+    let sender = harness.silent_peer("sender", node.address)?;
     sender.change(|behaviour| behaviour.address = elsewhere.address());
     sender.probe("PING", json!({}))?;
     sender.probe("GOSSIP", json!({}))?;
@@ -51,7 +51,7 @@ fn answers(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     // An entry that is delayed is no longer recent, but not three times.
     for attempt in 1..=3 {
         // With keys, entries follow the answers to a member once per half interval (chapter 15).
-        testbed.sleep_until(wall_ms() + node.timing.gossip_interval);
+        harness.sleep_until(wall_ms() + node.timing.gossip_interval);
         other.send_entries(json!({"answered": entry(json!(attempt), wall_ms(), "other")}));
         let answer = member.probe("GOSSIP", json!({}))?;
         if member.has_entry(&answer, "answered") {
@@ -67,7 +67,7 @@ fn answers(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     {
         // A busy machine can make the other member SUSPECT for a moment.
         let mut data = Value::Null;
-        let is_right = testbed.wait_until(|| {
+        let is_right = harness.wait_until(|| {
             let answer = member.probe("GOSSIP", json!({"heartbeats": sent}))?;
             data = answer.get("data").clone();
             Ok(answer.heartbeat(other.address()).is_some() == is_wanted)
@@ -84,12 +84,12 @@ fn answers(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     Ok(())
 }
 
-fn unsolicited_answers(testbed: &Testbed<'_>) -> Result<(), Verdict> {
-    let node = testbed.shared_node()?;
+fn unsolicited_answers(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
+    let node = harness.shared_node()?;
     // Without a member on this host, the node would not probe two of its addresses at a time.
-    let member = testbed.member("member", &node)?;
-    let probed = testbed.silent_peer("probed", node.address)?;
-    let other = testbed.silent_peer("other", node.address)?;
+    let member = harness.member("member", &node)?;
+    let probed = harness.silent_peer("probed", node.address)?;
+    let other = harness.silent_peer("other", node.address)?;
     let send_pong = |peer: &Peer, ping_id: &Value, which: &str| {
         let entries = json!({"unsolicited": entry(json!(1), wall_ms(), "other")});
         peer.send("PONG", json!({"pingId": ping_id, "heartbeats": {}, "localData": entries}));
@@ -111,7 +111,7 @@ fn unsolicited_answers(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     let ping_id = ping.get("data/pingId");
     send_pong(&other, ping_id, "a PONG from another address than the probed one")?;
     // A valid `pingId` proves only the address that was probed.
-    let impostor = testbed.silent_peer("impostor", node.address)?;
+    let impostor = harness.silent_peer("impostor", node.address)?;
     impostor.probe("PING", json!({}))?;
     if let Some(ping) = impostor.wait_since(0, Received::is_probe) {
         impostor.change(|behaviour| behaviour.address = other.address());
@@ -122,7 +122,7 @@ fn unsolicited_answers(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         }
     }
     let limit = node.timing.failure_timeout;
-    testbed.sleep_until(ping.sent() + limit + node.timing.gossip_interval);
+    harness.sleep_until(ping.sent() + limit + node.timing.gossip_interval);
     let late = format!("a PONG more than {limit} ms (failureTimeout) after the probe");
     send_pong(&probed, ping_id, &late)?;
     if member.read("unsolicited")?.is_some() {
@@ -136,9 +136,9 @@ pub(super) fn slow_node() -> NodeSettings {
     NodeSettings { gossip_interval_ms: 2_000, ..NodeSettings::default() }
 }
 
-fn unverified_senders(testbed: &Testbed<'_>) -> Result<(), Verdict> {
-    let node = testbed.shared_node_with("slow", slow_node())?;
-    let member = testbed.member("member", &node)?;
+fn unverified_senders(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
+    let node = harness.shared_node_with("slow", slow_node())?;
+    let member = harness.member("member", &node)?;
     let entries = json!({"unverified": entry(json!(1), wall_ms(), "sender")});
     for (kind, data) in [
         ("PING", json!({"pingId": "p"})),
@@ -146,7 +146,7 @@ fn unverified_senders(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         ("SYNC", json!({"prefix": "", "localData": entries})),
         ("MEMBERSHIP", json!({})),
     ] {
-        let sender = testbed.silent_peer("sender", node.address)?;
+        let sender = harness.silent_peer("sender", node.address)?;
         let sent = wall_ms();
         sender.send(kind, data);
         let delay =

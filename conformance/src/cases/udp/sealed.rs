@@ -14,8 +14,8 @@ use crate::oracle::sealed::{key_line, own_key};
 use crate::oracle::{Key, Plain};
 use crate::spec::message::{entry, tombstone, wall_ms};
 use crate::spec::parameters;
-use crate::udp::{Node, Peer, Received, Testbed, Timeout};
-use crate::verdict::Verdict;
+use crate::udp::{Node, Peer, Received, Timeout, UdpHarness};
+use crate::verdict::CaseError;
 
 /// The key that the node does not have. It has 0 and 1.
 const UNKNOWN: u8 = 2;
@@ -129,8 +129,8 @@ fn with_keys(keys: &[u8]) -> NodeSettings {
 }
 
 /// The node that most of these cases share.
-fn shared_node(testbed: &Testbed<'_>) -> Result<Arc<Node>, Verdict> {
-    testbed.shared_node_with("sealed", with_keys(&[0, 1]))
+fn shared_node(harness: &UdpHarness<'_>) -> Result<Arc<Node>, CaseError> {
+    harness.shared_node_with("sealed", with_keys(&[0, 1]))
 }
 
 /// Makes a datagram from the JSON text of a PING.
@@ -138,7 +138,7 @@ type Change = Box<dyn Fn(&[u8]) -> Vec<u8>>;
 
 /// Sends a PING in each of these datagrams, and returns the first description whose PING was
 /// answered.
-fn answered(peer: &Peer, datagrams: &[(String, Change)]) -> Result<Option<String>, Verdict> {
+fn answered(peer: &Peer, datagrams: &[(String, Change)]) -> Result<Option<String>, CaseError> {
     let mark = peer.mark();
     let token = format!("{:016x}", rand::random::<u64>());
     let ping_id = |index: usize| json!(format!("{token}-{index}"));
@@ -161,11 +161,11 @@ fn answered(peer: &Peer, datagrams: &[(String, Change)]) -> Result<Option<String
 
 /// Fails if the node answers a PING in one of these datagrams.
 fn check_rejected(
-    testbed: &Testbed<'_>,
+    harness: &UdpHarness<'_>,
     requirement: &str,
     datagrams: &[(String, Change)],
-) -> Result<(), Verdict> {
-    let peer = testbed.member("sealed", &*shared_node(testbed)?)?;
+) -> Result<(), CaseError> {
+    let peer = harness.member("sealed", &*shared_node(harness)?)?;
     match answered(&peer, datagrams)? {
         Some(what) => fail(requirement, format!("no answer to {what}"), "a PONG"),
         None => Ok(()),
@@ -181,7 +181,7 @@ fn seal(key: &Key, frame: &[u8]) -> Vec<u8> {
     key.seal(frame, wall_ms())
 }
 
-fn changed_datagrams(testbed: &Testbed<'_>) -> Result<(), Verdict> {
+fn changed_datagrams(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
     let valid = |text: &[u8]| seal(&own_key(0), text);
     // Every byte of the header, and some of the frame and the tag.
     let flipped = (0..21).chain((21..150).step_by(10)).map(|place| {
@@ -210,10 +210,10 @@ fn changed_datagrams(testbed: &Testbed<'_>) -> Result<(), Verdict> {
             [valid(text), vec![0]].concat()
         }),
     ];
-    check_rejected(testbed, "MGP1-SEA-006", &flipped.chain(cut).chain(others).collect::<Vec<_>>())
+    check_rejected(harness, "MGP1-SEA-006", &flipped.chain(cut).chain(others).collect::<Vec<_>>())
 }
 
-fn unknown_key(testbed: &Testbed<'_>) -> Result<(), Verdict> {
+fn unknown_key(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
     let datagrams = [
         datagram_of("a datagram that is sealed with an unknown key", |text| {
             seal(&own_key(UNKNOWN), text)
@@ -224,19 +224,19 @@ fn unknown_key(testbed: &Testbed<'_>) -> Result<(), Verdict> {
             datagram
         }),
     ];
-    check_rejected(testbed, "MGP1-SEA-005", &datagrams)
+    check_rejected(harness, "MGP1-SEA-005", &datagrams)
 }
 
-fn one_header(testbed: &Testbed<'_>) -> Result<(), Verdict> {
+fn one_header(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
     let second = datagram_of("a datagram with the time and salt of another frame", |text| {
         let (key, now) = (own_key(0), wall_ms());
         let first = key.seal(b"{}", now);
         key.seal_with_salt(text, now, first[11..21].try_into().expect("10 bytes"))
     });
-    check_rejected(testbed, "MGP1-SEA-007", &[second])
+    check_rejected(harness, "MGP1-SEA-007", &[second])
 }
 
-fn invalid_frames(testbed: &Testbed<'_>) -> Result<(), Verdict> {
+fn invalid_frames(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
     let sealed = |frame: &[u8]| seal(&own_key(0), frame);
     let datagrams = [
         datagram_of("a sealed text that inflates to 1 MB", move |text| {
@@ -249,15 +249,15 @@ fn invalid_frames(testbed: &Testbed<'_>) -> Result<(), Verdict> {
             sealed(&[b"\n", text].concat())
         }),
     ];
-    check_rejected(testbed, "MGP1-SEA-009", &datagrams)
+    check_rejected(harness, "MGP1-SEA-009", &datagrams)
 }
 
-fn time_window(testbed: &Testbed<'_>) -> Result<(), Verdict> {
+fn time_window(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
     const HOURS_7: i64 = -25_200_000;
     // Sealing and sending take less.
     const MARGIN: i64 = 20_000;
-    let node = testbed.start_node(with_keys(&[0, 1]))?;
-    let peer = testbed.member("clock", &node)?;
+    let node = harness.start_node(with_keys(&[0, 1]))?;
+    let peer = harness.member("clock", &node)?;
     let window = parameters::default("sealWindow").cast_signed();
     let at = |offset: i64| {
         datagram_of(&format!("a datagram from {offset} ms after now"), move |text| {
@@ -265,7 +265,7 @@ fn time_window(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         })
     };
     // Not from a member: an old datagram of a member says nothing about its clock.
-    let other = testbed.silent_peer("wrong-clock", node.address)?;
+    let other = harness.silent_peer("wrong-clock", node.address)?;
     let ping = other.message("PING", json!({"pingId": "late"})).to_string();
     other.send_unsealed(&at(HOURS_7).1(ping.as_bytes()));
     if let Some(what) = answered(&peer, &[at(HOURS_7), at(-window - 1), at(window + MARGIN)])? {
@@ -279,7 +279,7 @@ fn time_window(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     }
     // 25,200 seconds, or 25,200,000 milliseconds.
     let is_logged = || Ok(node.process().log_tail().replace([',', '_'], "").contains("25200"));
-    if testbed.wait_until(is_logged)? {
+    if harness.wait_until(is_logged)? {
         return Ok(());
     }
     let expected = "a warning with the difference of 25200 s after a datagram from 7 hours ago";
@@ -287,9 +287,9 @@ fn time_window(testbed: &Testbed<'_>) -> Result<(), Verdict> {
 }
 
 /// Messages from a member, one of each type, have no effect if they are plain.
-fn message_types(testbed: &Testbed<'_>) -> Result<(), Verdict> {
-    let node = shared_node(testbed)?;
-    let peer = testbed.member("plain-types", &node)?;
+fn message_types(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
+    let node = shared_node(harness)?;
+    let peer = harness.member("plain-types", &node)?;
     let mark = peer.mark();
     let entries = json!({"plain-types": entry(json!(1), wall_ms(), "plain-types")});
     for (kind, data) in [
@@ -321,7 +321,7 @@ fn message_types(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         return fail("MGP1-SEA-003", "no entry of a plain message", entry.to_string());
     }
     // A plain answer makes no member.
-    let newcomer = testbed.silent_peer("plain-pong", node.address)?;
+    let newcomer = harness.silent_peer("plain-pong", node.address)?;
     newcomer.send_probe("PING", json!({}));
     let Some(probe) = newcomer.wait_since(0, Received::is_probe) else {
         return fail("MGP1-LIV-005", "a PING to a new sender after its PING", "no probe");
@@ -335,14 +335,14 @@ fn message_types(testbed: &Testbed<'_>) -> Result<(), Verdict> {
 }
 
 /// All forged datagrams of chapter 12 are without effect, because they are plain.
-fn forged_datagrams(testbed: &Testbed<'_>) -> Result<(), Verdict> {
-    let network = Network::new(testbed, shared_node(testbed)?)?;
+fn forged_datagrams(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
+    let network = Network::new(harness, shared_node(harness)?)?;
     let mark = network.watcher.mark();
     for (sender, _, message) in network.forged() {
         sender.send_unsealed(&datagram(&message));
     }
     let times = network.node.timing;
-    testbed.sleep_until(wall_ms() + times.failure_timeout + times.gossip_interval);
+    harness.sleep_until(wall_ms() + times.failure_timeout + times.gossip_interval);
     let received = network.outsiders.iter().flat_map(|peer| peer.received_since(0)).next();
     if let Some(received) = received {
         let expected = "nothing sent to hosts that only plain datagrams come from or name";
@@ -352,15 +352,15 @@ fn forged_datagrams(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     if network.watcher.received_since(mark).iter().any(changes) {
         return fail("MGP1-SEA-003", "no entry of a plain datagram", "an entry");
     }
-    network.check_all_alive(testbed, "plain datagrams")
+    network.check_all_alive(harness, "plain datagrams")
 }
 
-fn flood(testbed: &Testbed<'_>) -> Result<(), Verdict> {
+fn flood(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
     const DATAGRAMS: usize = 20_000;
-    let node = testbed.start_node(with_keys(&[0, 1]))?;
-    let (peer, other) = (testbed.member("flood-1", &node)?, testbed.member("flood-2", &node)?);
-    let attacker = testbed.silent_peer("attacker", node.address)?;
-    let pacer = testbed.member("flood-3", &node)?;
+    let node = harness.start_node(with_keys(&[0, 1]))?;
+    let (peer, other) = (harness.member("flood-1", &node)?, harness.member("flood-2", &node)?);
+    let attacker = harness.silent_peer("attacker", node.address)?;
+    let pacer = harness.member("flood-3", &node)?;
     let mut datagram = seal(&own_key(0), &vec![b'x'; 1_300]);
     for count in 0..DATAGRAMS {
         datagram[11..19].copy_from_slice(&count.to_be_bytes());
@@ -383,8 +383,8 @@ fn flood(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     }
 }
 
-fn reflected_datagram(testbed: &Testbed<'_>) -> Result<(), Verdict> {
-    let peer = testbed.member("mirror", &*shared_node(testbed)?)?;
+fn reflected_datagram(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
+    let peer = harness.member("mirror", &*shared_node(harness)?)?;
     let Some(probe) = peer.wait_since(peer.mark(), Received::is_probe) else {
         return fail("MGP1-DIS-001", "a GOSSIP with a `pingId` to a member", "none");
     };
@@ -404,13 +404,13 @@ fn reflected_datagram(testbed: &Testbed<'_>) -> Result<(), Verdict> {
 
 /// An attacker repeats recorded datagrams: at once and later, from the address of their sender and
 /// from its own, and at a node that did not get them before.
-fn replayed_datagrams(testbed: &Testbed<'_>) -> Result<(), Verdict> {
+fn replayed_datagrams(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
     const KEYS: [&str; 2] = ["replayed", "replayed-deleted"];
-    let (node, other_node) = (shared_node(testbed)?, testbed.start_node(with_keys(&[0, 1]))?);
-    let peer = testbed.member("replayed", &node)?;
+    let (node, other_node) = (shared_node(harness)?, harness.start_node(with_keys(&[0, 1]))?);
+    let peer = harness.member("replayed", &node)?;
     // At the other node, the sender of the datagrams and the attacker are not members.
-    let sender = testbed.silent_peer("sender", other_node.address)?;
-    let attackers = [&node, &other_node].map(|node| testbed.silent_peer("attacker", node.address));
+    let sender = harness.silent_peer("sender", other_node.address)?;
+    let attackers = [&node, &other_node].map(|node| harness.silent_peer("attacker", node.address));
     let [attacker, other_attacker] = attackers;
     let (attacker, other_attacker) = (attacker?, other_attacker?);
 
@@ -435,13 +435,13 @@ fn replayed_datagrams(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     let datagrams = recorded(&peer);
     datagrams.iter().for_each(|datagram| peer.send_unsealed(datagram));
     // What has happened since then must stay.
-    testbed.join(&peer)?;
+    harness.join(&peer)?;
     peer.send_entries(json!({
         KEYS[0]: entry(json!(2), started + 2, "replayed"),
         KEYS[1]: tombstone(started + 2, "replayed"),
     }));
-    let check = |when: &str| -> Result<(), Verdict> {
-        testbed.join(&peer)?;
+    let check = |when: &str| -> Result<(), CaseError> {
+        harness.join(&peer)?;
         let (written, deleted) = (json!(peer.read(KEYS[0])?), json!(peer.read(KEYS[1])?));
         if written["value"] == 2 && deleted["deleted"] == true {
             return Ok(());
@@ -454,11 +454,11 @@ fn replayed_datagrams(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         check(when)?;
         datagrams.iter().for_each(|datagram| attacker.send_unsealed(datagram));
         check(when)?;
-        testbed.sleep_until(wall_ms() + 2 * node.timing.gossip_interval);
+        harness.sleep_until(wall_ms() + 2 * node.timing.gossip_interval);
     }
 
     recorded(&sender).iter().for_each(|datagram| other_attacker.send_unsealed(datagram));
-    testbed.sleep_until(wall_ms() + 4 * node.timing.gossip_interval);
+    harness.sleep_until(wall_ms() + 4 * node.timing.gossip_interval);
     // An attacker gets the answers to two probes, the first one twice. The sender is probed.
     for (name, peer, most) in
         [("attacker", &attacker, 4), ("attacker", &other_attacker, 2), ("sender", &sender, 7)]
@@ -475,7 +475,7 @@ fn replayed_datagrams(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     Ok(())
 }
 
-fn key_file(testbed: &Testbed<'_>) -> Result<(), Verdict> {
+fn key_file(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
     let keys = format!(
         "# second key\r\n\r\n \t{} # new\n{}",
         key_line(1).trim().to_uppercase(),
@@ -483,36 +483,36 @@ fn key_file(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     );
     let key_file = Some(KeyFile::with_text(&keys));
     // A program that never starts is another problem.
-    shared_node(testbed)?;
-    let node = testbed.start_node(NodeSettings { key_file, ..NodeSettings::default() });
-    let node = node.map_err(|verdict| match verdict {
-        Verdict::Error(why) => {
+    shared_node(harness)?;
+    let node = harness.start_node(NodeSettings { key_file, ..NodeSettings::default() });
+    let node = node.map_err(|error| match error {
+        CaseError::Suite(why) => {
             let expected = "a node that starts with comments and empty lines in its key file";
-            Verdict::fail("MGP1-SEA-011", expected, why)
+            CaseError::violated("MGP1-SEA-011", expected, why)
         }
         other => other,
     })?;
-    let peer = testbed.member("key-file", &node)?;
+    let peer = harness.member("key-file", &node)?;
     peer.change(|behaviour| behaviour.key = Some(0));
     peer.probe("PING", json!({})).map(drop)
 }
 
 /// Fails unless the node program ends by itself.
 fn check_refused(
-    testbed: &Testbed<'_>,
+    harness: &UdpHarness<'_>,
     requirement: &str,
     what: &str,
     settings: NodeSettings,
-) -> Result<(), Verdict> {
-    if testbed.is_started(settings)? {
+) -> Result<(), CaseError> {
+    if harness.is_started(settings)? {
         return fail(requirement, format!("a program that ends at once with {what}"), "it started");
     }
     Ok(())
 }
 
-fn invalid_key_files(testbed: &Testbed<'_>) -> Result<(), Verdict> {
+fn invalid_key_files(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
     // A program that always ends shows nothing.
-    shared_node(testbed)?;
+    shared_node(harness)?;
     let key = key_line(0);
     let nine: String = (0..9).map(|byte| format!("{}\n", hex::encode([byte; 32]))).collect();
     for (what, text) in [
@@ -524,24 +524,24 @@ fn invalid_key_files(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     ] {
         let key_file = Some(KeyFile::with_text(text));
         let settings = NodeSettings { key_file, ..NodeSettings::default() };
-        check_refused(testbed, "MGP1-SEA-012", what, settings)?;
+        check_refused(harness, "MGP1-SEA-012", what, settings)?;
     }
     let settings = with_keys(&[0]);
     settings.key_file.iter().for_each(KeyFile::delete);
-    check_refused(testbed, "MGP1-SEA-012", "a key file that is missing", settings)
+    check_refused(harness, "MGP1-SEA-012", "a key file that is missing", settings)
 }
 
-fn legacy(testbed: &Testbed<'_>) -> Result<(), Verdict> {
+fn legacy(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
     let settings = || NodeSettings { legacy: true, ..with_keys(&[0]) };
-    testbed.start_node(NodeSettings { plain: Plain::Accept, ..settings() })?;
+    harness.start_node(NodeSettings { plain: Plain::Accept, ..settings() })?;
     let what = "keys and version 0, but without plain datagrams";
-    check_refused(testbed, "MGP1-SEA-018", what, settings())
+    check_refused(harness, "MGP1-SEA-018", what, settings())
 }
 
-fn plain(testbed: &Testbed<'_>) -> Result<(), Verdict> {
+fn plain(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
     for (plain, name) in [(Plain::Send, "send"), (Plain::Accept, "accept")] {
-        let node = testbed.start_node(NodeSettings { plain, ..with_keys(&[0, 1]) })?;
-        let peer = testbed.member(name, &node)?;
+        let node = harness.start_node(NodeSettings { plain, ..with_keys(&[0, 1]) })?;
+        let peer = harness.member(name, &node)?;
         let as_it_is = datagram_of("a plain datagram", <[u8]>::to_vec);
         if answered(&peer, &[as_it_is])?.is_none() {
             let expected = format!("an answer to a plain PING with `plain` = {name}");
@@ -554,16 +554,16 @@ fn plain(testbed: &Testbed<'_>) -> Result<(), Verdict> {
 /// The operator replaces key 0 with key 1, as chapter 15 says, and makes mistakes in between.
 /// A node with a key file, and two members that must stay ALIVE while the file changes.
 struct Rotation<'a> {
-    testbed: &'a Testbed<'a>,
+    harness: &'a UdpHarness<'a>,
     node: Arc<Node>,
     peers: [Peer; 2],
 }
 
 impl<'a> Rotation<'a> {
-    fn start(testbed: &'a Testbed<'a>) -> Result<Self, Verdict> {
-        let node = testbed.start_node(with_keys(&[0]))?;
-        let peers = [testbed.member("rotation-1", &node)?, testbed.member("rotation-2", &node)?];
-        let rotation = Self { testbed, node, peers };
+    fn start(harness: &'a UdpHarness<'a>) -> Result<Self, CaseError> {
+        let node = harness.start_node(with_keys(&[0]))?;
+        let peers = [harness.member("rotation-1", &node)?, harness.member("rotation-2", &node)?];
+        let rotation = Self { harness, node, peers };
         rotation.seal_with(0);
         Ok(rotation)
     }
@@ -573,7 +573,7 @@ impl<'a> Rotation<'a> {
     }
 
     fn change_keys(&self, text: &str) {
-        self.testbed.change_keys(&self.node, text);
+        self.harness.change_keys(&self.node, text);
     }
 
     /// Waits for a condition while members write all the time, and none may become SUSPECT.
@@ -581,8 +581,8 @@ impl<'a> Rotation<'a> {
         &self,
         time: Duration,
         while_: &str,
-        condition: impl Fn() -> Result<bool, Verdict>,
-    ) -> Result<bool, Verdict> {
+        condition: impl Fn() -> Result<bool, CaseError>,
+    ) -> Result<bool, CaseError> {
         let [peer, other] = &self.peers;
         let timeout = Timeout::after(time);
         loop {
@@ -595,10 +595,10 @@ impl<'a> Rotation<'a> {
                 match peer.sees_alive(other).and_then(|sees| Ok(sees && other.sees_alive(peer)?)) {
                     Ok(true) => None,
                     Ok(false) => Some("an answer without one of them"),
-                    Err(Verdict::Fail(_)) if !self.node.process().is_running() => {
+                    Err(CaseError::Violated(_)) if !self.node.process().is_running() => {
                         return fail("MGP1-SEA-014", expected, "the process ended");
                     }
-                    Err(Verdict::Fail(failure)) if failure.requirement == "MGP1-LIV-001" => {
+                    Err(CaseError::Violated(failure)) if failure.requirement == "MGP1-LIV-001" => {
                         Some("no answer to datagrams with the key that it had")
                     }
                     Err(other) => return Err(other),
@@ -617,19 +617,19 @@ impl<'a> Rotation<'a> {
     }
 
     /// Whether the node opens datagrams that are sealed with that key.
-    fn opens(&self, key: u8) -> Result<bool, Verdict> {
+    fn opens(&self, key: u8) -> Result<bool, CaseError> {
         let datagram = datagram_of("", move |text| seal(&own_key(key), text));
         answered(&self.peers[0], &[datagram]).map(|answered| answered.is_some())
     }
 
-    fn seals_with(&self, key: u8) -> Result<bool, Verdict> {
+    fn seals_with(&self, key: u8) -> Result<bool, CaseError> {
         let pong = self.peers[0].probe("PING", json!({}))?;
         Ok(pong.bytes.get(1..5) == Some(&own_key(key).id()[..]))
     }
 }
 
-fn key_rotation(testbed: &Testbed<'_>) -> Result<(), Verdict> {
-    let rotation = Rotation::start(testbed)?;
+fn key_rotation(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
+    let rotation = Rotation::start(harness)?;
     rotation.change_keys(&[0, 1].map(key_line).concat());
     if !rotation.wait(KEY_CHANGE, "a key is added", || rotation.opens(1))? {
         let expected = "a node that opens datagrams with a key 5 s after it was added to the file";
@@ -650,8 +650,8 @@ fn key_rotation(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     Ok(())
 }
 
-fn unusable_key_file(testbed: &Testbed<'_>) -> Result<(), Verdict> {
-    let rotation = Rotation::start(testbed)?;
+fn unusable_key_file(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
+    let rotation = Rotation::start(harness)?;
     let log = || rotation.node.process().log_tail();
     let before = log();
     rotation.change_keys(&format!("{}{}", key_line(0), &key_line(1)[..40]));

@@ -6,8 +6,8 @@ use super::vectors::HOUR;
 use super::{Case, fail};
 use crate::implementation::NodeSettings;
 use crate::spec::message::{entry, tombstone, wall_ms, with};
-use crate::udp::{Peer, Received, Testbed};
-use crate::verdict::Verdict;
+use crate::udp::{Peer, Received, UdpHarness};
+use crate::verdict::CaseError;
 
 pub(super) fn cases() -> Vec<Case> {
     vec![
@@ -33,10 +33,10 @@ pub(super) fn cases() -> Vec<Case> {
     ]
 }
 
-fn expiry(testbed: &Testbed<'_>) -> Result<(), Verdict> {
-    let peer = testbed.member("expiry", &*testbed.shared_node()?)?;
+fn expiry(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
+    let peer = harness.member("expiry", &*harness.shared_node()?)?;
     // Both are a day old in a moment.
-    let left = u64::try_from(testbed.timeout().as_millis()).unwrap_or(0) / 2;
+    let left = u64::try_from(harness.timeout().as_millis()).unwrap_or(0) / 2;
     let written = wall_ms() - 24 * HOUR + left;
     let registration = with(entry(json!(1), written, "expiry"), "registered", json!(true));
     for (key, sent) in
@@ -49,7 +49,7 @@ fn expiry(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         }
     }
     for key in ["old-tombstone", "old-registration"] {
-        if !testbed.wait_until(|| Ok(peer.read(key)?.is_none()))? {
+        if !harness.wait_until(|| Ok(peer.read(key)?.is_none()))? {
             let expected = format!("no entry {key:?} once it is more than 24 hours old");
             return fail("MGP1-STO-010", expected, "the entry");
         }
@@ -57,12 +57,12 @@ fn expiry(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     Ok(())
 }
 
-fn registrations(testbed: &Testbed<'_>) -> Result<(), Verdict> {
-    let listen = testbed.free_address()?;
-    let peer = testbed.silent_peer("peer", listen)?;
+fn registrations(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
+    let listen = harness.free_address()?;
+    let peer = harness.silent_peer("peer", listen)?;
     let started = wall_ms();
     let value = json!({"a": [1, null, "a line\nand another"]});
-    let node = testbed.start_node(NodeSettings {
+    let node = harness.start_node(NodeSettings {
         listen,
         seeds: vec![peer.address()],
         set: vec![("plain".to_owned(), value.clone())],
@@ -70,9 +70,9 @@ fn registrations(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         ..NodeSettings::default()
     })?;
     // It has written its entries some time before it has a member.
-    testbed.sleep_until(wall_ms() + 2 * node.timing.gossip_interval);
+    harness.sleep_until(wall_ms() + 2 * node.timing.gossip_interval);
     peer.change(|behaviour| behaviour.answers = true);
-    testbed.join(&peer)?;
+    harness.join(&peer)?;
     let is_broadcast = |received: &Received| {
         received.kind() == "GOSSIP" && !received.is_probe() && received.entry("plain").is_some()
     };
@@ -104,7 +104,7 @@ fn registrations(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     peer.send_entries(
         json!({"old": earlier("old", before), "value": entry(json!(1), before, "iut")}),
     );
-    if !testbed.wait_until(|| is_deleted("old"))? {
+    if !harness.wait_until(|| is_deleted("old"))? {
         let expected = "a tombstone for a registration that the node wrote before it restarted";
         return fail("MGP1-STO-015", expected, held(&peer, "old")?);
     }
@@ -119,7 +119,7 @@ fn registrations(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         let now = wall_ms();
         peer.send_entries(json!({"service": earlier("old", timestamp)}));
         let mut written = None;
-        let is_restored = testbed.wait_until(|| {
+        let is_restored = harness.wait_until(|| {
             let held = peer.read("service")?.unwrap_or_default();
             written = held["timestamp"].as_u64().filter(|_| held["value"] == "new");
             Ok(written > Some(timestamp))
@@ -136,11 +136,11 @@ fn registrations(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     peer.send_entries(json!({"service": entry(json!("theirs"), ahead + HOUR, "peer")}));
 
     // A member with the same id that started earlier is the holder of the id.
-    let holder = testbed.peer("iut", listen)?;
+    let holder = harness.peer("iut", listen)?;
     holder.change(|behaviour| behaviour.updated = before);
-    testbed.join(&holder)?;
+    harness.join(&holder)?;
     peer.send_entries(json!({"of-holder": earlier("old", before)}));
-    testbed.sleep_until(wall_ms() + 3 * node.timing.gossip_interval);
+    harness.sleep_until(wall_ms() + 3 * node.timing.gossip_interval);
     if is_deleted("of-holder")? {
         let expected = "a registration to stay while another member is the holder of its id";
         return fail("MGP1-LIV-022", expected, "a tombstone");
@@ -150,13 +150,13 @@ fn registrations(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         return fail("MGP1-STO-016", expected, held(&peer, "service")?);
     }
     holder.stop_answering();
-    if !testbed.wait_until(|| is_deleted("of-holder"))? {
+    if !harness.wait_until(|| is_deleted("of-holder"))? {
         let expected = "a tombstone for an old registration once the holder of its id is DEAD";
         return fail("MGP1-LIV-022", expected, held(&peer, "of-holder")?);
     }
     Ok(())
 }
 
-fn held(peer: &Peer, key: &str) -> Result<String, Verdict> {
+fn held(peer: &Peer, key: &str) -> Result<String, CaseError> {
     Ok(peer.read(key)?.as_ref().map_or("no entry".to_owned(), Value::to_string))
 }

@@ -11,8 +11,8 @@ use super::{Case, fail};
 use crate::implementation::NodeSettings;
 use crate::oracle::store::{Entry, path};
 use crate::spec::message::{entry, tombstone, wall_ms};
-use crate::udp::{Peer, Received, Testbed};
-use crate::verdict::Verdict;
+use crate::udp::{Peer, Received, UdpHarness};
+use crate::verdict::CaseError;
 
 /// Entries in the stores: several below each first digit, and two datagrams for some.
 const ENTRIES: usize = 80;
@@ -101,16 +101,16 @@ impl Store {
 
 /// Sends an entry until the node holds it: datagrams can be lost.
 pub(super) fn hold(
-    testbed: &Testbed<'_>,
+    harness: &UdpHarness<'_>,
     peer: &Peer,
     key: &str,
     send: impl Fn(),
-) -> Result<(), Verdict> {
+) -> Result<(), CaseError> {
     let is_held = || {
         send();
         Ok(peer.read(key)?.is_some())
     };
-    if testbed.wait_until(is_held)? {
+    if harness.wait_until(is_held)? {
         return Ok(());
     }
     fail("MGP1-STO-006", format!("the entry {key:?} that a member sent"), "no entry")
@@ -126,7 +126,7 @@ fn check_response(
     prefix: &str,
     digests: &Value,
     response: &Received,
-) -> Result<Vec<String>, Verdict> {
+) -> Result<Vec<String>, CaseError> {
     let more = response.get("data/more").as_str().unwrap_or_default();
     let entries = response.get("data/localData");
     let request = format!("a SYNC request for {prefix:?} with the digests {digests}");
@@ -160,12 +160,12 @@ fn check_response(
 }
 
 /// Loads the whole store of a node, as chapter 8 describes it.
-fn responses(testbed: &Testbed<'_>) -> Result<(), Verdict> {
-    let node = testbed.start_node(NodeSettings::default())?;
-    let peer = testbed.member("peer", &node)?;
+fn responses(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
+    let node = harness.start_node(NodeSettings::default())?;
+    let peer = harness.member("peer", &node)?;
     let store = Store::random();
     for (key, entry) in store.below("") {
-        hold(testbed, &peer, &key, || peer.send_entries(json!({&key: entry})))?;
+        hold(harness, &peer, &key, || peer.send_entries(json!({&key: entry})))?;
     }
 
     // Datagrams can be lost.
@@ -173,7 +173,7 @@ fn responses(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         let mark = peer.mark();
         (0..4).find_map(|_| {
             peer.send("SYNC", json!({"prefix": prefix, "digests": digests}));
-            peer.response(prefix, mark, testbed.timeout() / 4)
+            peer.response(prefix, mark, harness.timeout() / 4)
         })
     };
     let mut loaded = Store(BTreeMap::new());
@@ -201,7 +201,7 @@ fn responses(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         Ok(response
             .is_some_and(|received| received.get("data/more").as_str().is_none_or(str::is_empty)))
     };
-    if testbed.wait_until(names_none)? {
+    if harness.wait_until(names_none)? {
         return Ok(());
     }
     let expected =
@@ -209,20 +209,20 @@ fn responses(testbed: &Testbed<'_>) -> Result<(), Verdict> {
     fail("MGP1-SYN-003", expected, "digits whose digests are equal")
 }
 
-fn loads_store(testbed: &Testbed<'_>) -> Result<(), Verdict> {
-    let listen = testbed.free_address()?;
+fn loads_store(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
+    let listen = harness.free_address()?;
     // One never responds to SYNC. The other loses the first request for each prefix.
-    let (mute, lossy) = (testbed.peer("mute", listen)?, testbed.peer("lossy", listen)?);
+    let (mute, lossy) = (harness.peer("mute", listen)?, harness.peer("lossy", listen)?);
     lossy.stop_answering();
     let seeds = vec![mute.address(), lossy.address()];
-    let node = testbed.start_node(NodeSettings { listen, seeds, ..NodeSettings::default() })?;
+    let node = harness.start_node(NodeSettings { listen, seeds, ..NodeSettings::default() })?;
     let interval = node.timing.sync_interval;
     // Its first exchange is with the mute one, so that it has to give one up.
     let is_asked = || Ok(mute.received_since(0).iter().any(is_request));
-    testbed.wait_longer(Duration::from_millis(interval), is_asked)?;
+    harness.wait_longer(Duration::from_millis(interval), is_asked)?;
     lossy.change(|behaviour| behaviour.answers = true);
     // The node ignores requests of a sender that is not a member yet.
-    testbed.join(&lossy)?;
+    harness.join(&lossy)?;
     let store = Store::random();
     let keys: Vec<&String> = store.0.keys().collect();
     let (mut read, mut lost, mut held) = (0, BTreeSet::new(), 0);
@@ -234,7 +234,7 @@ fn loads_store(testbed: &Testbed<'_>) -> Result<(), Verdict> {
             }
         }
     };
-    let is_loaded = testbed.wait_longer(Duration::from_millis(5 * interval), || {
+    let is_loaded = harness.wait_longer(Duration::from_millis(5 * interval), || {
         respond();
         while held < keys.len() && lossy.read(keys[held])?.is_some() {
             held += 1;
@@ -274,7 +274,7 @@ fn loads_store(testbed: &Testbed<'_>) -> Result<(), Verdict> {
         respond();
         Ok(first_requests(&lossy).iter().filter(|sent| **sent > now).count() >= 2)
     };
-    if !testbed.wait_longer(Duration::from_millis(9 * interval), goes_on)? {
+    if !harness.wait_longer(Duration::from_millis(9 * interval), goes_on)? {
         let is_mute_tried = first_requests(&mute).iter().any(|sent| *sent > now);
         let requirement = if is_mute_tried { "MGP1-SYN-006" } else { "MGP1-SYN-001" };
         let expected = format!(

@@ -16,8 +16,8 @@ use crate::oracle::{self, Decoded, json_equal};
 use crate::spec::fixtures::{Decode, Merge, Vector, load};
 use crate::spec::message::{entry, wall_ms};
 use crate::spec::requirements;
-use crate::udp::{Peer, Received, Testbed};
-use crate::verdict::Verdict;
+use crate::udp::{Peer, Received, UdpHarness};
+use crate::verdict::CaseError;
 
 /// Address and time of the peer `p1` in all vectors.
 const HOME: &str = "127.0.0.1:9001";
@@ -51,12 +51,12 @@ fn case(rule: &str, decode: &[Vector<Decode>], merge: &[Vector<Merge>]) -> Optio
     let rejects = decode.iter().any(|vector| vector.data.expect["verdict"] == "rejected");
     let also = if rejects { &["MGP1-ERR-002"][..] } else { &[] };
     let fault = format!("decides differently about one of {count} golden vectors");
-    let run = move |testbed: &Testbed<'_>| {
-        let node = testbed.shared_node_with("vectors", NodeSettings::default())?;
+    let run = move |harness: &UdpHarness<'_>| {
+        let node = harness.shared_node_with("vectors", NodeSettings::default())?;
         // These cases use the same keys.
         let _exclusive = node.exclusive();
-        in_batches(testbed, &decode, |sender, vector| sender.decode(vector))?;
-        in_batches(testbed, &merge, |sender, vector| sender.merge(vector))
+        in_batches(harness, &decode, |sender, vector| sender.decode(vector))?;
+        in_batches(harness, &merge, |sender, vector| sender.merge(vector))
     };
     (count > 0).then(|| Case::udp(&format!("{rule}/datagrams"), also, &fault, run))
 }
@@ -68,20 +68,20 @@ const BATCH: usize = 6;
 const REPEATED_AT_MOST: usize = 2;
 
 /// What remains to be checked once a vector was sent.
-type LaterCheck<'a> = Box<dyn FnOnce() -> Result<(), Verdict> + 'a>;
+type LaterCheck<'a> = Box<dyn FnOnce() -> Result<(), CaseError> + 'a>;
 
 /// Sends several vectors at a time, and after a failure each of them alone.
 fn in_batches<D>(
-    testbed: &Testbed<'_>,
+    harness: &UdpHarness<'_>,
     vectors: &[Vector<D>],
-    send: for<'t> fn(&'t VectorSender<'_>, &'t Vector<D>) -> Result<LaterCheck<'t>, Verdict>,
-) -> Result<(), Verdict> {
+    send: for<'t> fn(&'t VectorSender<'_>, &'t Vector<D>) -> Result<LaterCheck<'t>, CaseError>,
+) -> Result<(), CaseError> {
     let all = |sender: &VectorSender<'_>, vectors: &[Vector<D>]| {
         let checks =
             vectors.iter().map(|vector| send(sender, vector)).collect::<Result<Vec<_>, _>>()?;
         checks.into_iter().try_for_each(|check| check())
     };
-    let mut sender = VectorSender::new(testbed)?;
+    let mut sender = VectorSender::new(harness)?;
     let mut repeated = 0;
     for batch in vectors.chunks(BATCH) {
         if let Err(verdict) = all(&sender, batch) {
@@ -90,7 +90,7 @@ fn in_batches<D>(
                 return Err(verdict);
             }
             for vector in batch {
-                sender = VectorSender::new(testbed)?;
+                sender = VectorSender::new(harness)?;
                 all(&sender, std::slice::from_ref(vector))?;
             }
         }
@@ -100,27 +100,27 @@ fn in_batches<D>(
 
 /// Sends vectors as the peer `p1`, which is a member.
 struct VectorSender<'a> {
-    testbed: &'a Testbed<'a>,
+    harness: &'a UdpHarness<'a>,
     member: Peer,
 }
 
 impl<'a> VectorSender<'a> {
-    fn new(testbed: &'a Testbed<'a>) -> Result<Self, Verdict> {
-        let node = testbed.shared_node_with("vectors", NodeSettings::default())?;
-        let member = testbed.peer("p1", node.address)?;
+    fn new(harness: &'a UdpHarness<'a>) -> Result<Self, CaseError> {
+        let node = harness.shared_node_with("vectors", NodeSettings::default())?;
+        let member = harness.peer("p1", node.address)?;
         member.change(|behaviour| behaviour.updated = TIME);
-        testbed.join(&member)?;
-        Ok(Self { testbed, member })
+        harness.join(&member)?;
+        Ok(Self { harness, member })
     }
 
     /// Another peer, for what would change the member.
-    fn new_peer(&self) -> Result<Peer, Verdict> {
-        let peer = self.testbed.peer("p1", self.member.node())?;
+    fn new_peer(&self) -> Result<Peer, CaseError> {
+        let peer = self.harness.peer("p1", self.member.node())?;
         peer.change(|behaviour| behaviour.updated = TIME);
         Ok(peer)
     }
 
-    fn decode<'t>(&'t self, vector: &'t Vector<Decode>) -> Result<LaterCheck<'t>, Verdict> {
+    fn decode<'t>(&'t self, vector: &'t Vector<Decode>) -> Result<LaterCheck<'t>, CaseError> {
         let datagram = &vector.data.datagram;
         if self.member.has_keys() && datagram.len() + OVERHEAD > MAX_UDP_PAYLOAD {
             return Ok(Box::new(|| Ok(())));
@@ -154,7 +154,7 @@ impl<'a> VectorSender<'a> {
     }
 
     /// A probe is answered unless it is rejected.
-    fn probe<'t>(&'t self, vector: &'t Vector<Decode>) -> Result<LaterCheck<'t>, Verdict> {
+    fn probe<'t>(&'t self, vector: &'t Vector<Decode>) -> Result<LaterCheck<'t>, CaseError> {
         let mark = self.member.mark();
         let before = self.member.send_probe("PING", json!({}));
         self.member.send_bytes(&vector.data.datagram);
@@ -173,7 +173,7 @@ impl<'a> VectorSender<'a> {
     }
 
     /// An answer makes its sender a member. If it is rejected, the next one does.
-    fn pong<'t>(&'t self, vector: &'t Vector<Decode>) -> Result<LaterCheck<'t>, Verdict> {
+    fn pong<'t>(&'t self, vector: &'t Vector<Decode>) -> Result<LaterCheck<'t>, CaseError> {
         let peer = self.new_peer()?;
         peer.stop_answering();
         peer.send("PING", json!({"pingId": "q"}));
@@ -199,9 +199,9 @@ impl<'a> VectorSender<'a> {
 
     /// A SYNC request gets a response, an invalid response is not merged, and a MEMBERSHIP message
     /// makes its sender unverified.
-    fn member_only<'t>(&'t self, vector: &'t Vector<Decode>) -> Result<LaterCheck<'t>, Verdict> {
+    fn member_only<'t>(&'t self, vector: &'t Vector<Decode>) -> Result<LaterCheck<'t>, CaseError> {
         let peer = self.new_peer()?;
-        self.testbed.join(&peer)?;
+        self.harness.join(&peer)?;
         peer.stop_answering();
         let own = peer.address().to_string();
         let mark = peer.mark();
@@ -241,7 +241,7 @@ impl<'a> VectorSender<'a> {
         &'t self,
         vector: &'t Vector<Decode>,
         place: usize,
-    ) -> Result<LaterCheck<'t>, Verdict> {
+    ) -> Result<LaterCheck<'t>, CaseError> {
         let (head, tail) = vector.data.datagram.split_at(place);
         let mut datagram = replace(head, HOME, &self.member.address().to_string());
         datagram.extend(replace(tail, &TIME.to_string(), &later().to_string()));
@@ -272,7 +272,7 @@ impl<'a> VectorSender<'a> {
     }
 
     /// The entries of a merge vector, in their order and backwards, each time with new keys.
-    fn merge<'t>(&'t self, vector: &'t Vector<Merge>) -> Result<LaterCheck<'t>, Verdict> {
+    fn merge<'t>(&'t self, vector: &'t Vector<Merge>) -> Result<LaterCheck<'t>, CaseError> {
         let mark = self.member.mark();
         let mut requests = Vec::new();
         let mut messages = vector.data.local_data.clone();
@@ -312,7 +312,7 @@ fn holds<D>(
     key: &str,
     held: Option<Value>,
     expected: Option<Value>,
-) -> Result<(), Verdict> {
+) -> Result<(), CaseError> {
     let (held, expected) = (json!(held), json!(expected));
     if json_equal(&held, &expected) {
         return Ok(());
@@ -321,7 +321,7 @@ fn holds<D>(
 }
 
 /// The answer to the probe that follows a vector.
-fn alive<D>(peer: &Peer, control: &str, vector: &Vector<D>) -> Result<Received, Verdict> {
+fn alive<D>(peer: &Peer, control: &str, vector: &Vector<D>) -> Result<Received, CaseError> {
     peer.answer(control).or_else(|_| {
         failure(vector, "a node that answers the next probe after this datagram", "no answer")
     })
@@ -357,7 +357,7 @@ fn check(
     has_effect: bool,
     is_seen: bool,
     effect: &str,
-) -> Result<(), Verdict> {
+) -> Result<(), CaseError> {
     // A decoder accepts every cluster, the node only its own.
     let message = &vector.data.expect["message"];
     let is_accepted = !message.is_null() && message["cluster"] == "";
@@ -373,7 +373,7 @@ fn check(
     failure(vector, &expected, &format!("{} {effect}", if is_seen { "a" } else { "no" }))
 }
 
-fn failure<T, D>(vector: &Vector<D>, expected: &str, actual: &str) -> Result<T, Verdict> {
+fn failure<T, D>(vector: &Vector<D>, expected: &str, actual: &str) -> Result<T, CaseError> {
     let expected = format!("{expected} (vector {}: a node that {})", vector.id, vector.fault);
     fail(&vector.requirements[0], expected, actual)
 }

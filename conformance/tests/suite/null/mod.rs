@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use conformance::cases::seed;
 use conformance::cases::{self, Procedure};
-use conformance::implementation::adapter::qualify;
+use conformance::implementation::adapter::preflight;
 use conformance::implementation::{Launcher, NodeProcess, NodeSettings, NotLaunched, Timing};
-use conformance::run::verdict_of;
-use conformance::udp::{Nodes, Testbed};
+use conformance::run::attempt_verdict;
+use conformance::udp::{Nodes, UdpHarness};
 use conformance::verdict::Verdict;
 
 use crate::assert_none;
@@ -77,7 +77,7 @@ fn null_adapters_pass_no_case() {
 #[test]
 fn no_null_adapter_qualifies() {
     for kind in Kind::ALL {
-        let refused = qualify::qualify(&mut NullAdapter::new(kind, 1));
+        let refused = preflight::check(&mut NullAdapter::new(kind, 1));
         assert!(refused.is_err(), "{} qualifies", kind.name());
     }
 }
@@ -164,7 +164,7 @@ fn null_nodes_pass_no_case_over_udp() {
         let Procedure::Wire(procedure) = &case.procedure else { return false };
         // New nodes for each case, so that each reports all that is wrong with their datagrams.
         let nodes = Nodes::with_slowdown(Arc::new(NullLauncher(kind)), 1);
-        verdict_of(Testbed::new(&case.id, &nodes).run(procedure)) == Verdict::Pass
+        attempt_verdict(UdpHarness::new(&case.id, &nodes).run(procedure)) == Verdict::Pass
     };
     let passes = &passes;
     let passed: Vec<String> = std::thread::scope(|scope| {

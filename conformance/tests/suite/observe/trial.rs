@@ -4,11 +4,11 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use conformance::cluster::{Cluster, EPOCH, Mixed, Recorded, Setup};
-use conformance::driver::Stop;
 use conformance::implementation::Adapter;
 use conformance::implementation::adapter::in_process::RustInProcess;
 use conformance::observe::capture::{Capture, Datagram};
 use conformance::oracle::sealed;
+use conformance::verdict::CaseError;
 use serde_json::{Value, json};
 use simulation::network::{Latency, Link};
 use simulation::random::{Probability, Stream};
@@ -30,7 +30,7 @@ pub fn rust() -> Box<dyn Adapter> {
 ///
 /// # Errors
 /// The adapter does not start.
-pub fn traffic(suspect: Box<dyn Adapter>) -> Result<Vec<Recorded>, Stop> {
+pub fn traffic(suspect: Box<dyn Adapter>) -> Result<Vec<Recorded>, CaseError> {
     let names = ["alpha", "beta", "suspect"].map(str::to_owned);
     let mut mixed = Mixed::new(names.into_iter().zip([rust(), rust(), suspect]).collect());
     let mut setup = Setup::new(3, 1).with("metadata", json!({"zone": "a"}));
@@ -42,13 +42,13 @@ pub fn traffic(suspect: Box<dyn Adapter>) -> Result<Vec<Recorded>, Stop> {
 }
 
 /// Some minutes in the life of a cluster.
-fn story(cluster: &mut Cluster<'_>) -> Result<(), Stop> {
+fn story(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
     const SUSPECT: usize = SUSPECT_NUMBER;
     let seconds = |cluster: &mut Cluster<'_>, count: u64| cluster.run(Micros::seconds(count));
     let write = |cluster: &mut Cluster<'_>, node: usize, key: &str, value: Value| {
         // A broken node can refuse a write.
         match cluster.command(node, "set", json!({"key": key, "value": value})) {
-            Err(stop @ Stop::Adapter(_)) => Err(stop),
+            Err(error @ CaseError::Adapter(_)) => Err(error),
             _ => Ok(()),
         }
     };
@@ -117,8 +117,8 @@ fn story(cluster: &mut Cluster<'_>) -> Result<(), Stop> {
 /// only one member.
 ///
 /// # Errors
-/// [`Stop`].
-pub fn long_traffic(adapter: &mut dyn Adapter) -> Result<Vec<Recorded>, Stop> {
+/// [`CaseError`].
+pub fn long_traffic(adapter: &mut dyn Adapter) -> Result<Vec<Recorded>, CaseError> {
     let mut setup = Setup::new(3, 1);
     setup.is_recorded = true;
     let mut cluster = Cluster::new(adapter, setup)?;
@@ -137,8 +137,8 @@ pub fn long_traffic(adapter: &mut dyn Adapter) -> Result<Vec<Recorded>, Stop> {
 /// The traffic of a correct cluster to which everything happens that must not look like a fault.
 ///
 /// # Errors
-/// [`Stop`].
-pub fn random_traffic(adapter: &mut dyn Adapter, seed: u64) -> Result<Vec<Recorded>, Stop> {
+/// [`CaseError`].
+pub fn random_traffic(adapter: &mut dyn Adapter, seed: u64) -> Result<Vec<Recorded>, CaseError> {
     let mut random = Stream::new(seed, "schedule");
     let mut setup = Setup::new(2 + random.below(5) as usize, seed);
     setup.is_recorded = true;

@@ -5,12 +5,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde_json::{Value, json};
 
-use super::Stop;
 use crate::implementation::{Adapter, AdapterError};
 use crate::oracle::frame::Frame;
 use crate::oracle::pattern::short;
-use crate::oracle::{Keyring, Plain, Sender, Watch};
+use crate::oracle::{Keyring, Plain, Sender, TrafficChecker};
 use crate::spec::parameters;
+use crate::verdict::CaseError;
 
 /// The two clocks of a node, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,18 +51,18 @@ pub struct Effects {
 
 /// A node with its own handle. An adapter can have several.
 #[derive(Debug, Clone)]
-pub struct Machine {
+pub struct AdapterNode {
     handle: String,
     /// The monotonic time of its next tick.
     pub wake: Option<u64>,
     /// Whether others may lack entries of it, if it says so.
     pub has_unsent_entries: bool,
     /// Checks what it sends.
-    watch: Option<Watch>,
+    checker: Option<TrafficChecker>,
     has_keys: bool,
 }
 
-impl Machine {
+impl AdapterNode {
     /// Creates a node. `config` is that of `conformance/ADAPTER.md`.
     ///
     /// # Errors
@@ -71,7 +71,7 @@ impl Machine {
         adapter: &mut dyn Adapter,
         config: &Value,
         now: Now,
-    ) -> Result<(Self, Effects), Stop> {
+    ) -> Result<(Self, Effects), CaseError> {
         let text = |name: &str| config[name].as_str().unwrap_or_default().to_owned();
         let number =
             |name: &str| config[name].as_u64().unwrap_or_else(|| parameters::default(name));
@@ -93,8 +93,8 @@ impl Machine {
         let seeds = seeds.filter_map(|seed| seed.as_str()?.parse().ok());
         let legacy = config["legacy"] == true;
         let has_keys = sender.keyring.is_some();
-        let watch = Watch::new(sender, seeds, number("gossipInterval"), legacy);
-        Self::start(adapter, config, now, Some(watch), has_keys)
+        let checker = TrafficChecker::new(sender, seeds, number("gossipInterval"), legacy);
+        Self::start(adapter, config, now, Some(checker), has_keys)
     }
 
     /// Creates a node that can send anything.
@@ -102,7 +102,7 @@ impl Machine {
         adapter: &mut dyn Adapter,
         config: &Value,
         now: Now,
-    ) -> Result<(Self, Effects), Stop> {
+    ) -> Result<(Self, Effects), CaseError> {
         Self::start(adapter, config, now, None, false)
     }
 
@@ -110,21 +110,21 @@ impl Machine {
         adapter: &mut dyn Adapter,
         config: &Value,
         now: Now,
-        watch: Option<Watch>,
+        checker: Option<TrafficChecker>,
         has_keys: bool,
-    ) -> Result<(Self, Effects), Stop> {
+    ) -> Result<(Self, Effects), CaseError> {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let handle = format!("node-{}", NEXT.fetch_add(1, Ordering::Relaxed));
-        let mut machine = Self { handle, wake: None, has_unsent_entries: false, watch, has_keys };
+        let mut machine = Self { handle, wake: None, has_unsent_entries: false, checker, has_keys };
         let effects = machine.act(adapter, now, "create", json!({"config": config}))?;
         Ok((machine, effects))
     }
 
     /// Ticks the node: it does what is due.
-    pub fn tick(&mut self, adapter: &mut dyn Adapter, now: Now) -> Result<Effects, Stop> {
+    pub fn tick(&mut self, adapter: &mut dyn Adapter, now: Now) -> Result<Effects, CaseError> {
         let effects = self.act(adapter, now, "tick", json!({}))?;
         match self.wake {
-            Some(wake) if wake <= now.mono => Err(Stop::Adapter(AdapterError::Garbage {
+            Some(wake) if wake <= now.mono => Err(CaseError::Adapter(AdapterError::Garbage {
                 op: "tick".to_owned(),
                 got: format!("`wake` {wake} at {}", now.mono),
                 expected: "a `wake` later than the tick, because the tick does all that is due"
@@ -137,16 +137,16 @@ impl Machine {
     /// Delivers a datagram.
     ///
     /// # Errors
-    /// [`Stop`], also if the node does not answer a probe (MGP1-LIV-001).
+    /// [`CaseError`], also if the node does not answer a probe (MGP1-LIV-001).
     pub fn datagram(
         &mut self,
         adapter: &mut dyn Adapter,
         now: Now,
         from: SocketAddr,
         bytes: &[u8],
-    ) -> Result<Effects, Stop> {
-        if let Some(watch) = &mut self.watch {
-            watch.received(from, bytes, now.wall);
+    ) -> Result<Effects, CaseError> {
+        if let Some(checker) = &mut self.checker {
+            checker.received(from, bytes, now.wall);
         }
         self.receive(adapter, now, from, bytes)
     }
@@ -158,12 +158,12 @@ impl Machine {
         now: Now,
         from: SocketAddr,
         sent: &Sent,
-    ) -> Result<Effects, Stop> {
+    ) -> Result<Effects, CaseError> {
         if self.has_keys {
             return self.datagram(adapter, now, from, &sent.bytes);
         }
-        if let Some(watch) = &mut self.watch {
-            watch.received_message(from, &sent.message);
+        if let Some(checker) = &mut self.checker {
+            checker.received_message(from, &sent.message);
         }
         self.receive(adapter, now, from, &sent.bytes)
     }
@@ -174,12 +174,12 @@ impl Machine {
         now: Now,
         from: SocketAddr,
         bytes: &[u8],
-    ) -> Result<Effects, Stop> {
+    ) -> Result<Effects, CaseError> {
         let body = json!({"from": from.to_string(), "datagram": hex::encode(bytes)});
         // After a pause, the node may first do what is overdue.
         let is_overdue = self.wake.is_some_and(|wake| wake <= now.mono);
         let effects = self.act(adapter, now, "datagram", body)?;
-        let Some(watch) = &mut self.watch else { return Ok(effects) };
+        let Some(checker) = &mut self.checker else { return Ok(effects) };
         let rejected =
             effects.outcome.as_ref().is_some_and(|outcome| outcome["verdict"] == "rejected");
         if rejected
@@ -187,39 +187,39 @@ impl Machine {
             && let Some(sent) = effects.sent.first()
         {
             let actual = format!("a {} to {}", sent.message["type"], sent.to);
-            return Err(Stop::broken(
+            return Err(CaseError::violated(
                 "MGP1-ERR-002",
                 "nothing sent because of a rejected datagram",
                 actual,
             ));
         }
-        watch.settled()?;
+        checker.settled()?;
         Ok(effects)
     }
 
     /// Writes, deletes or leaves: `op` is `set`, `delete` or `leave`, `body` has its members.
     ///
     /// # Errors
-    /// [`Stop`]. A refusal is no error; the effects have it.
+    /// [`CaseError`]. A refusal is no error; the effects have it.
     pub fn command(
         &mut self,
         adapter: &mut dyn Adapter,
         now: Now,
         op: &str,
         body: Value,
-    ) -> Result<Effects, Stop> {
+    ) -> Result<Effects, CaseError> {
         if op == "leave"
-            && let Some(watch) = &mut self.watch
+            && let Some(checker) = &mut self.checker
         {
-            watch.leaves();
+            checker.leaves();
         }
         self.act(adapter, now, op, body)
     }
 
     /// Tells it that it will leave. An adapter need not know this operation.
-    pub fn stop(&mut self, adapter: &mut dyn Adapter, now: Now) -> Result<Effects, Stop> {
+    pub fn stop(&mut self, adapter: &mut dyn Adapter, now: Now) -> Result<Effects, CaseError> {
         match self.act(adapter, now, "stop", json!({})) {
-            Err(Stop::Adapter(error)) if error.is_unknown_op() => Ok(Effects::default()),
+            Err(CaseError::Adapter(error)) if error.is_unknown_op() => Ok(Effects::default()),
             effects => effects,
         }
     }
@@ -230,10 +230,11 @@ impl Machine {
         adapter: &mut dyn Adapter,
         now: Now,
         text: &str,
-    ) -> Result<Effects, Stop> {
-        let keyring = Keyring::read(text).ok_or_else(|| Stop::Case("invalid keys".to_owned()))?;
-        if let Some(watch) = &mut self.watch {
-            watch.set_keys(keyring.keys);
+    ) -> Result<Effects, CaseError> {
+        let keyring =
+            Keyring::read(text).ok_or_else(|| CaseError::Invalid("invalid keys".to_owned()))?;
+        if let Some(checker) = &mut self.checker {
+            checker.set_keys(keyring.keys);
         }
         self.act(adapter, now, "keys", json!({"keys": text}))
     }
@@ -263,7 +264,7 @@ impl Machine {
         now: Now,
         op: &str,
         body: Value,
-    ) -> Result<Effects, Stop> {
+    ) -> Result<Effects, CaseError> {
         let mut answer = self.ask(adapter, now, op, body)?;
         let outcome = answer.get_mut("outcome").map(Value::take);
         if let Some(reason) = answer.get("refused").filter(|reason| !reason.is_null()) {
@@ -271,7 +272,7 @@ impl Machine {
             return Ok(Effects { refused, ..Effects::default() });
         }
         let garbage = |expected: &str| {
-            Stop::Adapter(AdapterError::Garbage {
+            CaseError::Adapter(AdapterError::Garbage {
                 op: op.to_owned(),
                 got: short(&answer),
                 expected: expected.to_owned(),
@@ -289,9 +290,9 @@ impl Machine {
             let bytes = item["datagram"].as_str().and_then(|text| hex::decode(text).ok());
             let (to, bytes) =
                 to.zip(bytes).ok_or_else(|| garbage("`to` as an address and `datagram` in hex"))?;
-            let (frame, message) = match &mut self.watch {
-                Some(watch) => {
-                    let judged = watch.sent(to, &bytes, now.mono, Some(now.wall..=now.wall))?;
+            let (frame, message) = match &mut self.checker {
+                Some(checker) => {
+                    let judged = checker.sent(to, &bytes, now.mono, Some(now.wall..=now.wall))?;
                     (judged.frame, judged.message)
                 }
                 None => (Frame::Raw, Value::Null),

@@ -1,12 +1,16 @@
 //! The sentences of the specification, read from its pages, and the reasons why some have no case.
 
+use std::cmp::Ordering;
+use std::fmt;
+use std::ops::Deref;
 use std::sync::LazyLock;
 
 use include_dir::{Dir, include_dir};
 use serde::Deserialize;
 
-pub(super) static PAGES: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/../spec/v1");
-static REASONS: &str = include_str!("../../untestable.toml");
+/// The embedded directory `spec/v1`.
+pub static PAGES: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/../../spec/v1");
+static REASONS: &str = include_str!("../../../untestable.toml");
 
 /// The RFC 2119 keyword of a requirement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,6 +64,69 @@ pub struct Requirement {
     pub chapter: u32,
     /// Title of the chapter.
     pub title: String,
+}
+
+/// The id of a requirement that exists in the specification. It dereferences to the id's text.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct RequirementId(&'static Requirement);
+
+impl RequirementId {
+    /// Looks up an id that is written in the suite's own code or vectors.
+    ///
+    /// # Panics
+    /// If the specification has no such requirement, which is a bug in the suite. Use [`find`] for
+    /// ids that come from users.
+    pub fn new(id: &str) -> Self {
+        Self(find(id).unwrap_or_else(|| panic!("the specification has no requirement {id}")))
+    }
+
+    /// The id's text, such as `MGP1-FRM-004`.
+    pub fn as_str(self) -> &'static str {
+        &self.0.id
+    }
+
+    /// The requirement with its profile, keyword and sentence.
+    pub fn requirement(self) -> &'static Requirement {
+        self.0
+    }
+}
+
+impl Deref for RequirementId {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        self.as_str()
+    }
+}
+
+impl PartialEq<&str> for RequirementId {
+    fn eq(&self, id: &&str) -> bool {
+        self.as_str() == *id
+    }
+}
+
+impl Ord for RequirementId {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.as_str().cmp(other.as_str())
+    }
+}
+
+impl PartialOrd for RequirementId {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl fmt::Display for RequirementId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.as_str())
+    }
+}
+
+impl fmt::Debug for RequirementId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(self.as_str(), f)
+    }
 }
 
 /// Why a requirement has no case.
@@ -272,6 +339,12 @@ mod tests {
         let claimed: Vec<String> = claimed.iter().map(|profile| (*profile).to_owned()).collect();
         let ids = all.iter().map(|requirement| requirement.id.clone());
         ids.filter(|id| reason_among(&all, id, &claimed).is_none()).collect()
+    }
+
+    #[test]
+    #[should_panic(expected = "no requirement MGP1-LIV-999")]
+    fn an_id_must_exist_in_the_specification() {
+        RequirementId::new("MGP1-LIV-999");
     }
 
     #[test]

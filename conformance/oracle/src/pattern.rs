@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::oracle::json_equal;
+use crate::json_equal;
 
 /// The first difference between a value and a pattern.
 #[derive(Debug, Clone, PartialEq)]

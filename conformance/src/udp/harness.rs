@@ -10,11 +10,11 @@ use super::{DatagramLog, LOCALHOST, Node, Nodes, Peer, Received, Timeout};
 use crate::implementation::node::ready::host_toward;
 use crate::implementation::{NodeSettings, NotLaunched, Timing};
 use crate::lock;
-use crate::oracle::{Breach, sealed};
+use crate::oracle::sealed;
 use crate::spec::message::wall_ms;
-use crate::verdict::{LoggedDatagram, Verdict};
+use crate::verdict::{CaseError, LoggedDatagram, Violation};
 
-/// How long [`Testbed::join`] waits before it checks again.
+/// How long [`UdpHarness::join`] waits before it checks again.
 const RETRY: Duration = Duration::from_millis(50);
 
 /// Whether datagrams can have this source address. macOS and Wine have only one loopback address.
@@ -26,11 +26,11 @@ fn can_send_from(host: IpAddr) -> io::Result<bool> {
 }
 
 /// What the suite saw of one case.
-pub struct Trial {
+pub struct Attempt {
     /// What the case says.
-    pub result: Result<(), Verdict>,
+    pub result: Result<(), CaseError>,
     /// A requirement that a datagram broke.
-    pub breach: Option<Breach>,
+    pub violation: Option<Violation>,
     /// The last output of a node whose process ended. Another case that used it can be the cause.
     pub ended: Option<String>,
     /// Whether a node wrote one of its keys (MGP1-SEA-016).
@@ -42,7 +42,7 @@ pub struct Trial {
 }
 
 /// The nodes and peers of one case.
-pub struct Testbed<'a> {
+pub struct UdpHarness<'a> {
     case: &'a str,
     nodes: &'a Nodes,
     log: DatagramLog,
@@ -50,10 +50,10 @@ pub struct Testbed<'a> {
     timeout: Duration,
 }
 
-impl<'a> Testbed<'a> {
-    /// A testbed for the case with that id.
+impl<'a> UdpHarness<'a> {
+    /// A harness for the case with that id.
     pub fn new(case: &'a str, nodes: &'a Nodes) -> Self {
-        let log = DatagramLog::new(Arc::clone(&nodes.watches));
+        let log = DatagramLog::new(Arc::clone(&nodes.checkers));
         Self { case, nodes, log, used: Mutex::default(), timeout: nodes.timeout() }
     }
 
@@ -63,16 +63,16 @@ impl<'a> Testbed<'a> {
     }
 
     /// Runs a case, and notes what else its nodes did.
-    pub fn run(&self, procedure: impl FnOnce(&Self) -> Result<(), Verdict>) -> Trial {
+    pub fn run(&self, procedure: impl FnOnce(&Self) -> Result<(), CaseError>) -> Attempt {
         let busy = Timeout::after(Duration::ZERO);
         let result = procedure(self);
         let used = lock(&self.used);
         let has_written_key = |node: &Arc<Node>| {
             node.key_file.is_some() && node.process().log_tail().contains(sealed::HIDDEN_KEY)
         };
-        Trial {
+        Attempt {
             result,
-            breach: self.log.breach(self.case),
+            violation: self.log.violation(self.case),
             ended: used.iter().find_map(|node| {
                 let mut process = node.process();
                 (!process.is_running()).then(|| process.log_tail())
@@ -113,8 +113,8 @@ impl<'a> Testbed<'a> {
     /// Checks a condition until it holds. Returns false after a timeout.
     pub fn wait_until(
         &self,
-        condition: impl FnMut() -> Result<bool, Verdict>,
-    ) -> Result<bool, Verdict> {
+        condition: impl FnMut() -> Result<bool, CaseError>,
+    ) -> Result<bool, CaseError> {
         self.wait_longer(Duration::ZERO, condition)
     }
 
@@ -122,8 +122,8 @@ impl<'a> Testbed<'a> {
     pub fn wait_longer(
         &self,
         delay: Duration,
-        mut condition: impl FnMut() -> Result<bool, Verdict>,
-    ) -> Result<bool, Verdict> {
+        mut condition: impl FnMut() -> Result<bool, CaseError>,
+    ) -> Result<bool, CaseError> {
         let timeout = Timeout::after(delay + self.timeout());
         while !timeout.is_over() {
             if condition()? {
@@ -140,7 +140,7 @@ impl<'a> Testbed<'a> {
     }
 
     /// The node that most cases share. It has no seeds: peers contact it.
-    pub fn shared_node(&self) -> Result<Arc<Node>, Verdict> {
+    pub fn shared_node(&self) -> Result<Arc<Node>, CaseError> {
         self.shared_node_with("default", NodeSettings::default())
     }
 
@@ -149,7 +149,7 @@ impl<'a> Testbed<'a> {
         &self,
         name: &'static str,
         settings: NodeSettings,
-    ) -> Result<Arc<Node>, Verdict> {
+    ) -> Result<Arc<Node>, CaseError> {
         self.keep(self.nodes.shared(name, settings))
     }
 
@@ -162,7 +162,7 @@ impl<'a> Testbed<'a> {
     }
 
     /// Starts a node for this case alone. That costs time, so share one where you can.
-    pub fn start_node(&self, settings: NodeSettings) -> Result<Arc<Node>, Verdict> {
+    pub fn start_node(&self, settings: NodeSettings) -> Result<Arc<Node>, CaseError> {
         self.keep(self.nodes.start(settings))
     }
 
@@ -173,7 +173,7 @@ impl<'a> Testbed<'a> {
     pub fn start_unless_refused(
         &self,
         settings: NodeSettings,
-    ) -> Result<Option<Arc<Node>>, Verdict> {
+    ) -> Result<Option<Arc<Node>>, CaseError> {
         match self.nodes.start(settings) {
             Err(NotLaunched::Ended(_)) => Ok(None),
             result => self.keep(result).map(Some),
@@ -181,7 +181,7 @@ impl<'a> Testbed<'a> {
     }
 
     /// Whether a process runs with these settings, even if it answers nothing.
-    pub fn is_started(&self, settings: NodeSettings) -> Result<bool, Verdict> {
+    pub fn is_started(&self, settings: NodeSettings) -> Result<bool, CaseError> {
         match self.nodes.start(settings) {
             Err(NotLaunched::Ended(_)) => Ok(false),
             Err(NotLaunched::Silent(_)) => Ok(true),
@@ -190,15 +190,15 @@ impl<'a> Testbed<'a> {
     }
 
     /// An address for a node whose seeds are peers: they must exist before it starts.
-    pub fn free_address(&self) -> Result<SocketAddr, Verdict> {
-        free_address().map_err(Verdict::Error)
+    pub fn free_address(&self) -> Result<SocketAddr, CaseError> {
+        free_address().map_err(CaseError::Suite)
     }
 
-    fn keep(&self, started: Result<Arc<Node>, NotLaunched>) -> Result<Arc<Node>, Verdict> {
+    fn keep(&self, started: Result<Arc<Node>, NotLaunched>) -> Result<Arc<Node>, CaseError> {
         let node = started.map_err(|error| match error {
-            NotLaunched::NotOffered(what) => Verdict::Skipped(what),
+            NotLaunched::NotOffered(what) => CaseError::Skipped(what),
             NotLaunched::Ended(why) | NotLaunched::Silent(why) | NotLaunched::Failed(why) => {
-                Verdict::Error(format!("the node did not start: {why}"))
+                CaseError::Suite(format!("the node did not start: {why}"))
             }
         })?;
         lock(&self.used).push(Arc::clone(&node));
@@ -206,38 +206,38 @@ impl<'a> Testbed<'a> {
     }
 
     /// A peer that has not sent anything yet. It answers the probes of the node at that address.
-    pub fn peer(&self, id: &str, node: SocketAddr) -> Result<Peer, Verdict> {
+    pub fn peer(&self, id: &str, node: SocketAddr) -> Result<Peer, CaseError> {
         self.peer_on(if node.ip().is_loopback() { LOCALHOST } else { host_toward(node) }, id, node)
     }
 
     /// A peer that answers no probes.
-    pub fn silent_peer(&self, id: &str, node: SocketAddr) -> Result<Peer, Verdict> {
+    pub fn silent_peer(&self, id: &str, node: SocketAddr) -> Result<Peer, CaseError> {
         let peer = self.peer(id, node)?;
         peer.stop_answering();
         Ok(peer)
     }
 
     /// A peer on another loopback host. The case is skipped on systems that have only one.
-    pub fn peer_on(&self, host: IpAddr, id: &str, node: SocketAddr) -> Result<Peer, Verdict> {
+    pub fn peer_on(&self, host: IpAddr, id: &str, node: SocketAddr) -> Result<Peer, CaseError> {
         if host.is_loopback() && !node.ip().is_loopback() {
-            return Err(Verdict::Skipped("the node must be on the host of the suite".to_owned()));
+            return Err(CaseError::Skipped("the node must be on the host of the suite".to_owned()));
         }
         if host.is_loopback() && host != LOCALHOST && !can_send_from(host).unwrap_or(false) {
-            return Err(Verdict::Skipped(format!("this system does not send from {host}")));
+            return Err(CaseError::Skipped(format!("this system does not send from {host}")));
         }
         let bound = Peer::bind(id, (host, 0).into(), node, self.timeout(), self.log.clone());
-        bound.map_err(|error| Verdict::Error(format!("no socket for a peer: {error}")))
+        bound.map_err(|error| CaseError::Suite(format!("no socket for a peer: {error}")))
     }
 
     /// A peer that is a member of the node.
-    pub fn member(&self, id: &str, node: &Node) -> Result<Peer, Verdict> {
+    pub fn member(&self, id: &str, node: &Node) -> Result<Peer, CaseError> {
         let peer = self.peer(id, node.address)?;
         self.join(&peer)?;
         Ok(peer)
     }
 
     /// Waits until a peer is a member: the node probes each new sender, and the peer answers.
-    pub fn join(&self, peer: &Peer) -> Result<(), Verdict> {
+    pub fn join(&self, peer: &Peer) -> Result<(), CaseError> {
         let (timeout, mark) = (Timeout::after(self.timeout()), peer.mark());
         while !timeout.is_over() {
             if peer.is_member()? {
@@ -252,14 +252,14 @@ impl<'a> Testbed<'a> {
         let mut others = received.iter().skip_while(|message| message.kind() != "PING");
         Err(if others.any(|message| message.kind() == "GOSSIP") {
             let expected = "`heartbeats` in the answer to a GOSSIP of a member";
-            Verdict::fail("MGP1-LIV-002", expected, "an answer without `heartbeats`")
+            CaseError::violated("MGP1-LIV-002", expected, "an answer without `heartbeats`")
         } else if peer.probes_since(mark).is_empty() {
             let expected = "a PING to a new sender after its GOSSIP";
-            Verdict::fail("MGP1-LIV-005", expected, "no probe")
+            CaseError::violated("MGP1-LIV-005", expected, "no probe")
         } else {
             let expected = "a sender that answered a PING to be a member, so the next answer to \
                 its GOSSIP has `heartbeats`";
-            Verdict::fail("MGP1-LIV-003", expected, "an answer without `heartbeats`")
+            CaseError::violated("MGP1-LIV-003", expected, "an answer without `heartbeats`")
         })
     }
 }

@@ -16,7 +16,7 @@ const CORE: &str = "`mumbai-conformance spec adapter`, section core";
 
 /// An adapter that works, and what it says about itself.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Qualified {
+pub struct AdapterInfo {
     /// Its name, language and version, in one line.
     pub description: String,
     /// Profiles it claims.
@@ -25,7 +25,7 @@ pub struct Qualified {
     pub capabilities: Vec<String>,
 }
 
-impl Qualified {
+impl AdapterInfo {
     /// Whether it offers what such cases need.
     pub fn offers(&self, needs: Needs) -> bool {
         self.says(capability(needs)) || needs == Needs::Codec && self.says(DECODE)
@@ -58,41 +58,44 @@ pub fn capability(needs: Needs) -> &'static str {
 ///
 /// # Errors
 /// The failed step, with what it read and expected.
-pub fn qualify(adapter: &mut dyn Adapter) -> Result<Qualified, String> {
+pub fn check(adapter: &mut dyn Adapter) -> Result<AdapterInfo, String> {
     first_steps(adapter, &mut Steps::new(&mut |_| ())).map_err(|step| match step.result {
         Err(problem) => format!("{}\n{problem}", step.name),
         Ok(_) => step.name.to_owned(),
     })
 }
 
-/// All steps of `smoke`: those of [`qualify`], and one for each group of operations.
-pub fn smoke(adapter: &mut dyn Adapter, report: &mut dyn FnMut(&Step)) -> Result<Qualified, Step> {
+/// All steps of `smoke`: those of [`check`], and one for each group of operations.
+pub fn smoke(
+    adapter: &mut dyn Adapter,
+    report: &mut dyn FnMut(&Step),
+) -> Result<AdapterInfo, Step> {
     let mut steps = Steps::new(report);
-    let qualified = first_steps(adapter, &mut steps)?;
-    if qualified.offers(Needs::Codec) {
+    let info = first_steps(adapter, &mut steps)?;
+    if info.offers(Needs::Codec) {
         let incomplete = refused(adapter, json!({"op": "decode"}), "bad-request", REQUESTS);
         steps.step("it refuses an incomplete request", incomplete)?;
-        if qualified.encodes() {
+        if info.encodes() {
             steps.step("it encodes a message", encodes(adapter))?;
         }
     }
-    if qualified.offers(Needs::Core) {
+    if info.offers(Needs::Core) {
         steps.step("it creates, ticks, reads and destroys a node", machine(adapter))?;
     }
-    steps.step("the suite detects wrong answers", detects_wrong_answers(adapter, &qualified))?;
-    Ok(qualified)
+    steps.step("the suite detects wrong answers", detects_wrong_answers(adapter, &info))?;
+    Ok(info)
 }
 
-fn first_steps(adapter: &mut dyn Adapter, steps: &mut Steps<'_>) -> Result<Qualified, Step> {
+fn first_steps(adapter: &mut dyn Adapter, steps: &mut Steps<'_>) -> Result<AdapterInfo, Step> {
     let hello = steps.step("it answers hello", hello(adapter))?;
     steps.step("it speaks version 1 of the adapter protocol", version(&hello))?;
-    let qualified = steps.step("it names its profiles and capabilities", claims(&hello))?;
+    let info = steps.step("it names its profiles and capabilities", claims(&hello))?;
     let unknown = refused(adapter, json!({"op": "no-such-operation"}), "unknown-op", REQUESTS);
     steps.step("it refuses an unknown operation", unknown)?;
-    if qualified.offers(Needs::Codec) {
+    if info.offers(Needs::Codec) {
         steps.step("it accepts a valid datagram and rejects an invalid one", decodes(adapter))?;
     }
-    Ok(qualified)
+    Ok(info)
 }
 
 type Found<T> = Result<(String, T), Problem>;
@@ -142,7 +145,7 @@ fn version(hello: &Value) -> Found<()> {
     ))
 }
 
-fn claims(hello: &Value) -> Found<Qualified> {
+fn claims(hello: &Value) -> Found<AdapterInfo> {
     let text = |name: &str| {
         hello.get(name).and_then(Value::as_str).map(str::to_owned).ok_or_else(|| {
             Problem::new(
@@ -178,7 +181,7 @@ fn claims(hello: &Value) -> Found<Qualified> {
         profiles.join(", "),
         capabilities.join(", ")
     );
-    Ok((seen, Qualified { description, profiles, capabilities }))
+    Ok((seen, AdapterInfo { description, profiles, capabilities }))
 }
 
 /// Checks that the adapter refuses a request with that code.
@@ -295,8 +298,8 @@ fn machine(adapter: &mut dyn Adapter) -> Found<()> {
 }
 
 /// Changes right answers and checks that the oracle notices.
-fn detects_wrong_answers(adapter: &mut dyn Adapter, qualified: &Qualified) -> Found<()> {
-    if !qualified.offers(Needs::Codec) {
+fn detects_wrong_answers(adapter: &mut dyn Adapter, info: &AdapterInfo) -> Found<()> {
+    if !info.offers(Needs::Codec) {
         return Ok(("not checked without `codec`".to_owned(), ()));
     }
     let datagram = ping().to_string().into_bytes();

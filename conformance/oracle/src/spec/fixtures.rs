@@ -10,7 +10,8 @@ use serde_json::{Map, Value};
 
 use super::requirements;
 
-pub(super) static FILES: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/../fixtures/v1");
+/// The embedded directory `fixtures/v1`.
+pub static FILES: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/../../fixtures/v1");
 
 /// A vector.
 #[derive(Debug, Clone, PartialEq)]
@@ -247,7 +248,7 @@ pub struct TimelineStep {
     pub expect: Option<Expect>,
 }
 
-/// What must hold: patterns of [`crate::oracle::pattern`].
+/// What must hold: patterns of [`crate::pattern`].
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase", default)]
 pub struct Expect {

@@ -5,22 +5,22 @@ use std::net::SocketAddr;
 
 use serde_json::{Map, Value, json};
 
-use super::machine::keyring;
-use super::{Effects, Machine, Now, Sent, Stop};
+use super::node::keyring;
+use super::{AdapterNode, Effects, Now, Sent, WALL};
 use crate::implementation::{Adapter, AdapterError};
 use crate::oracle::Key;
 use crate::oracle::pattern::{self, short};
 use crate::spec::fixtures::{Arrival, Expect, LocalWrite, PeerSpec, TimelineStep, one_peer};
 use crate::spec::message;
-use crate::verdict::Verdict;
+use crate::verdict::CaseError;
 
 /// More ticks than any script needs. A node that wants more never rests.
 const MAX_TICKS: u64 = 2_000_000;
 
 /// The node `iut` on 127.0.0.1:9000, and its peers.
-pub struct Stage<'a> {
+pub struct TimelineRunner<'a> {
     adapter: &'a mut dyn Adapter,
-    machine: Machine,
+    machine: AdapterNode,
     /// The requirement that a failed expectation breaks.
     requirement: String,
     created: u64,
@@ -40,53 +40,46 @@ pub struct Stage<'a> {
     refused: Option<Value>,
 }
 
-/// Creates a node, runs `body` with it, and returns the verdict.
-pub fn verdict_of(
+/// Creates a node, runs `body` with it, and destroys it. Violations get the virtual time.
+pub fn run_timeline(
     adapter: &mut dyn Adapter,
     requirement: &str,
     config: &Map<String, Value>,
     wall: u64,
     peers: &[PeerSpec],
-    body: impl FnOnce(&mut Stage<'_>) -> Result<(), Stop>,
-) -> Verdict {
-    let mut stage = match Stage::new(adapter, requirement, config, wall, peers) {
-        Ok(stage) => stage,
-        Err(stop) => return verdict(stop, 0),
-    };
-    let result = body(&mut stage);
-    let (at, has_probed) = (stage.now.mono, !stage.probes.is_empty());
+    body: impl FnOnce(&mut TimelineRunner<'_>) -> Result<(), CaseError>,
+) -> Result<(), CaseError> {
+    let mut runner = TimelineRunner::new(adapter, requirement, config, wall, peers)
+        .map_err(|error| at_time(error, 0))?;
+    let result = body(&mut runner);
+    let (at, has_probed) = (runner.now.mono, !runner.probes.is_empty());
     // If the adapter has failed, the next case reports it.
-    let destroyed = stage.machine.destroy(stage.adapter);
-    match (result, destroyed) {
-        (Ok(()), Ok(())) if has_probed || probes_its_seed(adapter) => Verdict::Pass,
-        (Ok(()), Ok(())) => Verdict::open(
-            "a probe to the seed; a silent node would pass this case",
-            "probe each seed at the start (MGP1-LIV-014)",
-        ),
-        (Err(stop), _) => verdict(stop, at),
-        (Ok(()), Err(error)) => Verdict::Error(error.to_string()),
+    let destroyed = runner.machine.destroy(runner.adapter);
+    result.map_err(|error| at_time(error, at))?;
+    destroyed?;
+    if has_probed || probes_its_seed(adapter) {
+        return Ok(());
     }
+    Err(CaseError::inconclusive(
+        "a probe to the seed; a silent node would pass this case",
+        "probe each seed at the start (MGP1-LIV-014)",
+    ))
 }
 
 /// Whether a new node probes its seed.
 fn probes_its_seed(adapter: &mut dyn Adapter) -> bool {
-    let stage = Stage::new(adapter, "MGP1-LIV-014", &Map::new(), 1_760_000_000_000, &one_peer());
-    stage.is_ok_and(|stage| {
-        let has_probed = !stage.probes.is_empty();
-        stage.machine.destroy(stage.adapter).is_ok() && has_probed
+    let runner = TimelineRunner::new(adapter, "MGP1-LIV-014", &Map::new(), WALL, &one_peer());
+    runner.is_ok_and(|runner| {
+        let has_probed = !runner.probes.is_empty();
+        runner.machine.destroy(runner.adapter).is_ok() && has_probed
     })
 }
 
-/// The verdict of a script that stopped at that time.
-fn verdict(stop: Stop, at: u64) -> Verdict {
-    let mut verdict = Verdict::from(stop);
-    if let Verdict::Fail(failure) = &mut verdict {
-        failure.actual = format!("at {at} ms: {}", failure.actual);
-    }
-    verdict
+fn at_time(error: CaseError, at: u64) -> CaseError {
+    error.map_actual(|actual| format!("at {at} ms: {actual}"))
 }
 
-impl<'a> Stage<'a> {
+impl<'a> TimelineRunner<'a> {
     /// Creates the node. The peers are its seeds, unless `config` has others.
     pub fn new(
         adapter: &'a mut dyn Adapter,
@@ -94,15 +87,15 @@ impl<'a> Stage<'a> {
         config: &Map<String, Value>,
         wall: u64,
         peers: &[PeerSpec],
-    ) -> Result<Self, Stop> {
+    ) -> Result<Self, CaseError> {
         let seeds: Vec<String> = peers.iter().map(|peer| peer.address.to_string()).collect();
         let mut all = json!({"nodeId": "iut", "host": "127.0.0.1", "port": 9000, "randomSeed": 1, "seeds": seeds});
         for (name, value) in config {
             all[name] = value.clone();
         }
         let now = Now { wall, mono: 0 };
-        let (machine, effects) = Machine::create(adapter, &all, now)?;
-        let mut stage = Self {
+        let (machine, effects) = AdapterNode::create(adapter, &all, now)?;
+        let mut runner = Self {
             adapter,
             machine,
             requirement: requirement.to_owned(),
@@ -118,12 +111,12 @@ impl<'a> Stage<'a> {
             outcome: None,
             refused: None,
         };
-        stage.absorb(effects)?;
-        Ok(stage)
+        runner.absorb(effects)?;
+        Ok(runner)
     }
 
     /// Runs one step of a script.
-    pub fn step(&mut self, step: &TimelineStep) -> Result<(), Stop> {
+    pub fn step(&mut self, step: &TimelineStep) -> Result<(), CaseError> {
         (self.outcome, self.refused) = (None, None);
         if !step.paused {
             self.advance(step.at)?;
@@ -132,7 +125,7 @@ impl<'a> Stage<'a> {
         for (ids, answers) in [(&step.silence, false), (&step.speak, true)] {
             for id in ids {
                 let peer = self.peers.iter_mut().find(|peer| peer.id == *id);
-                peer.ok_or_else(|| Stop::Case(format!("no peer {id}")))?.answers = answers;
+                peer.ok_or_else(|| CaseError::Invalid(format!("no peer {id}")))?.answers = answers;
             }
         }
         self.now.wall = self.now.wall.saturating_add_signed(step.step_wall);
@@ -154,8 +147,8 @@ impl<'a> Stage<'a> {
     }
 
     /// The same for a step in the form of a vector.
-    pub fn play(&mut self, step: Value) -> Result<(), Stop> {
-        self.step(&serde_json::from_value(step).map_err(|why| Stop::Case(why.to_string()))?)
+    pub fn play(&mut self, step: Value) -> Result<(), CaseError> {
+        self.step(&serde_json::from_value(step).map_err(|why| CaseError::Invalid(why.to_string()))?)
     }
 
     /// The clocks of the node.
@@ -164,7 +157,7 @@ impl<'a> Stage<'a> {
     }
 
     /// Runs all ticks that the node wants until that time.
-    pub fn advance(&mut self, until: u64) -> Result<(), Stop> {
+    pub fn advance(&mut self, until: u64) -> Result<(), CaseError> {
         // A call other than a tick can make something due now; the next millisecond does it.
         while let Some(wake) =
             self.machine.wake.map(|wake| wake.max(self.now.mono + 1)).filter(|wake| *wake <= until)
@@ -175,12 +168,12 @@ impl<'a> Stage<'a> {
     }
 
     /// Moves the clocks to `at` and ticks once.
-    pub fn tick(&mut self, at: u64) -> Result<(), Stop> {
+    pub fn tick(&mut self, at: u64) -> Result<(), CaseError> {
         let at = at.max(self.now.mono);
         self.now = Now { wall: self.now.wall + (at - self.now.mono), mono: at };
         self.ticks += 1;
         if self.ticks > MAX_TICKS {
-            return Err(Stop::Adapter(AdapterError::Garbage {
+            return Err(CaseError::Adapter(AdapterError::Garbage {
                 op: "tick".to_owned(),
                 got: format!("a `wake` soon after the tick, {MAX_TICKS} times"),
                 expected: "a `wake` at the time of the next timer".to_owned(),
@@ -191,7 +184,7 @@ impl<'a> Stage<'a> {
     }
 
     /// Delivers a datagram.
-    pub fn deliver(&mut self, from: SocketAddr, bytes: &[u8]) -> Result<(), Stop> {
+    pub fn deliver(&mut self, from: SocketAddr, bytes: &[u8]) -> Result<(), CaseError> {
         let effects = self.machine.datagram(self.adapter, self.now, from, bytes)?;
         self.outcome.clone_from(&effects.outcome);
         self.absorb(effects)
@@ -205,14 +198,14 @@ impl<'a> Stage<'a> {
     }
 
     /// Delivers a datagram of a script.
-    pub fn receive(&mut self, arrival: &Arrival) -> Result<(), Stop> {
+    pub fn receive(&mut self, arrival: &Arrival) -> Result<(), CaseError> {
         let bytes = match (&arrival.message, &arrival.datagram) {
             (Some(message), None) => self.datagram(&self.fill_in(message, arrival.from)?),
             (None, Some(digits)) => {
-                hex::decode(digits).map_err(|error| Stop::Case(error.to_string()))?
+                hex::decode(digits).map_err(|error| CaseError::Invalid(error.to_string()))?
             }
             _ => {
-                return Err(Stop::Case(
+                return Err(CaseError::Invalid(
                     "a `receive` needs either `message` or `datagram`".to_owned(),
                 ));
             }
@@ -220,15 +213,15 @@ impl<'a> Stage<'a> {
         self.deliver(arrival.from, &bytes)
     }
 
-    /// Writes, deletes or leaves, as [`Machine::command`].
-    pub fn command(&mut self, op: &str, body: Value) -> Result<(), Stop> {
+    /// Writes, deletes or leaves, as [`AdapterNode::command`].
+    pub fn command(&mut self, op: &str, body: Value) -> Result<(), CaseError> {
         let effects = self.machine.command(self.adapter, self.now, op, body)?;
         self.refused = effects.refused.clone().map(Value::from);
         self.absorb(effects)
     }
 
     /// Tells the node that it will leave.
-    pub fn stop(&mut self) -> Result<(), Stop> {
+    pub fn stop(&mut self) -> Result<(), CaseError> {
         let effects = self.machine.stop(self.adapter, self.now)?;
         self.absorb(effects)
     }
@@ -238,13 +231,13 @@ impl<'a> Stage<'a> {
         self.machine.ask(self.adapter, self.now, op, body)
     }
 
-    /// A failure of the requirement that this stage tests.
-    pub fn failed(&self, expected: impl Into<String>, actual: impl Into<String>) -> Stop {
-        Stop::broken(&self.requirement, expected, actual)
+    /// A failure of the requirement that this runner tests.
+    pub fn failed(&self, expected: impl Into<String>, actual: impl Into<String>) -> CaseError {
+        CaseError::violated(&self.requirement, expected, actual)
     }
 
     /// Keeps the effects, and lets the peers answer in the same millisecond.
-    fn absorb(&mut self, effects: Effects) -> Result<(), Stop> {
+    fn absorb(&mut self, effects: Effects) -> Result<(), CaseError> {
         let mut queue = VecDeque::from([effects]);
         while let Some(effects) = queue.pop_front() {
             self.events.extend(effects.events);
@@ -284,7 +277,7 @@ impl<'a> Stage<'a> {
     }
 
     /// Adds the missing fields to the message of a `receive`.
-    fn fill_in(&self, message: &Value, from: SocketAddr) -> Result<Value, Stop> {
+    fn fill_in(&self, message: &Value, from: SocketAddr) -> Result<Value, CaseError> {
         let peer = self.peers.iter().find(|peer| peer.address == from);
         let id = peer.map_or("other", |peer| peer.id.as_str());
         let updated = peer.and_then(|peer| peer.updated).unwrap_or(self.created);
@@ -297,14 +290,14 @@ impl<'a> Stage<'a> {
     }
 
     /// Replaces each `{"$pingId":[address,n]}`.
-    fn resolve(&self, value: &Value) -> Result<Value, Stop> {
+    fn resolve(&self, value: &Value) -> Result<Value, CaseError> {
         let Value::Object(members) = value else {
             return Ok(value.clone());
         };
         let Some(reference) = members.get("$pingId") else {
             let members =
                 members.iter().map(|(name, value)| Ok((name.clone(), self.resolve(value)?)));
-            return members.collect::<Result<_, Stop>>().map(Value::Object);
+            return members.collect::<Result<_, CaseError>>().map(Value::Object);
         };
         let to = reference[0].as_str().unwrap_or_default();
         let probes_to_it: Vec<&Value> = self
@@ -328,7 +321,7 @@ impl<'a> Stage<'a> {
     }
 
     /// Checks the expectations, and forgets the datagrams and events so far.
-    pub fn check(&mut self, expect: &Expect) -> Result<(), Stop> {
+    pub fn check(&mut self, expect: &Expect) -> Result<(), CaseError> {
         let state = self.ask("state", json!({}))?;
         for (table, patterns) in [("members", &expect.members), ("entries", &expect.entries)] {
             for (name, wanted) in patterns {
@@ -345,7 +338,7 @@ impl<'a> Stage<'a> {
             if count.as_u64() < Some(given) {
                 let expected =
                     format!("counters.{reason} = {given}, as often as it gave this reason");
-                return Err(Stop::broken("MGP1-ERR-003", expected, count.to_string()));
+                return Err(CaseError::violated("MGP1-ERR-003", expected, count.to_string()));
             }
             self.holds(wanted, Some(&count), &format!("counters.{reason}"))?;
         }
@@ -368,14 +361,14 @@ impl<'a> Stage<'a> {
         Ok(())
     }
 
-    fn holds(&self, wanted: &Value, actual: Option<&Value>, path: &str) -> Result<(), Stop> {
+    fn holds(&self, wanted: &Value, actual: Option<&Value>, path: &str) -> Result<(), CaseError> {
         pattern::matches(wanted, actual, path).map_err(|mismatch| {
             let (expected, actual) = mismatch.lines();
             self.failed(expected, actual)
         })
     }
 
-    fn check_events(&self, expect: &Expect) -> Result<(), Stop> {
+    fn check_events(&self, expect: &Expect) -> Result<(), CaseError> {
         let found = |wanted: &Value| {
             self.events.iter().find(|event| pattern::matches(wanted, Some(event), "").is_ok())
         };
@@ -393,7 +386,7 @@ impl<'a> Stage<'a> {
         }
     }
 
-    fn check_sent(&self, expect: &Expect) -> Result<(), Stop> {
+    fn check_sent(&self, expect: &Expect) -> Result<(), CaseError> {
         if expect.sent.is_empty() && expect.not_sent.is_empty() {
             return Ok(());
         }

@@ -25,7 +25,7 @@ const SCALED: [&str; 7] = [
 ];
 
 static TABLE: LazyLock<Vec<Parameter>> = LazyLock::new(|| {
-    let page = include_str!("../../../spec/v1/11-limits.md");
+    let page = include_str!("../../../../spec/v1/11-limits.md");
     page.lines().filter_map(read).collect()
 });
 

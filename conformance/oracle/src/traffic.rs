@@ -7,9 +7,10 @@ use std::ops::RangeInclusive;
 
 use serde_json::Value;
 
-use super::judge::{Breach, Judged, Sender, judge};
+use super::datagram::{Judged, Sender, check_datagram};
 use super::store::path;
 use super::{Key, decode, frame, legacy};
+use crate::verdict::Violation;
 
 /// The shortest `pingId` with 64 random bits. Its alphabet has 66 characters.
 const MIN_PING_ID: usize = 11;
@@ -20,7 +21,7 @@ const MIN_VARYING_BITS: f64 = 40.0;
 
 /// The conversation of one node. Times are monotonic, in milliseconds.
 #[derive(Debug, Clone, Default)]
-pub struct Watch {
+pub struct TrafficChecker {
     sender: Sender,
     seeds: BTreeSet<SocketAddr>,
     gossip_interval: u64,
@@ -50,7 +51,7 @@ pub struct Watch {
     named: BTreeSet<(SocketAddr, String)>,
 }
 
-impl Watch {
+impl TrafficChecker {
     /// The conversation of a node that starts now.
     pub fn new(
         sender: Sender,
@@ -157,11 +158,11 @@ impl Watch {
         datagram: &[u8],
         at: u64,
         wall: Option<RangeInclusive<u64>>,
-    ) -> Result<Judged, Breach> {
+    ) -> Result<Judged, Violation> {
         if let Some(judged) = self.legacy_answer(to, datagram)? {
             return Ok(judged);
         }
-        let judged = judge(datagram, &self.sender, wall)?;
+        let judged = check_datagram(datagram, &self.sender, wall)?;
         // Its first message shows when it started.
         if self.sender.updated.is_none() {
             self.sender.updated = judged.message["updated"].as_u64();
@@ -172,7 +173,7 @@ impl Watch {
             self.sender.metadata = Some(data["metadata"].clone());
         }
         if self.has_left && kind != "MEMBERSHIP" {
-            return Err(Breach::new(
+            return Err(Violation::new(
                 "MGP1-LIV-019",
                 "nothing after the leave messages",
                 format!("a {kind} to {to}"),
@@ -180,13 +181,13 @@ impl Watch {
         }
         if !matches!(kind, "PING" | "PONG") && self.is_complete && !self.answered.contains(&to) {
             let expected = format!("only PING and PONG to {to}, which never answered a probe");
-            return Err(Breach::new("MGP1-DIS-007", expected, format!("a {kind}")));
+            return Err(Violation::new("MGP1-DIS-007", expected, format!("a {kind}")));
         }
         let prefix = data["prefix"].as_str().unwrap_or_default();
         let mut keys = data["localData"].as_object().into_iter().flat_map(|entries| entries.keys());
         if let Some(key) = keys.find(|key| !prefix.is_empty() && !path(key).starts_with(prefix)) {
             let expected = format!("entries below {prefix:?}");
-            return Err(Breach::new("MGP1-SYN-003", expected, format!("the key {key:?}")));
+            return Err(Violation::new("MGP1-SYN-003", expected, format!("the key {key:?}")));
         }
         let is_request = kind == "SYNC" && !data["digests"].is_null();
         if is_request
@@ -195,7 +196,7 @@ impl Watch {
             && !self.named.contains(&(to, prefix.to_owned()))
         {
             let expected = "requests for the empty prefix, and for those that `more` named";
-            return Err(Breach::new("MGP1-SYN-001", expected, format!("one for {prefix:?}")));
+            return Err(Violation::new("MGP1-SYN-001", expected, format!("one for {prefix:?}")));
         }
         if kind == "GOSSIP" && data["pingId"].is_null() && self.sender.keyring.is_none() {
             self.check_broadcast(at, &judged.message)?;
@@ -212,7 +213,7 @@ impl Watch {
     ///
     /// # Errors
     /// The first probe without an answer.
-    pub fn settled(&mut self) -> Result<(), Breach> {
+    pub fn settled(&mut self) -> Result<(), Violation> {
         match std::mem::take(&mut self.unanswered).first() {
             None => Ok(()),
             Some((from, probe)) => {
@@ -220,13 +221,13 @@ impl Watch {
                     if probe["protocolVersion"] == 0 { "MGP1-LEG-005" } else { "MGP1-LIV-001" };
                 let expected =
                     format!("a PONG with the pingId {} to {from}", probe["data"]["pingId"]);
-                Err(Breach::new(rule, expected, "none"))
+                Err(Violation::new(rule, expected, "none"))
             }
         }
     }
 
     /// MGP1-LIV-001 and MGP1-LIV-002.
-    fn check_answer(&mut self, to: SocketAddr, id: &str, data: &Value) -> Result<(), Breach> {
+    fn check_answer(&mut self, to: SocketAddr, id: &str, data: &Value) -> Result<(), Violation> {
         // Behind NAT, a member gets a long answer at its own address (MGP1-NET-003).
         let is_long = !data["heartbeats"].is_null() || !data["localData"].is_null();
         let answers = |(from, probe): &(SocketAddr, Value)| {
@@ -242,7 +243,7 @@ impl Watch {
                 None => ("MGP1-LIV-001", "one PONG for each probe, to its source"),
             };
             let actual = format!("a PONG with the pingId {id:?} to {to}");
-            return Err(Breach::new(requirement, expected, actual));
+            return Err(Violation::new(requirement, expected, actual));
         };
         let (_, probe) = self.unanswered.remove(place);
         self.closed.insert((to, id.to_owned()));
@@ -252,7 +253,7 @@ impl Watch {
             if !is_full && !data[name].is_null() {
                 let expected =
                     format!("no {name} in the answer to a PING or to a host that is not a member");
-                return Err(Breach::new("MGP1-LIV-002", expected, data[name].to_string()));
+                return Err(Violation::new("MGP1-LIV-002", expected, data[name].to_string()));
             }
         }
         for (address, age) in data["heartbeats"].as_object().into_iter().flatten() {
@@ -261,7 +262,7 @@ impl Watch {
                 && Some(known_age) <= age.as_u64()
             {
                 let expected = "only heartbeats that the probe lacks or has older";
-                return Err(Breach::new(
+                return Err(Violation::new(
                     "MGP1-LIV-002",
                     expected,
                     format!("{address}: {age}; the probe had {known_age}"),
@@ -273,7 +274,7 @@ impl Watch {
 
     /// MGP1-DIS-004. One broadcast can take several datagrams and some time. Only an entry that
     /// arrived after its first datagram shows that the next one has begun.
-    fn check_broadcast(&mut self, at: u64, message: &Value) -> Result<(), Breach> {
+    fn check_broadcast(&mut self, at: u64, message: &Value) -> Result<(), Violation> {
         let Some(interval) = self.broadcast_interval else { return Ok(()) };
         let newest = entries(message).filter_map(|entry| self.arrivals.get(&entry)).max();
         if newest.is_none_or(|arrival| *arrival <= self.last_broadcast) {
@@ -286,7 +287,7 @@ impl Watch {
             return Ok(());
         }
         let expected = format!("{interval} ms between two broadcasts");
-        Err(Breach::new("MGP1-DIS-004", expected, format!("{pause} ms")))
+        Err(Violation::new("MGP1-DIS-004", expected, format!("{pause} ms")))
     }
 
     /// MGP1-ENV-007, MGP1-DIS-005 and MGP1-DIS-006.
@@ -296,16 +297,16 @@ impl Watch {
         id: &str,
         is_ping: bool,
         at: u64,
-    ) -> Result<(), Breach> {
+    ) -> Result<(), Violation> {
         if id.len() < MIN_PING_ID || self.probes.insert(id.to_owned(), to).is_some() {
             let expected = "a new pingId with 64 random bits in each probe";
-            return Err(Breach::new("MGP1-ENV-007", expected, format!("{id:?}")));
+            return Err(Violation::new("MGP1-ENV-007", expected, format!("{id:?}")));
         }
         if self.probes.len() == PING_IDS {
             let bits = varying_bits(&self.probes.keys().map(String::as_str).collect::<Vec<_>>());
             if bits < MIN_VARYING_BITS {
                 let actual = format!("{bits:.0} bits that vary in {PING_IDS} probes, as in {id:?}");
-                return Err(Breach::new("MGP1-ENV-007", "pingIds with 64 random bits", actual));
+                return Err(Violation::new("MGP1-ENV-007", "pingIds with 64 random bits", actual));
             }
         }
         let interval = self.gossip_interval;
@@ -324,7 +325,7 @@ impl Watch {
             || counted(&to, 4 * interval, false) > 8 + 5;
         if is_flood {
             let expected = format!("one probe to {to} per {} ms", interval / 2);
-            return Err(Breach::new("MGP1-DIS-005", expected, "more probes"));
+            return Err(Violation::new("MGP1-DIS-005", expected, "more probes"));
         }
         let host = SocketAddr::new(to.ip(), 0)..=SocketAddr::new(to.ip(), u16::MAX);
         let has_no_member = || self.answered.range(host.clone()).next().is_none();
@@ -339,7 +340,7 @@ impl Watch {
                     interval / 2,
                     to.ip()
                 );
-                return Err(Breach::new(
+                return Err(Violation::new(
                     "MGP1-DIS-006",
                     expected,
                     format!("probes to {other} and {to}"),
@@ -350,7 +351,11 @@ impl Watch {
     }
 
     /// Checks the answer to a PING of version 0, if the datagram goes to such a node.
-    fn legacy_answer(&mut self, to: SocketAddr, datagram: &[u8]) -> Result<Option<Judged>, Breach> {
+    fn legacy_answer(
+        &mut self,
+        to: SocketAddr,
+        datagram: &[u8],
+    ) -> Result<Option<Judged>, Violation> {
         let is_legacy_probe =
             |(from, probe): &(SocketAddr, Value)| *from == to && probe["protocolVersion"] == 0;
         let Some(place) = self.unanswered.iter().position(is_legacy_probe) else {
@@ -358,7 +363,9 @@ impl Watch {
         };
         let (_, probe) = self.unanswered.remove(place);
         let message = legacy::check_answer(datagram, &probe, self.sender.id.as_deref()).map_err(
-            |expected| Breach::new("MGP1-LEG-005", expected, super::judge::beginning(datagram)),
+            |expected| {
+                Violation::new("MGP1-LEG-005", expected, super::datagram::beginning(datagram))
+            },
         )?;
         let frame = frame::text_of(datagram).expect("it was decoded").0;
         Ok(Some(Judged { frame, message, advice: None }))

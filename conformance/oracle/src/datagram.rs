@@ -9,34 +9,7 @@ use super::frame::{self, Frame, MAX_TEXT_SIZE};
 use super::reasons::requirement_of;
 use super::sealed::{self, Keyring, Plain};
 use super::{Decoded, decode_text, json_equal};
-
-/// A broken requirement.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Breach {
-    /// Its id.
-    pub requirement: &'static str,
-    /// What it demands in this case.
-    pub expected: String,
-    /// What the node did.
-    pub actual: String,
-}
-
-impl Breach {
-    /// A breach of that requirement.
-    pub fn new(
-        requirement: &'static str,
-        expected: impl Into<String>,
-        actual: impl Into<String>,
-    ) -> Self {
-        Self { requirement, expected: expected.into(), actual: actual.into() }
-    }
-
-    /// Whether the datagrams prove it, however late they are sent and read.
-    pub fn is_certain(&self) -> bool {
-        let timed = ["MGP1-DIS-004", "MGP1-DIS-005", "MGP1-DIS-006", "MGP1-ENV-001"];
-        !timed.contains(&self.requirement)
-    }
-}
+use crate::verdict::Violation;
 
 /// The node that sent a datagram. Fields that are `None` are not checked.
 #[derive(Debug, Clone)]
@@ -86,21 +59,21 @@ pub struct Judged {
     /// The message, in the form of chapter 10.
     pub message: Value,
     /// A SHOULD that it breaks.
-    pub advice: Option<Breach>,
+    pub advice: Option<Violation>,
 }
 
 /// Checks one datagram. `wall` is the range of the sender's wall clock at that time.
 ///
 /// # Errors
 /// The first MUST that it breaks.
-pub fn judge(
+pub fn check_datagram(
     datagram: &[u8],
     sender: &Sender,
     wall: Option<RangeInclusive<u64>>,
-) -> Result<Judged, Breach> {
+) -> Result<Judged, Violation> {
     if datagram.len() > sender.max_packet_size {
         let (expected, actual) = (sender.max_packet_size, datagram.len());
-        return Err(Breach::new(
+        return Err(Violation::new(
             "MGP1-FRM-002",
             format!("at most {expected} bytes"),
             format!("{actual} bytes"),
@@ -110,7 +83,7 @@ pub fn judge(
     let rejected = |reason: &str| {
         let actual = format!("rejected with {reason}: {}", beginning(datagram));
         let expected = "a datagram that every node accepts";
-        Breach::new(rule_for_senders(reason), expected, actual)
+        Violation::new(rule_for_senders(reason), expected, actual)
     };
     let (frame, text) = frame::text_of(datagram).map_err(rejected)?;
     let (message, skipped) = match decode_text(&text) {
@@ -119,7 +92,7 @@ pub fn judge(
     };
     if text.len() > MAX_TEXT_SIZE {
         let actual = format!("{} bytes", text.len());
-        return Err(Breach::new(
+        return Err(Violation::new(
             "MGP1-FRM-002",
             format!("a text of at most {MAX_TEXT_SIZE} bytes"),
             actual,
@@ -129,21 +102,21 @@ pub fn judge(
         let reason = item["reason"].as_str().unwrap_or_default();
         let rule = requirement_of(reason).unwrap_or("MGP1-MSG-002");
         let actual = format!("{}, which they skip with the reason {reason}", item["name"]);
-        return Err(Breach::new(rule, "only items that receivers accept", actual));
+        return Err(Violation::new(rule, "only items that receivers accept", actual));
     }
     envelope(&message, sender, wall)?;
     body(&message, sender)?;
     let has_secrets = sender.keyring.is_some() && has_items(&message, "localData");
     if has_secrets && (frame != Frame::Raw || has_items(&message, "heartbeats")) {
         let expected = "entries as JSON text without compression, and no heartbeats beside them";
-        return Err(Breach::new("MGP1-SEA-002", expected, beginning(datagram)));
+        return Err(Violation::new("MGP1-SEA-002", expected, beginning(datagram)));
     }
     let advice = (frame == Frame::Raw && !has_secrets && text.len() > sender.compression_threshold)
         .then(|| frame::deflate(&text, 6).len())
         .filter(|compressed| *compressed < text.len())
         .map(|compressed| {
             let expected = format!("a zlib stream, which takes {compressed} bytes");
-            Breach::new("MGP1-FRM-003", expected, format!("{} bytes of text", text.len()))
+            Violation::new("MGP1-FRM-003", expected, format!("{} bytes of text", text.len()))
         });
     Ok(Judged { frame, message, advice })
 }
@@ -157,22 +130,22 @@ fn unseal<'a>(
     datagram: &'a [u8],
     sender: &Sender,
     wall: Option<&RangeInclusive<u64>>,
-) -> Result<Cow<'a, [u8]>, Breach> {
+) -> Result<Cow<'a, [u8]>, Violation> {
     let keyring = sender.keyring.as_ref().filter(|keyring| keyring.plain != Plain::Send);
     let Some(keyring) = keyring else { return Ok(Cow::Borrowed(datagram)) };
-    let breach = |actual: String| {
+    let violation = |actual: String| {
         let expected = "a datagram that is sealed with the first key at the time of the sender";
-        Breach::new("MGP1-SEA-001", expected, actual)
+        Violation::new("MGP1-SEA-001", expected, actual)
     };
     let count = if sender.seals_with_any_key { keyring.keys.len() } else { 1 };
     let allowed =
         Keyring { keys: keyring.keys[..count].to_vec(), plain: Plain::Refuse, ..*keyring };
     let time = sealed::time(datagram);
     let frame = allowed.open(datagram, time).map_err(|reason| {
-        breach(format!("one that a node with only this key rejects with {reason}"))
+        violation(format!("one that a node with only this key rejects with {reason}"))
     })?;
     match wall {
-        Some(wall) if !wall.contains(&time) => Err(breach(format!("the time {time}"))),
+        Some(wall) if !wall.contains(&time) => Err(violation(format!("the time {time}"))),
         _ => Ok(frame),
     }
 }
@@ -192,7 +165,7 @@ fn envelope(
     message: &Value,
     sender: &Sender,
     wall: Option<RangeInclusive<u64>>,
-) -> Result<(), Breach> {
+) -> Result<(), Violation> {
     let known = [
         ("senderId", sender.id.as_ref().map(|id| json!(id))),
         ("address", sender.address.as_ref().map(|address| json!(address))),
@@ -203,12 +176,12 @@ fn envelope(
         if let Some(wanted) = wanted.filter(|wanted| *wanted != message[name]) {
             let rule = if name == "address" { "MGP1-ENV-002" } else { "MGP1-ENV-001" };
             let actual = format!("{name} {}", message[name]);
-            return Err(Breach::new(rule, format!("{name} {wanted}"), actual));
+            return Err(Violation::new(rule, format!("{name} {wanted}"), actual));
         }
     }
     let timestamp = message["timestamp"].as_u64().unwrap_or_default();
     match wall {
-        Some(wall) if !wall.contains(&timestamp) => Err(Breach::new(
+        Some(wall) if !wall.contains(&timestamp) => Err(Violation::new(
             "MGP1-ENV-001",
             format!(
                 "the wall clock of the sender as timestamp, {} to {}",
@@ -221,18 +194,18 @@ fn envelope(
     }
 }
 
-fn body(message: &Value, sender: &Sender) -> Result<(), Breach> {
+fn body(message: &Value, sender: &Sender) -> Result<(), Violation> {
     let data = &message["data"];
     if let Some(metadata) = &sender.metadata
         && message["type"] == "PONG"
         && !json_equal(metadata, &data["metadata"])
     {
         let actual = data["metadata"].to_string();
-        return Err(Breach::new("MGP1-LIV-001", format!("its metadata {metadata}"), actual));
+        return Err(Violation::new("MGP1-LIV-001", format!("its metadata {metadata}"), actual));
     }
     let own = message["address"].as_str().unwrap_or_default();
     if data["heartbeats"].get(own).is_some() {
-        return Err(Breach::new(
+        return Err(Violation::new(
             "MGP1-DIS-002",
             "heartbeats of members",
             format!("one of {own}, the sender"),

@@ -1,29 +1,37 @@
-//! The reference: simple and slow code, written from `spec/` only. It shares no code with any node.
+//! The reference against which the suite checks nodes, written from `spec/` alone.
 //!
-//! [`decode`] is the decoder of chapter 10, [`canonical`] is RFC 8785, [`json_equal`] is the JSON
-//! equality of chapter 3, and [`store`] has digests and the order of entries. [`judge`] checks one
-//! datagram that a node sent; [`Watch`] checks all datagrams of one node.
+//! This is a separate crate so that it cannot share code with any node. It favors simple code over
+//! fast code.
+//!
+//! - [`spec`] reads the requirements, parameters and golden vectors from the repository.
+//! - [`decode`] is the decoder of chapter 10, [`canonical`] implements RFC 8785, [`json_equal`] is
+//!   the JSON equality of chapter 3, and [`store`] computes digests and orders entries.
+//! - [`check_datagram`] checks one datagram that a node sent, and [`TrafficChecker`] checks all of
+//!   a node's datagrams together. Both report a [`verdict::Violation`].
+#![forbid(unsafe_code)]
 
 mod canonical;
+mod datagram;
 pub mod frame;
 pub mod json;
-mod judge;
 mod legacy;
 mod message;
 pub mod pattern;
 pub mod reasons;
 pub mod sealed;
+pub mod spec;
 pub mod store;
-mod watch;
+mod traffic;
+pub mod verdict;
 
 use serde_json::{Value, json};
 
 pub use canonical::{REVERSED, canonical, json_equal, utf16_order};
-pub use judge::{Breach, Judged, Sender, beginning, judge};
+pub use datagram::{Judged, Sender, beginning, check_datagram};
 pub use legacy::decode as decode_legacy;
 pub use message::{MAX_INTEGER, address, heartbeat, integer, is_name};
 pub use sealed::{Key, Keyring, Plain};
-pub use watch::{Watch, varying_bits};
+pub use traffic::{TrafficChecker, varying_bits};
 
 /// The result of decoding a datagram (chapter 10).
 #[derive(Debug, Clone, PartialEq)]

@@ -110,7 +110,7 @@ pub(super) fn check_responses(
         let rules = &mut nodes.entry(message.datagram.from).or_default().rules;
         rules.entry("responses").or_default().count(digit.is_none(), || {
             let digit = digit.unwrap_or_default();
-            finding.breach.expected =
+            finding.violation.expected =
                 format!("all its entries below {digit:?}, or {digit:?} in `more`");
             finding
         });

@@ -19,7 +19,7 @@ use serde_json::{Map, Value};
 
 use super::Finding;
 use super::capture::Datagram;
-use crate::oracle::Breach;
+use crate::verdict::Violation;
 use answers::Requests;
 use broadcasts::Broadcasts;
 use contents::Contents;
@@ -71,7 +71,7 @@ impl<'a> Message<'a> {
         expected: impl Into<String>,
         actual: impl Into<String>,
     ) -> Finding {
-        Finding::new(self.datagram, Breach::new(requirement, expected, actual))
+        Finding::new(self.datagram, Violation::new(requirement, expected, actual))
     }
 
     fn is_probe(&self) -> bool {
@@ -125,9 +125,9 @@ struct NodeHistory {
     expected_probes: Expected,
 }
 
-/// The habits of all nodes.
+/// The statistical checks of all nodes.
 #[derive(Debug, Default)]
-pub(super) struct Habits {
+pub(super) struct Statistics {
     settings: Settings,
     nodes: BTreeMap<SocketAddr, NodeHistory>,
     requests: Requests,
@@ -137,7 +137,7 @@ pub(super) struct Habits {
     too_full: BTreeMap<SocketAddr, Finding>,
 }
 
-impl Habits {
+impl Statistics {
     /// `interval` is at most the `gossipInterval`, `usual` is about that.
     pub(super) fn new(interval: u64, usual: u64, max_packet_size: usize) -> Self {
         let usual_interval = Duration::from_millis(usual);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::Message;
 use super::rule::Rule;
 use crate::observe::Finding;
-use crate::oracle::Breach;
+use crate::verdict::Violation;
 
 /// An answer can come after so many later requests.
 const MAX_LATER: usize = 100;
@@ -15,8 +15,8 @@ const MAX_LATER: usize = 100;
 /// The number and the time of a datagram.
 type Place = (u64, Duration);
 
-fn finding((number, at): Place, to: SocketAddr, breach: Breach) -> Finding {
-    Finding { node: String::new(), count: 1, number, at, to, breach }
+fn finding((number, at): Place, to: SocketAddr, violation: Violation) -> Finding {
+    Finding { node: String::new(), count: 1, number, at, to, violation }
 }
 
 /// What one node asked another one.
@@ -92,8 +92,9 @@ impl Requests {
                     rule.count(others.is_empty(), || {
                         let actual =
                             format!("another PONG with the pingId {:?} to {from}", request.id);
-                        let breach = Breach::new("MGP1-LIV-001", "one PONG for each probe", actual);
-                        finding(others[0], *from, breach)
+                        let violation =
+                            Violation::new("MGP1-LIV-001", "one PONG for each probe", actual);
+                        finding(others[0], *from, violation)
                     });
                 }
             }
@@ -126,7 +127,7 @@ impl Requests {
                             _ => ("MGP1-LIV-001", "a PONG for each GOSSIP with a pingId"),
                         };
                         let actual = format!("no answer to this {kind} from {from}, but to others");
-                        finding(request.sent, *node, Breach::new(requirement, expected, actual))
+                        finding(request.sent, *node, Violation::new(requirement, expected, actual))
                     });
                 }
             }

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use super::Message;
 use super::rule::is_chance;
 use crate::observe::Finding;
-use crate::oracle::Breach;
+use crate::verdict::Violation;
 
 /// Fewer rounds can be alike by chance.
 const MIN_ROUNDS: usize = 20;
@@ -60,8 +60,8 @@ impl Randomness {
         self.rounds.sort_by_key(|round| round.0);
         let found = [self.intervals(interval, nodes), self.order(nodes)].into_iter().flatten();
         let finding = |(count, expected, actual)| {
-            let breach = Breach::new("MGP1-DIS-001", expected, actual);
-            Finding { count, breach, ..first.clone() }
+            let violation = Violation::new("MGP1-DIS-001", expected, actual);
+            Finding { count, violation, ..first.clone() }
         };
         found.map(finding).collect()
     }

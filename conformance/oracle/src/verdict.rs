@@ -1,0 +1,125 @@
+//! The verdict of a case. ISO/IEC 9646 defines pass, fail and inconclusive.
+
+use std::net::SocketAddr;
+
+use crate::spec::requirements::RequirementId;
+
+/// The verdict of one case on one implementation.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Verdict {
+    /// The requirement holds.
+    Pass,
+    /// A requirement is broken.
+    Fail(Box<Violation>),
+    /// The case could not reach its test.
+    Inconclusive(Box<Gap>),
+    /// The suite or the adapter failed.
+    Error(String),
+    /// The case did not run, for this reason.
+    Skipped(String),
+}
+
+impl Verdict {
+    /// A failure; see [`Violation`].
+    pub fn fail(requirement: &str, expected: impl Into<String>, actual: impl Into<String>) -> Self {
+        Verdict::Fail(Box::new(Violation::new(requirement, expected, actual)))
+    }
+
+    /// An inconclusive verdict of a case that did not wait; see [`Gap`].
+    pub fn inconclusive(missing: impl Into<String>, advice: impl Into<String>) -> Self {
+        Verdict::Inconclusive(Box::new(Gap::new(missing, advice)))
+    }
+}
+
+/// Why a case is inconclusive. A case first checks that the node works, and then what it does. This
+/// tells the author of the node which of the two was missing, and how to get a verdict.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Gap {
+    /// What was missing.
+    pub missing: String,
+    /// What the suite waited for, how long, and what arrived. Empty if it did not wait.
+    pub waited: String,
+    /// What to do.
+    pub advice: String,
+}
+
+impl Gap {
+    /// Describes a case that is inconclusive without having waited for anything.
+    pub fn new(missing: impl Into<String>, advice: impl Into<String>) -> Self {
+        Self { missing: missing.into(), waited: String::new(), advice: advice.into() }
+    }
+}
+
+impl std::fmt::Display for Gap {
+    /// All fields in one line.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.missing)?;
+        if !self.waited.is_empty() {
+            write!(f, "; waited {}", self.waited)?;
+        }
+        write!(f, "; to do: {}", self.advice)
+    }
+}
+
+/// Evidence that an implementation violated a requirement.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Violation {
+    /// The violated requirement.
+    pub requirement: RequirementId,
+    /// What the requirement demands in this situation.
+    pub expected: String,
+    /// What the implementation did.
+    pub actual: String,
+    /// What led to the violation in a cluster, one line per step. Empty for a single node.
+    pub steps: Vec<String>,
+}
+
+impl Violation {
+    /// Describes a violation of the requirement with this id.
+    ///
+    /// # Panics
+    /// If the specification has no such requirement; see [`RequirementId::new`].
+    pub fn new(requirement: &str, expected: impl Into<String>, actual: impl Into<String>) -> Self {
+        let requirement = RequirementId::new(requirement);
+        Self { requirement, expected: expected.into(), actual: actual.into(), steps: Vec::new() }
+    }
+
+    /// Whether the datagrams prove the violation, however late they were sent or read.
+    pub fn is_certain(&self) -> bool {
+        let timed = ["MGP1-DIS-004", "MGP1-DIS-005", "MGP1-DIS-006", "MGP1-ENV-001"];
+        !timed.contains(&self.requirement.as_str())
+    }
+}
+
+/// A datagram in the log of a case.
+#[derive(Debug, Clone, PartialEq)]
+pub struct LoggedDatagram {
+    /// Milliseconds since the case began (virtual or real).
+    pub at_ms: u64,
+    /// Whether the implementation sent it or received it.
+    pub direction: Direction,
+    /// The address of the other node.
+    pub peer: Option<SocketAddr>,
+    /// The payload.
+    pub bytes: Vec<u8>,
+}
+
+/// The direction, as seen from the implementation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Direction {
+    /// From the implementation.
+    Sent,
+    /// To the implementation.
+    Received,
+}
+
+/// Datagrams that are kept of one case: the first half and the last half of that number.
+pub const KEPT: usize = 400;
+
+/// Appends a datagram. A long case loses its middle: its start and its end explain it.
+pub fn push(datagrams: &mut Vec<LoggedDatagram>, logged: LoggedDatagram) {
+    if datagrams.len() >= KEPT {
+        datagrams.remove(KEPT / 2);
+    }
+    datagrams.push(logged);
+}

@@ -1,0 +1,13 @@
+//! Runs the nodes of an adapter in virtual time.
+//!
+//! An [`AdapterNode`] is one node, and the oracle checks every datagram that it sends. A
+//! [`TimelineRunner`] surrounds one node with the scripted peers of `fixtures/README.md`.
+
+mod node;
+mod timeline;
+
+pub use node::{AdapterNode, Effects, Now, Sent};
+pub use timeline::{TimelineRunner, run_timeline};
+
+/// The wall clock, in milliseconds, at which the virtual-time cases create their nodes.
+pub const WALL: u64 = 1_760_000_000_000;
