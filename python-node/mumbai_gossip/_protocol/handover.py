@@ -54,6 +54,10 @@ class Handover:
         """Begins the handover, unless others have all writes (MGP1-REC-010)."""
         self._needed = 2 if len(self._writes) > _IN_A_PROBE else min(1, len(self._writes))
 
+    def end(self) -> None:
+        """Gives up the handover."""
+        self._needed = 0
+
     @property
     def is_running(self) -> bool:
         """Whether a member has yet to answer a round."""

@@ -217,7 +217,8 @@ class Machine:
     def confirm_entries(self, now: Now) -> None:
         """Sends the last writes of this node again, until answers show that others have them."""
         self._set_time(now)
-        self._handover.begin()
+        if not self._has_left:
+            self._handover.begin()
         self._run_timers()
 
     def end_registrations(self, now: Now) -> None:
@@ -235,6 +236,7 @@ class Machine:
         for address in self.members.live():
             self._send(address, "MEMBERSHIP")
         self._has_left = True
+        self._handover.end()
 
     def set_seeds(self, now: Now, addresses: Iterable[str], is_complete: bool) -> None:
         """Replaces the addresses to join by, and probes new ones.
