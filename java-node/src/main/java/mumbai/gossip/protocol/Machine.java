@@ -547,6 +547,7 @@ public final class Machine {
     private void becomeFirstNode() {
         if (!hasSeeds && members.live().isEmpty() && now.mono() >= firstNodeAfter) {
             sync.reportSynchronized();
+            settledAt = Math.min(settledAt, now.mono() + interval());
         }
     }
 
