@@ -16,7 +16,7 @@ from mumbai_gossip import __version__
 from mumbai_gossip._cli.decode import describe, verdict
 from mumbai_gossip._protocol.config import Config
 from mumbai_gossip._protocol.machine import Machine
-from mumbai_gossip._protocol.members import Now
+from mumbai_gossip._time import Now
 from mumbai_gossip._wire.identifiers import address_of, is_address, is_integer
 from mumbai_gossip._wire.json_text import NOT_JSON, Object, canonical, parse
 from mumbai_gossip._wire.message import Skip, encode, read

@@ -31,7 +31,7 @@ NEW_NAMES = {
     "metrics": "_api.metrics",
     "probes": "_protocol.probes",
     "production": "_api.node",
-    "reach": "_protocol.reach",
+    "reach": "_protocol.reachability",
     "registrations": "_protocol.registrations",
     "run": "_cli.run",
     "run_options": "_cli.options",

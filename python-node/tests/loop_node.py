@@ -14,7 +14,7 @@ import adapter
 from mumbai_gossip._cli.decode import verdict
 from mumbai_gossip._protocol.config import Config
 from mumbai_gossip._protocol.machine import Machine
-from mumbai_gossip._protocol.members import Now
+from mumbai_gossip._time import Now
 from mumbai_gossip._wire.identifiers import address_of, socket_address
 from mumbai_gossip.parameters import Parameters, wire_name
 

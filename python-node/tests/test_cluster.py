@@ -11,6 +11,7 @@ from virtual import Cluster, address
 from mumbai_gossip._protocol.probes import Candidates
 from mumbai_gossip._protocol.store import Store, path
 from mumbai_gossip._runtime.event_log import _describe
+from mumbai_gossip._time import Mono, Wall
 from mumbai_gossip._wire.entry import Entry
 from mumbai_gossip._wire.message import read
 from mumbai_gossip.errors import Refused, Rejected
@@ -185,7 +186,7 @@ class Membership(unittest.TestCase):
     def test_a_candidate_that_never_answers_delays_no_other_one(self) -> None:
         candidates = Candidates(Parameters())
         named = [f"10.9.9.9:{port}" for port in range(1, 50)]
-        candidates.add(named, 0)
+        candidates.add(named, Mono(0))
         probed: list[str] = []
 
         def probe(candidate: str) -> bool:
@@ -196,7 +197,7 @@ class Membership(unittest.TestCase):
             return is_allowed
 
         for turn in range(49):
-            candidates.probe(probe, 500 * turn)
+            candidates.probe(probe, Mono(500 * turn))
         self.assertEqual(probed, named)
 
     def test_two_nodes_with_one_id_report_each_other(self) -> None:
@@ -311,7 +312,7 @@ class Stores(unittest.TestCase):
     def test_a_full_store_refuses_cheaply(self) -> None:
         store, begin = Store(Parameters(max_entries=200), lambda _before, _after: None), time.process_time()
         for number in range(20_000):
-            store.merge(Entry(f"k{number}", {"timestamp": 1, "sourceNode": "a"}), 1, [])
+            store.merge(Entry(f"k{number}", {"timestamp": 1, "sourceNode": "a"}), Wall(1), [])
         self.assertLess(time.process_time() - begin, 3)
         first = sorted((f"k{number}" for number in range(20_000)), key=path)[:400]
         self.assertEqual({entry.key for entry in store}, set(first))

@@ -28,6 +28,7 @@ from mumbai_gossip._cli.demo import mumbai_distributed_system_demo
 from mumbai_gossip._protocol.machine import Machine
 from mumbai_gossip._runtime.loop import Runtime
 from mumbai_gossip._runtime.seeds import Seeds
+from mumbai_gossip._time import Wall
 from mumbai_gossip._wire.entry import Entry
 from mumbai_gossip._wire.json_text import parse
 from mumbai_gossip._wire.message import Message, encode, inflate, read
@@ -477,7 +478,9 @@ class Robustness(unittest.TestCase):
                 seen.append(message.type)
                 entries += message.entries or ()
                 if message.ping_id is not None:
-                    pong = Message("PONG", "m", f"127.0.0.1:{port}", 1, 1, ping_id=message.ping_id, metadata={})
+                    pong = Message(
+                        "PONG", "m", f"127.0.0.1:{port}", Wall(1), Wall(1), ping_id=message.ping_id, metadata={}
+                    )
                     member.sendto(encode(pong) or b"", source)
         self.assertEqual((entries[0].key, entries[0].value), ("status", 0))
         self.assertNotIn("MEMBERSHIP", seen)

@@ -12,7 +12,7 @@ import support  # noqa: F401
 
 from mumbai_gossip._protocol.config import Config
 from mumbai_gossip._protocol.machine import Machine, Snapshot
-from mumbai_gossip._protocol.members import Now
+from mumbai_gossip._time import Now
 from mumbai_gossip.events import Event
 from mumbai_gossip.parameters import Parameters
 

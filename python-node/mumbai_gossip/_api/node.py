@@ -413,7 +413,7 @@ class ProductionGossipProtocol:
         with self._lock:
             machine = self._runtime.machine if self._runtime else None
             # The published shape has one member for each id: a live one, and of these the oldest.
-            order = sorted(machine.members if machine else (), key=lambda m: (m.state != DEAD, -m.updated))
+            order = sorted(machine.members if machine else (), key=lambda m: (m.state != DEAD, -int(m.updated)))
             status = {
                 "local_node": {
                     "node_id": self.node_id,

@@ -34,10 +34,10 @@ class EntryStatus(NamedTuple):
 
 def member_status(member: Member, mono: int) -> MemberStatus:
     """The status of a member at a monotonic time."""
-    metadata, silence = copy.deepcopy(member.metadata), (mono - member.heard) / 1000
+    metadata, silence = copy.deepcopy(member.metadata), (mono - int(member.heard)) / 1000
     return MemberStatus(member.id, member.address, member.state or "", metadata, silence)
 
 
 def entry_status(entry: Entry) -> EntryStatus:
     """The status of an entry, with a copy of its value."""
-    return EntryStatus(entry.value, entry.timestamp, entry.source_node, entry.registered)
+    return EntryStatus(entry.value, int(entry.timestamp), entry.source_node, entry.registered)

@@ -3,38 +3,47 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from enum import Enum, auto
 from itertools import chain, islice
 
+from .._time import NEVER, Millis, Mono
 from .._wire.entry import Entry
-
-NEVER = 2**62
 
 # More datagrams at once would overflow the buffers of receivers.
 _DATAGRAMS_AT_ONCE = 4
 _MAX_ENTRIES = 1_000
 
 
-class Broadcast:
-    """New entries wait for the next broadcast. Recent ones go into probes and answers."""
+class Source(Enum):
+    """Where a new entry came from."""
 
-    def __init__(self, interval: int, recent_for: int) -> None:
+    # A local write, a GOSSIP or a PONG. The entry is broadcast.
+    GOSSIP = auto()
+    # A SYNC response. The entry is only recent, because other members probably have it.
+    SYNC = auto()
+
+
+class Broadcast:
+    """New entries wait for the next broadcast. Recent entries go into probes and answers."""
+
+    def __init__(self, interval: Millis, recent_for: Millis) -> None:
         """`interval` is the minimum time between broadcasts; an entry is recent for `recent_for`."""
         self._interval = interval
         self._recent_for = recent_for
         self._new: dict[str, Entry] = {}
-        self._recent: dict[str, tuple[int, Entry]] = {}
-        # Entries that came by SYNC. A new node has many, which must not displace the others.
-        self._loaded: dict[str, tuple[int, Entry]] = {}
-        self._earliest = 0
+        self._recent: dict[str, tuple[Mono, Entry]] = {}
+        # Entries that came by SYNC. A new node loads many, which must not displace `_recent`.
+        self._loaded: dict[str, tuple[Mono, Entry]] = {}
+        self._earliest = Mono(0)
 
-    def add(self, entry: Entry, mono: int, *, is_new: bool) -> None:
-        """Adds a recent entry. Only a new one is broadcast."""
+    def add(self, entry: Entry, mono: Mono, source: Source) -> None:
+        """Adds an entry that has changed the store."""
         self._new.pop(entry.key, None)
-        if is_new:
+        if source is Source.GOSSIP:
             self._new[entry.key] = entry
         self._recent.pop(entry.key, None)
         self._loaded.pop(entry.key, None)
-        recent = self._recent if is_new else self._loaded
+        recent = self._recent if source is Source.GOSSIP else self._loaded
         recent[entry.key] = (mono, entry)
         if len(recent) > _MAX_ENTRIES:
             del recent[next(iter(recent))]
@@ -44,11 +53,11 @@ class Broadcast:
         return key in self._new
 
     @property
-    def due(self) -> int:
+    def due(self) -> Mono:
         """The time of the next broadcast."""
         return self._earliest if self._new else NEVER
 
-    def take(self, encode: Callable[[list[Entry]], bytes | None], mono: int) -> list[bytes]:
+    def take(self, encode: Callable[[list[Entry]], bytes | None], mono: Mono) -> list[bytes]:
         """The datagrams of a broadcast, with as many entries in each as fit."""
         datagrams: list[bytes] = []
         entries = list(islice(self._new.values(), _MAX_ENTRIES))
@@ -67,21 +76,21 @@ class Broadcast:
         return datagrams
 
     def drop_oldest(self) -> None:
-        """Keeps only the newest entries. The first member loads the others by SYNC."""
+        """Keeps only the newest entries. The first member to join loads the rest by SYNC."""
         if len(self._new) > _MAX_ENTRIES:
             self._new = dict(list(self._new.items())[-_MAX_ENTRIES:])
 
-    def recent(self, limit: int, mono: int) -> list[Entry]:
-        """The newest recent entries, at most `limit`; last those that came by SYNC."""
+    def recent(self, limit: int, mono: Mono) -> list[Entry]:
+        """Returns up to `limit` recent entries, the newest first. Entries from a SYNC come last."""
         newest = islice(chain(reversed(self._recent.values()), reversed(self._loaded.values())), limit)
         return [entry for since, entry in newest if mono - since <= self._recent_for]
 
-    def has_recent(self, mono: int) -> bool:
+    def has_recent(self, mono: Mono) -> bool:
         """Whether an entry is recent that did not come by SYNC."""
         since, _ = next(reversed(self._recent.values()), (NEVER, None))
         return since <= mono <= since + self._recent_for
 
-    def expire(self, mono: int) -> None:
+    def expire(self, mono: Mono) -> None:
         """Forgets entries that are no longer recent."""
         for recent in (self._recent, self._loaded):
             for key in [key for key, (since, _) in recent.items() if mono - since > self._recent_for]:

@@ -1,79 +1,87 @@
-"""Whether others have what this node wrote, and how it gives that to them (chapter 16)."""
+"""Making sure that a peer has this node's writes before the node leaves (chapter 16)."""
 
 from __future__ import annotations
 
 from collections import deque
 
+from .._time import Millis, Mono
 from .._wire.entry import Entry
 
 _MAX_WRITES = 1_000
-# A probe may have no room for more, so its answer does not show that they all arrived.
-_IN_A_PROBE = 10
+# A probe may have no room for more entries, so one answer does not prove that they all arrived.
+_WRITES_PER_PROBE = 10
+
+
+class PendingWrites:
+    """This node's last writes, which its peers may lack (MGP1-REC-002)."""
+
+    def __init__(self) -> None:
+        # Oldest first.
+        self.entries: deque[Entry] = deque(maxlen=_MAX_WRITES)
+        # The time of the last write, until a member answers a later GOSSIP.
+        self._unacknowledged_since: Mono | None = None
+
+    def record(self, entry: Entry, mono: Mono) -> None:
+        """Records a local write."""
+        self.entries.append(entry)
+        self._unacknowledged_since = mono
+
+    def acknowledge(self, probe_sent: Mono) -> None:
+        """Records that a member has merged the entries of a GOSSIP sent at `probe_sent`."""
+        if self._unacknowledged_since is not None and self._unacknowledged_since <= probe_sent:
+            self._unacknowledged_since = None
+
+    def clear(self) -> None:
+        """Records that a member has the same digests as this node, and therefore all its writes."""
+        self.entries.clear()
+        self._unacknowledged_since = None
+
+    @property
+    def is_unacknowledged(self) -> bool:
+        """Whether no member has answered a GOSSIP that was sent after the last write."""
+        return self._unacknowledged_since is not None
+
+    @property
+    def rounds_needed(self) -> int:
+        """How many rounds of a handover members must answer."""
+        return 2 if len(self.entries) > _WRITES_PER_PROBE else min(1, len(self.entries))
 
 
 class Handover:
-    """The last writes of a node. In each round before it leaves, it broadcasts them and probes."""
+    """The rounds before leaving. Each broadcasts the pending writes, then probes (MGP1-REC-010)."""
 
-    def __init__(self, pause: int) -> None:
+    def __init__(self, pause: Millis) -> None:
         """`pause` is the time between two rounds."""
         self._pause = pause
-        self._writes: deque[Entry] = deque(maxlen=_MAX_WRITES)
-        """Those that no member is known to hold, the oldest first."""
-        self._unconfirmed: int | None = None
-        self._needed = 0
-        """Rounds that members have yet to answer."""
-        self._due: int | None = 0
-        """When the next round begins; None while the entries of one wait for their broadcast."""
-        self._probed: list[int] = []
-        """When the probes of the unanswered rounds were sent."""
-
-    def wrote(self, entry: Entry, mono: int) -> None:
-        """Notes a write."""
-        self._writes.append(entry)
-        self._unconfirmed = mono
-
-    def arrived(self) -> None:
-        """Notes that a member has the digests of this node, and so all of its writes."""
-        self._writes.clear()
-        self._unconfirmed, self._needed = None, 0
-
-    def answered(self, sent: int) -> None:
-        """Notes that a member has used the entries of a GOSSIP of that time (MGP1-REC-002)."""
-        if self._unconfirmed is not None and self._unconfirmed <= sent:
-            self._unconfirmed = None
-        if sent in self._probed:
-            self._probed.remove(sent)
-            self._needed -= 1
-
-    @property
-    def is_unconfirmed(self) -> bool:
-        """Whether no member has answered a GOSSIP since the last write."""
-        return self._unconfirmed is not None
-
-    def begin(self) -> None:
-        """Begins the handover, unless others have all writes (MGP1-REC-010)."""
-        self._needed = 2 if len(self._writes) > _IN_A_PROBE else min(1, len(self._writes))
-
-    def end(self) -> None:
-        """Gives up the handover."""
-        self._needed = 0
+        # How many rounds members have yet to answer.
+        self.rounds_needed = 0
+        # When the next round begins, or None while a round's entries are being broadcast.
+        self._next_round: Mono | None = Mono(0)
+        # When the probes of the unanswered rounds were sent.
+        self._probed: list[Mono] = []
 
     @property
     def is_running(self) -> bool:
         """Whether a member has yet to answer a round."""
-        return self._needed > 0
+        return self.rounds_needed > 0
 
-    def begin_round(self, mono: int) -> list[Entry]:
-        """The entries to broadcast, if a round begins now."""
-        if not self.is_running or self._due is None or mono < self._due:
-            return []
-        self._due = None
-        return list(self._writes)
-
-    def end_round(self, mono: int) -> bool:
-        """Notes that no entry waits for its broadcast; returns whether a round ends now."""
-        if not self.is_running or self._due is not None:
+    def begin_round(self, mono: Mono) -> bool:
+        """Returns whether a round begins now. The caller then broadcasts the pending writes."""
+        if not self.is_running or self._next_round is None or mono < self._next_round:
             return False
-        self._due = mono + self._pause
+        self._next_round = None
+        return True
+
+    def end_round(self, mono: Mono) -> bool:
+        """Returns whether a round ends now, with probes. Call it when the broadcast queue is empty."""
+        if not self.is_running or self._next_round is not None:
+            return False
+        self._next_round = mono + self._pause
         self._probed.append(mono)
         return True
+
+    def answered(self, probe_sent: Mono) -> None:
+        """Records that a member has merged the entries of a GOSSIP sent at `probe_sent`."""
+        if probe_sent in self._probed:
+            self._probed.remove(probe_sent)
+            self.rounds_needed -= 1

@@ -5,35 +5,37 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from random import Random
 
+from .._time import Millis, Mono
 from .._wire.identifiers import host_of
 from ..parameters import Parameters
 
 _CANDIDATES_AT_ONCE = 32
+_NO_PROBE = ("", Mono(0))
 
 
 class Probes:
     """The probes without an answer, and the rate limit of probes (MGP1-DIS-005, MGP1-DIS-006)."""
 
-    def __init__(self, random: Random, pause: int, lifetime: int) -> None:
-        """`pause` is the minimum time between two probes of an address, `lifetime` that to answer."""
+    def __init__(self, random: Random, pause: Millis, lifetime: Millis) -> None:
+        """`pause` is the minimum time between probes of an address. A probe expires after `lifetime`."""
         self._random = random
         self._pause = pause
         self._lifetime = lifetime
-        self._open: dict[str, tuple[str, int]] = {}
-        self._last: dict[str, int] = {}
+        self._open: dict[str, tuple[str, Mono]] = {}
+        self._last: dict[str, Mono] = {}
 
-    def allow(self, address: str, is_trusted: bool, mono: int) -> bool:
+    def allow(self, address: str, is_trusted: bool, mono: Mono) -> bool:
         """Whether an address may be probed now; if so, the probe counts.
 
         All addresses of an untrusted host share one limit.
         """
         keys = (address,) if is_trusted else (address, host_of(address))
-        if any(mono - self._last.get(key, -self._pause) < self._pause for key in keys):
+        if any(key in self._last and mono - self._last[key] < self._pause for key in keys):
             return False
         self._last.update(dict.fromkeys(keys, mono))
         return True
 
-    def open(self, address: str, mono: int) -> str:
+    def open(self, address: str, mono: Mono) -> str:
         """Starts a probe; returns its `pingId`."""
         ping_id = f"{self._random.getrandbits(64):016x}"
         self._open[ping_id] = (address, mono)
@@ -41,17 +43,17 @@ class Probes:
 
     def is_open(self, ping_id: str | None, address: str) -> bool:
         """Whether an address was probed with this `pingId`."""
-        return self._open.get(ping_id or "", ("", 0))[0] == address
+        return self._open.get(ping_id or "", _NO_PROBE)[0] == address
 
-    def close(self, ping_id: str | None, source: str, mono: int) -> int | None:
+    def close(self, ping_id: str | None, source: str, mono: Mono) -> Mono | None:
         """Ends the probe that a PONG answers; returns when it was sent, or None without one."""
-        address, sent = self._open.get(ping_id or "", ("", 0))
+        address, sent = self._open.get(ping_id or "", _NO_PROBE)
         if address != source or mono - sent > self._lifetime:
             return None
         del self._open[ping_id or ""]
         return sent
 
-    def expire(self, mono: int) -> None:
+    def expire(self, mono: Mono) -> None:
         """Forgets old probes."""
         self._open = {key: probe for key, probe in self._open.items() if mono - probe[1] <= self._lifetime}
         self._last = {key: last for key, last in self._last.items() if mono - last < self._pause}
@@ -62,11 +64,11 @@ class Candidates:
 
     def __init__(self, limits: Parameters) -> None:
         self._limits = limits
-        self._since: dict[str, int] = {}
-        """When each address was named. Those that were probed last come last."""
-        self._probed: dict[str, int] = {}
+        # When each address was named, with the least recently probed address first.
+        self._since: dict[str, Mono] = {}
+        self._probed: dict[str, Mono] = {}
 
-    def add(self, addresses: Iterable[str], mono: int) -> None:
+    def add(self, addresses: Iterable[str], mono: Mono) -> None:
         """Adds addresses while there is room."""
         for address in addresses:
             if len(self._since) < self._limits.max_members:
@@ -79,11 +81,11 @@ class Candidates:
 
     @property
     def are_waiting(self) -> bool:
-        """Whether one has not answered yet."""
+        """Whether any candidate has yet to answer."""
         return bool(self._since)
 
-    def probe(self, probe: Callable[[str], bool], mono: int) -> None:
-        """Probes addresses in turn (MGP1-LIV-015). `probe` returns false for one that must wait."""
+    def probe(self, probe: Callable[[str], bool], mono: Mono) -> None:
+        """Probes addresses in turn (MGP1-LIV-015). `probe` returns false if it is rate-limited."""
         half = self._limits.gossip_interval // 2
         self._probed = {address: sent for address, sent in self._probed.items() if mono - sent < half}
         for address in [address for address in self._since if address not in self._probed]:
@@ -93,6 +95,6 @@ class Candidates:
                 self._probed[address] = mono
                 self._since[address] = self._since.pop(address)
 
-    def expire(self, mono: int) -> None:
+    def expire(self, mono: Mono) -> None:
         """Forgets addresses that did not answer in time."""
         self._since = {a: since for a, since in self._since.items() if mono - since <= self._limits.failure_timeout}

@@ -4,20 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from .._time import Millis, Wall
 from .._wire.entry import Entry
 from .store import Store
 
 
 class Registrations:
-    """The registrations of this node since its start, and received entries with its id."""
+    """The registrations of this run, and received entries that carry this node's id."""
 
-    def __init__(self, node_id: str, refresh: int) -> None:
+    def __init__(self, node_id: str, refresh: Millis) -> None:
         """`refresh` is the age in milliseconds at which a registration is written again."""
         self._node_id = node_id
         self._refresh = refresh
         self._own: dict[str, Entry] = {}
+        # The keys of received entries with this node's id, written by a previous run or another node.
         self._received: set[str] = set()
-        """Keys of received entries with the own id, from an earlier start or another node."""
 
     def wrote(self, entry: Entry) -> None:
         """Notes a local write."""
@@ -35,12 +36,12 @@ class Registrations:
             self._received.discard(entry.key)
             self._own.pop(entry.key, None)
 
-    def own(self) -> list[str]:
-        """The keys that this node has registered since its start."""
+    def ending(self) -> list[str]:
+        """Returns the keys of the registrations that end with this node."""
         return list(self._own)
 
-    def due(self, store: Store, wall: int, holds_id: bool) -> Iterator[tuple[str, Entry | None]]:
-        """The keys to write again with the value of an entry, or to delete."""
+    def due(self, store: Store, wall: Wall, holds_id: bool) -> Iterator[tuple[str, Entry | None]]:
+        """Yields each key to repair, with the registration to write again or None to delete it."""
         if holds_id:
             for key in tuple(self._received):
                 held = store.get(key)

@@ -9,6 +9,7 @@ from heapq import heapify, heappop, heappush
 from itertools import chain
 from operator import xor
 
+from .._time import Wall
 from .._wire.entry import Entry
 from .._wire.message import Skip
 from ..parameters import Parameters
@@ -17,8 +18,8 @@ HEX = "0123456789abcdef"
 # Entries lie in buckets by the first three digits of their paths.
 _DIGITS = 3
 _BUCKETS = 16**_DIGITS
+# Shared by all buckets that have never held an entry.
 _UNUSED: dict[str, Entry] = {}
-"""Stands for each bucket that never had an entry."""
 
 
 def path(key: str) -> str:
@@ -35,13 +36,13 @@ class Store:
         self._report = report
         self._buckets = [_UNUSED] * _BUCKETS
         self._digests = [0] * _BUCKETS
+        # The digests of the empty prefix, which every exchange needs. None after a change.
         self._top: dict[str, str] | None = None
-        """The digests of the empty prefix, until an entry changes: each exchange needs them."""
         self._count = 0
-        self._latest = 0
-        """The greatest timestamp, or more."""
+        # An upper bound of all timestamps.
+        self._latest = Wall(0)
+        # This bucket and all later buckets hold only tombstones.
         self._end = 0
-        """This bucket and all after it hold only tombstones."""
         self._tombstones = _ByAge()
         self._registrations = _ByAge()
 
@@ -71,24 +72,24 @@ class Store:
         held = self.get(key)
         return self.free_entries > 0 or (held is not None and not held.deleted)
 
-    def next_timestamp(self, key: str, wall: int) -> int:
+    def next_timestamp(self, key: str, wall: Wall) -> Wall:
         """The timestamp with which a local write wins."""
         held = self.get(key)
         return wall if held is None or self.is_ahead(held, wall) else max(wall, held.timestamp + 1)
 
-    def is_ahead(self, entry: Entry, wall: int) -> bool:
+    def is_ahead(self, entry: Entry, wall: Wall) -> bool:
         """Whether an entry is dated too far ahead, so that it always loses (MGP1-STO-018)."""
         return entry.timestamp > wall + self._limits.max_future_skew
 
-    def may_be_ahead(self, wall: int) -> bool:
-        """Whether it has held such an entry since `find_latest`."""
+    def may_be_ahead(self, wall: Wall) -> bool:
+        """Whether the store has held a future-dated entry since the last `find_latest`."""
         return self._latest > wall + self._limits.max_future_skew
 
     def find_latest(self) -> None:
         """Forgets the timestamps of entries that were replaced."""
-        self._latest = max((entry.timestamp for entry in self), default=0)
+        self._latest = max((entry.timestamp for entry in self), default=Wall(0))
 
-    def merge(self, entry: Entry, wall: int, skipped: list[Skip]) -> bool:
+    def merge(self, entry: Entry, wall: Wall, skipped: list[Skip]) -> bool:
         """Takes a received entry if it wins; returns whether it did.
 
         Adds refused and dropped entries to `skipped`.
@@ -112,6 +113,7 @@ class Store:
             victim = self._last()
             self.drop(victim)
             skipped.append(Skip(victim.key, "entry.capacity"))
+        # A tombstone that a full list drops at once is not new (MGP1-REC-003).
         return self._buckets[number].get(entry.key) is entry
 
     def put(self, entry: Entry) -> None:
@@ -140,7 +142,7 @@ class Store:
                 self._drop_oldest(self._tombstones)
         self._report(held, entry)
 
-    def expire(self, wall: int) -> None:
+    def expire(self, wall: Wall) -> None:
         """Drops old tombstones and registrations (MGP1-STO-010)."""
         for ages in (self._tombstones, self._registrations):
             while ages and ages.oldest()[0] < wall - self._limits.tombstone_retention:
@@ -231,9 +233,9 @@ class _ByAge:
     """Keys of entries in the order of their timestamps."""
 
     def __init__(self) -> None:
-        self._stamps: dict[str, int] = {}
-        self._heap: list[tuple[int, str, str]] = []
-        """With the paths between, which decide between equal timestamps (MGP1-REC-004)."""
+        self._stamps: dict[str, Wall] = {}
+        # Timestamp, path and key. The path decides between equal timestamps (MGP1-REC-004).
+        self._heap: list[tuple[Wall, str, str]] = []
 
     def __len__(self) -> int:
         return len(self._stamps)
@@ -251,7 +253,7 @@ class _ByAge:
             self._heap = [(stamp, path(key), key) for key, stamp in self._stamps.items()]
             heapify(self._heap)
 
-    def oldest(self) -> tuple[int, str]:
+    def oldest(self) -> tuple[Wall, str]:
         """Timestamp and key of the oldest entry. There must be one."""
         while self._stamps.get(self._heap[0][2]) != self._heap[0][0]:
             heappop(self._heap)

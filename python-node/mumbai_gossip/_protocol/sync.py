@@ -3,125 +3,167 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass, field
+from enum import Enum, auto
 from random import Random
 
+from .._time import Mono
 from .._wire.entry import Entry
-from .._wire.message import MAX_TEXT
+from .._wire.message import MAX_TEXT, Message
 from ..parameters import Parameters
 from .store import Store
 
 _REQUESTS_AT_ONCE = 16
-_MOST_INTERVALS = 10
-"""An exchange may take that many `syncInterval`, whatever its partner responds."""
-_MOST_PREFERRED = 4
-"""Members that wait for an exchange. Those from one side of a partition have the same entries."""
+# An exchange is abandoned after this many `syncInterval`s, whatever its partner responds.
+_MAX_INTERVALS = 10
+# A short queue is enough, because the members on one side of a partition have the same entries.
+_MAX_PREFERRED = 4
+# More entries never fit into a response: each takes at least 47 of a message's 16,384 bytes.
+_MAX_RESPONSE_ENTRIES = 348
+
+
+class Partner(Enum):
+    """How to choose the partner of the next exchange."""
+
+    # For the initial sync: a member that started together with this node may have no entries either.
+    OLDEST = auto()
+    PREFERRED_OR_RANDOM = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Done:
+    """The result of an exchange whose last response has arrived."""
+
+    # Whether the partner sent entries that were skipped as future-dated (MGP1-REC-011).
+    skipped_future: bool
+
+
+@dataclass(slots=True)
+class _Exchange:
+    """A running exchange. It goes depth first, which keeps the list of prefixes short."""
+
+    partner: str
+    last_response: Mono
+    deadline: Mono
+    # The prefixes that have not been requested yet.
+    waiting: list[str]
+    # The prefixes without a response, and when each was last requested.
+    sent: dict[str, Mono] = field(default_factory=dict)
+    has_changes: bool = False
 
 
 class Sync:
-    """The exchanges that this node starts, one at a time.
-
-    They go depth first, which keeps the list of prefixes short.
-    """
+    """The exchanges that this node starts, one at a time."""
 
     def __init__(self, limits: Parameters, random: Random) -> None:
         self._limits = limits
         self._random = random
-        self._next_exchange = 0
-        self._last_response = 0
-        self._ends = 0
-        self._has_changes = False
-        self._waiting: list[str] = []
-        self._sent: dict[str, int] = {}
-        """Prefixes without a response, and when they were requested."""
-        self.partner: str | None = None
-        self._silent: str | None = None
-        """The last partner, if the exchange with it was given up. Another member is preferred."""
+        self._exchange: _Exchange | None = None
+        self._next_exchange = Mono(0)
+        # The last partner, if its exchange was abandoned or did not count.
+        self._avoided: str | None = None
+        # The next partners, which may have entries that no other member has (MGP1-REC-001).
         self._preferred: list[str] = []
-        """The next partners: perhaps nobody else has their entries (MGP1-REC-001)."""
-        self._differs_from = 0
+        # Until then, a request with different digests does not make its sender a preferred partner.
+        self._ignore_differences_until = Mono(0)
+        self._skipped_future = False
 
-    def prefer(self, member: str, mono: int) -> None:
-        """Makes a member that may have more entries one of the next partners."""
-        if len(self._preferred) < _MOST_PREFERRED and member not in self._preferred:
+    @property
+    def partner(self) -> str | None:
+        """The partner of the running exchange."""
+        return None if self._exchange is None else self._exchange.partner
+
+    def prefer(self, member: str, mono: Mono) -> None:
+        """Schedules an early exchange with a member that may have more entries."""
+        if len(self._preferred) < _MAX_PREFERRED and member not in self._preferred:
             self._preferred.append(member)
         self._next_exchange = min(self._next_exchange, mono + self._limits.gossip_interval // 2)
 
-    def differs(self, member: str, mono: int) -> None:
-        """Takes a request whose sender has other entries. It counts once per `syncInterval`."""
-        if mono >= self._differs_from:
-            self._differs_from = mono + self._limits.sync_interval
+    def differs(self, member: str, mono: Mono) -> None:
+        """Prefers a member whose digests differ, at most once per `syncInterval` (MGP1-REC-001)."""
+        if mono >= self._ignore_differences_until:
+            self._ignore_differences_until = mono + self._limits.sync_interval
             self.prefer(member, mono)
 
     def avoid(self, member: str) -> None:
-        """Makes another member the next partner, if there is one."""
-        self._silent = member
+        """Makes the next exchange use another member, if there is one."""
+        self._avoided = member
 
-    def restart(self, mono: int) -> None:
-        """Compares the stores again, from the beginning."""
-        self.partner, self._next_exchange = None, mono
+    def restart(self, mono: Mono) -> None:
+        """Abandons the running exchange, so that the next tick starts a new exchange."""
+        self._exchange = None
+        self._next_exchange = mono
 
-    def tick(self, alive: list[str], mono: int, *, is_random: bool) -> None:
-        """Ends an exchange that is silent or takes too long. Begins the next one when it is due.
+    def tick(self, alive: list[str], mono: Mono, choice: Partner) -> None:
+        """Abandons a stalled exchange (MGP1-SYN-006), and starts the next exchange when it is due.
 
-        Its partner is one of the ALIVE members, a random one or the first.
+        For `Partner.OLDEST`, `alive` must list the oldest process first.
         """
-        is_silent = mono - self._last_response > self._limits.suspect_timeout
-        if self.partner is not None and (is_silent or mono > self._ends):
-            self._silent, self.partner, self._next_exchange = self.partner, None, mono
-        if self.partner is None and mono >= self._next_exchange and alive:
-            others = [a for a in alive if a != self._silent] or alive
-            if not is_random:
-                self.partner = others[0]
-            else:
-                preferred = self._preferred.pop(0) if self._preferred else None
-                self.partner = preferred if preferred in others else self._random.choice(others)
-            self._waiting, self._sent = [""], {}
-            self._has_changes, self._last_response = False, mono
-            self._next_exchange = mono + self._limits.sync_interval
-            if is_random and self._preferred:
-                self._next_exchange = mono + self._limits.gossip_interval // 2
-            self._ends = mono + _MOST_INTERVALS * self._limits.sync_interval
+        exchange = self._exchange
+        if exchange is not None:
+            is_silent = mono - exchange.last_response > self._limits.suspect_timeout
+            if is_silent or mono > exchange.deadline:
+                self.avoid(exchange.partner)
+                self.restart(mono)
+        if self._exchange is None and mono >= self._next_exchange and alive:
+            self._start(alive, mono, choice)
 
-    def requests(self, mono: int) -> list[str]:
-        """The prefixes to request now: the next ones, and those without a response."""
+    def _start(self, alive: list[str], mono: Mono, choice: Partner) -> None:
+        eligible = [a for a in alive if a != self._avoided] or alive
+        self._next_exchange = mono + self._limits.sync_interval
+        if choice is Partner.OLDEST:
+            partner = eligible[0]
+        else:
+            preferred = self._preferred.pop(0) if self._preferred else ""
+            partner = preferred if preferred in eligible else self._random.choice(eligible)
+            if self._preferred:
+                self._next_exchange = mono + self._limits.gossip_interval // 2
+        deadline = mono + _MAX_INTERVALS * self._limits.sync_interval
+        self._exchange = _Exchange(partner, last_response=mono, deadline=deadline, waiting=[""])
+
+    def requests(self, mono: Mono) -> list[str]:
+        """Returns the prefixes to request now: retries first, then new prefixes (MGP1-SYN-005)."""
+        exchange = self._exchange
+        if exchange is None:
+            return []
         repeat = self._limits.gossip_interval // 2
-        prefixes = [prefix for prefix, sent in self._sent.items() if mono - sent >= repeat]
-        for _ in range(min(_REQUESTS_AT_ONCE - len(self._sent), len(self._waiting))):
-            prefixes.append(self._waiting.pop())
-        self._sent.update(dict.fromkeys(prefixes, mono))
+        prefixes = [prefix for prefix, sent in exchange.sent.items() if mono - sent >= repeat]
+        for _ in range(min(_REQUESTS_AT_ONCE - len(exchange.sent), len(exchange.waiting))):
+            prefixes.append(exchange.waiting.pop())
+        exchange.sent.update(dict.fromkeys(prefixes, mono))
         return prefixes
 
-    def take_response(self, sender: str, prefix: str, more: str, has_changes: bool, mono: int) -> bool:
-        """Takes a response; returns whether it was the last one of the exchange."""
-        if sender != self.partner or self._sent.pop(prefix, None) is None:
-            return False
-        self._last_response, self._silent = mono, None
-        self._has_changes |= has_changes
+    def receive(self, response: Message, mono: Mono, *, has_changes: bool, skipped_future: bool) -> Done | None:
+        """Applies a response whose entries have been merged. Returns `Done` after the last response."""
+        exchange, prefix, more = self._exchange, response.prefix or "", response.more or ""
+        self._skipped_future |= skipped_future
+        if exchange is None or response.address != exchange.partner or exchange.sent.pop(prefix, None) is None:
+            return None
+        self._avoided = None
+        exchange.last_response = mono
+        exchange.has_changes |= has_changes
         if more and has_changes:
-            self._waiting.append(prefix)
+            exchange.waiting.append(prefix)
         elif len(prefix) < 63:
-            self._waiting += [prefix + digit for digit in dict.fromkeys(more)]
-        if self._waiting or self._sent:
-            return False
-        self.partner = None
-        if self._has_changes:
+            exchange.waiting += [prefix + digit for digit in dict.fromkeys(more)]
+        if exchange.waiting or exchange.sent:
+            return None
+        self._exchange = None
+        if exchange.has_changes:
             self._next_exchange = min(self._next_exchange, mono + self._limits.gossip_interval)
-        return True
+        done, self._skipped_future = Done(self._skipped_future), False
+        return done
 
 
 def fill_response(
-    store: Store,
-    prefix: str,
-    theirs: dict[str, str],
-    limit: int,
-    encode: Callable[[list[Entry], str], bytes | None],
+    store: Store, prefix: str, theirs: dict[str, str], encode: Callable[[list[Entry], str], bytes | None]
 ) -> bytes | None:
-    """The response with the entries of as many digits as fit, each with at most `limit` entries."""
+    """Returns a response with the entries of as many differing digits as fit (MGP1-SYN-003, -004)."""
     mine = store.digests(prefix)
     differing = sorted(digit for digit in mine if mine[digit] != theirs.get(digit))
     groups = []
     for digit in differing:
-        if len(prefix) > 2 or store.count(prefix + digit) <= limit:
+        if len(prefix) > 2 or store.count(prefix + digit) <= _MAX_RESPONSE_ENTRIES:
             entries = store.below(prefix + digit)
             groups.append((sum([len(entry.text) for entry in entries]), digit, entries))
     groups = sorted((group for group in groups if group[0] < MAX_TEXT), key=lambda group: group[:2])

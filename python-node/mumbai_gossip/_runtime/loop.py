@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, TypeVar
 
 from .._protocol.machine import Machine
-from .._protocol.members import Now
+from .._time import Now
 from ..events import Event
 from .event_log import EventLog
 from .seeds import Seeds

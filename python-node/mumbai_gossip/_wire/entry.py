@@ -6,6 +6,7 @@ import json
 from hashlib import sha256
 from typing import Any
 
+from .._time import Wall
 from ..errors import Refused, Rejected
 from .identifiers import is_id, is_integer
 from .json_text import NOT_JSON, Object, TooLong, canonical, changed_integer, parse, quote
@@ -49,7 +50,7 @@ class Entry:
         if len(text) > _MAX_ENTRY or (not text.isascii() and len(text.encode()) > _MAX_ENTRY):
             raise Refused("entry.size")
         self.key = key
-        self.timestamp = timestamp
+        self.timestamp = Wall(timestamp)
         self.source_node = source
         self.deleted = deleted is True
         self.registered = registered is True
@@ -90,7 +91,7 @@ class Entry:
 
 
 def local_entry(
-    key: str, value: object, *, timestamp: int, source_node: str, deleted: bool = False, registered: bool = False
+    key: str, value: object, *, timestamp: Wall, source_node: str, deleted: bool = False, registered: bool = False
 ) -> Entry:
     """An entry of this node with a copy of the value; raises Refused.
 

@@ -6,6 +6,7 @@ import zlib
 from math import isfinite
 from typing import Any
 
+from .._time import Wall
 from ..errors import Rejected
 from .entry import Entry
 from .identifiers import is_id, is_integer
@@ -39,7 +40,7 @@ def read_legacy(text: Object, skipped: list[Skip]) -> Message:
         return Entry(key, item)
 
     ping_id, section = data.get(ping_name), data.get(entries_name)
-    message = Message(kind, sender, "", 0, timestamp, dialect=dialect)
+    message = Message(kind, sender, "", Wall(0), Wall(timestamp), dialect=dialect)
     if kind == "PING":
         if not is_id(ping_id, 36):
             raise Rejected("legacy.invalid")

@@ -9,6 +9,7 @@ from json import JSONEncoder
 from operator import attrgetter
 from typing import Any, NamedTuple, TypeVar
 
+from .._time import Millis, Wall
 from ..errors import Refused, Rejected
 from .entry import Entry
 from .identifiers import is_address, is_cluster, is_id, is_integer
@@ -35,14 +36,23 @@ class Skip(NamedTuple):
     reason: str
 
 
+class Lease(NamedTuple):
+    """An item of the `leases` field: what the sender shows of one writer's registrations."""
+
+    # For how long the registrations stay visible without their writer.
+    remaining: Millis
+    # The least `timestamp` that is visible.
+    visible_from: Wall
+
+
 class Message(NamedTuple):
     """One message. Members that its type does not define or its sender left out are None."""
 
     type: str
     sender_id: str
     address: str
-    updated: int
-    timestamp: int
+    updated: Wall
+    timestamp: Wall
     cluster: str = ""
     ping_id: str | None = None
     metadata: Object | None = None
@@ -51,14 +61,14 @@ class Message(NamedTuple):
     prefix: str | None = None
     digests: dict[str, str] | None = None
     more: str | None = None
+    # The version 0 format of the message, if it has one (chapter 9).
     dialect: str | None = None
-    """The version 0 format of the message, if it has one (chapter 9)."""
+    # A random token that the sender generated at startup (chapter 17).
     run: str | None = None
-    """What the sender drew at its start (chapter 17)."""
-    lease: int = 0
-    """How long its registrations outlive it (chapter 18), in milliseconds."""
-    leases: dict[str, list[int]] | None = None
-    """That time and the least `timestamp` for each writer of a registration."""
+    # How long the sender's registrations outlive it (chapter 18).
+    lease: Millis = 0
+    # The leases of the writers of the registrations in this message, by node id.
+    leases: dict[str, Lease] | None = None
 
 
 def inflate(datagram: bytes) -> bytes:
@@ -119,7 +129,7 @@ def read(text: Object, skipped: list[Skip], own_cluster: str | None = None) -> M
         else:
             body["more"] = member("more", _is_digits) or ""
     if type(leases := text.get("leases")) is dict:
-        body["leases"] = {name: lease for name, lease in leases.items() if is_id(name) and _is_lease(lease)}
+        body["leases"] = {name: Lease(*item) for name, item in leases.items() if is_id(name) and _is_lease(item)}
     run, lease = text.get("run"), text.get("lease")
     return Message(
         kind,

@@ -1,0 +1,190 @@
+"""The protocol as a state machine without sockets, threads or clocks.
+
+`Machine` is the interface. The modules of this package follow chapter 1 of the specification:
+`state` is STATE, `receive` is RECEIVE, `send` is PROBE and `tick` is TICK. `write`, `exchange` and
+`shutdown` add local writes, anti-entropy and the clean stop.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from random import Random
+from typing import Any, NamedTuple, cast
+
+from ..._time import Clocks, Now, Wall
+from ..._wire.entry import Entry
+from ..._wire.message import Skip
+from ...errors import Rejected
+from ...events import Event
+from ..config import Config
+from . import receive, send, shutdown, tick, write
+from .state import State
+
+
+class Snapshot(NamedTuple):
+    """What a node continues with after a restart. It has no registrations, which end with a run."""
+
+    updated: int
+    # The addresses of all members, including lost ones.
+    members: list[str]
+    entries: list[Entry]
+
+
+class Machine:
+    """One node. After each call, send what `take_effects` returns, and call `tick` at `wake`.
+
+    All randomness comes from `random`, so equal calls give equal output. On a real network `random`
+    must be unpredictable, because a `pingId` proves that an answer comes from the probed address.
+    """
+
+    def __init__(self, config: Config, now: Now, random: Random, earlier: Snapshot | None = None) -> None:
+        """`earlier` is the last snapshot of the node's previous run, if there was one."""
+        self.config = config
+        # Peers detect a restart by a new value, even if the clock has been set back.
+        self.updated = now.wall if earlier is None else max(now.wall, earlier.updated + 1)
+        remembered = [address for address in earlier.members if address != config.address] if earlier else []
+        node = State(config, cast(Clocks, now), random, Wall(self.updated), remembers_members=bool(remembered))
+        self._node = node
+        self.members = node.members
+        self.store = node.store
+        # Rejected datagrams and skipped items, by reason.
+        self.counters = node.counters
+        # Accepted datagrams by the id of their encryption key, or `plain`.
+        self.accepted_by_key = node.accepted_by_key
+        # The last result of `snapshot`, with the digest and the addresses that it was made from.
+        self._snapshot: tuple[tuple[str | None, list[str]], Snapshot] | None = None
+
+        for entry in earlier.entries if earlier else ():
+            node.store.put(entry)
+        node.members.remember(remembered, node.now.mono)
+        node.candidates.add(remembered, node.now.mono)
+        if config.seeds is not None:
+            tick.set_seeds(node, config.seeds, awaits_more=False)
+
+    def _begin_step(self, now: Now) -> State:
+        tick.advance_clocks(self._node, cast(Clocks, now))
+        return self._node
+
+    def _finish_step(self) -> None:
+        """Runs what follows each call that can change members or entries, in a fixed order."""
+        node = self._node
+        shutdown.begin_handover_round(node)
+        tick.run_timers(node)
+        shutdown.end_handover_round(node)
+        node.visible.set_visible_from(node.leases.visible_from(), node.store)
+
+    # Input
+
+    def receive(self, now: Now, source: str, datagram: bytes) -> tuple[str | None, list[Skip]]:
+        """Handles a datagram. Returns the reason for rejecting it, or None and its skipped items."""
+        try:
+            skipped = receive.receive(self._begin_step(now), source, datagram)
+        except Rejected as error:
+            self.counters[error.reason] += 1
+            return error.reason, []
+        self._finish_step()
+        return None, skipped
+
+    def tick(self, now: Now) -> None:
+        """Runs the timers that are due."""
+        self._begin_step(now)
+        self._finish_step()
+
+    def write(self, now: Now, key: str, value: Any, *, registered: bool = False) -> None:
+        """Writes a value, or raises Refused. A registration is visible while this node is live."""
+        write.write(self._begin_step(now), key, value, registered=registered)
+        self._finish_step()
+
+    def delete(self, now: Now, key: str) -> None:
+        """Deletes a key. Raises Refused if `read` does not find it."""
+        write.delete(self._begin_step(now), key)
+        self._finish_step()
+
+    def set_seeds(self, now: Now, addresses: Iterable[str], is_complete: bool) -> None:
+        """Replaces the seed addresses, and probes the new ones.
+
+        If the list is complete and names no other node, this node is the first of its cluster.
+        """
+        tick.set_seeds(self._begin_step(now), addresses, awaits_more=not is_complete)
+
+    def probe(self, now: Now, address: str) -> None:
+        """Probes an address, unless it was probed very recently."""
+        send.probe(self._begin_step(now), address)
+
+    # A clean stop calls these in order, and waits while `has_unsent_entries` is true.
+
+    def end_registrations(self, now: Now) -> None:
+        """Deletes the registrations that end with this node."""
+        shutdown.end_registrations(self._begin_step(now))
+        self._finish_step()
+
+    def confirm_entries(self, now: Now) -> None:
+        """Retransmits this node's last writes until a peer acknowledges them."""
+        shutdown.confirm_entries(self._begin_step(now))
+        self._finish_step()
+
+    @property
+    def has_unsent_entries(self) -> bool:
+        """Whether leaving now could lose entries that the peers lack."""
+        return shutdown.has_unsent_entries(self._node)
+
+    def leave(self, now: Now) -> None:
+        """Sends the leave message to all live members. The node sends nothing afterwards."""
+        shutdown.leave(self._begin_step(now))
+
+    # Output
+
+    @property
+    def wake(self) -> int:
+        """The monotonic time at which `tick` is due."""
+        timers = self._node.timers
+        return int(max(min(timers.check, timers.gossip, timers.broadcast), self._node.now.mono + 1))
+
+    def take_effects(self) -> tuple[list[tuple[str, bytes]], list[Event]]:
+        """Returns the datagrams to send, with their addresses, and the events since the last call."""
+        events = self._node.events[:]
+        self._node.events.clear()
+        return self._node.outbox.take(), events
+
+    def take_warnings(self) -> list[str]:
+        """Returns the warnings for the operator since the last call."""
+        return self._node.warnings.take()
+
+    # Queries
+
+    def read(self, key: str) -> Entry | None:
+        """Returns the entry that readers of a key see. Any thread may call this at any time."""
+        return self._node.read(key)
+
+    def is_visible(self, entry: Entry) -> bool:
+        """Returns whether readers see an entry of the store."""
+        return self._node.visible.includes(entry)
+
+    def count_visible(self) -> int:
+        """Counts the entries that readers see."""
+        return self.store.entry_count - self._node.visible.count_hidden_registrations(self.store)
+
+    @property
+    def is_synchronized(self) -> bool:
+        """Whether the node has finished its initial sync, or is the first of its cluster."""
+        return self._node.is_synchronized
+
+    @property
+    def is_loaded(self) -> bool:
+        """Whether the node is synchronized and the writers of registrations have had time to answer.
+
+        Readers do not see a registration until its writer has answered.
+        """
+        node = self._node
+        if node.has_settled:
+            return True
+        is_waiting = node.candidates.are_waiting or node.visible.count_hidden_registrations(node.store) > 0
+        return node.is_synchronized and not is_waiting
+
+    def snapshot(self) -> Snapshot:
+        """Returns the state to keep for a restart. It is the same object until something changes."""
+        version = self.store.digest(""), self.members.known()
+        if self._snapshot is None or self._snapshot[0] != version:
+            entries = [entry for entry in self.store if not entry.registered]
+            self._snapshot = version, Snapshot(self.updated, version[1], entries)
+        return self._snapshot[1]

@@ -1,0 +1,114 @@
+"""Anti-entropy exchanges (chapter 8), and the rules of chapter 16 that depend on them."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from functools import partial
+
+from ..._wire.entry import Entry
+from ..._wire.message import Message, Skip
+from ...errors import Refused
+from ..clock_repair import ClockRepair, Repair, is_clock_right, is_clock_slow, repairs
+from ..lifecycle import Loading
+from ..members import ALIVE
+from ..sync import Done, Partner, fill_response
+from . import send, write
+from .state import State
+
+# Requests
+
+
+def tick(node: State) -> None:
+    """Starts the exchange that is due, and sends or retries its requests."""
+    mono = node.now.mono
+    if not node.store.may_be_ahead(node.now.wall):
+        node.clock_repair = ClockRepair.IDLE
+    elif node.clock_repair is ClockRepair.IDLE:
+        # Only an exchange that begins after the clock was corrected counts (MGP1-REC-007).
+        node.clock_repair = ClockRepair.AWAITING_EXCHANGE
+        node.sync.restart(mono)
+    if isinstance(node.bootstrap, Loading):
+        is_waiting = mono < node.bootstrap.seeds_until and not all(map(node.members.is_live, node.seeds))
+        node.sync.tick([] if is_waiting else node.members.longest_running(), mono, Partner.OLDEST)
+    else:
+        node.sync.tick(node.members.alive(), mono, Partner.PREFERRED_OR_RANDOM)
+    _send_sync_requests(node)
+
+
+def may_have_more_entries(node: State, address: str, state_before: str | None) -> bool:
+    """Returns whether a member that has just answered may have entries that no other member has.
+
+    That is the case if the member was DEAD (MGP1-REC-001) or SUSPECT (MGP1-REC-009), or if it is new
+    and has run for longer than everyone else (MGP1-REC-014).
+    """
+    if state_before is not None:
+        return state_before != ALIVE
+    has_chosen_partner = node.is_synchronized or node.sync.partner is not None
+    return has_chosen_partner and node.members.has_outlived_all(address, node.run.started)
+
+
+def _send_sync_requests(node: State) -> None:
+    partner = node.sync.partner
+    if partner is not None and node.members.is_live(partner):
+        for prefix in node.sync.requests(node.now.mono):
+            send.send(node, partner, "SYNC", prefix=prefix, digests=node.store.digests(prefix))
+
+
+# Received messages
+
+
+def on_sync(node: State, m: Message, skipped: list[Skip], *, has_changes: bool) -> None:
+    """Handles a SYNC message from a verified sender, after its entries have been merged."""
+    assert m.prefix is not None
+    if m.digests is not None:
+        _on_sync_request(node, m.address, m.prefix, m.digests)
+        return
+    skipped_future = any(skip.reason == "entry.future" for skip in skipped)
+    done = node.sync.receive(m, node.now.mono, has_changes=has_changes, skipped_future=skipped_future)
+    if done is not None:
+        _on_exchange_done(node, m, done)
+    _send_sync_requests(node)
+
+
+def _on_sync_request(node: State, sender: str, prefix: str, digests: dict[str, str]) -> None:
+    if not prefix and digests != node.store.digests(""):
+        node.sync.differs(sender, node.now.mono)
+    elif not prefix:
+        # Equal digests prove that the sender has all of this node's writes (MGP1-REC-010).
+        node.pending_writes.clear()
+        if node.handover is not None:
+            node.handover.rounds_needed = 0
+    datagram = fill_response(node.store, prefix, digests, partial(_encode_response, node, prefix))
+    if datagram is not None:
+        send.push(node, sender, datagram)
+
+
+def _encode_response(node: State, prefix: str, entries: list[Entry], more: str) -> bytes | None:
+    """Encodes a response. A single entry goes without its lease if that is the only way it fits."""
+    encoded = partial(send.encode, node, "SYNC", prefix=prefix, entries=entries, more=more)
+    return encoded(leases=node.leases.describe(entries, node.now.mono)) or (encoded() if len(entries) == 1 else None)
+
+
+def _on_exchange_done(node: State, response: Message, done: Done) -> None:
+    latest_member_clock = node.members.latest_clock(node.now.mono)
+    if is_clock_slow(response, node.horizon, latest_member_clock, skipped_future=done.skipped_future):
+        # Either this node's clock is slow or the partner's is fast, so try another (MGP1-REC-013).
+        node.sync.avoid(response.address)
+    else:
+        node.set_synchronized()
+    if node.clock_repair is ClockRepair.AWAITING_EXCHANGE and response.timestamp <= node.horizon:
+        _repair_future_entries(node)
+
+
+def _repair_future_entries(node: State) -> None:
+    """Rewrites the entries that peers skip as future-dated (MGP1-REC-007, MGP1-REC-012)."""
+    mono = node.now.mono
+    is_right = is_clock_right(node.run, mono, node.horizon, node.members.latest_clock(mono))
+    for repair, entry in repairs(node.store, node.horizon, node.config.node_id, is_right=is_right):
+        if repair is Repair.FORGET:
+            node.store.drop(entry)
+        else:
+            # The entry stays as it is if this node's id is too long to fit into it.
+            with suppress(Refused):
+                write.write_at(node, node.now.wall, entry.key, entry.value, deleted=entry.deleted)
+    node.store.find_latest()

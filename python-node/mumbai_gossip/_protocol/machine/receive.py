@@ -1,0 +1,141 @@
+"""RECEIVE of chapter 1."""
+
+from __future__ import annotations
+
+from ..._time import Mono
+from ..._wire.json_text import parse
+from ..._wire.legacy import legacy_pong, read_legacy
+from ..._wire.message import Message, Skip, inflate, read
+from ...errors import Rejected
+from ..broadcast import Source
+from ..lifecycle import Accepted
+from ..members import Member
+from ..origin import Origin, classify, is_sign_of_life
+from ..warnings import WarningKind
+from . import exchange, send
+from .state import State
+
+
+def receive(node: State, udp_source: str, datagram: bytes) -> list[Skip]:
+    """Decodes and applies a datagram, and returns its skipped items. Raises Rejected."""
+    skipped: list[Skip] = []
+    opened = None
+    if node.config.keyring is not None:
+        opened = node.config.keyring.open(datagram, int(node.now.wall), node.limits.seal_window)
+        datagram = opened.frame
+    text = parse(inflate(datagram))
+    if node.config.legacy and "protocolVersion" not in text:
+        _accept_legacy(node, read_legacy(text, skipped), udp_source, skipped)
+    else:
+        _accept(node, read(text, skipped, node.config.cluster), udp_source, skipped)
+    if opened is not None:
+        node.accepted_by_key[opened.key_id] += 1
+        if opened.reason is not None:
+            node.counters[opened.reason] += 1
+    if skipped:
+        node.counters.update(skip.reason for skip in skipped)
+    return skipped
+
+
+def _accept(node: State, m: Message, udp_source: str, skipped: list[Skip]) -> None:
+    """Follows the pseudo-code of chapter 1 step by step."""
+    if m.address == node.config.address:
+        raise Rejected("sender.self")
+    origin = classify(m, udp_source, node.probes, node.members)
+    source = udp_source if origin is Origin.UNPROVEN else m.address
+    if m.type == "PONG":
+        probe_sent = node.probes.close(m.ping_id, source, node.now.mono)
+        if probe_sent is None:
+            raise Rejected("pong.unsolicited")
+        if m.address == source:
+            _on_answer(node, m, probe_sent)
+    sender = node.members.verified_sender(m, source, node.now.mono)
+    if m.ping_id is not None and m.type != "PONG":
+        _reply(node, m, source, udp_source, is_verified=sender is not None)
+    if sender is None:
+        _on_unverified(node, m, source)
+        return
+    _apply_heartbeats(node, m, sender, origin)
+    has_changes = _merge(node, m, skipped)
+    if m.type == "SYNC":
+        exchange.on_sync(node, m, skipped, has_changes=has_changes)
+
+
+def _on_answer(node: State, m: Message, probe_sent: Mono) -> None:
+    """Applies an answer, which is the only way to become a member or to come back (MGP1-LIV-003)."""
+    node.candidates.discard(m.address)
+    state_before = node.members.state(m.address)
+    node.members.answered(m, probe_sent, node.now)
+    if exchange.may_have_more_entries(node, m.address, state_before):
+        node.sync.prefer(m.address, node.now.mono)
+    _warn_if_refused(node, m.sender_id, m.address)
+    # A peer sends heartbeats only to its members, and only after it has merged their entries.
+    if m.heartbeats is not None:
+        if not node.has_joined and node.members.has_address(m.address):
+            node.join = Accepted(since=node.now.mono)
+        node.reachability.accepted(node.now.mono)
+        node.pending_writes.acknowledge(probe_sent)
+        if node.handover is not None:
+            node.handover.answered(probe_sent)
+
+
+def _warn_if_refused(node: State, node_id: str, address: str) -> None:
+    """Warns if a peer was not added because the member list is full (MGP1-LIV-007)."""
+    if not node.members.has_address(address):
+        limit = node.limits.max_members
+        node.warnings.warn(WarningKind.MEMBER_LIST_FULL, node.now.mono, limit=limit, id=node_id, address=address)
+
+
+def _reply(node: State, m: Message, source: str, udp_source: str, *, is_verified: bool) -> None:
+    """Answers a probe.
+
+    A long PONG goes to the member's address, so that a forged source cannot be flooded. A short
+    PONG goes to the UDP source, which may be the only way back through NAT (MGP1-NET-003).
+    """
+    if is_verified and m.type == "GOSSIP":
+        heartbeats = node.members.heartbeats(node.now.mono, m.heartbeats or {})
+        send.send_filled(node, source, "PONG", heartbeats, ping_id=m.ping_id, metadata=node.config.metadata)
+    else:
+        send.send(node, udp_source, "PONG", ping_id=m.ping_id, metadata=node.config.metadata)
+
+
+def _on_unverified(node: State, m: Message, source: str) -> None:
+    """Ignores the contents of a message, and probes its sender (MGP1-LIV-005, MGP1-LIV-006)."""
+    if m.heartbeats or m.entries:
+        node.counters["sender.unknown"] += 1
+        if node.members.is_misplaced(m, source):
+            details = {"id": m.sender_id, "address": m.address, "source": source}
+            node.warnings.warn(WarningKind.WRONG_SOURCE, node.now.mono, **details)
+    send.probe_v1(node, m.address)
+
+
+def _apply_heartbeats(node: State, m: Message, sender: Member, origin: Origin) -> None:
+    """Records the signs of life in a message, and probes the new addresses in an answer."""
+    mono = node.now.mono
+    send.probe_all(node, node.members.apply_heartbeats(m, sender, mono, is_sign_of_life=is_sign_of_life(m, origin)))
+    if m.type == "PONG" and m.heartbeats is not None:
+        unknown = (address for address in m.heartbeats if not node.members.has_address(address))
+        node.candidates.add((address for address in unknown if address != node.config.address), mono)
+        send.probe_candidates(node)
+
+
+def _merge(node: State, m: Message, skipped: list[Skip]) -> bool:
+    """Merges the leases and entries of a message, and returns whether the store changed."""
+    if m.leases and not node.has_settled:
+        node.leases.adopt(m.leases, node.now.mono)
+    has_changes = False
+    for entry in m.entries or ():
+        if node.store.merge(entry, node.now.wall, skipped):
+            has_changes = True
+            node.registrations.received(entry)
+            node.broadcast.add(entry, node.now.mono, Source.SYNC if m.type == "SYNC" else Source.GOSSIP)
+    return has_changes
+
+
+def _accept_legacy(node: State, m: Message, source: str, skipped: list[Skip]) -> None:
+    """Applies a version 0 message, whose sender cannot be verified (chapter 9)."""
+    node.members.heard_legacy(m, source, node.now.mono)
+    _warn_if_refused(node, m.sender_id, source)
+    if m.ping_id is not None:
+        send.push(node, source, legacy_pong(m, node.config.node_id, node.random_token(), int(node.now.wall)))
+    _merge(node, m, skipped)

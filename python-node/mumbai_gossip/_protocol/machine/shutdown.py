@@ -1,0 +1,69 @@
+"""A clean stop: end the registrations, hand over the last writes, then leave (chapter 16)."""
+
+from __future__ import annotations
+
+from ..._time import NEVER
+from ..broadcast import Source
+from ..handover import Handover
+from ..lifecycle import Accepted, HandingOver, Left, Running
+from . import send, write
+from .state import State
+
+
+def end_registrations(node: State) -> None:
+    """Deletes the registrations that end with this node."""
+    for key in node.registrations.ending():
+        held = node.store.get(key)
+        if held is not None and held.registered:
+            write.write_at(node, held.timestamp, key, None, deleted=True)
+
+
+def confirm_entries(node: State) -> None:
+    """Begins the handover (MGP1-REC-010)."""
+    if isinstance(node.shutdown, Running):
+        node.shutdown = HandingOver(Handover(node.half_interval))
+    if node.handover is not None:
+        node.handover.rounds_needed = node.pending_writes.rounds_needed
+
+
+def begin_handover_round(node: State) -> None:
+    """Queues the pending writes for a broadcast, if a round is due."""
+    if node.handover is not None and node.handover.begin_round(node.now.mono):
+        for entry in node.pending_writes.entries:
+            if node.store.get(entry.key) is entry and not node.broadcast.is_waiting(entry.key):
+                node.broadcast.add(entry, node.now.mono, Source.GOSSIP)
+
+
+def end_handover_round(node: State) -> None:
+    """Probes members once a round's broadcast is out. Their answers acknowledge the round."""
+    if node.handover is None or node.broadcast.due != NEVER:
+        return
+    if node.handover.end_round(node.now.mono) and not node.members.is_alone():
+        send.probe_all(node, node.members.broadcast_targets())
+
+
+def has_unsent_entries(node: State) -> bool:
+    """Returns whether waiting could still deliver an entry that the peers lack (MGP1-REC-002)."""
+    is_queued = node.broadcast.due != NEVER
+    if (is_queued or node.pending_writes.is_unacknowledged) and not node.members.is_alone():
+        return True
+    if node.handover is not None and node.handover.is_running and not node.members.have_all_left():
+        return True
+    return _is_joining(node) and (is_queued or node.broadcast.has_recent(node.now.mono))
+
+
+def _is_joining(node: State) -> bool:
+    """Returns whether peers may still be ignoring this node's entries.
+
+    They do so until they have accepted the node. Its next GOSSIP then repeats the entries.
+    """
+    if isinstance(node.join, Accepted):
+        return node.has_seeds and node.now.mono - node.join.since < 2 * node.limits.gossip_interval
+    return node.has_seeds and not node.has_joined
+
+
+def leave(node: State) -> None:
+    """Sends the leave message to all live members (MGP1-LIV-019)."""
+    for address in node.members.live():
+        send.send(node, address, "MEMBERSHIP")
+    node.shutdown = Left()

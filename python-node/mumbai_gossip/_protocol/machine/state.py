@@ -1,0 +1,131 @@
+"""STATE of chapter 1, plus the state of the later chapters."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass
+from random import Random
+
+from ... import events
+from ..._time import NEVER, Clocks, Mono, Wall
+from ..._wire.entry import Entry
+from ..broadcast import Broadcast
+from ..clock_repair import ClockRepair
+from ..config import Config
+from ..handover import Handover, PendingWrites
+from ..leases import Leases
+from ..lifecycle import Bootstrap, HandingOver, Join, Loading, Probing, Run, Running, Shutdown, Synchronized
+from ..members import Members
+from ..outbox import Outbox
+from ..probes import Candidates, Probes
+from ..reachability import Reachability
+from ..registrations import Registrations
+from ..store import Store
+from ..sync import Sync
+from ..visible import VisibleEntries
+from ..warnings import Warnings
+
+
+@dataclass(slots=True)
+class Timers:
+    """When each periodic task is due."""
+
+    check: Mono
+    gossip: Mono
+    broadcast: Mono = NEVER
+
+
+class State:
+    """Everything that a node knows. The functions in this package operate on it."""
+
+    def __init__(self, config: Config, now: Clocks, random: Random, updated: Wall, *, remembers_members: bool) -> None:
+        limits = config.parameters
+        self.config = config
+        self.limits = limits
+        self.now = now
+        self.random = random
+        self.run = Run(updated, now.mono)
+        # Rounded up, so that a check never comes too early to probe an address again.
+        self.quarter_interval = -(-limits.gossip_interval // 4)
+        self.half_interval = 2 * self.quarter_interval
+        self.timers = Timers(
+            check=now.mono + self.quarter_interval,
+            gossip=now.mono + random.randint(1, limits.gossip_interval),
+        )
+        self.last_reconnect = now.mono
+
+        self.bootstrap: Bootstrap = Loading(
+            seeds_until=now.mono + self.half_interval,
+            alone_after=now.mono + (limits.failure_timeout if remembers_members else 0),
+        )
+        self.join: Join = Probing()
+        self.shutdown: Shutdown = Running()
+        self.clock_repair = ClockRepair.IDLE
+        self.seeds: list[str] = []
+        # True while the runtime is still resolving seed names.
+        self.awaits_seeds = True
+
+        self.outbox = Outbox(config, updated, self.random_token())
+        self.events: list[events.Event] = []
+        self.warnings = Warnings()
+        self.counters: Counter[str] = Counter()
+        self.accepted_by_key: Counter[str] = Counter()
+
+        self.leases = Leases(config.node_id, limits)
+        self.members = Members(config, updated, random, self.events.append, self.leases)
+        self.probes = Probes(random, self.half_interval, limits.failure_timeout)
+        self.candidates = Candidates(limits)
+        self.reachability = Reachability(limits, now.mono)
+
+        self.visible = VisibleEntries(self.leases.visible_from(), self.events.append)
+        self.store = Store(limits, self.visible.entry_replaced)
+        self.registrations = Registrations(config.node_id, limits.tombstone_retention // 2)
+        self.broadcast = Broadcast(limits.broadcast_interval, 3 * limits.gossip_interval)
+        self.pending_writes = PendingWrites()
+        self.sync = Sync(limits, random)
+
+    def random_token(self) -> str:
+        """Returns 64 random bits as a string."""
+        return f"{self.random.getrandbits(64):016x}"
+
+    def read(self, key: str) -> Entry | None:
+        """Returns the entry that readers of a key see."""
+        held = self.store.get(key)
+        return held if held is not None and self.visible.includes(held) else None
+
+    @property
+    def horizon(self) -> Wall:
+        """The latest timestamp that this node accepts (MGP1-STO-007)."""
+        return self.now.wall + self.limits.max_future_skew
+
+    @property
+    def has_seeds(self) -> bool:
+        """Whether the node has seeds, or may still get some."""
+        return bool(self.seeds) or self.awaits_seeds
+
+    @property
+    def has_joined(self) -> bool:
+        """Whether the node is part of a cluster, even if it is the only node."""
+        return not isinstance(self.join, Probing)
+
+    @property
+    def is_synchronized(self) -> bool:
+        """Whether the node has finished its initial sync."""
+        return not isinstance(self.bootstrap, Loading)
+
+    @property
+    def has_settled(self) -> bool:
+        """Whether the node has been synchronized for a `gossipInterval`."""
+        bootstrap = self.bootstrap
+        return not isinstance(bootstrap, Loading) and self.now.mono - bootstrap.since >= self.limits.gossip_interval
+
+    @property
+    def handover(self) -> Handover | None:
+        """The handover, while the node is shutting down."""
+        return self.shutdown.handover if isinstance(self.shutdown, HandingOver) else None
+
+    def set_synchronized(self) -> None:
+        """Ends the initial sync, and reports that once (MGP1-SYN-007)."""
+        if isinstance(self.bootstrap, Loading):
+            self.bootstrap = Synchronized(since=self.now.mono)
+            self.events.append(events.Synchronized())

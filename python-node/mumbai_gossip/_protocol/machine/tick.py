@@ -1,0 +1,132 @@
+"""TICK and the timers of chapter 1."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from ..._time import NEVER, Clocks
+from ...events import SeedsSilent
+from ..lifecycle import FirstNode, Loading, Probing
+from ..warnings import WarningKind
+from . import exchange, send, write
+from .state import State
+
+
+def advance_clocks(node: State, now: Clocks) -> None:
+    """Sets the time. A very late check means that this node was paused (MGP1-LIV-013)."""
+    late = now.mono - node.timers.check
+    if late > node.limits.gossip_interval:
+        node.members.postpone(late, now.mono)
+        node.leases.postpone(late)
+        node.reachability.postpone(late)
+        node.timers.check = now.mono
+    node.now = now
+
+
+def run_timers(node: State) -> None:
+    """Runs the periodic tasks that are due."""
+    timers, mono = node.timers, node.now.mono
+    if timers.check <= mono:
+        _check(node)
+        timers.check = mono + node.quarter_interval
+    if timers.gossip <= mono:
+        _gossip(node)
+        timers.gossip = mono + max(1, round(node.limits.gossip_interval * node.random.uniform(0.9, 1.1)))
+    # New entries wait for the first member.
+    timers.broadcast = NEVER if node.members.is_alone() else node.broadcast.due
+    if timers.broadcast <= mono:
+        _broadcast(node)
+        timers.broadcast = node.broadcast.due
+
+
+def _check(node: State) -> None:
+    """Runs every quarter `gossipInterval`: updates all states and sends the messages that are due."""
+    wall, mono = node.now
+    node.probes.expire(mono)
+    node.candidates.expire(mono)
+    node.broadcast.expire(mono)
+    node.store.expire(wall)
+    to_probe = node.members.check(mono)
+    node.leases.expire(mono)
+    send.probe_all(node, to_probe)
+    if node.members.is_alone():
+        node.broadcast.drop_oldest()
+    if not node.has_joined:
+        send.probe_all(node, node.seeds)
+    send.probe_candidates(node)
+    _reconnect(node)
+    _report_silent_seeds(node)
+    write.repair_registrations(node)
+    exchange.tick(node)
+    _become_first_node(node)
+    _warn_about_problems(node)
+
+
+def _gossip(node: State) -> None:
+    """Probes the next member in turn (MGP1-DIS-001)."""
+    member = node.members.next_in_turn()
+    if member is not None:
+        send.send_probe(node, member)
+
+
+def _broadcast(node: State) -> None:
+    """Sends the new entries (MGP1-DIS-003)."""
+    datagrams = node.broadcast.take(lambda entries: send.encode(node, "GOSSIP", entries=entries), node.now.mono)
+    for address in node.members.broadcast_targets():
+        for datagram in datagrams:
+            send.push(node, address, datagram)
+
+
+def _reconnect(node: State) -> None:
+    """Probes missing seeds and one lost address (MGP1-LIV-017, MGP1-LIV-018)."""
+    limits = node.limits
+    pause = limits.reconnect_interval
+    if node.members.is_alone():
+        pause = limits.gossip_interval
+    elif node.members.has_died_since(node.now.mono - 6 * pause):
+        # A member that died recently may only be partitioned (MGP1-REC-008).
+        pause = min(pause, 3 * limits.gossip_interval)
+    if node.now.mono - node.last_reconnect >= pause:
+        node.last_reconnect = node.now.mono
+        send.probe_all(node, [seed for seed in node.seeds if not node.members.is_live(seed)])
+        lost = node.members.random_lost()
+        if lost is not None:
+            send.probe(node, lost)
+
+
+def _report_silent_seeds(node: State) -> None:
+    if node.reachability.take_seed_report(node.now.mono, has_joined=node.has_joined):
+        silent = tuple(seed for seed in node.seeds if not node.members.has_address(seed))
+        if silent:
+            node.events.append(SeedsSilent(silent))
+
+
+def _warn_about_problems(node: State) -> None:
+    mono = node.now.mono
+    problem = node.reachability.check(mono, is_alone=node.members.is_alone(), is_synchronized=node.is_synchronized)
+    if problem is not None:
+        node.warnings.warn(problem, mono, address=node.config.address)
+    if node.store.free_entries == 0:
+        node.warnings.warn(WarningKind.STORE_FULL, mono, limit=node.limits.max_entries)
+
+
+def set_seeds(node: State, addresses: Iterable[str], *, awaits_more: bool) -> None:
+    """Replaces the seeds. New seeds are probed until a peer accepts this node (MGP1-LIV-014)."""
+    before = node.seeds
+    node.seeds = [address for address in addresses if address != node.config.address]
+    node.awaits_seeds = awaits_more
+    new = [address for address in node.seeds if address not in before and not node.members.is_live(address)]
+    if new:
+        node.join = Probing()
+    _become_first_node(node)
+    send.probe_all(node, new)
+
+
+def _become_first_node(node: State) -> None:
+    """A node without seeds and members starts a new cluster, so it has nothing to load."""
+    is_looking_for_peers = isinstance(node.bootstrap, Loading) and node.now.mono < node.bootstrap.alone_after
+    if node.has_seeds or not node.members.is_alone() or is_looking_for_peers:
+        return
+    if not node.has_joined:
+        node.join = FirstNode()
+    node.set_synchronized()

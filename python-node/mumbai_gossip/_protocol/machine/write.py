@@ -1,0 +1,65 @@
+"""Local writes, and the upkeep of this node's registrations (chapter 6)."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ..._time import Wall
+from ..._wire.entry import local_entry
+from ...errors import Refused
+from ..broadcast import Source
+from ..leases import registration_time
+from .state import State
+
+
+def write(node: State, key: str, value: Any, *, registered: bool) -> None:
+    """Writes a value for the application. Raises Refused, and changes nothing in that case."""
+    if not node.store.has_room(key):
+        raise Refused("entry.capacity")
+    write_at(node, node.now.wall, key, value, registered=registered)
+
+
+def delete(node: State, key: str) -> None:
+    """Deletes a key for the application. Raises Refused if readers do not see the key."""
+    if node.read(key) is None:
+        raise Refused("entry.unknown")
+    write_at(node, node.now.wall, key, None, deleted=True)
+
+
+def write_at(node: State, wall: Wall, key: str, value: Any, *, deleted: bool = False, registered: bool = False) -> None:
+    """Writes an entry dated `wall`, or just after the held entry if that is later (MGP1-STO-008)."""
+    if registered:
+        wall = registration_time(wall, node.run.updated, node.limits.max_future_skew)
+    entry = local_entry(
+        key,
+        value,
+        timestamp=node.store.next_timestamp(key, wall),
+        source_node=node.config.node_id,
+        deleted=deleted,
+        registered=registered,
+    )
+    node.store.put(entry)
+    node.registrations.wrote(entry)
+    node.pending_writes.record(entry, node.now.mono)
+    node.broadcast.add(entry, node.now.mono, Source.GOSSIP)
+
+
+def repair_registrations(node: State) -> None:
+    """Renews this run's registrations and deletes a previous run's (MGP1-STO-015 to MGP1-STO-017)."""
+    # Until the node has joined, it cannot know whether another node holds its id.
+    holds_id = node.has_joined and node.members.holds_own_id()
+    for key, entry in node.registrations.due(node.store, node.now.wall, holds_id):
+        if entry is not None:
+            write_at(node, node.now.wall, key, entry.value, registered=True)
+        else:
+            _retract_registration(node, key)
+
+
+def _retract_registration(node: State, key: str) -> None:
+    """Deletes a registration with a tombstone that is only one millisecond newer (MGP1-REC-005).
+
+    A tombstone dated now would also delete whatever another node has registered since.
+    """
+    held = node.store.get(key)
+    is_past = held is not None and not node.store.is_ahead(held, node.now.wall)
+    write_at(node, held.timestamp if held and is_past else node.now.wall, key, None, deleted=True)

@@ -1,0 +1,51 @@
+"""Which entries readers see, and the events that tell them about changes."""
+
+from __future__ import annotations
+
+from .._time import Wall
+from .._wire.entry import Entry
+from ..events import EntryChanged, Report
+from .store import Store
+
+
+class VisibleEntries:
+    """Hides tombstones, and registrations whose writer is gone (MGP1-STO-014)."""
+
+    def __init__(self, visible_from: dict[str, Wall], report: Report) -> None:
+        # Replaced as a whole and never modified, because other threads read it without a lock.
+        self._visible_from = visible_from
+        self._report = report
+
+    def includes(self, entry: Entry) -> bool:
+        """Returns whether readers see an entry of the store."""
+        return not entry.deleted and (not entry.registered or _is_shown(entry, self._visible_from))
+
+    def count_hidden_registrations(self, store: Store) -> int:
+        """Counts the registrations that the store holds but readers do not see."""
+        return sum(not self.includes(entry) for entry in store.registrations())
+
+    def entry_replaced(self, before: Entry | None, after: Entry | None) -> None:
+        """Reports a change of the store, if readers can see the change."""
+        self._report_change(*(entry if entry and self.includes(entry) else None for entry in (before, after)))
+
+    def set_visible_from(self, visible_from: dict[str, Wall], store: Store) -> None:
+        """Applies the result of `Leases.visible_from`, and reports what appears or disappears."""
+        before, self._visible_from = self._visible_from, visible_from
+        if before is visible_from:
+            return
+        for entry in store.registrations():
+            was_shown, is_shown = _is_shown(entry, before), _is_shown(entry, visible_from)
+            if was_shown != is_shown:
+                self._report_change(entry if was_shown else None, entry if is_shown else None)
+
+    def _report_change(self, before: Entry | None, after: Entry | None) -> None:
+        """Reports a new value. Renewing a registration keeps its value, so it causes no event."""
+        entry = after or before
+        if entry is not None and not (before and after and before.value_text == after.value_text):
+            values = before and before.value, after and after.value
+            self._report(EntryChanged(entry.key, *values, deleted=after is None))
+
+
+def _is_shown(registration: Entry, visible_from: dict[str, Wall]) -> bool:
+    since = visible_from.get(registration.source_node)
+    return since is not None and registration.timestamp >= since

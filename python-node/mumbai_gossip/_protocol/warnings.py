@@ -1,0 +1,57 @@
+"""Rate-limited warnings for the operator."""
+
+from __future__ import annotations
+
+from enum import Enum
+
+from .._time import Mono
+
+_PAUSE_MS = 60_000
+# A full member list or store tends to stay full, so its warning is repeated less often.
+_LONG_PAUSE_MS = 600_000
+
+
+class WarningKind(Enum):
+    """A problem, with the template of its message."""
+
+    UNREACHABLE = (
+        "the other nodes ignore this one, because they cannot reach it at {address}: "
+        "check --advertise, port mappings and firewalls; if they can, update them or raise their --max-members"
+    )
+    SYNC_STALLED = (
+        "the entries of the cluster do not arrive: the network may lose large datagrams; "
+        "start all nodes with --max-packet-size 1150"
+    )
+    WRONG_SOURCE = (
+        "ignored the entries of {id}, because they come from {source} and not from {address}: update that node"
+    )
+    MEMBER_LIST_FULL = (
+        "the member list is full with {limit} members, so {id} at {address} was refused: "
+        "start all nodes with a larger --max-members"
+    )
+    STORE_FULL = (
+        "the store is full with {limit} entries, so new keys are refused: delete some, "
+        "or start all nodes with a larger --max-entries"
+    )
+
+
+class Warnings:
+    """The warnings that the runtime has yet to log."""
+
+    def __init__(self) -> None:
+        self._quiet_until: dict[WarningKind, Mono] = {}
+        self._queue: list[str] = []
+
+    def warn(self, kind: WarningKind, mono: Mono, **details: object) -> None:
+        """Queues a warning, unless one of its kind was queued recently."""
+        # An unreachable node cannot sync either, so these two warnings share one rate limit.
+        limit = WarningKind.UNREACHABLE if kind is WarningKind.SYNC_STALLED else kind
+        if mono >= self._quiet_until.get(limit, mono):
+            is_lasting = kind in (WarningKind.MEMBER_LIST_FULL, WarningKind.STORE_FULL)
+            self._quiet_until[limit] = mono + (_LONG_PAUSE_MS if is_lasting else _PAUSE_MS)
+            self._queue.append(kind.value.format(**details))
+
+    def take(self) -> list[str]:
+        """Returns the warnings since the last call."""
+        queue, self._queue = self._queue, []
+        return queue
