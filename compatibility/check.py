@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Says which promises of the first release this checkout breaks.
+"""Says which guarantees of the releases this checkout breaks.
 
     cargo build -p mumbai-gossip -p conformance && mvn -q -f java-node package -DskipTests
-    pip install 'cryptography>=42'
+    pip install 'cryptography>=42' griffe
     python3 compatibility/check.py [PART]... [--verbose]
 """
 
@@ -18,11 +18,11 @@ from concurrent.futures import ThreadPoolExecutor
 from importlib.util import find_spec
 from pathlib import Path
 
-from releases import NEW, provide_first_release
+from releases import NEW, provide_releases
 
 HERE = Path(__file__).resolve().parent
 # Those that take longest begin first.
-PARTS = ("judge", "cli", "wire", "rust", "data", "java", "http", "python", "spec")
+PARTS = ("judge", "cli", "wire", "rust", "surface", "data", "java", "agent", "http", "python", "spec")
 
 
 def check(part: str, verbose: bool) -> tuple[int, int]:
@@ -55,11 +55,11 @@ def main() -> int:
     given = arguments.parse_args()
     if unknown := set(given.parts) - set(PARTS):
         arguments.error(f"there is no part {' or '.join(sorted(unknown))}")
-    if absent := [str(path) for path in NEW if not path.exists()]:
+    if absent := [str(path) for path in (NEW.rust, NEW.suite, NEW.jar) if not path.exists()]:
         sys.exit(f"{' and '.join(absent)} must be built first: compatibility/README.md says how")
-    if not find_spec("cryptography"):
-        sys.exit("the Python node needs a package for keys: pip install 'cryptography>=42'")
-    provide_first_release()
+    if not (find_spec("cryptography") and find_spec("griffe")):
+        sys.exit("the check needs two packages: pip install 'cryptography>=42' griffe")
+    provide_releases()
     # Most of the time, a part waits for nodes.
     with ThreadPoolExecutor(2) as pool:
         counts = list(pool.map(lambda part: check(part, given.verbose), given.parts or PARTS))

@@ -10,7 +10,7 @@ from typing import Any
 from urllib.parse import quote
 
 from promises import HERE, WORK, Process, command, free_port, free_tcp_port, run
-from releases import NEW, OLD, Release
+from releases import FIRST, Release
 
 # Only a leave message makes a member DEAD so soon that a check sees it.
 PATIENT = ["--suspect-timeout-ms", 60_000, "--failure-timeout-ms", 90_000]
@@ -20,7 +20,7 @@ PATIENT = ["--suspect-timeout-ms", 60_000, "--failure-timeout-ms", 90_000]
 def compile_driver() -> Path:
     """Always with the first release: this is a program of a user."""
     classes = WORK / "driver"
-    result = run(["javac", "-proc:none", "-cp", OLD.jar, "-d", classes, HERE / "wire/Driver.java"])
+    result = run(["javac", "-proc:none", "-cp", FIRST.jar, "-d", classes, HERE / "wire/Driver.java"])
     assert result.returncode == 0, result.stderr
     return classes
 
@@ -115,8 +115,8 @@ class RustPeer(Process):
 def peer(
     language: str, release: Release, id: str = "", seed: str = "-", cluster: str = "-", keys: object = "-", state_dir: object = "-"
 ) -> DrivenPeer | RustPeer:
-    """A node with an id such as `old-java`. `-` is for no value."""
-    id = id or f"{'new' if release == NEW else 'old'}-{language}"
+    """A node with an id such as `new-java`. `-` is for no value."""
+    id = id or f"{release.name}-{language}"
     if language == "rust":
         return RustPeer(release, id, seed, cluster, keys, state_dir)
     return DrivenPeer(language, release, id, seed, cluster, keys, state_dir)

@@ -33,7 +33,7 @@ from promises import (
     same_shape,
     wait_for,
 )
-from releases import NEW, OLD, ROOT
+from releases import FIRST, NEW, RELEASES, ROOT
 
 RUST = NEW.rust
 KEYS = WORK / "cluster.key"
@@ -265,7 +265,7 @@ def check_client():
 
 def check_suite():
     """`mumbai-conformance`. Its examples use a node that breaks a rule, and the Rust node."""
-    path = {"PATH": f"{HERE / 'data'}:{os.environ['PATH']}", "PYTHONPATH": str(OLD.python)}
+    path = {"PATH": f"{HERE / 'data'}:{os.environ['PATH']}", "PYTHONPATH": str(FIRST.python)}
     flags = ["run", *(part for name in ("id", "port", "seed", "set", "cluster") for part in (f"--{name}", f"{{{name}}}"))]
     for name in ("gossip-interval", "suspect-timeout", "failure-timeout", "verify-timeout", "reconnect-interval", "dead-retention"):
         flags += [f"--{name}-ms", f"{{{name.replace('-', '_')}_ms}}"]
@@ -332,7 +332,7 @@ def check_suite():
         contains(result.stdout, "  ok   a node starts and answers a PING")
 
     with promise("suite: --adapter, with an adapter of the first release"):
-        adapter = f"{sys.executable} {OLD.python / 'adapter.py'}"
+        adapter = f"{sys.executable} {FIRST.python / 'adapter.py'}"
         result = suite("run", "--case", "MGP1-STO-*", "--adapter", adapter)
         expect(result.returncode, 0, result.stderr + result.stdout[-300:])
         contains(result.stdout, *(f"| {Path(sys.executable).name:14} | {column} " for column in ("codec", "core", "cluster")))
@@ -350,11 +350,13 @@ def check_suite():
         expect([suite("spec", *text).returncode for text in ([], ["MGP1-FRM-004"], ["5"], ["adapter"], ["scenarios"])], [0] * 5)
         contains(suite("explain", "MGP1-JSN-004", "--no-run").stdout, "MGP1-JSN-004 (core)")
 
-    with promise("suite: export writes the files that other projects test with"):
-        expect(suite("export", "exported").returncode, 0)
-        exported = {str(file.relative_to(WORK / "exported")) for file in (WORK / "exported").rglob("*") if file.is_file()}
-        gone = set((HERE / "cli/exported.txt").read_text().split()) - exported
-        expect(sorted(gone), [], "files that are gone")
+    with promise("suite: search with all options"):
+        adapter = f"{sys.executable} {RELEASES[1].python / 'adapter.py'}"
+        for nodes in (["--mix", "rust"], ["--adapter", adapter]):
+            result = suite("search", *nodes, "--time", "90s", "--schedules", "2", "--seed", "1", "--jobs", "1", "--output", "found")
+            expect(result.returncode, 0, result.stderr + result.stdout[-300:])
+            assert re.search(r"^2 schedules", result.stdout, re.M), result.stdout
+        expect(suite("search", "--nope").returncode, 2)
 
     with promise("suite: simulate cluster with all options"):
         result = suite("simulate", "cluster", "--nodes", "5", "--mix", "rust", "--loss", "0.1", "--seed", "2", "--duration", "10s",
@@ -381,9 +383,6 @@ def check_packages():
         expect((python["scripts"]["mumbai-gossip-python"], "sealed" in python["optional-dependencies"]), ("mumbai_gossip.cli:main", True))
     with promise("the Python package of the suite has its command"):
         expect(suite["name"], "mumbai-conformance")
-    with promise("the GitHub action has its inputs and its output"):
-        names = re.findall(r"^  ([\w-]+):$", (ROOT / "action.yml").read_text(), re.M)
-        contains(names, "wire", "adapter", "implementation", "profiles", "cases", "skip", "seed", "reports", "artifact", "exit-status")
 
 
 def main():

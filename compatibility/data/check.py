@@ -5,7 +5,7 @@ import shutil
 
 from peers import peer
 from promises import HERE, LANGUAGES, WORK, contains, expect, promise, read_json, run, same_shape, wait_for
-from releases import NEW, OLD
+from releases import FIRST, NEW, RELEASES, git
 
 DATA = HERE / "data"
 
@@ -49,11 +49,30 @@ for directory in sorted(DATA.glob("state-*/*")):
 
 for language in LANGUAGES:
     with promise(f"the {language} node uses a key file of the first release"):
-        with peer("rust", OLD, keys=DATA / "cluster.key") as old, peer(language, NEW, seed=old.address, keys=DATA / "cluster.key") as new:
+        with peer("rust", FIRST, keys=DATA / "cluster.key") as old, peer(language, NEW, seed=old.address, keys=DATA / "cluster.key") as new:
             wait_for("both are members", lambda: new.members() and old.members())
 
+for release in RELEASES:
+    for path in git("ls-tree", "-r", "--name-only", release.name, "conformance/scenarios").split():
+        with promise(f"simulate replays {path} of {release.name}"):
+            scenario = WORK / "scenario.toml"
+            scenario.write_text(release.read(path))
+            result = run([NEW.suite, "simulate", "replay", scenario], seconds=300)
+            expect(result.returncode, 0, result.stdout + result.stderr)
+
+for release in RELEASES[1:]:
+    for writer, reader in zip(LANGUAGES, LANGUAGES[1:] + LANGUAGES[:1], strict=True):
+        with promise(f"the {reader} node opens a state directory that the {writer} node of {release.name} wrote"):
+            directory = WORK / f"state-{release.name}-{writer}"
+            with peer(writer, release, "node", state_dir=directory) as old:
+                old.load("key/", 100)
+                old.delete("key/99")
+                old.leave()
+            with peer(reader, NEW, "node", state_dir=directory) as new:
+                expect(new.entries(), {f"key/{number}": number for number in range(99)})
+
 with promise("replay repeats a bundle of the first release"):
-    path = {"PATH": f"{DATA}:{os.environ['PATH']}", "PYTHONPATH": str(OLD.python)}
+    path = {"PATH": f"{DATA}:{os.environ['PATH']}", "PYTHONPATH": str(FIRST.python)}
     result = run([NEW.suite, "replay", DATA / "bundle"], seconds=100, **path)
     contains(result.stdout + result.stderr, "the same verdict as in the bundle: fail of MGP1-JSN-004")
 

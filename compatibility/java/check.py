@@ -4,7 +4,7 @@ import re
 import zipfile
 
 from promises import HERE, WORK, broken, contains, held, promise, run
-from releases import NEW, OLD, ROOT
+from releases import FIRST, NEW, ROOT
 
 CLIENT = HERE / "java" / "Client.java"
 
@@ -40,7 +40,7 @@ def run_client(classes, kind):
 compiled = compile_client(NEW)
 if compiled:
     run_client(compiled, "source")
-run_client(compile_client(OLD), "compiled before")
+run_client(compile_client(FIRST), "compiled before")
 
 with promise("the Maven coordinates are io.github.mumbai-gossip:mumbai-gossip"):
     pom = re.sub(r"\s+", "", (ROOT / "java-node/pom.xml").read_text())

@@ -1,47 +1,56 @@
-"""Lets the suite of the first release judge the new nodes over UDP: what it accepted then must still pass."""
+"""Lets each release's suite check the new nodes over UDP. Every test case that it has must still pass."""
 
-from promises import HERE, LANGUAGES, WORK, broken, command, held, promise, read_json, run
-from releases import NEW, OLD
+import json
+import shlex
+import tomllib
 
-PLACEHOLDERS = [
-    "id", "host", "port", "seed", "advertise", "cluster", "legacy", "key_file", "plain", "set", "register", "metadata", "gossip_interval_ms",
-    "suspect_timeout_ms", "failure_timeout_ms", "verify_timeout_ms", "reconnect_interval_ms", "dead_retention_ms", "sync_interval_ms",
-    "max_members", "max_entries", "max_tombstones", "remembered_retention_ms", "tombstone_retention_ms",
-]
+from promises import LANGUAGES, WORK, broken, command, held, promise, read_json, run
+from releases import NEW, RELEASES
 
 
-def verdicts(file, *cases):
-    """What the suite says about all cases, or about some."""
+def verdicts(release, file, *cases):
+    """What the release's suite says about all cases, or about some."""
     report = WORK / f"{file.stem}.json"
+    report.unlink(missing_ok=True)
     chosen = [part for case in cases for part in ("--case", case)]
-    result = run([OLD.suite, "run", "--impl", file, "--json", report, *chosen], seconds=600)
+    result = run([release.suite, "run", "--impl", file, "--json", report, *chosen], seconds=600)
     assert report.exists(), result.stderr
     return {it["case"]: it for it in read_json(report)["outcomes"]}
 
 
-def judge(language):
-    file = WORK / f"{language}.toml"
-    flags = " ".join(f"--{name.replace('_', '-')} {{{name}}}" for name in PLACEHOLDERS)
+def implementation_file(release, language):
+    """The release's own flags and profiles, with the binary of this checkout."""
+    released = tomllib.loads(release.read(f"implementations/{language}.toml"))
+    flags = released["wire"].split(" run ", 1)[1]
+    file = WORK / f"{release.name}-{language}.toml"
     file.write_text(f"""name = "{language}"
-profiles = ["core", "membership", "anti-entropy", "legacy", "sealed"]
-wire = "{' '.join(command(language))} run {flags}"
+profiles = {json.dumps(released["profiles"])}
+wire = {json.dumps(f"{shlex.join(command(language))} run {flags}")}
 [environment]
-PYTHONPATH = "{NEW.python}"
+PYTHONPATH = {json.dumps(str(NEW.python))}
 """)
-    # The cases that all three nodes of the first release passed.
-    passed = (HERE / "judge/passed.txt").read_text().split()
-    found = verdicts(file)
+    return file
+
+
+def judge(release, language):
+    file = implementation_file(release, language)
+    rows = (line.split() for line in run([release.suite, "list"]).stdout.splitlines())
+    cases = [row[0] for row in rows if row[1:2] == ["wire"]]
+    assert cases, "the suite lists its cases over UDP"
+    found = verdicts(release, file)
     # Many cases run at once, so other work on the machine can disturb one. Alone, it must pass.
-    if repeated := [case for case in passed if found.get(case, {}).get("verdict") != "pass"]:
-        found |= verdicts(file, *repeated)
-    for case in passed:
+    if repeated := [case for case in cases if found.get(case, {}).get("verdict") != "pass"]:
+        found |= verdicts(release, file, *repeated)
+    for case in cases:
         outcome = found.get(case, {"verdict": "missing"})
         if outcome["verdict"] == "pass":
-            held(f"{language}: {case}")
+            held(f"{release.name}: {language}: {case}")
         else:
-            broken(f"{language}: {case}", f"{outcome['verdict']}: {outcome.get('reason') or outcome.get('expected')}; actual {outcome.get('actual')}")
+            why = f"{outcome['verdict']}: {outcome.get('reason') or outcome.get('expected')}; actual {outcome.get('actual')}"
+            broken(f"{release.name}: {language}: {case}", why)
 
 
-for language in LANGUAGES:
-    with promise(f"{language}: the suite judges the node"):
-        judge(language)
+for release in RELEASES:
+    for language in LANGUAGES:
+        with promise(f"{release.name}: {language}: the suite checks the node"):
+            judge(release, language)

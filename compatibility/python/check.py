@@ -120,6 +120,12 @@ def main():
             expect(hasattr(mumbai_gossip, name), True)
             assert name in mumbai_gossip.__all__ or name == "__version__", "it is no longer in __all__"
 
+    with promise("wait_until_loaded returns True for a node that starts a cluster, in both APIs"):
+        node = started()
+        node.start()
+        expect([node.wait_until_loaded(timeout=20), asyncio.run(mumbai_gossip.aio.AsyncNode(node).wait_until_loaded(20))], [True, True])
+        node.stop()
+
     with promise("Parameters have their names and defaults"):
         parameters = mumbai_gossip.Parameters()
         expect({name: getattr(parameters, name) for name in PARAMETERS}, PARAMETERS)

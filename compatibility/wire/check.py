@@ -1,17 +1,17 @@
-"""Clusters of nodes of the first release and of the new one, in all languages, plain and with a key."""
+"""Clusters of nodes of each release and of this checkout, in all languages, plain and with a key."""
 
 from contextlib import ExitStack
 
 from peers import peer
 from promises import LANGUAGES, WORK, promise, wait_for
-from releases import NEW, OLD
+from releases import NEW, RELEASES
 
 COUNT = 3_000
 
 
 def check_cluster(first, second, keys):
     """The nodes of one release load entries; those of the other release join them."""
-    kind = f"{'sealed' if keys != '-' else 'plain'}, {'new nodes join old ones' if first == OLD else 'old nodes join new ones'}"
+    kind = f"{'sealed' if keys != '-' else 'plain'}, {second.name} nodes join {first.name} nodes"
     with ExitStack() as stack:
 
         def start(language, release, seed="-"):
@@ -70,9 +70,10 @@ def check_cluster(first, second, keys):
 def main():
     keys = WORK / "cluster.key"
     keys.write_text("1f" * 32 + "\n")
-    for first, second in ((OLD, NEW), (NEW, OLD)):
-        for file in ("-", keys):
-            check_cluster(first, second, file)
+    for release in RELEASES:
+        for first, second in ((release, NEW), (NEW, release)):
+            for file in ("-", keys):
+                check_cluster(first, second, file)
 
 
 main()
