@@ -1,0 +1,117 @@
+"""The suite finds toolchains on ordinary machines, and says once what is missing without blaming a node."""
+
+import os
+import shutil
+import subprocess
+import sys
+
+import pytest
+
+from support import ROOT, SUITE, built, require
+
+CODEC_CASE = ["--case", "MGP1-JSN-004/top-level"]
+ENCRYPTED_CASE = ["--case", "MGP1-SEA-011/keys-*"]
+
+
+def run_suite(*arguments, suite=SUITE, without=(), **variables):
+    environment = {name: value for name, value in os.environ.items() if name not in without}
+    done = subprocess.run(
+        [built(suite), "run", *arguments],
+        env={**environment, **variables},
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        timeout=600,
+        check=False,
+    )
+    print(done.stdout)
+    return done.returncode, done.stdout
+
+
+def script(path, text):
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(f"#!/bin/sh\n{text}\n")
+    path.chmod(0o755)
+
+
+def first_on_path(directory):
+    return f"{directory}{os.pathsep}{os.environ['PATH']}"
+
+
+@pytest.fixture
+def bare_python(tmp_path):
+    """A PATH whose Python has neither pip nor `cryptography`."""
+    subprocess.run([sys.executable, "-m", "venv", "--without-pip", tmp_path / "bare"], check=True)
+    return first_on_path(tmp_path / "bare/bin")
+
+
+@pytest.fixture
+def fresh_suite(tmp_path):
+    """The suite in an empty target directory, laid out as cargo's `build.build-dir` setting does."""
+    directory = tmp_path / "target/debug"
+    directory.mkdir(parents=True)
+    (directory / ".cargo-lock").touch()
+    shutil.copy(built(SUITE), directory)
+    return directory / SUITE.name
+
+
+def test_java_is_found_behind_the_script_of_a_version_manager(tmp_path):
+    require("java", "mvn")
+    script(tmp_path / "java", f'exec "{shutil.which("java")}" "$@"')
+    status, _ = run_suite("--impl", "java", *CODEC_CASE, without=["JAVA_HOME"], PATH=first_on_path(tmp_path))
+    assert status == 0
+
+
+@pytest.mark.parametrize("variable", ["JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "_JAVA_OPTIONS"])
+def test_the_java_node_runs_with_the_users_garbage_collector(variable):
+    require("java", "mvn")
+    cases = [*CODEC_CASE, "--case", "MGP1-LIV-001/plain-ping"]
+    status, _ = run_suite("--impl", "java", *cases, **{variable: "-XX:+UseG1GC"})
+    assert status == 0
+
+
+def test_an_old_jdk_is_named_once_and_the_other_nodes_are_still_tested(tmp_path):
+    script(tmp_path / "lib/server/libjvm.so", "")
+    (tmp_path / "release").write_text('JAVA_VERSION="11.0.22"\n')
+    status, output = run_suite(*CODEC_CASE, JAVA_HOME=str(tmp_path))
+    assert status == 3
+    assert output.count("needs JDK 17 or newer") == 1
+    assert "is version 11.0.22" in output
+    assert "--impl rust --impl python" in output
+    assert "2 passed, 0 failed" in output
+
+
+def test_a_missing_python_is_named_once_with_the_version_that_is_needed(tmp_path):
+    status, output = run_suite("--impl", "rust", "--impl", "python", *CODEC_CASE, PATH=str(tmp_path))
+    assert status == 3
+    assert output.count("needs Python 3.10 or newer") == 1
+    assert "1 passed, 0 failed" in output
+
+
+def test_cryptography_is_installed_under_the_target_directory(fresh_suite, bare_python):
+    arguments = ["--impl", "python", *ENCRYPTED_CASE]
+    status, output = run_suite(*arguments, suite=fresh_suite, PATH=bare_python, PIP_USER="1")
+    assert status == 0
+    assert "installing the Python package" in output
+    assert list(fresh_suite.parent.glob("python-packages/*/cryptography"))
+
+    status, output = run_suite(*arguments, suite=fresh_suite, PATH=bare_python)
+    assert status == 0
+    assert "installing" not in output
+
+
+def test_encrypted_cases_are_not_run_if_cryptography_cannot_be_installed(fresh_suite, bare_python):
+    offline = {"PIP_NO_INDEX": "1", "PIP_CONFIG_FILE": os.devnull}
+    arguments = ["--impl", "python", *CODEC_CASE, *ENCRYPTED_CASE]
+    status, output = run_suite(*arguments, suite=fresh_suite, without=["PIP_FIND_LINKS"], PATH=bare_python, **offline)
+    assert status == 3
+    assert output.count("could not be installed") == 1
+    assert "1 passed, 0 failed" in output
+    assert " 0 errors" in output
+
+
+def test_a_checkout_has_lf_line_endings_even_with_autocrlf(tmp_path):
+    files = [".ci/run", "spec/v1/13-worked-example.md", "conformance/src/report/html/script.js"]
+    check_out = ["git", "-c", "core.autocrlf=true", "checkout-index", f"--prefix={tmp_path}/", *files]
+    subprocess.run(check_out, cwd=ROOT, check=True)
+    assert not [file for file in files if b"\r" in (tmp_path / file).read_bytes()]
