@@ -124,6 +124,8 @@ extern crate self as mumbai_gossip;
 #[doc(hidden)]
 pub mod cli;
 #[cfg(feature = "cli")]
+mod client;
+#[cfg(feature = "cli")]
 mod dns;
 #[cfg(feature = "cli")]
 mod http;
@@ -131,9 +133,15 @@ mod key_file;
 pub mod protocol;
 mod runtime;
 pub mod sealed;
+#[cfg(feature = "cli")]
+mod services;
 mod state_file;
 #[cfg(feature = "cli")]
+mod terminal;
+#[cfg(feature = "cli")]
 mod text;
+#[cfg(feature = "cli")]
+mod token;
 pub mod wire;
 
 pub use key_file::KeyFileError;

@@ -52,7 +52,7 @@ pub(crate) fn json_or_text(typed: &str) -> Result<Value, String> {
         Ok(_) => json(typed),
         Err(why) => {
             if typed.starts_with(['{', '[']) {
-                let text = crate::cli::printable(&Value::from(typed).to_string());
+                let text = crate::terminal::printable(&Value::from(typed).to_string());
                 eprintln!("mumbai-gossip: {text} is stored as text: it is not JSON: {why}");
             }
             Ok(typed.into())

@@ -4,15 +4,15 @@
 //! port, a full disk or a name service that fails.
 //! Errors are one line on standard error. `--missing-status` chooses a status for a missing key.
 
-mod child;
-mod client;
+mod commands;
+mod error;
 mod follow;
-mod lines;
 mod log;
 mod register;
 mod run;
-mod service;
 mod settings;
+mod signals;
+mod systemd;
 
 use std::ffi::OsString;
 use std::io::{self, BufRead, BufWriter, IsTerminal, Write};
@@ -21,31 +21,11 @@ use std::process::ExitCode;
 use clap::{Arg, Command, FromArgMatches, value_parser};
 use serde_json::json;
 
+use crate::terminal::report;
+use error::CliError;
 use mumbai_gossip::sealed::new_key;
 use mumbai_gossip::wire::{self, DecodeOptions};
 use settings::Settings;
-
-pub(crate) use client::printable;
-
-/// Why the program ends early.
-#[derive(Debug)]
-struct CliError {
-    status: u8,
-    /// Empty if the status says everything.
-    line: String,
-}
-
-impl CliError {
-    fn usage(line: impl ToString) -> Self {
-        let line = line.to_string();
-        Self { status: 2, line }
-    }
-
-    fn failure(line: impl ToString) -> Self {
-        let line = line.to_string();
-        Self { status: 1, line }
-    }
-}
 
 /// Runs the command line. The first argument is the name of the binary.
 pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
@@ -58,11 +38,6 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
             ExitCode::from(status)
         }
     }
-}
-
-fn report(line: &str) {
-    // Standard error may be closed.
-    let _ = writeln!(io::stderr(), "mumbai-gossip: {line}");
 }
 
 fn command() -> Command {
@@ -96,7 +71,7 @@ fn command() -> Command {
                 .about("Reads datagrams, one per line in hexadecimal, and writes their meanings")
                 .arg(legacy),
         )
-        .subcommands(client::commands())
+        .subcommands(commands::commands())
 }
 
 fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Result<(), CliError> {
@@ -125,7 +100,7 @@ fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Result<(), CliErro
             let flags = Settings::from_arg_matches(arguments).map_err(CliError::usage)?;
             return run::run(flags.with_parameters(arguments).with_file()?);
         }
-        _ => client::run(&matches, output)?,
+        _ => commands::run(&matches, output)?,
     };
     match written {
         // The reader of the output may stop early, as `head` does.

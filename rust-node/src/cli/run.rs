@@ -6,9 +6,10 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::error::CliError;
 use super::log::Log;
 use super::settings::{Settings, with_flags};
-use super::{CliError, service};
+use super::{signals, systemd};
 use crate::dns::Sockets;
 use crate::http::{LEASE, Server, refusal};
 use mumbai_gossip::protocol::ConfigError;
@@ -46,7 +47,7 @@ fn run_node(settings: Settings, listen: SocketAddr, config: Config) -> Result<()
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     let runtime = runtime.worker_threads(2).enable_all().build();
     runtime.map_err(CliError::failure)?.block_on(async {
-        let signal = signals().map_err(CliError::failure)?;
+        let signal = signals::shutdown().map_err(CliError::failure)?;
         let dns = match dns {
             Some(address) => Some(Sockets::bind(address).await.map_err(|why| {
                 CliError::failure(format!("cannot answer DNS queries at {address}: {why}"))
@@ -104,9 +105,9 @@ fn run_node(settings: Settings, listen: SocketAddr, config: Config) -> Result<()
         tokio::select! {
             () = signal => {}
             () = node.stopped() => return Err(CliError::failure("the node stopped after an error")),
-            () = async { service::report_start(&node).await; pending().await } => {}
+            () = async { systemd::report_start(&node).await; pending().await } => {}
         }
-        service::report_stop();
+        systemd::report_stop();
         if let Some(server) = &server {
             server.drain();
         }
@@ -114,7 +115,7 @@ fn run_node(settings: Settings, listen: SocketAddr, config: Config) -> Result<()
             let second_signal = async {
                 // Some supervisors send the first one twice.
                 tokio::time::sleep(Duration::from_secs(1)).await;
-                match signals() {
+                match signals::shutdown() {
                     Ok(signal) => signal.await,
                     Err(_) => pending().await,
                 }
@@ -156,44 +157,4 @@ async fn write(node: &Node, settings: Settings) -> Result<(), CliError> {
         node.register(key.as_str(), value).await.map_err(|why| error(&key, why))?;
     }
     Ok(())
-}
-
-/// Completes with the first signal that ends the process. Signals count from this call on.
-#[cfg(unix)]
-fn signals() -> io::Result<impl Future<Output = ()>> {
-    use tokio::signal::unix::{SignalKind, signal};
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut terminate = signal(SignalKind::terminate())?;
-    let mut hangup = if ignores_hangup() { None } else { Some(signal(SignalKind::hangup())?) };
-    Ok(async move {
-        let hangup = async {
-            match &mut hangup {
-                Some(hangup) => hangup.recv().await,
-                None => pending().await,
-            }
-        };
-        tokio::select! {
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
-            _ = hangup => {}
-        }
-    })
-}
-
-/// Whether this process was started with `nohup`. Only Linux tells this without unsafe code.
-#[cfg(unix)]
-pub(super) fn ignores_hangup() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let ignored = ignored.and_then(|signals| u64::from_str_radix(signals.trim(), 16).ok());
-    // The lowest bit is that of signal 1, SIGHUP.
-    ignored.is_some_and(|signals| signals & 1 == 1)
-}
-
-#[cfg(not(unix))]
-fn signals() -> io::Result<impl Future<Output = ()>> {
-    let mut interrupt = tokio::signal::windows::ctrl_c()?;
-    Ok(async move {
-        interrupt.recv().await;
-    })
 }

@@ -10,10 +10,11 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 use tracing::level_filters::LevelFilter;
 
-use super::CliError;
+use super::error::CliError;
 use super::log::Format;
-use crate::http::{Access, Token};
+use crate::http::Access;
 use crate::text::{check_integers, json_or_text};
+use crate::token::Token;
 use mumbai_gossip::protocol::{Config, ParameterError, Parameters};
 use mumbai_gossip::sealed::Keyring;
 use mumbai_gossip::wire::CanonicalJson;

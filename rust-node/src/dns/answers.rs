@@ -7,7 +7,7 @@ use std::sync::Arc;
 use simple_dns::rdata::{A, AAAA, OPT, RData, SRV};
 use simple_dns::{CLASS, Name, OPCODE, Packet, PacketFlag, QTYPE, RCODE, ResourceRecord, TYPE};
 
-use crate::http::address;
+use crate::services::address;
 use mumbai_gossip::wire::Entry;
 
 /// All names end with it.

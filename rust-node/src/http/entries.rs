@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::vec;
 
-use super::routes::text;
+use super::json::text;
 use mumbai_gossip::wire::Entry;
 
 /// The least length of a part, in bytes. A store has up to 40 MB: a client that reads slowly must

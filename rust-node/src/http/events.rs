@@ -14,8 +14,9 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::sleep;
 
 use super::entries::EntriesText;
-use super::routes::text;
-use super::{Shared, members};
+use super::json::text;
+use super::members;
+use super::shared::Shared;
 use mumbai_gossip::{KeyChange, MemberChange, Missed, NodeError, State, Subscription};
 
 /// Pause after which a client gets a comment: a connection without traffic may be dead.

@@ -60,7 +60,7 @@ impl IntoResponse for Failure {
         if let Some(reason) = self.reason {
             body["reason"] = reason.code().into();
         }
-        let mut response = (self.status, super::routes::json(&body)).into_response();
+        let mut response = (self.status, super::json::json(&body)).into_response();
         if self.status == StatusCode::UNAUTHORIZED {
             let scheme = HeaderValue::from_static("Bearer realm=\"mumbai-gossip\"");
             response.headers_mut().insert(header::WWW_AUTHENTICATE, scheme);

@@ -7,10 +7,12 @@ mod connections;
 mod entries;
 mod events;
 mod failure;
+mod json;
 mod members;
 mod metrics;
 mod renewals;
 mod routes;
+mod shared;
 mod targets;
 
 use std::convert::Infallible;
@@ -19,9 +21,9 @@ use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::thread;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use axum::Router;
 use http_body_util::BodyExt;
@@ -30,21 +32,17 @@ use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use tokio::net::TcpStream;
-use tokio::sync::{Semaphore, oneshot, watch};
+use tokio::sync::{oneshot, watch};
 use tokio_io_timeout::TimeoutStream;
 
 use connections::{Activity, Connections};
-use members::Member;
-use mumbai_gossip::{Node, NodeError};
-use renewals::Renewals;
+use mumbai_gossip::Node;
+use shared::Shared;
 
-pub(crate) use access::{Access, Token};
+pub(crate) use access::Access;
 pub(crate) use failure::refusal;
 pub(crate) use renewals::LEASE;
-pub(crate) use targets::address;
 
-/// Streams of events served at once. The other connections stay free for requests that end.
-const MAX_STREAMS: usize = 128;
 /// Time in which a client sends the head of its first request.
 const FIRST_REQUEST: Duration = Duration::from_secs(5);
 /// Time between two requests. Many clients keep a connection for a minute, and would lose a request
@@ -58,45 +56,6 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
 const ERROR_PAUSE: Duration = Duration::from_millis(100);
 /// Time for responses that are under way when the server stops.
 const STOP_TIMEOUT: Duration = Duration::from_millis(500);
-
-/// A starting node lets requests wait for the entries of the cluster, until this time.
-const LOADING: Duration = Duration::from_secs(5);
-
-/// What all requests use.
-#[derive(Debug)]
-struct Shared {
-    node: Arc<Node>,
-    own: Member,
-    /// When this process started, in Unix seconds.
-    started: u64,
-    streams: Arc<Semaphore>,
-    renewals: Renewals,
-    /// The node will stop soon.
-    is_draining: AtomicBool,
-    serves_since: Instant,
-}
-
-impl Shared {
-    async fn new(node: Arc<Node>) -> Result<Self, NodeError> {
-        let started = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        let streams = Arc::new(Semaphore::new(MAX_STREAMS));
-        let own = Member::own(&node).await?;
-        let (renewals, is_draining) = (Renewals::default(), AtomicBool::new(false));
-        let serves_since = Instant::now();
-        Ok(Self { node, own, started, streams, renewals, is_draining, serves_since })
-    }
-
-    /// Waits until the node has the entries of the cluster, but not for long. Returns whether it has.
-    async fn loaded(&self) -> Result<bool, NodeError> {
-        let until = self.serves_since + LOADING;
-        let loaded = tokio::time::timeout_at(until.into(), self.node.loaded()).await;
-        match loaded {
-            Ok(loaded) => loaded.map(|()| true),
-            // After that time, `timeout_at` has not even waited for the node's first answer.
-            Err(_) => self.node.is_loaded().await,
-        }
-    }
-}
 
 /// A running server. It serves until [`stop`](Self::stop).
 #[derive(Debug)]
@@ -119,7 +78,10 @@ impl Server {
         let address = listener.local_addr()?;
         listener.set_nonblocking(true)?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        runtime.spawn(renewals::delete_old(Arc::clone(&shared)));
+        let expiring = Arc::clone(&shared);
+        runtime.spawn(
+            async move { expiring.renewals.expire(&expiring.node, expiring.own.id()).await },
+        );
         let (stop, stopping) = watch::channel(());
         let (ended, stopped) = oneshot::channel();
         thread::Builder::new().name("http".to_owned()).spawn(move || {
@@ -227,23 +189,5 @@ async fn connection(
     };
     if let Err(why) = ended {
         tracing::trace!(%why, "a connection ended early");
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use mumbai_gossip::Config;
-
-    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn a_node_that_started_long_ago_is_loaded_at_each_request() {
-        let config = Config::new("old", "127.0.0.1:0".parse().unwrap());
-        let node = Arc::new(Node::start(config).await.unwrap());
-        node.loaded().await.unwrap();
-        let mut shared = Shared::new(node).await.unwrap();
-        shared.serves_since -= LOADING;
-        for _ in 0..100 {
-            assert!(shared.loaded().await.unwrap());
-        }
     }
 }

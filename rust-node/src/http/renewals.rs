@@ -2,12 +2,12 @@
 //! deletes the key.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use tokio::time::sleep;
 
-use super::Shared;
+use mumbai_gossip::Node;
 use mumbai_gossip::wire::Entry;
 
 /// Time between two searches for keys that were not renewed.
@@ -27,6 +27,21 @@ impl Renewals {
         match end {
             Some(end) => self.lock().insert(key.to_owned(), end),
             None => self.lock().remove(key),
+        }
+    }
+
+    /// Deletes the registrations that were not renewed in time.
+    pub(super) async fn expire(&self, node: &Node, own_id: &str) {
+        loop {
+            sleep(INTERVAL).await;
+            for key in self.due() {
+                // A renewal may have come meanwhile. One that comes later finds the key deleted.
+                if self.take(&key) {
+                    let id = own_id.to_owned();
+                    // Somebody else may have deleted or replaced the entry.
+                    let _ = node.delete_if(key, move |entry| is_own(entry, &id)).await;
+                }
+            }
         }
     }
 
@@ -51,18 +66,3 @@ fn is_own(entry: &Entry, id: &str) -> bool {
 /// The time for which registrations outlive this node: an agent restarts within seconds. It is one
 /// for all keys, so a long `ttl` must not extend it.
 pub(crate) const LEASE: Duration = Duration::from_secs(15);
-
-/// Deletes the registrations that were not renewed in time.
-pub(super) async fn delete_old(shared: Arc<Shared>) {
-    loop {
-        sleep(INTERVAL).await;
-        for key in shared.renewals.due() {
-            // A renewal may have come meanwhile. One that comes later finds the key deleted.
-            if shared.renewals.take(&key) {
-                let id = shared.own.id().to_owned();
-                // Somebody else may have deleted or replaced the entry.
-                let _ = shared.node.delete_if(key, move |entry| is_own(entry, &id)).await;
-            }
-        }
-    }
-}

@@ -14,14 +14,15 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use futures_util::stream;
 use percent_encoding::percent_decode_str;
-use serde::Serialize;
 use serde_json::Value;
 use tokio::time::timeout;
 
 use super::access::{self, Access};
 use super::entries::EntriesText;
 use super::failure::Failure;
-use super::{MAX_STREAMS, Shared, events, members, metrics, renewals, targets};
+use super::json::{JSON, json};
+use super::shared::{MAX_STREAMS, Shared};
+use super::{events, members, metrics, renewals, targets};
 use mumbai_gossip::wire::Reason;
 use mumbai_gossip::{Node, NodeError};
 
@@ -34,8 +35,6 @@ const MAX_BODY: usize = 1 << 16;
 
 /// The longest time between two renewals of a registration, in seconds.
 const MAX_TTL: u64 = 86_400;
-
-const JSON: [(HeaderName, &str); 1] = [(header::CONTENT_TYPE, "application/json")];
 
 pub(super) fn router(shared: Arc<Shared>, access: Access) -> Router {
     Router::new()
@@ -70,16 +69,6 @@ async fn add_headers(State(shared): State<Arc<Shared>>, mut response: Response) 
         headers.insert(name, HeaderValue::from_static(value));
     }
     response
-}
-
-/// The JSON text of names and values, which always have one.
-pub(super) fn text(value: &impl Serialize) -> String {
-    serde_json::to_string(value).unwrap_or_default()
-}
-
-pub(super) fn json(value: &impl Serialize) -> Response {
-    // The line break is for people with curl.
-    (JSON, text(value) + "\n").into_response()
 }
 
 async fn unknown_path(uri: Uri) -> Failure {

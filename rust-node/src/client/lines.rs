@@ -7,7 +7,7 @@ use hyper::body::Incoming;
 use tokio::time::timeout;
 
 /// The whole lines of a response, as they arrive.
-pub(super) struct Lines {
+pub(crate) struct Lines {
     body: Incoming,
     /// After so long without data, the response is dead.
     silence: Duration,
@@ -16,12 +16,12 @@ pub(super) struct Lines {
 }
 
 impl Lines {
-    pub(super) fn new(body: Incoming, silence: Duration) -> Self {
+    pub(crate) fn new(body: Incoming, silence: Duration) -> Self {
         Self { body, silence, waiting: Vec::new() }
     }
 
     /// The next lines, at least one. `None` at the end.
-    pub(super) async fn next(&mut self) -> Result<Option<String>, String> {
+    pub(crate) async fn next(&mut self) -> Result<Option<String>, String> {
         loop {
             let frame = timeout(self.silence, self.body.frame()).await;
             let frame = frame.map_err(|_| "it has fallen silent".to_owned())?;

@@ -1,5 +1,7 @@
 //! `register`: runs a service and registers it while it is healthy.
 
+mod child;
+
 use std::convert::Infallible;
 use std::process::ExitStatus;
 use std::time::Duration;
@@ -9,11 +11,12 @@ use hyper::{Method, StatusCode};
 use serde_json::Value;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
-use super::child::{Child, End, Signal, Signals};
-use super::client::{Client, path, printable};
-use super::{CliError, report};
-use crate::http::address;
+use super::error::CliError;
+use crate::client::{Client, ClientError, path};
+use crate::services::address;
+use crate::terminal::{printable, report};
 use crate::text::json_or_text;
+use child::{Child, End, Signal, Signals};
 use mumbai_gossip::wire::CanonicalJson;
 
 /// Time between two checks. Each renews the registration, which causes no traffic between nodes.
@@ -164,7 +167,7 @@ impl Registration<'_> {
     }
 
     /// The value that another program has given the key.
-    async fn other(&self) -> Result<Option<Value>, CliError> {
+    async fn other(&self) -> Result<Option<Value>, ClientError> {
         Ok(self.client.value(&self.options.key).await?.filter(|found| *found != self.value))
     }
 
@@ -206,11 +209,11 @@ impl Registration<'_> {
             }
             // Later, only a node with a longer id refuses it: no reason to stop the service.
             Err(why) if is_invalid && self.state == State::New => {
-                return Err(CliError::usage(format!("cannot register {key}: {}", why.line)));
+                return Err(CliError::usage(format!("cannot register {key}: {why}")));
             }
             // Other nodes show the service for 15 seconds, and its own is often back before that.
             Err(why) if !std::mem::replace(&mut self.is_reported, true) => {
-                report(&format!("cannot register the service: {}; trying again", why.line));
+                report(&format!("cannot register the service: {why}; trying again"));
             }
             Err(_) => {}
         }
@@ -227,7 +230,7 @@ impl Registration<'_> {
             && let Err(why) = self.delete().await
         {
             if Instant::now() >= last {
-                report(&format!("cannot end the registration: {}", why.line));
+                report(&format!("cannot end the registration: {why}"));
                 break;
             }
             sleep(RETRY).await;
@@ -237,7 +240,7 @@ impl Registration<'_> {
     }
 
     /// Deletes the key, unless it belongs to another program by now.
-    async fn delete(&self) -> Result<(), CliError> {
+    async fn delete(&self) -> Result<(), ClientError> {
         if self.other().await?.is_none() {
             let path = path(&self.options.key);
             drop(self.client.request(Method::DELETE, &path, String::new()).await?);
@@ -273,7 +276,7 @@ impl Url {
 
     /// Why the check fails, if it does.
     async fn fault(&self) -> Option<String> {
-        match timeout(ANSWER, super::client::get(&self.host, &self.path)).await {
+        match timeout(ANSWER, crate::client::get(&self.host, &self.path)).await {
             Ok(Ok(status)) if status.as_u16() < 400 => None,
             Ok(Ok(status)) => Some(format!("status {}", status.as_u16())),
             Ok(Err(why)) => Some(why.to_string()),

@@ -78,7 +78,7 @@ mod system {
     use tokio::process::{Child, Command};
     use tokio::signal::unix;
 
-    use crate::cli::run::ignores_hangup;
+    use crate::cli::signals::ignores_hangup;
 
     pub(in crate::cli) struct Signals(Vec<(Signal, unix::Signal)>);
 

@@ -15,10 +15,10 @@ use serde::Serialize;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::client::{Client, encoded};
-use super::lines::Lines;
-use super::{CliError, report};
-use crate::http::address;
+use super::error::CliError;
+use crate::client::{Client, Lines, encoded};
+use crate::services::address;
+use crate::terminal::report;
 
 /// Changes that come together are written together.
 const QUIET: Duration = Duration::from_millis(100);
@@ -118,10 +118,7 @@ pub(super) async fn run(client: &Client, options: Options) -> Result<(), CliErro
                 report(&format!("lost the node at {lost}: {why}; trying {}", client.address()));
             }
             Err(why) if !std::mem::replace(&mut is_reported, true) => {
-                report(&format!(
-                    "{}; the file stays as it is, and the command tries again",
-                    why.line
-                ));
+                report(&format!("{why}; the file stays as it is, and the command tries again"));
             }
             Err(_) => {}
         }

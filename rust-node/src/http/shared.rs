@@ -1,0 +1,70 @@
+//! The state that all HTTP requests share.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use tokio::sync::Semaphore;
+
+use super::members::Member;
+use super::renewals::Renewals;
+use mumbai_gossip::{Node, NodeError};
+
+/// Streams of events served at once. The other connections stay free for requests that end.
+pub(super) const MAX_STREAMS: usize = 128;
+/// A starting node lets requests wait for the entries of the cluster, until this time.
+const LOADING: Duration = Duration::from_secs(5);
+
+/// What all requests use.
+#[derive(Debug)]
+pub(super) struct Shared {
+    pub(super) node: Arc<Node>,
+    pub(super) own: Member,
+    /// When this process started, in Unix seconds.
+    pub(super) started: u64,
+    pub(super) streams: Arc<Semaphore>,
+    pub(super) renewals: Renewals,
+    /// The node will stop soon.
+    pub(super) is_draining: AtomicBool,
+    pub(super) serves_since: Instant,
+}
+
+impl Shared {
+    pub(super) async fn new(node: Arc<Node>) -> Result<Self, NodeError> {
+        let started = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        let streams = Arc::new(Semaphore::new(MAX_STREAMS));
+        let own = Member::own(&node).await?;
+        let (renewals, is_draining) = (Renewals::default(), AtomicBool::new(false));
+        let serves_since = Instant::now();
+        Ok(Self { node, own, started, streams, renewals, is_draining, serves_since })
+    }
+
+    /// Waits until the node has the entries of the cluster, but not for long. Returns whether it has.
+    pub(super) async fn loaded(&self) -> Result<bool, NodeError> {
+        let until = self.serves_since + LOADING;
+        let loaded = tokio::time::timeout_at(until.into(), self.node.loaded()).await;
+        match loaded {
+            Ok(loaded) => loaded.map(|()| true),
+            // After that time, `timeout_at` has not even waited for the node's first answer.
+            Err(_) => self.node.is_loaded().await,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use mumbai_gossip::Config;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_node_that_started_long_ago_is_loaded_at_each_request() {
+        let config = Config::new("old", "127.0.0.1:0".parse().unwrap());
+        let node = Arc::new(Node::start(config).await.unwrap());
+        node.loaded().await.unwrap();
+        let mut shared = Shared::new(node).await.unwrap();
+        shared.serves_since -= LOADING;
+        for _ in 0..100 {
+            assert!(shared.loaded().await.unwrap());
+        }
+    }
+}
