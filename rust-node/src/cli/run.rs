@@ -11,7 +11,7 @@ use super::log::Log;
 use super::settings::{Settings, with_flags};
 use super::{signals, systemd};
 use crate::dns::Sockets;
-use crate::http::{LEASE, Server, refusal};
+use crate::http::{Server, refusal};
 use mumbai_gossip::protocol::ConfigError;
 use mumbai_gossip::wire::Reason;
 use mumbai_gossip::{Config, Node, NodeError, StartError, StateError};
@@ -44,6 +44,7 @@ fn run_node(settings: Settings, listen: SocketAddr, config: Config) -> Result<()
     });
     let http = http.transpose()?;
     let dns = settings.dns()?;
+    let lease = settings.lease();
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     let runtime = runtime.worker_threads(2).enable_all().build();
     runtime.map_err(CliError::failure)?.block_on(async {
@@ -55,12 +56,9 @@ fn run_node(settings: Settings, listen: SocketAddr, config: Config) -> Result<()
             None => None,
         };
         let id = config.node_id.clone();
-        let mut node = Node::builder(config).listen(listen);
+        let mut node = Node::builder(config).listen(listen).lease(lease);
         for seed in &settings.seed {
             node = node.seed(seed);
-        }
-        if http.is_some() {
-            node = node.lease(LEASE);
         }
         if let Some(directory) = &settings.state_dir {
             node = node.state_dir(directory);
@@ -89,7 +87,7 @@ fn run_node(settings: Settings, listen: SocketAddr, config: Config) -> Result<()
         let node = Arc::new(node);
         let mut server = None;
         if let Some((listener, access)) = http {
-            let started = Server::start(listener, Arc::clone(&node), access).await;
+            let started = Server::start(listener, Arc::clone(&node), access, lease).await;
             server = Some(started.map_err(CliError::failure)?);
         }
         // The node also runs if standard output is closed.

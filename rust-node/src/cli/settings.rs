@@ -19,6 +19,10 @@ use mumbai_gossip::protocol::{Config, ParameterError, Parameters};
 use mumbai_gossip::sealed::Keyring;
 use mumbai_gossip::wire::CanonicalJson;
 
+/// The default lease of an agent, which restarts within seconds. One lease covers all of a node's
+/// keys, so a long `ttl` must not extend it.
+const AGENT_LEASE: Duration = Duration::from_secs(15);
+
 /// The settings of `run`. Each flag is a key of the file too, in `snake_case`.
 #[derive(Debug, Default, Args, Deserialize)]
 #[serde(default)]
@@ -73,6 +77,10 @@ pub(super) struct Settings {
     /// [default: 0]
     #[arg(long, value_name = "SECONDS")]
     http_drain: Option<u16>,
+    /// Milliseconds for which peers keep this node's registrations visible after losing it
+    /// [default: 15000 with --http, otherwise 0]
+    #[arg(long, value_name = "N")]
+    lease_ms: Option<u64>,
     /// Answers DNS queries of this host, for example for `api.gossip`, at this port
     #[arg(long, value_name = "PORT")]
     dns: Option<String>,
@@ -199,6 +207,7 @@ impl Settings {
             http: self.http.or(file.http),
             http_token_file: self.http_token_file.or(file.http_token_file),
             http_drain: self.http_drain.or(file.http_drain),
+            lease_ms: self.lease_ms.or(file.lease_ms),
             dns: self.dns.or(file.dns),
             state_dir: self.state_dir.or(file.state_dir),
             log: self.log.or(file.log),
@@ -233,6 +242,11 @@ impl Settings {
 
     pub(super) fn http_drain(&self) -> Duration {
         Duration::from_secs(self.http_drain.unwrap_or(0).into())
+    }
+
+    pub(super) fn lease(&self) -> Duration {
+        let default = if self.http.is_some() { AGENT_LEASE } else { Duration::ZERO };
+        self.lease_ms.map_or(default, Duration::from_millis)
     }
 
     /// Where to answer DNS queries; `None` without `--dns`.
@@ -466,6 +480,13 @@ mod tests {
             let place = format!("line {}: ", 1 + line.lines().count());
             assert!(error.starts_with(&place) && error.contains(said), "{error}");
         }
+    }
+
+    #[test]
+    fn only_an_agent_has_a_lease_by_default() {
+        let lease = |text| Settings::from_toml(text).unwrap().lease().as_millis();
+        assert_eq!([lease(""), lease("http = '0'")], [0, 15_000]);
+        assert_eq!([lease("lease_ms = 700"), lease("http = '0'\nlease_ms = 0")], [700, 0]);
     }
 
     #[test]

@@ -41,7 +41,6 @@ use shared::Shared;
 
 pub(crate) use access::Access;
 pub(crate) use failure::refusal;
-pub(crate) use renewals::LEASE;
 
 /// Time in which a client sends the head of its first request.
 const FIRST_REQUEST: Duration = Duration::from_secs(5);
@@ -72,8 +71,9 @@ impl Server {
         listener: TcpListener,
         node: Arc<Node>,
         access: Access,
+        lease: Duration,
     ) -> io::Result<Self> {
-        let shared = Arc::new(Shared::new(node).await.map_err(io::Error::other)?);
+        let shared = Arc::new(Shared::new(node, lease).await.map_err(io::Error::other)?);
         let router = routes::router(Arc::clone(&shared), access);
         let address = listener.local_addr()?;
         listener.set_nonblocking(true)?;

@@ -62,7 +62,3 @@ impl Renewals {
 fn is_own(entry: &Entry, id: &str) -> bool {
     entry.registered && entry.source_node == id
 }
-
-/// The time for which registrations outlive this node: an agent restarts within seconds. It is one
-/// for all keys, so a long `ttl` must not extend it.
-pub(crate) const LEASE: Duration = Duration::from_secs(15);

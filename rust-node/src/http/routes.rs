@@ -22,7 +22,7 @@ use super::entries::EntriesText;
 use super::failure::Failure;
 use super::json::{JSON, json};
 use super::shared::{MAX_STREAMS, Shared};
-use super::{events, members, metrics, renewals, targets};
+use super::{events, members, metrics, targets};
 use mumbai_gossip::wire::Reason;
 use mumbai_gossip::{Node, NodeError};
 
@@ -158,7 +158,7 @@ async fn write(
     let value = value(body).await?;
     let before = shared.renewals.set(&key, ttl.map(|ttl| Instant::now() + ttl));
     let written = if ttl.is_some() {
-        shared.node.register_leased(key.as_str(), value, renewals::LEASE).await
+        shared.node.register_leased(key.as_str(), value, shared.lease).await
     } else if register {
         shared.node.register(key.as_str(), value).await
     } else {

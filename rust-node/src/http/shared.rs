@@ -24,19 +24,21 @@ pub(super) struct Shared {
     pub(super) started: u64,
     pub(super) streams: Arc<Semaphore>,
     pub(super) renewals: Renewals,
+    /// How long registrations with a `ttl` outlive this node.
+    pub(super) lease: Duration,
     /// The node will stop soon.
     pub(super) is_draining: AtomicBool,
     pub(super) serves_since: Instant,
 }
 
 impl Shared {
-    pub(super) async fn new(node: Arc<Node>) -> Result<Self, NodeError> {
+    pub(super) async fn new(node: Arc<Node>, lease: Duration) -> Result<Self, NodeError> {
         let started = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let streams = Arc::new(Semaphore::new(MAX_STREAMS));
         let own = Member::own(&node).await?;
         let (renewals, is_draining) = (Renewals::default(), AtomicBool::new(false));
         let serves_since = Instant::now();
-        Ok(Self { node, own, started, streams, renewals, is_draining, serves_since })
+        Ok(Self { node, own, started, streams, renewals, lease, is_draining, serves_since })
     }
 
     /// Waits until the node has the entries of the cluster, but not for long. Returns whether it has.
@@ -61,7 +63,7 @@ mod tests {
         let config = Config::new("old", "127.0.0.1:0".parse().unwrap());
         let node = Arc::new(Node::start(config).await.unwrap());
         node.loaded().await.unwrap();
-        let mut shared = Shared::new(node).await.unwrap();
+        let mut shared = Shared::new(node, Duration::ZERO).await.unwrap();
         shared.serves_since -= LOADING;
         for _ in 0..100 {
             assert!(shared.loaded().await.unwrap());
