@@ -18,11 +18,12 @@ class Registrations:
         self._refresh = refresh
         self._own: dict[str, Entry] = {}
         # The keys of received entries with this node's id, written by a previous run or another node.
-        self._received: set[str] = set()
+        # It is a dict because the order of a set differs from process to process.
+        self._received: dict[str, None] = {}
 
     def wrote(self, entry: Entry) -> None:
         """Notes a local write."""
-        self._received.discard(entry.key)
+        self._received.pop(entry.key, None)
         if entry.registered:
             self._own[entry.key] = entry
         else:
@@ -31,9 +32,9 @@ class Registrations:
     def received(self, entry: Entry) -> None:
         """Notes a received entry that won. Another node may take over a registration."""
         if entry.source_node == self._node_id:
-            self._received.add(entry.key)
+            self._received[entry.key] = None
         else:
-            self._received.discard(entry.key)
+            self._received.pop(entry.key, None)
             self._own.pop(entry.key, None)
 
     def ending(self) -> list[str]:
