@@ -95,6 +95,7 @@ class Adapter:
             metadata=_member(config, "metadata", dict, {}),
             seeds=seeds,
             legacy=_flag(config, "legacy"),
+            lease=_member(config, "lease", int, 0),
             keyring=_keyring(config),
             parameters=Parameters(**{_FIELD[name]: config[name] for name in config if name in _FIELD}),
         )
@@ -125,7 +126,7 @@ class Adapter:
 
 def _hello(_adapter: Adapter, _request: Object) -> Object:
     me = {"adapter": 1, "name": "mumbai-gossip", "language": "Python", "version": __version__}
-    return {**me, "profiles": PROFILES, "capabilities": ["codec", "core"]}
+    return {**me, "profiles": PROFILES, "capabilities": ["codec", "core", "lease"]}
 
 
 def _decode(_adapter: Adapter, request: Object) -> Object:

@@ -72,6 +72,7 @@ class ProductionGossipProtocol:
         key_file: str | None = None,
         plain: str | None = None,
         state_dir: str | None = None,
+        lease_ms: int = 0,
     ) -> None:
         """Prepares a node; `start` opens its port. Port 0 means any free one.
 
@@ -89,6 +90,9 @@ class ProductionGossipProtocol:
         `state_dir` is a directory of this node alone, from which it continues after a restart or a crash: with
         its entries, but no registrations, and the addresses of the members.
 
+        `lease_ms` is for a node that registers services on behalf of other processes. Its registrations stay
+        visible for that many milliseconds after it stops or crashes, so that they survive a restart.
+
         Raises ValueError for an invalid port.
         """
         self.node_id = node_id
@@ -98,7 +102,7 @@ class ProductionGossipProtocol:
         for _, seed_port in self._seeds:
             check_port(seed_port)
         self._advertise = advertise
-        self._options: dict[str, Any] = {"cluster": cluster, "metadata": metadata, "legacy": legacy}
+        self._options: dict[str, Any] = {"cluster": cluster, "metadata": metadata, "legacy": legacy, "lease": lease_ms}
         self._parameters = parameters or Parameters()
         self._key_file = key_file
         self._plain = plain

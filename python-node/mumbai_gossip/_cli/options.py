@@ -91,6 +91,9 @@ OPTIONS = {
     "key_file": Option(str, "FILE", "file with the keys of the cluster, see `keygen`; may change at any time"),
     "plain": Option(str, "MODE", "with keys: send, accept or refuse plain datagrams [default: refuse]"),
     "state_dir": Option(str, "DIR", "directory of this node alone, from which it continues after a restart"),
+    "lease_ms": Option(
+        int, "N", "keep registrations visible for this long after the node is gone [default: 0]", _number
+    ),
     "log": Option(str, "LEVEL", "off, error, warn, info, debug or trace [default: info]"),
     "log_format": Option(str, "FORMAT", "text, or json for one object per line [default: text]"),
     **{

@@ -55,6 +55,7 @@ def run(options: dict[str, Any]) -> None:
         key_file=settings.get("key_file"),
         plain=settings.get("plain"),
         state_dir=settings.get("state_dir"),
+        lease_ms=settings.get("lease_ms", 0),
     )
     logging.basicConfig(level=_LEVELS[level], format="%(asctime)s %(levelname)-7s %(message)s")
     if log_format == "json":

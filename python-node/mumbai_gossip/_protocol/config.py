@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
-from .._wire.identifiers import is_address, is_cluster, is_id
+from .._time import Millis
+from .._wire.identifiers import is_address, is_cluster, is_id, is_integer
 from .._wire.json_text import NOT_JSON, Object, canonical, changed_integer, parse
 from .._wire.message import MAX_METADATA
 from ..errors import Rejected
@@ -29,12 +30,15 @@ class Config:
         legacy: bool = False,
         parameters: Parameters | None = None,
         keyring: Keyring | None = None,
+        lease: Millis = 0,
     ) -> None:
         """`seeds` is None if they follow by `Machine.set_seeds`.
 
         `legacy` also accepts the two formats that were published before version 1.
 
         With a `keyring`, the node seals its datagrams.
+
+        With a `lease`, the node's registrations outlive it by that time (chapter 18).
         """
         if not is_id(node_id):
             raise ConfigError(f"node id {node_id!r} is not 1 to 64 characters of A-Z a-z 0-9 . _ : -")
@@ -42,7 +46,10 @@ class Config:
             raise ConfigError(f"others cannot reach {address}: advertise an address at which they can")
         if not is_cluster(cluster):
             raise ConfigError(f"cluster {cluster!r} is not up to 32 characters of A-Z a-z 0-9 . _ : -")
+        if not is_integer(lease):
+            raise ConfigError(f"the lease must be 0 to {2**53 - 1} milliseconds, not {lease!r}")
         self.node_id = node_id
+        self.lease = lease
         self.address = address
         self.cluster = cluster
         self.metadata = _checked(metadata or {})

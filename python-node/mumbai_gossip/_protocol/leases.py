@@ -8,7 +8,8 @@ from dataclasses import dataclass
 from .._time import Millis, Mono, Wall
 from .._wire.entry import Entry
 from .._wire.message import Lease, Message
-from ..parameters import Parameters
+from .config import Config
+from .lifecycle import Run
 
 # The `visible_from` that hides no registration.
 ALL = Wall(0)
@@ -37,9 +38,12 @@ class _Remainder:
 class Leases:
     """Owns all lease state. `Members` reports each change of a member to it."""
 
-    def __init__(self, node_id: str, limits: Parameters) -> None:
-        self._node_id = node_id
-        self._limits = limits
+    def __init__(self, config: Config, run: Run) -> None:
+        self._node_id = config.node_id
+        self._limits = config.parameters
+        self._updated = run.updated
+        # Until then, this node keeps its previous run's registrations, so that they can be renewed.
+        self._inherited_until = run.started + config.lease
         # By address, because two members can share an id while a node moves to a new address.
         self._writers: dict[str, _Writer] = {}
         # By node id.
@@ -59,6 +63,10 @@ class Leases:
             visible[self._node_id] = ALL
             self._visible_from = visible
         return self._visible_from
+
+    def is_inheriting(self, mono: Mono) -> bool:
+        """Returns whether this node still keeps its previous run's registrations (MGP1-STO-015)."""
+        return mono < self._inherited_until
 
     def _live_writers(self) -> list[_Writer]:
         return [writer for writer in self._writers.values() if writer.is_live]
@@ -125,23 +133,34 @@ class Leases:
         """Extends all leases by the time for which this node was paused (MGP1-LIV-013)."""
         for remainder in self._remainders.values():
             remainder.until += pause
+        self._inherited_until += pause
 
     # The `leases` field
 
-    def describe(self, entries: Iterable[Entry], mono: Mono) -> dict[str, Lease]:
-        """Builds the `leases` field of a message with these entries (MGP1-LEA-004)."""
+    def describe(self, entries: Iterable[Entry], mono: Mono, *, is_synchronized: bool) -> dict[str, Lease]:
+        """Builds the `leases` field of a message with these entries (MGP1-LEA-004).
+
+        A node names itself only once it is synchronized, because until then its peers may still tell
+        it that they hide its previous run's registrations.
+        """
         ids = {entry.source_node for entry in entries if entry.registered}
         if not ids:
             return {}
         leases = {node_id: Lease(it.until - mono, it.visible_from) for node_id, it in self._remainders.items()}
         leases |= {writer.id: Lease(writer.lease, writer.visible_from) for writer in self._live_writers()}
+        if is_synchronized and self.is_inheriting(mono):
+            leases[self._node_id] = Lease(self._inherited_until - mono, ALL)
         return {node_id: lease for node_id, lease in leases.items() if node_id in ids and lease.remaining > 0}
 
     def adopt(self, leases: dict[str, Lease], mono: Mono) -> None:
         """Makes a new node show the same registrations as the peer that it loads (MGP1-LEA-005)."""
         live = {writer.id: writer for writer in self._live_writers()}
         for node_id, lease in leases.items():
-            if node_id in live:
+            if node_id == self._node_id:
+                if lease.visible_from == self._updated:
+                    # Peers already hide the previous run's registrations, so stop keeping them.
+                    self._inherited_until = min(self._inherited_until, mono)
+            elif node_id in live:
                 live[node_id].visible_from = min(live[node_id].visible_from, lease.visible_from)
             elif self._has_room():
                 self._remainders.setdefault(node_id, self._remainder(lease.remaining, lease.visible_from, mono))

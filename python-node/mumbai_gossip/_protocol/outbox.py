@@ -22,6 +22,8 @@ class Outbox:
     def encode(self, wall: Wall, type: str, **data: Any) -> bytes | None:
         """Returns the datagram of a message, or None if the message does not fit into one."""
         me = self._config
+        if type == "PONG":
+            data["lease"] = me.lease
         message = Message(type, me.node_id, me.address, self._updated, wall, me.cluster, run=self._run_token, **data)
         limits = me.parameters.packet_size, me.parameters.compression_threshold
         return encode(message, *limits) if me.keyring is None else me.keyring.encode(message, int(wall), *limits)

@@ -41,7 +41,9 @@ class Registrations:
         """Returns the keys of the registrations that end with this node."""
         return list(self._own)
 
-    def due(self, store: Store, wall: Wall, holds_id: bool) -> Iterator[tuple[str, Entry | None]]:
+    def due(
+        self, store: Store, wall: Wall, *, holds_id: bool, is_inheriting: bool
+    ) -> Iterator[tuple[str, Entry | None]]:
         """Yields each key to repair, with the registration to write again or None to delete it."""
         if holds_id:
             for key in tuple(self._received):
@@ -49,8 +51,10 @@ class Registrations:
                 if key in self._own:
                     yield key, self._own[key]
                 elif held is not None and held.registered:
+                    if is_inheriting:
+                        continue
                     yield key, None
-            self._received.clear()
+                self._received.pop(key, None)
         for key, entry in tuple(self._own.items()):
             is_old = wall - entry.timestamp > self._refresh
             if key not in self._received and (is_old or store.is_ahead(entry, wall)):

@@ -227,9 +227,10 @@ def write(message: Message) -> str:
             data.append(f'"{name}":"{value}"')
     cluster = f'"cluster":"{message.cluster}",' if message.cluster else ""
     run = f'"run":"{message.run}",' if message.run else ""
+    lease = f'"lease":{message.lease},' if message.lease else ""
     leases = f'"leases":{_plain(message.leases)},' if message.leases else ""
     return (
-        f'{{"address":"{message.address}",{cluster}"data":{{{",".join(data)}}},{leases}"protocolVersion":1,'
+        f'{{"address":"{message.address}",{cluster}"data":{{{",".join(data)}}},{lease}{leases}"protocolVersion":1,'
         f'{run}"senderId":"{message.sender_id}","timestamp":{message.timestamp},"type":"{message.type}",'
         f'"updated":{message.updated}}}'
     )

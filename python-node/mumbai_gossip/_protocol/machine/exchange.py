@@ -86,7 +86,7 @@ def _on_sync_request(node: State, sender: str, prefix: str, digests: dict[str, s
 def _encode_response(node: State, prefix: str, entries: list[Entry], more: str) -> bytes | None:
     """Encodes a response. A single entry goes without its lease if that is the only way it fits."""
     encoded = partial(send.encode, node, "SYNC", prefix=prefix, entries=entries, more=more)
-    return encoded(leases=node.leases.describe(entries, node.now.mono)) or (encoded() if len(entries) == 1 else None)
+    return encoded(leases=node.leases_for(entries)) or (encoded() if len(entries) == 1 else None)
 
 
 def _on_exchange_done(node: State, response: Message, done: Done) -> None:

@@ -53,7 +53,7 @@ def send_filled(node: State, to: str, type: str, heartbeats: dict[str, int], **d
     # With encryption, entries follow in a message of their own (MGP1-SEA-002).
     entries = recent if node.config.keyring is None else []
     while True:
-        leases = node.leases.describe(entries, node.now.mono)
+        leases = node.leases_for(entries)
         datagram = encode(node, type, heartbeats=dict(ages), entries=entries or None, leases=leases, **data)
         if datagram is not None:
             break
@@ -72,7 +72,7 @@ def send_filled(node: State, to: str, type: str, heartbeats: dict[str, int], **d
 def _send_entries(node: State, to: str, entries: list[Entry]) -> None:
     """Sends a GOSSIP with as many of the entries as fit."""
     while True:
-        datagram = encode(node, "GOSSIP", entries=entries, leases=node.leases.describe(entries, node.now.mono))
+        datagram = encode(node, "GOSSIP", entries=entries, leases=node.leases_for(entries))
         if datagram is not None:
             break
         del entries[len(entries) * 3 // 4 :]

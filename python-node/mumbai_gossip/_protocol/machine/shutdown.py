@@ -11,7 +11,9 @@ from .state import State
 
 
 def end_registrations(node: State) -> None:
-    """Deletes the registrations that end with this node."""
+    """Deletes the registrations that end with this node. With a lease, they all outlive it."""
+    if node.config.lease > 0:
+        return
     for key in node.registrations.ending():
         held = node.store.get(key)
         if held is not None and held.registered:

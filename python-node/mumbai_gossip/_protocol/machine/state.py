@@ -9,6 +9,7 @@ from random import Random
 from ... import events
 from ..._time import NEVER, Clocks, Mono, Wall
 from ..._wire.entry import Entry
+from ..._wire.message import Lease
 from ..broadcast import Broadcast
 from ..clock_repair import ClockRepair
 from ..config import Config
@@ -71,7 +72,7 @@ class State:
         self.counters: Counter[str] = Counter()
         self.accepted_by_key: Counter[str] = Counter()
 
-        self.leases = Leases(config.node_id, limits)
+        self.leases = Leases(config, self.run)
         self.members = Members(config, updated, random, self.events.append, self.leases)
         self.probes = Probes(random, self.half_interval, limits.failure_timeout)
         self.candidates = Candidates(limits)
@@ -92,6 +93,10 @@ class State:
         """Returns the entry that readers of a key see."""
         held = self.store.get(key)
         return held if held is not None and self.visible.includes(held) else None
+
+    def leases_for(self, entries: list[Entry]) -> dict[str, Lease]:
+        """Returns the `leases` field of a message with these entries."""
+        return self.leases.describe(entries, self.now.mono, is_synchronized=self.is_synchronized)
 
     @property
     def horizon(self) -> Wall:

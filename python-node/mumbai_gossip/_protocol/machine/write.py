@@ -48,7 +48,8 @@ def repair_registrations(node: State) -> None:
     """Renews this run's registrations and deletes a previous run's (MGP1-STO-015 to MGP1-STO-017)."""
     # Until the node has joined, it cannot know whether another node holds its id.
     holds_id = node.has_joined and node.members.holds_own_id()
-    for key, entry in node.registrations.due(node.store, node.now.wall, holds_id):
+    is_inheriting = node.leases.is_inheriting(node.now.mono)
+    for key, entry in node.registrations.due(node.store, node.now.wall, holds_id=holds_id, is_inheriting=is_inheriting):
         if entry is not None:
             write_at(node, node.now.wall, key, entry.value, registered=True)
         else:
