@@ -71,5 +71,27 @@ class OwnLease(AgentTest):
             self.cluster.add(NEWCOMER, lease=-1)
 
 
+class NewAddress(AgentTest):
+    def test_registrations_survive_a_restart_at_another_address(self) -> None:
+        for number in (AGENT - 1, AGENT + 1):
+            with self.subTest(address(number)):
+                self.setUp()
+                self.crash()
+                self.start_agent(number)
+                self.assertAlmostEqual(self.time_until_hidden("web"), LEASE, delta=1_000)
+
+    def test_a_node_that_joins_while_one_id_has_two_addresses_sees_the_registrations(self) -> None:
+        self.crash()
+        self.start_agent(AGENT + 1)
+        self.cluster.run(1_000)
+        self.cluster.add(NEWCOMER)
+        self.cluster.run(1_000)
+        self.assertAlmostEqual(self.time_until_hidden("web", NEWCOMER), LEASE - 2_000, delta=1_000)
+
+    def test_the_lease_starts_when_another_node_takes_over_the_address(self) -> None:
+        self.cluster.add(AGENT, node_id="other")
+        self.assertAlmostEqual(self.time_until_hidden("web"), LEASE, delta=1_000)
+
+
 if __name__ == "__main__":
     unittest.main()

@@ -54,12 +54,14 @@ class Leases:
     def visible_from(self) -> dict[str, Wall]:
         """Maps each visible writer's id to the least `timestamp` that readers see (MGP1-STO-014).
 
-        The result is the same object until something changes, and is never modified.
+        Readers and the `leases` field both use this method, so they cannot disagree. The result is
+        the same object until something changes, and is never modified.
         """
         if self._visible_from is None:
             visible = {node_id: remainder.visible_from for node_id, remainder in self._remainders.items()}
-            for writer in self._live_writers():
-                visible[writer.id] = min(visible.get(writer.id, writer.visible_from), writer.visible_from)
+            for writer in self._writers.values():
+                if writer.is_live:
+                    visible[writer.id] = min(visible.get(writer.id, writer.visible_from), writer.visible_from)
             visible[self._node_id] = ALL
             self._visible_from = visible
         return self._visible_from
@@ -68,29 +70,39 @@ class Leases:
         """Returns whether this node still keeps its previous run's registrations (MGP1-STO-015)."""
         return mono < self._inherited_until
 
-    def _live_writers(self) -> list[_Writer]:
-        return [writer for writer in self._writers.values() if writer.is_live]
+    def _live_writers(self, node_id: str) -> list[_Writer]:
+        return [writer for writer in self._writers.values() if writer.is_live and writer.id == node_id]
 
     # Changes of members
 
-    def member_listed(self, answer: Message) -> None:
+    def member_listed(self, answer: Message, mono: Mono) -> None:
         """Records a member's answer."""
-        writer = _Writer(answer.sender_id, answer.updated, answer.lease, self._visible_from_after(answer))
-        if self._remainders.pop(writer.id, None) is not None:
-            self._visible_from = None
-        self._put(answer.address, writer)
+        before = self._writers.get(answer.address)
+        if before is not None and before.is_live and (before.id, before.updated) == (answer.sender_id, answer.updated):
+            visible_from = before.visible_from if answer.lease > 0 else ALL
+        else:
+            visible_from = self._carried_over(answer)
+            if before is not None and before.is_live and before.id != answer.sender_id:
+                # Another node has taken over the address, so the previous writer is gone.
+                self.member_died(answer.address, mono)
+            self._remainders.pop(answer.sender_id, None)
+        self._put(answer.address, _Writer(answer.sender_id, answer.updated, answer.lease, visible_from))
 
-    def _visible_from_after(self, answer: Message) -> Wall:
-        """Keeps a previous run's registrations visible only while its lease lasts (MGP1-LEA-002)."""
+    def _carried_over(self, answer: Message) -> Wall:
+        """Returns the `visible_from` of a run that has just appeared or returned (MGP1-LEA-002).
+
+        A previous run's registrations stay visible only if its lease has lasted until now, at
+        whatever address it ran.
+        """
         if answer.lease == 0:
             return ALL
+        earlier = [writer.visible_from for writer in self._live_writers(answer.sender_id) if writer.lease > 0]
         before = self._writers.get(answer.address)
-        if before is not None and before.id == answer.sender_id:
-            is_leased = before.is_live and before.lease > 0
-            if before.updated == answer.updated or is_leased:
-                return before.visible_from
-        remainder = self._remainders.get(answer.sender_id)
-        return answer.updated if remainder is None else remainder.visible_from
+        if before is not None and (before.id, before.updated) == (answer.sender_id, answer.updated):
+            earlier.append(before.visible_from)
+        if answer.sender_id in self._remainders:
+            earlier.append(self._remainders[answer.sender_id].visible_from)
+        return min(earlier, default=answer.updated)
 
     def legacy_member_listed(self, address: str, node_id: str) -> None:
         """Records a message from a version 0 member, which has no lease."""
@@ -106,8 +118,10 @@ class Leases:
         writer = self._writers[address]
         writer.is_live = False
         self._visible_from = None
-        if writer.lease > 0 and self._has_room():
-            self._remainders[writer.id] = self._remainder(writer.lease, writer.visible_from, mono)
+        if writer.lease > 0 and (writer.id in self._remainders or self._has_room()):
+            new = self._remainder(writer.lease, writer.visible_from, mono)
+            old = self._remainders.get(writer.id, new)
+            self._remainders[writer.id] = _Remainder(max(old.until, new.until), min(old.visible_from, new.visible_from))
 
     def member_removed(self, address: str) -> None:
         """Forgets a DEAD member. The remainder of its lease stays."""
@@ -146,22 +160,25 @@ class Leases:
         ids = {entry.source_node for entry in entries if entry.registered}
         if not ids:
             return {}
-        leases = {node_id: Lease(it.until - mono, it.visible_from) for node_id, it in self._remainders.items()}
-        leases |= {writer.id: Lease(writer.lease, writer.visible_from) for writer in self._live_writers()}
-        if is_synchronized and self.is_inheriting(mono):
-            leases[self._node_id] = Lease(self._inherited_until - mono, ALL)
-        return {node_id: lease for node_id, lease in leases.items() if node_id in ids and lease.remaining > 0}
+        remaining = {node_id: self._remainders[node_id].until - mono for node_id in ids & self._remainders.keys()}
+        if is_synchronized and self._node_id in ids:
+            remaining[self._node_id] = max(remaining.get(self._node_id, 0), self._inherited_until - mono)
+        for writer in self._writers.values():
+            if writer.is_live and writer.id in ids:
+                remaining[writer.id] = max(remaining.get(writer.id, 0), writer.lease)
+        visible_from = self.visible_from()
+        return {node_id: Lease(time, visible_from[node_id]) for node_id, time in remaining.items() if time > 0}
 
     def adopt(self, leases: dict[str, Lease], mono: Mono) -> None:
         """Makes a new node show the same registrations as the peer that it loads (MGP1-LEA-005)."""
-        live = {writer.id: writer for writer in self._live_writers()}
         for node_id, lease in leases.items():
             if node_id == self._node_id:
                 if lease.visible_from == self._updated:
                     # Peers already hide the previous run's registrations, so stop keeping them.
                     self._inherited_until = min(self._inherited_until, mono)
-            elif node_id in live:
-                live[node_id].visible_from = min(live[node_id].visible_from, lease.visible_from)
+            elif writers := self._live_writers(node_id):
+                for writer in writers:
+                    writer.visible_from = min(writer.visible_from, lease.visible_from)
             elif self._has_room():
                 self._remainders.setdefault(node_id, self._remainder(lease.remaining, lease.visible_from, mono))
         self._visible_from = None

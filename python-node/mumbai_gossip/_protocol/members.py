@@ -84,7 +84,7 @@ class Members:
         member = self._members.get(answer.address) or self._add(answer.address, now.mono)
         if member is None:
             return
-        self._leases.member_listed(answer)
+        self._leases.member_listed(answer, now.mono)
         if member.state is not None and member.updated != answer.updated:
             self._report(Restarted(answer.sender_id, member.address))
         if member.id != answer.sender_id:
