@@ -25,29 +25,36 @@ final class Broadcast {
     private final long repeatedFor;
     private final DatagramFill fit = new DatagramFill();
     private final Deque<Item> recent = new ArrayDeque<>();
-    /** Recent entries that came in a SYNC. Many at once must not displace the others. */
+    /** Recent entries that came in a SYNC. A new node loads many, which must not displace {@link #recent}. */
     private final Deque<Item> loaded = new ArrayDeque<>();
-    /** By key: of a key that changes often, only the newest value is broadcast. */
+    /** By key, so that only the newest value of a frequently written key is broadcast. */
     private final Map<String, Entry> notBroadcast = new LinkedHashMap<>();
 
-    private long lastBroadcast;
+    private Mono nextBroadcast = Mono.ALWAYS;
 
-    private record Item(Entry entry, long since) {}
-
-    Broadcast(Config config, long now) {
-        this.broadcastInterval = config.get(Parameter.BROADCAST_INTERVAL);
-        this.repeatedFor = REPEATED_INTERVALS * config.get(Parameter.GOSSIP_INTERVAL);
-        this.lastBroadcast = now - broadcastInterval;
+    /** Where a new entry came from. */
+    enum Source {
+        /** A local write, a GOSSIP or a PONG. The entry is broadcast. */
+        GOSSIP,
+        /** A SYNC response. The entry is only recent, because other members probably have it. */
+        SYNC
     }
 
-    /** Adds an entry that is new to this node; one that came in a SYNC is not broadcast. */
-    void add(Entry entry, boolean toBroadcast, long now) {
-        if (toBroadcast) {
+    private record Item(Entry entry, Mono since) {}
+
+    Broadcast(Config config) {
+        this.broadcastInterval = config.get(Parameter.BROADCAST_INTERVAL);
+        this.repeatedFor = REPEATED_INTERVALS * config.get(Parameter.GOSSIP_INTERVAL);
+    }
+
+    /** Adds an entry that has changed the store. */
+    void add(Entry entry, Source source, Mono now) {
+        if (source == Source.GOSSIP) {
             notBroadcast.put(entry.key(), entry);
         } else {
             notBroadcast.remove(entry.key());
         }
-        Deque<Item> items = toBroadcast ? recent : loaded;
+        Deque<Item> items = source == Source.GOSSIP ? recent : loaded;
         items.add(new Item(entry, now));
         if (items.size() > CAPACITY) {
             items.remove();
@@ -58,16 +65,16 @@ final class Broadcast {
      * Sends the broadcast that is due; returns when the next one is (MGP1-DIS-004). Without members,
      * the newest entries wait.
      */
-    long send(Members members, Outbox outbox, long now) {
-        while (notBroadcast.size() > CAPACITY && members.live().isEmpty()) {
+    Mono send(Members members, Outbox outbox, Mono now) {
+        while (notBroadcast.size() > CAPACITY && members.isAlone()) {
             notBroadcast.remove(notBroadcast.keySet().iterator().next());
         }
-        if (notBroadcast.isEmpty() || members.live().isEmpty()) {
-            return Long.MAX_VALUE;
-        } else if (now < lastBroadcast + broadcastInterval) {
-            return lastBroadcast + broadcastInterval;
+        if (notBroadcast.isEmpty() || members.isAlone()) {
+            return Mono.NEVER;
+        } else if (now.isBefore(nextBroadcast)) {
+            return nextBroadcast;
         }
-        lastBroadcast = now;
+        nextBroadcast = now.plus(broadcastInterval);
         for (int i = 0; i < DATAGRAMS_AT_ONCE && !notBroadcast.isEmpty(); i++) {
             List<Entry> entries = notBroadcast.values().stream().limit(CAPACITY).toList();
             byte[][] datagram = new byte[1][];
@@ -78,20 +85,20 @@ final class Broadcast {
             members.broadcastTargets().forEach(target -> outbox.send(target, datagram[0]));
             entries.subList(0, count).forEach(sent -> notBroadcast.remove(sent.key()));
         }
-        return notBroadcast.isEmpty() ? Long.MAX_VALUE : now + broadcastInterval;
+        return notBroadcast.isEmpty() ? Mono.NEVER : nextBroadcast;
     }
 
     /** Whether there are entries that others may lack, apart from those that came in a SYNC. */
-    boolean hasRecent(long now) {
+    boolean hasRecent(Mono now) {
         return !notBroadcast.isEmpty()
-                || !recent.isEmpty() && now - recent.getLast().since() <= repeatedFor;
+                || (!recent.isEmpty() && now.since(recent.getLast().since()) <= repeatedFor);
     }
 
     /** What is recent (MGP1-DIS-002), newest first. What came in a SYNC is last. */
-    List<Entry> recent(Store store, long now) {
+    List<Entry> recent(Store store, Mono now) {
         List<Entry> entries = new ArrayList<>();
         for (Deque<Item> items : List.of(recent, loaded)) {
-            while (!items.isEmpty() && now - items.peek().since() > repeatedFor) {
+            while (!items.isEmpty() && now.since(items.peek().since()) > repeatedFor) {
                 items.remove();
             }
             Iterator<Item> newestFirst = items.descendingIterator();

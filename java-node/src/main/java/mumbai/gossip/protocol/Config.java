@@ -111,6 +111,16 @@ public record Config(
         return (get(Parameter.GOSSIP_INTERVAL) + 1) / 2;
     }
 
+    /** A quarter gossip interval, the time between two checks, rounded up. */
+    long quarterInterval() {
+        return (get(Parameter.GOSSIP_INTERVAL) + 3) / 4;
+    }
+
+    /** The latest timestamp that a node with this wall clock accepts (MGP1-STO-007). */
+    Wall horizon(Wall now) {
+        return now.plus(get(Parameter.MAX_FUTURE_SKEW));
+    }
+
     private static void requireGreater(Map<Parameter, Long> all, Parameter parameter, Parameter other) {
         require(
                 all.get(parameter) > all.get(other),

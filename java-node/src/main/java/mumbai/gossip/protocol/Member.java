@@ -9,36 +9,35 @@ import mumbai.gossip.protocol.Status.MemberStatus;
 import mumbai.gossip.wire.Message;
 import mumbai.gossip.wire.Message.Type;
 
-/** A member: an address that answered. Times are monotonic milliseconds of this node. */
+/** An address that has answered a probe, and what its last answer said. */
 final class Member {
-    private static final long NEVER = Long.MIN_VALUE / 2;
     static final long TENTH_OF_A_SECOND = 100;
-    private static final long REPORT_INTERVAL = 60_000;
+    private static final long REPORT_PAUSE_MS = 60_000;
 
     final String address;
-    /** Whether it speaks version 0, and gets only answers (MGP1-LEG-006). */
+    /** A version 0 member is sent nothing but answers (MGP1-LEG-006). */
     final boolean legacy;
 
     private String id;
-    private long updated;
-    /** The {@code run} of its last answer, or null. */
+    private Wall updated;
+    /** The {@code run} of the last answer, or null. */
     private String run;
-    /** How long its registrations outlive it, in milliseconds. */
-    private long lease;
-    /** The least timestamp of its registrations that readers see. */
-    long shownFrom;
 
     private ObjectNode metadata = JsonNodeFactory.instance.objectNode();
     private State state = State.ALIVE;
-    private long heard;
-    private long unverifiedSince = NEVER;
-    private long deadSince;
-    private long clock;
-    private long entriesSent = NEVER;
-    /** When each kind of warning about this member was reported last. */
-    private final Map<Class<? extends Event>, Long> reported = new HashMap<>();
+    /** The member's last sign of life. */
+    private Mono heard;
+    /** When the member left, restarted or changed. Null while it is verified. */
+    private Mono unverifiedSince;
 
-    Member(Message first, long now) {
+    private Mono deadSince = Mono.NEVER;
+    private ClockOffset clock = new ClockOffset(new Mono(0), Wall.EPOCH);
+    /** When recent entries may next follow an answer to the member. */
+    private Mono nextEntries = Mono.ALWAYS;
+    /** When each type of event about the member may next be reported. */
+    private final Map<Class<? extends Event>, Mono> nextReport = new HashMap<>();
+
+    Member(Message first, Mono now) {
         this.address = first.address();
         this.legacy = first.dialect() != null;
         this.heard = now;
@@ -47,129 +46,132 @@ final class Member {
 
     private void identify(Message message) {
         id = message.senderId();
-        updated = message.updated();
+        updated = Wall.updated(message);
     }
 
     /** Applies an answer, which also verifies the member. */
-    void answered(Message answer, long probed, long now) {
+    void answered(Message answer, Mono probeSent, Mono now) {
         identify(answer);
         run = answer.run();
-        lease = answer.lease();
         metadata = answer.body().metadata();
         state = State.ALIVE;
         heard = now;
-        unverifiedSince = NEVER;
-        clock = probed - answer.timestamp();
+        unverifiedSince = null;
+        clock = new ClockOffset(probeSent, Wall.timestamp(answer));
     }
 
-    /** Takes a message of version 0 as sign of life, because its sender never answers. */
-    void heardLegacy(Message message, long now) {
+    /** Treats a version 0 message as a sign of life, because its sender never answers. */
+    void heardLegacy(Message message, Mono now) {
         identify(message);
         state = State.ALIVE;
         heard = now;
     }
 
-    /** Whether the heartbeats and entries of a message from this address count. */
+    /** Returns whether the heartbeats and entries of a message from this address count. */
     boolean isVerified(Message message) {
         return isLive()
                 && !isUnverified()
                 && !legacy
                 && message.address().equals(address)
-                && message.updated() == updated
+                && message.updated() == updated.millis()
                 && message.type() != Type.MEMBERSHIP;
     }
 
-    /** Whether a message has the {@code run} of this member (MGP1-NET-002). */
-    boolean isProvenBy(Message message) {
-        return isLive() && run != null && run.equals(message.run());
+    /** Returns whether the member is live and sent this {@code run} in its last answer. */
+    boolean hasRun(String token) {
+        return isLive() && run != null && run.equals(token);
     }
 
-    /** Whether a message is one of a node of an earlier release, which has no {@code run}. */
-    boolean isEarlier(Message message) {
+    /** Returns whether a message is from this member, and the member's release does not support NAT. */
+    boolean sentWithoutNatSupport(Message message) {
         return isLive()
                 && !legacy
                 && run == null
-                && message.updated() == updated
+                && message.updated() == updated.millis()
                 && message.senderId().equals(id);
     }
 
-    long lease() {
-        return lease;
+    /** Dates a message by the sender's clock, so that a delayed copy is not a new sign of life. */
+    Mono timeOf(Message message, Mono now) {
+        return clock.toMono(Wall.timestamp(message)).min(now);
     }
 
-    /** When a message was sent, in terms of this node's clock, and never too late. */
-    long timeOf(Message message, long now) {
-        return Math.min(now, message.timestamp() + clock);
+    /** Returns when the member's process started. */
+    Mono started() {
+        return clock.toMono(updated);
     }
 
-    /** When its process started, in terms of this node's clock. */
-    long started() {
-        return updated + clock;
+    /** Returns what the member's wall clock shows. */
+    Wall wall(Mono now) {
+        return clock.toWall(now);
     }
 
-    /** The time that its wall clock shows. */
-    long wall(long now) {
-        return now - clock;
+    /** Records a sign of life. */
+    void heard(Mono time) {
+        heard = heard.max(time);
     }
 
-    /** Notes a sign of life at that time. */
-    void heard(long time) {
-        heard = Math.max(heard, time);
-    }
-
-    /** Notes that the member left, restarted or changed: only an answer clears this. */
-    void markUnverified(long now) {
-        unverifiedSince = isUnverified() || legacy || !isLive() ? unverifiedSince : now;
+    /** Records that the member left, restarted or changed, until its next answer (MGP1-LIV-010). */
+    void markUnverified(Mono now) {
+        if (isLive() && !legacy && !isUnverified()) {
+            unverifiedSince = now;
+        }
     }
 
     /**
-     * Whether recent entries may follow an answer to this member: once per {@code pause}. Otherwise,
-     * copies of one probe would cause much traffic to it.
+     * Returns whether recent entries may follow an answer to this member. They may do so once per
+     * {@code pause}, so that replaying a probe cannot flood the member.
      */
-    boolean admitEntries(long now, long pause) {
-        boolean due = now - entriesSent >= pause;
-        entriesSent = due ? now : entriesSent;
-        return due;
+    boolean admitEntries(Mono now, long pause) {
+        boolean isDue = now.hasReached(nextEntries);
+        if (isDue) {
+            nextEntries = now.plus(pause);
+        }
+        return isDue;
     }
 
-    /** Takes the time for which this node was paused out of the silence (MGP1-LIV-013). */
-    void postpone(long pause, long now) {
-        heard = Math.min(now, heard + pause);
-        unverifiedSince = isUnverified() ? Math.min(now, unverifiedSince + pause) : NEVER;
+    /** Discounts the time for which this node was paused from the silence (MGP1-LIV-013). */
+    void postpone(long pause, Mono now) {
+        heard = heard.plus(pause).min(now);
+        if (isUnverified()) {
+            unverifiedSince = unverifiedSince.plus(pause).min(now);
+        }
     }
 
-    /** Sets the state that follows from the times. */
-    void check(Config config, long now) {
-        long silence = now - heard;
+    /** Updates the state (MGP1-LIV-008 to MGP1-LIV-010). */
+    void check(Config config, Mono now) {
         if (!isLive()) {
             return;
         }
-        boolean unanswered = isUnverified() && now - unverifiedSince > config.get(Parameter.VERIFY_TIMEOUT);
-        if (unanswered || silence > config.get(Parameter.FAILURE_TIMEOUT)) {
+        boolean isUnanswered = isUnverified() && now.since(unverifiedSince) > config.get(Parameter.VERIFY_TIMEOUT);
+        if (isUnanswered || silence(now) > config.get(Parameter.FAILURE_TIMEOUT)) {
             state = State.DEAD;
             deadSince = now;
         } else {
-            state = silence > config.get(Parameter.SUSPECT_TIMEOUT) ? State.SUSPECT : State.ALIVE;
+            state = silence(now) > config.get(Parameter.SUSPECT_TIMEOUT) ? State.SUSPECT : State.ALIVE;
         }
     }
 
-    /** Whether a warning of that kind may be reported now: at most once a minute (chapter 5). */
-    boolean mayReport(Class<? extends Event> kind, long now) {
-        boolean due = now - reported.getOrDefault(kind, NEVER) >= REPORT_INTERVAL;
-        reported.merge(kind, now, (last, current) -> due ? current : last);
-        return due;
+    /** Returns whether an event of this type may be reported now: once a minute (chapter 5). */
+    boolean mayReport(Class<? extends Event> type, Mono now) {
+        boolean isDue = now.hasReached(nextReport.getOrDefault(type, now));
+        if (isDue) {
+            nextReport.put(type, now.plus(REPORT_PAUSE_MS));
+        }
+        return isDue;
     }
 
     String id() {
         return id;
     }
 
-    long updated() {
+    Wall updated() {
         return updated;
     }
 
-    MemberStatus status(Now now) {
-        return new MemberStatus(id, address, state, updated, metadata, now.wall() - silence(now.mono()));
+    MemberStatus status(Clocks now) {
+        long lastSeen = now.wall().millis() - silence(now.mono());
+        return new MemberStatus(id, address, state, updated.millis(), metadata, lastSeen);
     }
 
     State state() {
@@ -181,21 +183,21 @@ final class Member {
     }
 
     boolean isUnverified() {
-        return unverifiedSince != NEVER;
+        return unverifiedSince != null;
     }
 
-    /** When the member became DEAD. */
-    long deadSince() {
+    /** Returns when the member last became DEAD. */
+    Mono deadSince() {
         return deadSince;
     }
 
-    /** Milliseconds since the last sign of life. */
-    long silence(long now) {
-        return now - heard;
+    /** Returns the milliseconds since the last sign of life. */
+    long silence(Mono now) {
+        return now.since(heard);
     }
 
-    /** The value of a heartbeat (chapter 1): tenths of a second since the last sign of life. */
-    long age(long now) {
+    /** Returns the value of a heartbeat (chapter 1): the silence in tenths of a second. */
+    long age(Mono now) {
         return silence(now) / TENTH_OF_A_SECOND + 1;
     }
 }

@@ -12,206 +12,144 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.function.Consumer;
-import java.util.stream.Collectors;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.protocol.Status.MemberStatus;
 import mumbai.gossip.wire.Address;
-import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.Message;
 
-/** The members, and the addresses of removed ones. */
+/** The members, and the addresses of removed members (chapters 1 and 5). */
 final class Members {
-    private static final int NEIGHBOURS_ON_EACH_SIDE = 2;
+    private static final int NEIGHBORS_ON_EACH_SIDE = 2;
     private static final Comparator<Member> RING =
             Comparator.comparing(Member::id).thenComparing(member -> member.address);
 
     private final Config config;
-    private final long updated;
+    private final Run run;
     private final Randomness random;
     private final Consumer<Event> events;
+    private final Leases leases;
     private final Map<String, Member> members = new HashMap<>();
+    /** The number of members on each host. */
     private final Map<String, Integer> hosts = new HashMap<>();
-    private final Map<String, Long> remembered = new LinkedHashMap<>();
+    /** The addresses of removed members, with the time of their removal. */
+    private final Map<String, Mono> remembered = new LinkedHashMap<>();
+    /** The members that have not had their turn in this cycle of gossip rounds. */
     private final Deque<Member> turns = new ArrayDeque<>();
-    /** Members that messages may be sent to, in the order of the ring; null after a change. */
+    /** The cached result of {@link #live}, or null after a change. */
     private List<Member> live;
-    /** The registrations of lost members that readers still see, by id. */
-    private final Map<String, Lease> leases = new HashMap<>();
-    /** See {@link #shown}; null after a change. */
-    private Map<String, Long> shown;
-    /** The live members to which {@link #shown} belongs. */
-    private List<Member> shownOf;
 
-    /** Until when, and from which timestamp on, readers see registrations without their writer. */
-    private record Lease(long until, long from) {}
-
-    /** {@code updated} is that of the node itself. */
-    Members(Config config, long updated, Randomness random, Consumer<Event> events) {
+    /** {@code leases} is told when members come and go. */
+    Members(Config config, Run run, Randomness random, Consumer<Event> events, Leases leases) {
         this.config = config;
-        this.updated = updated;
+        this.run = run;
         this.random = random;
         this.events = events;
+        this.leases = leases;
     }
 
-    /** The member at an address, or null. */
+    /** Returns the member at an address, or null. */
     Member get(String address) {
         return members.get(address);
     }
 
-    List<MemberStatus> statuses(Now now) {
+    /** Returns the state of the member at an address, or null. */
+    State state(String address) {
+        Member member = members.get(address);
+        return member == null ? null : member.state();
+    }
+
+    List<MemberStatus> statuses(Clocks now) {
         return members.values().stream().map(member -> member.status(now)).toList();
     }
 
-    /** Whether there is a member at an address that is not DEAD. */
+    /** Returns whether an address belongs to a member that is not DEAD. */
     boolean isLive(String address) {
         return members.containsKey(address) && members.get(address).isLive();
     }
 
-    /**
-     * The writers whose registrations readers see, by id, each with their least timestamp
-     * (chapter 18). A change gives a new map.
-     */
-    Map<String, Long> shown() {
-        if (shown == null || shownOf != live()) {
-            shownOf = live();
-            shown = new HashMap<>();
-            leases.forEach((id, lease) -> shown.put(id, lease.from()));
-            shownOf.forEach(member -> shown.merge(member.id(), member.shownFrom, Math::min));
-            shown.put(config.nodeId(), 0L);
-        }
-        return shown;
+    /** Returns whether the live member at an address sent this {@code run} in its last answer. */
+    boolean hasRun(String address, String token) {
+        return members.containsKey(address) && members.get(address).hasRun(token);
     }
 
-    /** Registrations of an earlier start stay only for the lease of that one (MGP1-LEA-002). */
-    private long shownFrom(Member before, Message answer) {
-        if (answer.lease() == 0) {
-            return 0;
-        }
-        boolean isSame = before != null
-                && before.id().equals(answer.senderId())
-                && (before.updated() == answer.updated() || before.isLive() && before.lease() > 0);
-        if (isSame) {
-            return before.shownFrom;
-        }
-        Lease left = leases.get(answer.senderId());
-        return left == null ? answer.updated() : left.from();
+    /** Returns whether there is no member to send messages to. */
+    boolean isAlone() {
+        return live().isEmpty();
     }
 
-    /** The leases of the writers of the registrations among these entries (MGP1-LEA-004). */
-    Map<String, Message.Lease> leases(List<Entry> entries, long now) {
-        Set<String> writers = entries.stream()
-                .filter(Entry::registered)
-                .map(Entry::sourceNode)
-                .collect(Collectors.toSet());
-        Map<String, Message.Lease> found = new HashMap<>();
-        if (!writers.isEmpty()) {
-            leases.forEach((id, lease) -> found.put(id, new Message.Lease(lease.until() - now, lease.from())));
-            live().forEach(member -> found.put(member.id(), new Message.Lease(member.lease(), member.shownFrom)));
-            found.entrySet()
-                    .removeIf(item ->
-                            !writers.contains(item.getKey()) || item.getValue().left() <= 0);
-        }
-        return found;
-    }
-
-    /** Shows the registrations of a writer as another node does (MGP1-LEA-005). */
-    void takeLease(String id, Message.Lease lease, long now) {
-        Member member =
-                live().stream().filter(live -> live.id().equals(id)).findFirst().orElse(null);
-        if (member != null) {
-            member.shownFrom = Math.min(member.shownFrom, lease.from());
-        } else if (leases.size() < config.get(Parameter.MAX_MEMBERS)) {
-            leases.putIfAbsent(
-                    id,
-                    new Lease(now + Math.min(lease.left(), config.get(Parameter.TOMBSTONE_RETENTION)), lease.from()));
-        }
-        shown = null;
-    }
-
-    /** The wall clock of this node at its start. */
-    long ownUpdated() {
-        return updated;
-    }
-
-    /** Whether there is a member with that host. */
+    /** Returns whether a member of any state and version is on this host. */
     boolean hasHost(String host) {
         return hosts.containsKey(host);
     }
 
-    /** Whether a member became DEAD after that time. */
-    boolean hasDiedSince(long time) {
+    /** Returns whether a member became DEAD after {@code time}. */
+    boolean hasDiedSince(Mono time) {
         return members.size() > live().size()
-                && members.values().stream().anyMatch(member -> !member.isLive() && member.deadSince() > time);
+                && members.values().stream()
+                        .anyMatch(
+                                member -> !member.isLive() && member.deadSince().isAfter(time));
     }
 
-    /** The latest time that the wall clock of a live member shows. */
-    long latestClock(long now) {
-        return live().stream()
-                .filter(member -> !member.legacy)
-                .mapToLong(member -> member.wall(now))
-                .max()
-                .orElse(0);
+    /** Returns the latest time that a live member's wall clock shows. */
+    Wall latestClock(Mono now) {
+        return live().stream().map(member -> member.wall(now)).reduce(Wall::max).orElse(Wall.EPOCH);
     }
 
-    /** Whether no member can return: one that is DEAD and has not left may only be separated. */
+    /** Returns whether no member can return. A DEAD member that has not left may be partitioned. */
     boolean haveAllLeft() {
         return members.values().stream().allMatch(member -> member.legacy || member.isUnverified());
     }
 
-    /** Whether a new member would find room, if necessary in place of a DEAD one. */
+    /** Returns whether a new member would find room, if necessary in place of a DEAD member. */
     boolean hasRoom() {
         return live().size() < config.get(Parameter.MAX_MEMBERS);
     }
 
-    /** Applies an answer: the only way to become a member or to come back (MGP1-LIV-003). */
-    void answered(Message answer, Now probed, Now now) {
+    /** Applies an answer, which is the only way to become a member or to come back (MGP1-LIV-003). */
+    void answered(Message answer, Clocks probeSent, Clocks now) {
         Member member = members.get(answer.address());
         if (member != null && member.legacy) {
             remove(member, now.mono());
             member = null;
         }
-        long from = shownFrom(member, answer);
         if (member == null) {
             member = add(answer, now.mono());
             if (member == null) {
                 return;
             }
-        } else if (member.updated() != answer.updated()) {
+        } else if (!member.updated().equals(Wall.updated(answer))) {
             events.accept(new Event.Restarted(answer.senderId(), answer.address()));
         }
         State before = member.state();
         String idBefore = member.id();
-        member.answered(answer, probed.mono(), now.mono());
-        live = idBefore.equals(member.id()) ? live : null;
-        if (leases.remove(member.id()) != null || member.shownFrom != from) {
-            member.shownFrom = from;
-            shown = null;
-        }
+        member.answered(answer, probeSent.mono(), now.mono());
+        leases.memberListed(answer);
         if (idBefore.equals(member.id())) {
             changed(member, before);
         } else {
-            // Another node has taken the address of a lost one.
+            // Another node has taken over the address.
             events.accept(new Event.MemberChanged(idBefore, member.address, before, null));
             changed(member, null);
         }
         if (member.id().equals(config.nodeId())) {
             report(member, new Event.IdConflict(member.address), now.mono());
         }
-        long behind = answer.timestamp() - probed.wall();
-        long ahead = answer.timestamp() - now.wall();
+        // The answer was written between the probe and now, so report the smallest possible skew.
+        long behind = Wall.timestamp(answer).since(probeSent.wall());
+        long ahead = Wall.timestamp(answer).since(now.wall());
         if (Math.max(-behind, ahead) > config.get(Parameter.CLOCK_WARNING)) {
             report(member, new Event.ClockSkew(member.id(), member.address, behind < 0 ? behind : ahead), now.mono());
         }
     }
 
-    private void report(Member member, Event event, long now) {
+    private void report(Member member, Event event, Mono now) {
         if (member.mayReport(event.getClass(), now)) {
             events.accept(event);
         }
     }
 
-    /** Lists the sender of a message of version 0 (MGP1-LEG-004). */
-    void heardLegacy(Message message, long now) {
+    /** Applies a version 0 message, which counts without a probe (MGP1-LEG-004). */
+    void heardLegacy(Message message, Mono now) {
         Member member = members.get(message.address());
         if (member == null) {
             add(message, now);
@@ -222,37 +160,30 @@ final class Members {
         }
     }
 
-    /** Updates all states, and removes members that have been DEAD for long. */
-    void check(long now) {
-        List<Member> over = new ArrayList<>();
+    /** Updates all states, and removes members that have been DEAD for {@code deadRetention}. */
+    void check(Mono now) {
+        List<Member> expired = new ArrayList<>();
         for (Member member : members.values()) {
             State before = member.state();
             member.check(config, now);
-            // Any host can answer, and claim any lease.
-            boolean hasRoom = leases.size() < config.get(Parameter.MAX_MEMBERS);
-            if (before != State.DEAD && !member.isLive() && member.lease() > 0 && hasRoom) {
-                long lease = Math.min(member.lease(), config.get(Parameter.TOMBSTONE_RETENTION));
-                leases.put(member.id(), new Lease(now + lease, member.shownFrom));
+            if (before != State.DEAD && !member.isLive() && !member.legacy) {
+                leases.memberDied(member.address, now);
             }
             changed(member, before);
-            if (!member.isLive() && now - member.deadSince() >= config.get(Parameter.DEAD_RETENTION)) {
-                over.add(member);
+            if (!member.isLive() && now.since(member.deadSince()) >= config.get(Parameter.DEAD_RETENTION)) {
+                expired.add(member);
             }
         }
-        over.forEach(member -> remove(member, now));
-        if (leases.values().removeIf(lease -> lease.until() <= now)) {
-            shown = null;
-        }
-        remembered.values().removeIf(since -> now - since >= config.get(Parameter.REMEMBERED_RETENTION));
+        expired.forEach(member -> remove(member, now));
+        remembered.values().removeIf(since -> now.since(since) >= config.get(Parameter.REMEMBERED_RETENTION));
     }
 
-    /** Takes the time for which this node was paused out of all silences (MGP1-LIV-013). */
-    void postpone(long pause, long now) {
+    /** Discounts the time for which this node was paused from all silences (MGP1-LIV-013). */
+    void postpone(long pause, Mono now) {
         members.values().forEach(member -> member.postpone(pause, now));
-        leases.replaceAll((id, lease) -> new Lease(lease.until() + pause, lease.from()));
     }
 
-    /** The members that messages are sent to, ordered by id and address. */
+    /** Returns the version 1 members that are not DEAD, ordered by id and address. */
     List<Member> live() {
         if (live == null) {
             live = new ArrayList<>();
@@ -266,8 +197,8 @@ final class Members {
         return live;
     }
 
-    /** The ALIVE members whose heartbeats are missing or older in {@code received}. */
-    List<Member> fresher(Map<String, Long> received, long now) {
+    /** Returns the ALIVE members whose heartbeats are missing or older in {@code received}. */
+    List<Member> fresher(Map<String, Long> received, Mono now) {
         List<Member> fresher = new ArrayList<>();
         for (Member member : live()) {
             if (member.state() == State.ALIVE
@@ -278,7 +209,7 @@ final class Members {
         return fresher;
     }
 
-    /** The next member to probe, or null: all in random order, then again (MGP1-DIS-001). */
+    /** Returns a random live member, or null. Each gets a turn before any gets a second (MGP1-DIS-001). */
     Member nextInTurn() {
         turns.removeIf(member -> !member.isLive() || members.get(member.address) != member);
         if (turns.isEmpty()) {
@@ -291,27 +222,26 @@ final class Members {
         return turns.poll();
     }
 
-    /** A random ALIVE member, or null; the one to {@code avoid} only when there is no other. */
+    /** Returns a random ALIVE member, or null. It is {@code avoid} only if there is no other. */
     Member randomAlive(String avoid) {
         List<Member> choice = alive(avoid);
         return choice.isEmpty() ? null : choice.get(random.below(choice.size()));
     }
 
-    /** The longest-running ALIVE member, or null; not {@code avoid} if possible. */
+    /** Returns the oldest ALIVE member, or null. It is {@code avoid} only if there is no other. */
     Member oldestAlive(String avoid) {
-        return alive(avoid).stream()
-                .min(Comparator.comparingLong(Member::updated))
-                .orElse(null);
+        return alive(avoid).stream().min(Comparator.comparing(Member::updated)).orElse(null);
     }
 
-    /** Whether a member started before this node and each other ALIVE one (MGP1-REC-014). */
-    boolean hasOutlivedAll(String address, long ownStart) {
+    /** Returns whether a member started before this node and every other ALIVE member. */
+    boolean hasOutlivedAll(String address) {
         Member member = get(address);
-        return member != null
-                && member.started() < ownStart
-                && live().stream()
-                        .allMatch(other ->
-                                other == member || other.state() != State.ALIVE || other.started() > member.started());
+        if (member == null || !member.started().isBefore(run.started())) {
+            return false;
+        }
+        return live().stream()
+                .filter(other -> other != member && other.state() == State.ALIVE)
+                .allMatch(other -> other.started().isAfter(member.started()));
     }
 
     private List<Member> alive(String avoid) {
@@ -322,7 +252,7 @@ final class Members {
         return others.isEmpty() ? alive : others;
     }
 
-    /** A random address that is DEAD or remembered, or null. */
+    /** Returns the address of a random DEAD or removed member, or null. */
     String randomDeadOrRemembered() {
         List<String> gone = deadOrRemembered();
         return gone.isEmpty() ? null : gone.get(random.below(gone.size()));
@@ -338,7 +268,7 @@ final class Members {
         return gone;
     }
 
-    /** The addresses of all live members, then of DEAD and removed ones. */
+    /** Returns the addresses of all live members, followed by the DEAD and removed members. */
     List<String> known() {
         List<String> known = new ArrayList<>();
         live().forEach(member -> known.add(member.address));
@@ -346,19 +276,19 @@ final class Members {
         return known;
     }
 
-    /** Remembers a member of an earlier run like a removed one. */
-    void remember(String address, long now) {
+    /** Treats a member of the previous run like a removed member. */
+    void remember(String address, Mono now) {
         if (remembered.size() < config.get(Parameter.MAX_MEMBERS)) {
             remembered.put(address, now);
         }
     }
 
-    /** The receivers of a broadcast: neighbours on the ring and random others (MGP1-DIS-003). */
+    /** Returns the neighbors on the ring and {@code fanout} random members (MGP1-DIS-003). */
     Set<String> broadcastTargets() {
         List<Member> ring = live();
         int fanout = (int) config.get(Parameter.FANOUT);
         Set<String> targets = new LinkedHashSet<>();
-        if (ring.size() <= fanout + 2 * NEIGHBOURS_ON_EACH_SIDE) {
+        if (ring.size() <= fanout + 2 * NEIGHBORS_ON_EACH_SIDE) {
             ring.forEach(member -> targets.add(member.address));
             return targets;
         }
@@ -366,35 +296,37 @@ final class Members {
         while (place < ring.size() && isBefore(ring.get(place))) {
             place++;
         }
-        for (int i = -NEIGHBOURS_ON_EACH_SIDE; i < NEIGHBOURS_ON_EACH_SIDE; i++) {
+        for (int i = -NEIGHBORS_ON_EACH_SIDE; i < NEIGHBORS_ON_EACH_SIDE; i++) {
             targets.add(ring.get(Math.floorMod(place + i, ring.size())).address);
         }
-        while (targets.size() < fanout + 2 * NEIGHBOURS_ON_EACH_SIDE) {
+        while (targets.size() < fanout + 2 * NEIGHBORS_ON_EACH_SIDE) {
             targets.add(ring.get(random.below(ring.size())).address);
         }
         return targets;
     }
 
-    /** Whether this node is the holder of its id (MGP1-LIV-022). */
+    /** Returns whether no live member has a better claim to this node's id (MGP1-LIV-022). */
     boolean holdsOwnId() {
-        return live().stream()
-                .noneMatch(member -> member.id().equals(config.nodeId())
-                        && (member.updated() < updated
-                                || member.updated() == updated && member.address.compareTo(config.address()) < 0));
+        return live().stream().noneMatch(member -> member.id().equals(config.nodeId()) && isOlder(member));
+    }
+
+    private boolean isOlder(Member member) {
+        int order = member.updated().compareTo(run.updated());
+        return order < 0 || (order == 0 && member.address.compareTo(config.address()) < 0);
     }
 
     private boolean isBefore(Member member) {
         int order = member.id().compareTo(config.nodeId());
-        return order < 0 || order == 0 && member.address.compareTo(config.address()) < 0;
+        return order < 0 || (order == 0 && member.address.compareTo(config.address()) < 0);
     }
 
-    /** A new member; null when the list is full of live members. */
-    private Member add(Message first, long now) {
+    /** Adds a member, if necessary in place of a DEAD member. Returns null if there is no room. */
+    private Member add(Message first, Mono now) {
         long most = config.get(Parameter.MAX_MEMBERS);
         if (members.size() >= most) {
             members.values().stream()
                     .filter(member -> !member.isLive())
-                    .min(Comparator.comparingLong(Member::deadSince))
+                    .min(Comparator.comparing(Member::deadSince))
                     .ifPresent(longestDead -> remove(longestDead, now));
         }
         if (members.size() >= most) {
@@ -408,8 +340,9 @@ final class Members {
         return member;
     }
 
-    private void remove(Member member, long now) {
+    private void remove(Member member, Mono now) {
         members.remove(member.address);
+        leases.memberRemoved(member.address);
         hosts.computeIfPresent(Address.host(member.address), (host, count) -> count == 1 ? null : count - 1);
         if (!member.legacy) {
             remembered.put(member.address, now);
@@ -423,7 +356,9 @@ final class Members {
 
     private void changed(Member member, State before) {
         if (member.state() != before) {
-            live = before == null || before == State.DEAD || !member.isLive() ? null : live;
+            if (before == null || before == State.DEAD || !member.isLive()) {
+                live = null;
+            }
             events.accept(new Event.MemberChanged(member.id(), member.address, before, member.state()));
         }
     }

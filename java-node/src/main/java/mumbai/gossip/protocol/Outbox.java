@@ -14,19 +14,19 @@ import mumbai.gossip.wire.Message;
 import mumbai.gossip.wire.Message.Body;
 import mumbai.gossip.wire.Message.Type;
 
-/** Makes datagrams in the name of this node, and keeps them until they are sent. */
+/** Encodes this node's messages, and queues their datagrams for the runtime. */
 final class Outbox {
     private final Config config;
-    private final long updated;
+    private final Wall updated;
     private final String run;
     private final Function<List<Entry>, Map<String, Message.Lease>> leases;
     private final DatagramFill heartbeatsFit = new DatagramFill();
     private final DatagramFill entriesFit = new DatagramFill();
     private List<Outbound> waiting = new ArrayList<>();
-    private long wall;
+    private Wall wall = Wall.EPOCH;
 
-    /** {@code run} shows that its sender has received a message of this node (MGP1-NET-001). */
-    Outbox(Config config, long updated, String run, Function<List<Entry>, Map<String, Message.Lease>> leases) {
+    /** {@code run} is the random token in every message (MGP1-NET-001). */
+    Outbox(Config config, Wall updated, String run, Function<List<Entry>, Map<String, Message.Lease>> leases) {
         this.config = config;
         this.updated = updated;
         this.run = run;
@@ -34,8 +34,8 @@ final class Outbox {
     }
 
     /** Sets the timestamp of the next messages. */
-    void setWall(long milliseconds) {
-        wall = milliseconds;
+    void setWall(Wall now) {
+        wall = now;
     }
 
     /** The datagram of a message, or null when it is too long. */
@@ -43,7 +43,7 @@ final class Outbox {
         return encode(type, body, Map.of(), config.packetSize());
     }
 
-    /** The same for a SYNC response. A single entry goes without its lease if only that fits. */
+    /** Encodes a SYNC response. A single entry goes without its lease if that is the only way it fits. */
     byte[] response(Body body) {
         byte[] datagram = encode(Type.SYNC, body, leases.apply(body.localData()), config.packetSize());
         return datagram == null && body.localData().size() == 1 ? encode(Type.SYNC, body) : datagram;
@@ -51,11 +51,21 @@ final class Outbox {
 
     private byte[] encode(Type type, Body body, Map<String, Message.Lease> named, long maxSize) {
         Message message = new Message(
-                null, config.cluster(), type, config.nodeId(), config.address(), updated, wall, body, run, 0, named);
+                null,
+                config.cluster(),
+                type,
+                config.nodeId(),
+                config.address(),
+                updated.millis(),
+                wall.millis(),
+                body,
+                run,
+                0,
+                named);
         long threshold = config.get(Parameter.COMPRESSION_THRESHOLD);
         return config.keyring() == null
                 ? Codec.encode(message, threshold, maxSize)
-                : config.keyring().encode(message, threshold, maxSize, wall);
+                : config.keyring().encode(message, threshold, maxSize, wall.millis());
     }
 
     /** Makes a body from heartbeats and entries. */
@@ -68,7 +78,7 @@ final class Outbox {
      * The datagram of a message with as many heartbeats and entries as fit: the freshest
      * heartbeats, which leave a third of the room to entries, and the first entries.
      */
-    byte[] encode(Type type, List<Member> heartbeats, List<Entry> entries, long now, Full body) {
+    byte[] encode(Type type, List<Member> heartbeats, List<Entry> entries, Mono now, Full body) {
         long size = config.packetSize();
         long forHeartbeats = entries.isEmpty() ? size : size * 2 / 3;
         List<Member> freshest = new ArrayList<>(heartbeats);
@@ -91,7 +101,7 @@ final class Outbox {
         return datagram[0] == null ? encode(type, body.of(Map.of(), List.of())) : datagram[0];
     }
 
-    private static Map<String, Long> ages(List<Member> members, long now) {
+    private static Map<String, Long> ages(List<Member> members, Mono now) {
         Map<String, Long> ages = new LinkedHashMap<>();
         members.forEach(member -> ages.put(member.address, member.age(now)));
         return ages;
@@ -105,7 +115,7 @@ final class Outbox {
         return waiting.isEmpty();
     }
 
-    /** What is to be sent, which is forgotten here. */
+    /** Removes and returns the queued datagrams. */
     List<Outbound> take() {
         List<Outbound> taken = waiting;
         waiting = new ArrayList<>();

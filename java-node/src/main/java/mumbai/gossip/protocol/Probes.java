@@ -17,28 +17,26 @@ final class Probes {
     private static final int MAX_REMEMBERED = 65_536;
 
     private static final int CANDIDATES_AT_ONCE = 32;
-    private static final long REPORT_INTERVAL = 60_000;
+    private static final long SEED_REPORT_PAUSE_MS = 60_000;
 
     /** A probe that was sent. */
-    record Probe(String address, Now sent) {}
+    record Probe(String address, Clocks sent) {}
 
     private final Config config;
     private final Members members;
     private final Randomness random;
     private final BiConsumer<String, String> sender;
     private final Consumer<Event> events;
-    /** Addresses that answers named, with the time, and in the order of their last probe. */
-    private final Map<String, Long> candidates = new LinkedHashMap<>();
-    /** Seeds with the time at which it is reported that they do not answer. */
-    private final Map<String, Long> seeds = new LinkedHashMap<>();
+    /** When an answer last named each address, with the least recently probed address first. */
+    private final Map<String, Mono> candidates = new LinkedHashMap<>();
+    /** The seeds, and when to report each as silent. */
+    private final Map<String, Mono> seeds = new LinkedHashMap<>();
 
     private final Map<String, Probe> unanswered = new LinkedHashMap<>();
     /** Addresses and hosts with the time of their last probe, oldest first. */
-    private final Map<String, Long> lastProbe = new LinkedHashMap<>();
+    private final Map<String, Mono> lastProbe = new LinkedHashMap<>();
 
-    private boolean joined;
-    /** When a member first accepted this node. */
-    private long joinedAt;
+    private Join join = new Join.Probing();
 
     /** {@code sender} sends a probe to an address (first argument) with a ping id (second). */
     Probes(
@@ -55,9 +53,9 @@ final class Probes {
     }
 
     /** Replaces the addresses of nodes to join by, and probes the new ones. */
-    void setSeeds(List<String> addresses, Now now) {
+    void setSeeds(List<String> addresses, Clocks now) {
         seeds.keySet().retainAll(addresses);
-        long answerDue = now.mono() + config.get(Parameter.FAILURE_TIMEOUT);
+        Mono answerDue = now.mono().plus(config.get(Parameter.FAILURE_TIMEOUT));
         for (String address : addresses) {
             if (seeds.putIfAbsent(address, answerDue) == null) {
                 probe(address, now);
@@ -70,7 +68,7 @@ final class Probes {
         return seeds.keySet().stream().anyMatch(seed -> !members.isLive(seed));
     }
 
-    void addCandidate(String address, long now) {
+    void addCandidate(String address, Mono now) {
         if (candidates.size() < config.get(Parameter.MAX_MEMBERS) || candidates.containsKey(address)) {
             candidates.put(address, now);
         }
@@ -83,44 +81,46 @@ final class Probes {
     }
 
     /** The probe that a PONG answers, or null; each has one answer (MGP1-LIV-004). */
-    Probe take(String pingId, String source, long now) {
+    Probe take(String pingId, String source, Mono now) {
         Probe probe = unanswered.remove(pingId);
         return probe != null && probe.address().equals(source) && !isExpired(probe, now) ? probe : null;
     }
 
     /** Notes that an address answered. */
-    void answered(Message answer, long now) {
+    void answered(Message answer, Mono now) {
         candidates.remove(answer.address());
-        seeds.replace(answer.address(), Long.MAX_VALUE);
-        if (!joined && answer.body().heartbeats() != null) {
-            joined = true;
-            joinedAt = now;
+        seeds.replace(answer.address(), Mono.NEVER);
+        if (join instanceof Join.Probing && answer.body().heartbeats() != null) {
+            join = new Join.Accepted(now);
         }
     }
 
     /**
-     * Whether members had time to accept this node: until then, they ignore its entries. The GOSSIP
-     * after that repeats them.
+     * Returns whether peers may still be ignoring this node's entries. They do so until they have
+     * accepted the node. Its next GOSSIP then repeats the entries.
      */
-    boolean hasSettled(long now) {
-        return joined && now - joinedAt >= 2 * config.get(Parameter.GOSSIP_INTERVAL);
+    boolean isJoining(Mono now) {
+        return !(join instanceof Join.Accepted accepted)
+                || now.since(accepted.since()) < 2 * config.get(Parameter.GOSSIP_INTERVAL);
     }
 
-    /** Sends the probes that are due every half gossip interval. */
-    void repeat(Now now) {
+    /** Probes silent and unverified members (MGP1-LIV-012), seeds (MGP1-LIV-014) and candidates. */
+    void repeat(Clocks now) {
         long quiet = config.get(Parameter.SUSPECT_TIMEOUT) - config.halfInterval();
         for (Member member : members.live()) {
             if (member.silence(now.mono()) > quiet || member.isUnverified()) {
                 probe(member.address, now);
             }
         }
-        if (!joined) {
+        if (join instanceof Join.Probing) {
             seeds.keySet().forEach(seed -> probe(seed, now));
         }
-        seeds.entrySet().stream().filter(seed -> now.mono() >= seed.getValue()).forEach(seed -> {
-            seed.setValue(now.mono() + REPORT_INTERVAL);
-            events.accept(new Event.SeedSilent(seed.getKey()));
-        });
+        seeds.entrySet().stream()
+                .filter(seed -> now.mono().hasReached(seed.getValue()))
+                .forEach(seed -> {
+                    seed.setValue(now.mono().plus(SEED_REPORT_PAUSE_MS));
+                    events.accept(new Event.SeedSilent(seed.getKey()));
+                });
         probeCandidates(now);
     }
 
@@ -130,8 +130,8 @@ final class Probes {
     }
 
     /** Probes as many candidates as allowed (MGP1-LIV-015). */
-    void probeCandidates(Now now) {
-        candidates.values().removeIf(named -> now.mono() - named > config.get(Parameter.FAILURE_TIMEOUT));
+    void probeCandidates(Clocks now) {
+        candidates.values().removeIf(named -> now.mono().since(named) > config.get(Parameter.FAILURE_TIMEOUT));
         long probed = candidates.keySet().stream()
                 .filter(address -> isPaused(address, now.mono()))
                 .count();
@@ -144,7 +144,7 @@ final class Probes {
     }
 
     /** Probes the seeds that are not live members, and one DEAD or remembered address. */
-    void reconnect(Now now) {
+    void reconnect(Clocks now) {
         seeds.keySet().stream().filter(seed -> !members.isLive(seed)).forEach(seed -> probe(seed, now));
         String address = members.randomDeadOrRemembered();
         if (address != null) {
@@ -152,7 +152,7 @@ final class Probes {
         }
     }
 
-    void probeNextMember(Now now) {
+    void probeNextMember(Clocks now) {
         Member next = members.nextInTurn();
         if (next != null) {
             send(next.address, now);
@@ -160,22 +160,22 @@ final class Probes {
     }
 
     /** Probes an address, unless its node speaks version 0 (MGP1-LEG-006). */
-    boolean probe(String address, Now now) {
+    boolean probe(String address, Clocks now) {
         Member member = members.get(address);
-        return (member == null || !member.legacy) && probeSender(address, now);
+        return (member == null || !member.legacy) && probeV1(address, now);
     }
 
     /**
      * Probes the address of a version 1 message, unless the limits of chapter 7 forbid it; returns
      * whether it did.
      */
-    boolean probeSender(String address, Now now) {
+    boolean probeV1(String address, Clocks now) {
         String host = Address.host(address);
         // One host can have any number of ports, so an attacker could name them all (MGP1-DIS-006).
         boolean limitsHost = !members.hasHost(host) && !seeds.containsKey(address);
         if (address.equals(config.address())
                 || isPaused(address, now.mono())
-                || limitsHost && isPaused(host, now.mono())) {
+                || (limitsHost && isPaused(host, now.mono()))) {
             return false;
         }
         startPause(address, now.mono());
@@ -186,27 +186,27 @@ final class Probes {
         return true;
     }
 
-    private void send(String address, Now now) {
+    private void send(String address, Clocks now) {
         String pingId = random.token();
         unanswered.put(pingId, new Probe(address, now));
         forget(unanswered.values().iterator(), unanswered.size(), probe -> isExpired(probe, now.mono()));
         sender.accept(address, pingId);
     }
 
-    private boolean isExpired(Probe probe, long now) {
-        return now - probe.sent().mono() > config.get(Parameter.FAILURE_TIMEOUT);
+    private boolean isExpired(Probe probe, Mono now) {
+        return now.since(probe.sent().mono()) > config.get(Parameter.FAILURE_TIMEOUT);
     }
 
     /** Whether an address or host was probed within half a gossip interval (MGP1-DIS-005). */
-    private boolean isPaused(String addressOrHost, long now) {
-        Long last = lastProbe.get(addressOrHost);
-        return last != null && now - last < config.halfInterval();
+    private boolean isPaused(String addressOrHost, Mono now) {
+        Mono last = lastProbe.get(addressOrHost);
+        return last != null && now.since(last) < config.halfInterval();
     }
 
-    private void startPause(String addressOrHost, long now) {
+    private void startPause(String addressOrHost, Mono now) {
         lastProbe.remove(addressOrHost);
         lastProbe.put(addressOrHost, now);
-        forget(lastProbe.values().iterator(), lastProbe.size(), last -> now - last >= config.halfInterval());
+        forget(lastProbe.values().iterator(), lastProbe.size(), last -> now.since(last) >= config.halfInterval());
     }
 
     private static <T> void forget(Iterator<T> oldestFirst, int size, Predicate<T> isExpired) {

@@ -30,13 +30,13 @@ final class Store {
     private final VisibleEntries visible;
     private final NavigableMap<byte[], Entry> entries = new TreeMap<>(Arrays::compareUnsigned);
     private final NavigableMap<byte[], Entry> tombstones = new TreeMap<>(Arrays::compareUnsigned);
-    /** Tombstones and registrations, which expire, oldest first. */
+    /** Tombstones and registrations, oldest first. The path breaks ties (MGP1-REC-004). */
     private final TreeSet<Entry> expiring = new TreeSet<>(Comparator.comparingLong(Entry::timestamp)
             .thenComparing(entry -> Sha256.of(entry.key()), Arrays::compareUnsigned));
 
     private final Map<String, Below> kept = new HashMap<>();
-    /** The greatest timestamp, or more. */
-    private long latest;
+    /** An upper bound of all timestamps. */
+    private Wall latest = Wall.EPOCH;
 
     /** How many entries lie below a prefix, and the XOR of their digests. */
     private record Below(int count, long digest) {
@@ -88,7 +88,7 @@ final class Store {
      * @return whether it did
      * @throws RefusedException when it is skipped
      */
-    boolean merge(Entry entry, long wall) throws RefusedException {
+    boolean merge(Entry entry, Wall wall) throws RefusedException {
         if (isAhead(entry, wall)) {
             throw new RefusedException(Reason.ENTRY_FUTURE);
         }
@@ -133,7 +133,7 @@ final class Store {
      * @throws RefusedException when the store is full or receivers would skip the entry; the store is
      *     unchanged then
      */
-    Entry write(String key, JsonNode value, boolean registered, long wall) throws RefusedException {
+    Entry write(String key, JsonNode value, boolean registered, Wall wall) throws RefusedException {
         Entry held = get(key);
         if ((held == null || held.deleted()) && freeEntries() == 0) {
             throw new RefusedException(Reason.ENTRY_CAPACITY);
@@ -142,24 +142,21 @@ final class Store {
     }
 
     /** Deletes an entry that is held; returns its tombstone. */
-    Entry delete(String key, long wall) throws RefusedException {
+    Entry delete(String key, Wall wall) throws RefusedException {
         return stamp(key, NullNode.instance, true, false, get(key), wall);
     }
 
-    /** Deletes a registration of an earlier run, and nothing written after it (MGP1-REC-005). */
-    Entry deleteEarlier(Entry registration, long wall) throws RefusedException {
-        return delete(registration.key(), isAhead(registration, wall) ? wall : registration.timestamp());
-    }
-
     /** Writes what is held for a key again, with the time of the wall clock. */
-    Entry writeAgain(Entry held, long wall) throws RefusedException {
+    Entry writeAgain(Entry held, Wall wall) throws RefusedException {
         return stamp(held.key(), held.value(), held.deleted(), false, held, wall);
     }
 
-    private Entry stamp(String key, JsonNode value, boolean deleted, boolean registered, Entry held, long wall)
+    private Entry stamp(String key, JsonNode value, boolean deleted, boolean registered, Entry held, Wall wall)
             throws RefusedException {
-        long timestamp = held == null || isAhead(held, wall) ? wall : Math.max(wall, held.timestamp() + 1);
-        Entry entry = Entry.of(key, value, timestamp, config.nodeId(), deleted, registered);
+        Wall timestamp = held == null || isAhead(held, wall)
+                ? wall
+                : wall.max(Wall.timestamp(held).plus(1));
+        Entry entry = Entry.of(key, value, timestamp.millis(), config.nodeId(), deleted, registered);
         put(Sha256.of(key), entry);
         return entry;
     }
@@ -170,7 +167,7 @@ final class Store {
     }
 
     /** Drops tombstones and registrations that are too old (MGP1-STO-010). */
-    void expire(long wall) {
+    void expire(Wall wall) {
         while (!expiring.isEmpty() && isExpired(expiring.first(), wall)) {
             remove(Sha256.of(expiring.first().key()));
         }
@@ -212,7 +209,7 @@ final class Store {
         visible.replace(take(path), entry);
         (entry.deleted() ? tombstones : entries).put(path, entry);
         count(path, 1, entry.digest());
-        latest = Math.max(latest, entry.timestamp());
+        latest = latest.max(Wall.timestamp(entry));
         if (entry.deleted() || entry.registered()) {
             expiring.add(entry);
         }
@@ -248,22 +245,22 @@ final class Store {
     }
 
     /** Whether an entry is dated too far ahead: then it loses against every other (MGP1-STO-018). */
-    boolean isAhead(Entry entry, long wall) {
-        return entry.timestamp() > wall + config.get(Parameter.MAX_FUTURE_SKEW);
+    boolean isAhead(Entry entry, Wall wall) {
+        return Wall.timestamp(entry).isAfter(config.horizon(wall));
     }
 
-    /** Whether it has held such an entry since {@link #findLatest}. */
-    boolean mayBeAhead(long wall) {
-        return latest > wall + config.get(Parameter.MAX_FUTURE_SKEW);
+    /** Whether the store has held a future-dated entry since {@link #findLatest}. */
+    boolean mayBeAhead(Wall wall) {
+        return latest.isAfter(config.horizon(wall));
     }
 
     /** Forgets the timestamps of entries that were replaced. */
     void findLatest() {
-        latest = all().stream().mapToLong(Entry::timestamp).max().orElse(0);
+        latest = all().stream().map(Wall::timestamp).reduce(Wall.EPOCH, Wall::max);
     }
 
-    private boolean isExpired(Entry entry, long wall) {
+    private boolean isExpired(Entry entry, Wall wall) {
         return (entry.deleted() || entry.registered())
-                && wall - entry.timestamp() > config.get(Parameter.TOMBSTONE_RETENTION);
+                && wall.since(Wall.timestamp(entry)) > config.get(Parameter.TOMBSTONE_RETENTION);
     }
 }

@@ -8,184 +8,216 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
-import java.util.function.Consumer;
 import java.util.stream.Collectors;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.wire.Entry;
+import mumbai.gossip.wire.Message;
 import mumbai.gossip.wire.Message.Body;
 import mumbai.gossip.wire.Message.Type;
 
-/** Compares the store with that of one other member at a time (chapter 8). */
+/** Compares the store with one member's store at a time, and responds to requests (chapter 8). */
 final class Sync {
     private static final String DIGITS = "0123456789abcdef";
     private static final int REQUESTS_AT_ONCE = 16;
     private static final int LONGEST_PREFIX = 63;
-    /** An exchange may take that many {@code syncInterval}, whatever the other member responds. */
-    private static final int MOST_INTERVALS = 10;
-    /** More entries never fit: each takes at least 47 of the 16,384 bytes of a text. */
-    private static final int MOST_ENTRIES = 348;
-    /** Members that wait for an exchange. Those from one side of a partition have the same entries. */
-    private static final int MOST_PREFERRED = 4;
+    /** An exchange is abandoned after this many sync intervals, whatever its partner responds. */
+    private static final int MAX_INTERVALS = 10;
+    /** More entries never fit into a response: each takes at least 47 of a message's 16,384 bytes. */
+    private static final int MAX_RESPONSE_ENTRIES = 348;
+    /** A short queue is enough, because the members on one side of a partition have the same entries. */
+    private static final int MAX_PREFERRED = 4;
+
+    /** How to choose the partner of the next exchange. */
+    enum Partner {
+        /** For the initial sync: a member that started together with this node may have no entries either. */
+        OLDEST,
+        PREFERRED_OR_RANDOM
+    }
+
+    /** What a response did to the running exchange. */
+    sealed interface Progress {
+        /** The response does not belong to the running exchange. */
+        record Ignored() implements Progress {}
+
+        record Running() implements Progress {}
+
+        /** @param skippedFuture whether the partner's entries were skipped as future-dated (MGP1-REC-011) */
+        record Done(boolean skippedFuture) implements Progress {}
+    }
+
+    /** A running exchange. It goes depth first, which keeps the list of prefixes short. */
+    private static final class Exchange {
+        final String partner;
+        final Mono started;
+        /** The prefixes that have not been requested yet. */
+        final Deque<String> waiting = new ArrayDeque<>(List.of(""));
+        /** The prefixes without a response, and when each was last requested. */
+        final Map<String, Mono> requested = new LinkedHashMap<>();
+
+        Mono lastResponse;
+        boolean hasChanges;
+
+        Exchange(String partner, Mono now) {
+            this.partner = partner;
+            this.started = now;
+            this.lastResponse = now;
+        }
+    }
 
     private final Config config;
     private final Store store;
     private final Members members;
     private final Outbox outbox;
-    private final Consumer<Event> events;
     private final DatagramFill fit = new DatagramFill();
-    /** Prefixes to request, and requested ones with the time of the request. */
-    private final Deque<String> waiting = new ArrayDeque<>();
-
-    private final Map<String, Long> requested = new LinkedHashMap<>();
-    private String peer;
-    /** The last partner, if its exchange did not count: its clock may be fast. */
-    private String avoided;
-
-    private boolean broughtNewEntries;
-    private boolean isSynchronized;
-    private long nextExchange;
-    private long lastResponse;
-    private long started;
-    /** The next partners: perhaps nobody else has their entries (MGP1-REC-001). */
+    /** The next partners, which may have entries that no other member has (MGP1-REC-001). */
     private final Deque<String> preferred = new ArrayDeque<>();
-    /** From then on, a request with other digests counts again. */
-    private long differsFrom;
+    /** Null between exchanges. */
+    private Exchange exchange;
 
-    Sync(Config config, Store store, Members members, Outbox outbox, Consumer<Event> events, long now) {
+    private Mono nextExchange = Mono.ALWAYS;
+    /** The last partner, if its exchange did not count. Otherwise null. */
+    private String avoided;
+    /** Until then, a request with different digests does not make its sender a preferred partner. */
+    private Mono ignoreDifferencesUntil = Mono.ALWAYS;
+
+    private boolean skippedFuture;
+
+    Sync(Config config, Store store, Members members, Outbox outbox) {
         this.config = config;
         this.store = store;
         this.members = members;
         this.outbox = outbox;
-        this.events = events;
-        this.nextExchange = now;
     }
 
-    /** Reports once that the store is loaded, or that there is none to load (MGP1-SYN-007). */
-    void reportSynchronized() {
-        if (!isSynchronized) {
-            isSynchronized = true;
-            events.accept(new Event.Synchronized());
-        }
+    boolean isRunning() {
+        return exchange != null;
     }
 
-    /** Whether an exchange was ever completed, or none was needed. */
-    boolean isSynchronized() {
-        return isSynchronized;
-    }
-
-    /** Starts an exchange, repeats requests, or gives up. */
-    void tick(long now) {
-        boolean silent = now - lastResponse > config.get(Parameter.SUSPECT_TIMEOUT);
-        boolean tooLong = now - started > MOST_INTERVALS * config.get(Parameter.SYNC_INTERVAL);
-        if (peer != null && (silent || tooLong || !members.isLive(peer))) {
-            String left = peer;
-            peer = null;
-            start(partner(left), now);
-        } else if (peer == null && now >= nextExchange) {
-            start(partner(avoided), now);
-        } else if (peer != null) {
-            for (Map.Entry<String, Long> request : requested.entrySet()) {
-                if (now - request.getValue() >= config.halfInterval()) {
-                    request.setValue(now);
-                    request(request.getKey());
-                }
-            }
-        }
-    }
-
-    /** Whether it has loaded the store from a member, or does that now. */
-    boolean hasChosen() {
-        return isSynchronized || peer != null;
-    }
-
-    /** A member may have more entries: one of the next exchanges is with it. */
-    void prefer(String member, long now) {
-        if (preferred.size() < MOST_PREFERRED && !preferred.contains(member)) {
+    /** Schedules an early exchange with a member that may have more entries. */
+    void prefer(String member, Mono now) {
+        if (preferred.size() < MAX_PREFERRED && !preferred.contains(member)) {
             preferred.add(member);
         }
-        nextExchange = Math.min(nextExchange, now + config.halfInterval());
+        nextExchange = nextExchange.min(now.plus(config.halfInterval()));
     }
 
-    /** Compares the store again, from the beginning. */
-    void restart(long now) {
-        peer = null;
+    /** Prefers a member whose digests differ, at most once per sync interval (MGP1-REC-001). */
+    void differs(String member, Mono now) {
+        if (now.hasReached(ignoreDifferencesUntil)) {
+            ignoreDifferencesUntil = now.plus(config.get(Parameter.SYNC_INTERVAL));
+            prefer(member, now);
+        }
+    }
+
+    /** Makes the next exchange use another member, if there is one. */
+    void avoid(String member) {
+        avoided = member;
+    }
+
+    /** Abandons the running exchange, so that the next tick starts a new exchange. */
+    void restart(Mono now) {
+        exchange = null;
         nextExchange = now;
     }
 
-    /** Members that started together with this node may have no entries either. */
-    private Member partner(String avoid) {
-        if (isSynchronized && !preferred.isEmpty()) {
+    /** Starts the exchange that is due, retries requests, or abandons a stalled exchange. */
+    void tick(Partner choice, Mono now) {
+        if (exchange == null) {
+            if (now.hasReached(nextExchange)) {
+                start(choice, avoided, now);
+            }
+        } else if (isStalled(now)) {
+            String stalled = exchange.partner;
+            exchange = null;
+            start(choice, stalled, now);
+        } else {
+            retryRequests(now);
+        }
+    }
+
+    /** Returns whether the running exchange must be abandoned (MGP1-SYN-006). */
+    private boolean isStalled(Mono now) {
+        return now.since(exchange.lastResponse) > config.get(Parameter.SUSPECT_TIMEOUT)
+                || now.since(exchange.started) > MAX_INTERVALS * config.get(Parameter.SYNC_INTERVAL)
+                || !members.isLive(exchange.partner);
+    }
+
+    private void start(Partner choice, String avoid, Mono now) {
+        Member partner = choice == Partner.OLDEST ? members.oldestAlive(avoid) : preferredOrRandom(avoid);
+        if (partner != null) {
+            exchange = new Exchange(partner.address, now);
+            boolean isAwaited = choice == Partner.PREFERRED_OR_RANDOM && !preferred.isEmpty();
+            nextExchange = now.plus(isAwaited ? config.halfInterval() : config.get(Parameter.SYNC_INTERVAL));
+            requestMore(now);
+        }
+    }
+
+    private Member preferredOrRandom(String avoid) {
+        if (!preferred.isEmpty()) {
             Member member = members.get(preferred.remove());
             if (member != null && member.state() == State.ALIVE && !member.address.equals(avoid)) {
                 return member;
             }
         }
-        return isSynchronized ? members.randomAlive(avoid) : members.oldestAlive(avoid);
+        return members.randomAlive(avoid);
     }
 
-    private void start(Member member, long now) {
-        if (member != null) {
-            peer = member.address;
-            boolean isAwaited = isSynchronized && !preferred.isEmpty();
-            nextExchange = now + (isAwaited ? config.halfInterval() : config.get(Parameter.SYNC_INTERVAL));
-            lastResponse = now;
-            started = now;
-            broughtNewEntries = false;
-            waiting.clear();
-            requested.clear();
-            waiting.add("");
-            requestMore(now);
+    /** Applies a response whose entries have been merged, and sends the next requests. */
+    Progress receive(Message response, boolean hasChanges, boolean hasSkippedFuture, Mono now) {
+        String prefix = response.body().prefix();
+        String more = response.body().more();
+        skippedFuture |= hasSkippedFuture;
+        if (exchange == null
+                || !response.address().equals(exchange.partner)
+                || exchange.requested.remove(prefix) == null) {
+            return new Progress.Ignored();
         }
-    }
-
-    /**
-     * Continues after a response whose entries were merged; returns whether the exchange has ended.
-     *
-     * @param isAhead whether others are so far ahead that this node skips their entries: then the
-     *     exchange is not complete (MGP1-REC-006)
-     */
-    boolean received(String source, Body response, boolean wasNew, boolean isAhead, long now) {
-        String prefix = response.prefix();
-        if (!source.equals(peer) || requested.remove(prefix) == null) {
-            return false;
-        }
-        lastResponse = now;
-        broughtNewEntries |= wasNew;
-        if (wasNew && !response.more().isEmpty()) {
-            waiting.push(prefix);
+        exchange.lastResponse = now;
+        exchange.hasChanges |= hasChanges;
+        if (hasChanges && !more.isEmpty()) {
+            exchange.waiting.push(prefix);
         } else if (prefix.length() < LONGEST_PREFIX) {
             DIGITS.chars()
-                    .filter(digit -> response.more().indexOf(digit) >= 0)
-                    .forEach(digit -> waiting.push(prefix + (char) digit));
+                    .filter(digit -> more.indexOf(digit) >= 0)
+                    .forEach(digit -> exchange.waiting.push(prefix + (char) digit));
         }
         requestMore(now);
-        if (!requested.isEmpty()) {
-            return false;
+        if (!exchange.requested.isEmpty()) {
+            return new Progress.Running();
         }
-        peer = null;
-        if (broughtNewEntries) {
-            nextExchange = Math.min(nextExchange, now + config.get(Parameter.GOSSIP_INTERVAL));
+        if (exchange.hasChanges) {
+            nextExchange = nextExchange.min(now.plus(config.get(Parameter.GOSSIP_INTERVAL)));
         }
-        avoided = isAhead ? source : null;
-        if (!isAhead) {
-            reportSynchronized();
-        }
-        return true;
+        Progress done = new Progress.Done(skippedFuture);
+        skippedFuture = false;
+        exchange = null;
+        avoided = null;
+        return done;
     }
 
-    private void requestMore(long now) {
-        while (requested.size() < REQUESTS_AT_ONCE && !waiting.isEmpty()) {
-            String prefix = waiting.pop();
-            requested.put(prefix, now);
+    private void retryRequests(Mono now) {
+        for (Map.Entry<String, Mono> request : exchange.requested.entrySet()) {
+            if (now.since(request.getValue()) >= config.halfInterval()) {
+                request.setValue(now);
+                request(request.getKey());
+            }
+        }
+    }
+
+    private void requestMore(Mono now) {
+        while (exchange.requested.size() < REQUESTS_AT_ONCE && !exchange.waiting.isEmpty()) {
+            String prefix = exchange.waiting.pop();
+            exchange.requested.put(prefix, now);
             request(prefix);
         }
     }
 
     private void request(String prefix) {
-        outbox.send(peer, outbox.encode(Type.SYNC, Body.syncRequest(prefix, digests(prefix))));
+        outbox.send(exchange.partner, outbox.encode(Type.SYNC, Body.syncRequest(prefix, digests(prefix))));
     }
 
-    private Map<String, String> digests(String prefix) {
+    /** Returns the digest below each digit that follows a prefix. */
+    Map<String, String> digests(String prefix) {
         Map<String, String> digests = new TreeMap<>();
         for (String digit : DIGITS.split("")) {
             String digest = store.digest(prefix + digit);
@@ -196,17 +228,7 @@ final class Sync {
         return digests;
     }
 
-    /** Takes a request for the empty prefix; returns whether its sender has the same entries. */
-    boolean compare(String source, Body request, long now) {
-        boolean isEqual = digests("").equals(request.digests());
-        if (!isEqual && now >= differsFrom) {
-            differsFrom = now + config.get(Parameter.SYNC_INTERVAL);
-            prefer(source, now);
-        }
-        return isEqual;
-    }
-
-    /** The response to the request of a member (MGP1-SYN-003 and 004). */
+    /** Returns a response with the entries of as many differing digits as fit (MGP1-SYN-003, -004). */
     byte[] response(Body request) {
         String prefix = request.prefix();
         List<String> differing = new ArrayList<>();
@@ -233,7 +255,7 @@ final class Sync {
     private byte[] encode(String prefix, List<String> differing, List<String> whole) {
         int count =
                 whole.stream().mapToInt(digit -> store.count(prefix + digit)).sum();
-        if (count > MOST_ENTRIES) {
+        if (count > MAX_RESPONSE_ENTRIES) {
             return null;
         }
         List<Entry> entries = new ArrayList<>();

@@ -19,12 +19,12 @@ final class VisibleEntries {
     /** All registrations by writer and key. */
     private final Map<String, Map<String, Entry>> registrations = new HashMap<>();
     /** The ids of the writers that are present, each with the least timestamp that readers see. */
-    private Map<String, Long> writers;
+    private Map<String, Wall> writers;
 
     /** Starts with what readers of an earlier run saw, except for registrations. */
-    VisibleEntries(String nodeId, Consumer<Event> events, Map<String, Entry> seen) {
+    VisibleEntries(Map<String, Wall> visibleFrom, Consumer<Event> events, Map<String, Entry> seen) {
         this.events = events;
-        this.writers = Map.of(nodeId, 0L);
+        this.writers = visibleFrom;
         visible.putAll(seen);
         seen.values().stream().filter(Entry::registered).forEach(entry -> show(entry.key(), null));
     }
@@ -35,7 +35,7 @@ final class VisibleEntries {
     }
 
     /** Whether there is a registration that readers do not see. */
-    boolean hideRegistrations() {
+    boolean hasHiddenRegistrations() {
         return registrations.values().stream()
                 .flatMap(entries -> entries.values().stream())
                 .anyMatch(entry -> !isShown(entry, writers));
@@ -51,7 +51,7 @@ final class VisibleEntries {
                     .computeIfAbsent(after.sourceNode(), writer -> new HashMap<>())
                     .put(after.key(), after);
         }
-        boolean hidden = after == null || after.deleted() || after.registered() && !isShown(after, writers);
+        boolean hidden = after == null || after.deleted() || (after.registered() && !isShown(after, writers));
         show(after == null ? before.key() : after.key(), hidden ? null : after);
     }
 
@@ -65,14 +65,18 @@ final class VisibleEntries {
         }
     }
 
-    private static boolean isShown(Entry registration, Map<String, Long> writers) {
-        return writers.getOrDefault(registration.sourceNode(), Long.MAX_VALUE) <= registration.timestamp();
+    private static boolean isShown(Entry registration, Map<String, Wall> writers) {
+        Wall from = writers.get(registration.sourceNode());
+        return from != null && !from.isAfter(Wall.timestamp(registration));
     }
 
-    /** Shows the registrations of these writers, from a timestamp on, and hides all others. */
-    void setShown(Map<String, Long> shown) {
-        Map<String, Long> before = writers;
-        writers = shown;
+    /** Applies the result of {@link Leases#visibleFrom}, and reports what appears or disappears. */
+    void setVisibleFrom(Map<String, Wall> visibleFrom) {
+        if (visibleFrom == writers) {
+            return;
+        }
+        Map<String, Wall> before = writers;
+        writers = visibleFrom;
         registrations.forEach((writer, entries) -> {
             if (!Objects.equals(before.get(writer), writers.get(writer))) {
                 entries.forEach((key, entry) -> {

@@ -135,8 +135,8 @@ public final class Codec {
         if (!all) {
             message.leases().forEach((id, lease) -> json.withObjectProperty("leases")
                     .putArray(id)
-                    .add(lease.left())
-                    .add(lease.from()));
+                    .add(lease.remaining())
+                    .add(lease.visibleFrom()));
         }
         return json.put("protocolVersion", 1).put("address", message.address()).put("updated", message.updated());
     }
@@ -211,7 +211,10 @@ public final class Codec {
         for (Map.Entry<String, JsonNode> item : json.properties()) {
             JsonNode pair = item.getValue();
             Message.Lease lease = new Message.Lease(integer(pair.get(0)), integer(pair.get(1)));
-            if (Names.isNodeId(item.getKey()) && pair.size() == 2 && lease.left() >= 0 && lease.from() >= 0) {
+            if (Names.isNodeId(item.getKey())
+                    && pair.size() == 2
+                    && lease.remaining() >= 0
+                    && lease.visibleFrom() >= 0) {
                 leases.put(item.getKey(), lease);
             }
         }

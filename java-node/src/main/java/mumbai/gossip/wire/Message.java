@@ -11,9 +11,9 @@ import java.util.Map;
  *     null
  * @param updated the sender's wall clock at its start or last change, in milliseconds
  * @param timestamp the sender's wall clock, in milliseconds
- * @param run what the sender drew at its start (chapter 17), or null
- * @param lease how long its registrations outlive it (chapter 18), in milliseconds
- * @param leases the same for the writers of the registrations in the message, by id
+ * @param run a random token that the sender generated at startup (chapter 17), or null
+ * @param lease how long the sender's registrations outlive it (chapter 18), in milliseconds
+ * @param leases the leases of the writers of the registrations in the message, by node id
  */
 public record Message(
         Dialect dialect,
@@ -41,12 +41,12 @@ public record Message(
     }
 
     /**
-     * What readers see of the registrations of a writer that is away.
+     * An item of the {@code leases} field: what the sender shows of one writer's registrations.
      *
-     * @param left for how many milliseconds
-     * @param from the least timestamp
+     * @param remaining for how many milliseconds the registrations stay visible without their writer
+     * @param visibleFrom the least timestamp that is visible
      */
-    public record Lease(long left, long from) {}
+    public record Lease(long remaining, long visibleFrom) {}
 
     /** The types of message. */
     public enum Type {

@@ -24,12 +24,12 @@ class StoreTest {
                 null,
                 1,
                 Map.of(Parameter.MAX_ENTRIES, 2L));
-        Store store = new Store(config, new Counters(), new VisibleEntries("a", event -> {}, Map.of()));
+        Store store = new Store(config, new Counters(), new VisibleEntries(Map.of(), event -> {}, Map.of()));
         for (int n = 0; n < 12; n++) {
             store.restore(entry("key-" + n));
         }
         try {
-            store.merge(entry("new"), 1);
+            store.merge(entry("new"), new Wall(1));
         } catch (RefusedException e) {
             assertEquals("entry.capacity", e.reason().code());
         }

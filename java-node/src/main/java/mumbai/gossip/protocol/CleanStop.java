@@ -1,0 +1,68 @@
+package mumbai.gossip.protocol;
+
+import mumbai.gossip.protocol.Broadcast.Source;
+import mumbai.gossip.wire.Entry;
+import mumbai.gossip.wire.Message.Body;
+import mumbai.gossip.wire.Message.Type;
+
+/** Moves a node through the states of {@link Shutdown} (chapter 16). */
+final class CleanStop {
+    private final NodeState node;
+    private final Ticker ticker;
+
+    CleanStop(NodeState node, Ticker ticker) {
+        this.node = node;
+        this.ticker = ticker;
+    }
+
+    /** Begins the handover (MGP1-REC-010). */
+    void confirmEntries() {
+        if (node.shutdown instanceof Shutdown.Running) {
+            node.shutdown = new Shutdown.HandingOver(new Handover(node.config.halfInterval()));
+        }
+        node.handover().ifPresent(handover -> handover.setRoundsNeeded(node.pendingWrites.roundsNeeded()));
+    }
+
+    /** Queues the pending writes for a broadcast, if a round is due. */
+    void beginHandoverRound() {
+        if (node.shutdown instanceof Shutdown.HandingOver state
+                && state.handover().beginRound(node.mono())) {
+            for (Entry entry : node.pendingWrites.entries()) {
+                if (node.store.get(entry.key()) == entry) {
+                    node.broadcast.add(entry, Source.GOSSIP, node.mono());
+                }
+            }
+        }
+    }
+
+    /** Probes members once a round's broadcast is out. Their answers acknowledge the round. */
+    void endHandoverRound() {
+        if (node.shutdown instanceof Shutdown.HandingOver state
+                && !ticker.isBroadcastScheduled()
+                && !node.members.isAlone()
+                && state.handover().endRound(node.mono())) {
+            node.members.broadcastTargets().forEach(address -> node.probes.probe(address, node.now()));
+        }
+    }
+
+    /** Returns whether waiting could still deliver an entry that the peers lack (MGP1-REC-002). */
+    boolean hasUnsentEntries() {
+        if (node.hasLeft()) {
+            return false;
+        }
+        if (ticker.isBroadcastScheduled() || (node.pendingWrites.isUnacknowledged() && !node.members.isAlone())) {
+            return true;
+        }
+        if (node.handover().filter(Handover::isRunning).isPresent() && !node.members.haveAllLeft()) {
+            return true;
+        }
+        return node.hasSeeds && node.probes.isJoining(node.mono()) && node.broadcast.hasRecent(node.mono());
+    }
+
+    /** Sends the leave message to all live members (MGP1-LIV-019). */
+    void leave() {
+        byte[] message = node.outbox.encode(Type.MEMBERSHIP, Body.EMPTY);
+        node.members.live().forEach(member -> node.outbox.send(member.address, message));
+        node.shutdown = new Shutdown.Left();
+    }
+}

@@ -1,0 +1,107 @@
+package mumbai.gossip.protocol;
+
+import java.util.List;
+import mumbai.gossip.protocol.Sync.Partner;
+import mumbai.gossip.protocol.Sync.Progress;
+import mumbai.gossip.wire.Entry;
+import mumbai.gossip.wire.Message;
+import mumbai.gossip.wire.Message.Body;
+import mumbai.gossip.wire.Message.Skip;
+import mumbai.gossip.wire.Reason;
+
+/** Runs anti-entropy exchanges (chapter 8), and the rules of chapter 16 that depend on them. */
+final class Exchanges {
+    private final NodeState node;
+    private final Replica replica;
+
+    Exchanges(NodeState node, Replica replica) {
+        this.node = node;
+        this.replica = replica;
+    }
+
+    /** Starts the exchange that is due, and sends or retries its requests. */
+    void tick() {
+        Mono now = node.mono();
+        if (!node.store.mayBeAhead(node.wall())) {
+            node.clockRepair = ClockRepair.IDLE;
+        } else if (node.clockRepair == ClockRepair.IDLE) {
+            // Only an exchange that begins after the clock was corrected counts (MGP1-REC-007).
+            node.clockRepair = ClockRepair.AWAITING_EXCHANGE;
+            node.sync.restart(now);
+        }
+        if (!(node.bootstrap instanceof Bootstrap.Loading loading)) {
+            node.sync.tick(Partner.PREFERRED_OR_RANDOM, now);
+        } else if (now.hasReached(loading.seedsUntil()) || !node.probes.isSeedMissing()) {
+            node.sync.tick(Partner.OLDEST, now);
+        }
+    }
+
+    /**
+     * Returns whether a member that has just answered may have entries that no other member has.
+     * That is the case if the member was DEAD (MGP1-REC-001) or SUSPECT (MGP1-REC-009), or if it is
+     * new and has run for longer than everyone else (MGP1-REC-014).
+     *
+     * @param before the member's state before the answer, or null if the member is new
+     */
+    boolean mayHaveMoreEntries(String address, State before) {
+        if (before != null) {
+            return before != State.ALIVE;
+        }
+        boolean hasChosenPartner = node.isSynchronized() || node.sync.isRunning();
+        return hasChosenPartner && node.members.hasOutlivedAll(address);
+    }
+
+    /** Handles a SYNC message from a verified sender, after its entries have been merged. */
+    void onSync(Message message, List<Skip> skipped, boolean hasChanges) {
+        if (message.body().digests() != null) {
+            onSyncRequest(message.address(), message.body());
+            return;
+        }
+        boolean skippedFuture = skipped.stream().anyMatch(skip -> skip.reason() == Reason.ENTRY_FUTURE);
+        if (node.sync.receive(message, hasChanges, skippedFuture, node.mono()) instanceof Progress.Done done) {
+            onExchangeDone(message, done);
+        }
+    }
+
+    private void onSyncRequest(String sender, Body request) {
+        if (request.prefix().isEmpty()) {
+            if (node.sync.digests("").equals(request.digests())) {
+                // Equal digests prove that the sender has all of this node's writes (MGP1-REC-010).
+                node.pendingWrites.clear();
+                node.handover().ifPresent(handover -> handover.setRoundsNeeded(0));
+            } else {
+                node.sync.differs(sender, node.mono());
+            }
+        }
+        node.outbox.send(sender, node.sync.response(request));
+    }
+
+    private void onExchangeDone(Message response, Progress.Done done) {
+        Wall latestMemberClock = node.members.latestClock(node.mono());
+        if (ClockRepair.isClockSlow(response, node.horizon(), latestMemberClock, done.skippedFuture())) {
+            // Either this node's clock is slow or the partner's is fast, so try another (MGP1-REC-013).
+            node.sync.avoid(response.address());
+        } else {
+            node.setSynchronized();
+        }
+        if (node.clockRepair == ClockRepair.AWAITING_EXCHANGE
+                && !Wall.timestamp(response).isAfter(node.horizon())) {
+            repairFutureEntries(ClockRepair.isClockRight(node.run, node.mono(), node.horizon(), latestMemberClock));
+        }
+    }
+
+    /** Rewrites the entries that peers skip as future-dated (MGP1-REC-007, MGP1-REC-012). */
+    private void repairFutureEntries(boolean isClockRight) {
+        for (Entry entry : node.store.all()) {
+            if (node.store.isAhead(entry, node.wall())) {
+                ClockRepair.repair(entry, node.config.nodeId(), isClockRight).ifPresent(repair -> {
+                    switch (repair) {
+                        case REWRITE -> replica.rewrite(entry);
+                        case FORGET -> node.store.forget(entry.key());
+                    }
+                });
+            }
+        }
+        node.store.findLatest();
+    }
+}

@@ -1,0 +1,183 @@
+package mumbai.gossip.protocol;
+
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.TreeMap;
+import java.util.stream.Collectors;
+import mumbai.gossip.config.Parameter;
+import mumbai.gossip.wire.Entry;
+import mumbai.gossip.wire.Message;
+import mumbai.gossip.wire.Message.Lease;
+
+/**
+ * Whose registrations readers see, and for how long without their writer (chapter 18). This class
+ * owns all lease state. {@link Members} reports each change of a member to it.
+ */
+final class Leases {
+    /** The {@code visibleFrom} that hides no registration. */
+    private static final Wall ALL = Wall.EPOCH;
+
+    private final Config config;
+    private final Run run;
+    /** By address, because two members can share an id while a node moves to a new address. */
+    private final Map<String, Writer> writers = new TreeMap<>();
+    /** By node id. */
+    private final Map<String, Remainder> remainders = new HashMap<>();
+    /** The cached result of {@link #visibleFrom}, or null after a change. */
+    private Map<String, Wall> visibleFrom;
+
+    /**
+     * What the last answer from a member's address said about the member's registrations.
+     *
+     * @param visibleFrom the least timestamp of the writer's registrations that readers see
+     */
+    private record Writer(String id, Wall updated, long lease, Wall visibleFrom, boolean isLive) {
+        Writer dead() {
+            return new Writer(id, updated, lease, visibleFrom, false);
+        }
+
+        Writer alsoVisibleFrom(Wall time) {
+            return new Writer(id, updated, lease, visibleFrom.min(time), isLive);
+        }
+    }
+
+    /** The part of a lease that is left after its writer has gone. */
+    private record Remainder(Mono until, Wall visibleFrom) {}
+
+    Leases(Config config, Run run) {
+        this.config = config;
+        this.run = run;
+    }
+
+    /**
+     * Maps each visible writer's id to the least timestamp that readers see (MGP1-STO-014). The
+     * result is the same object until something changes, and is never modified.
+     */
+    Map<String, Wall> visibleFrom() {
+        if (visibleFrom == null) {
+            Map<String, Wall> visible = new HashMap<>();
+            remainders.forEach((id, remainder) -> visible.put(id, remainder.visibleFrom()));
+            liveWriters().forEach(writer -> visible.merge(writer.id(), writer.visibleFrom(), Wall::min));
+            visible.put(config.nodeId(), ALL);
+            visibleFrom = visible;
+        }
+        return visibleFrom;
+    }
+
+    private List<Writer> liveWriters() {
+        return writers.values().stream().filter(Writer::isLive).toList();
+    }
+
+    /** Records a member's answer. */
+    void memberListed(Message answer) {
+        Writer writer =
+                new Writer(answer.senderId(), Wall.updated(answer), answer.lease(), visibleFromAfter(answer), true);
+        if (remainders.remove(writer.id()) != null) {
+            visibleFrom = null;
+        }
+        put(answer.address(), writer);
+    }
+
+    /** Keeps a previous run's registrations visible only while its lease lasts (MGP1-LEA-002). */
+    private Wall visibleFromAfter(Message answer) {
+        if (answer.lease() == 0) {
+            return ALL;
+        }
+        Writer before = writers.get(answer.address());
+        if (before != null && before.id().equals(answer.senderId())) {
+            boolean isLeased = before.isLive() && before.lease() > 0;
+            if (before.updated().equals(Wall.updated(answer)) || isLeased) {
+                return before.visibleFrom();
+            }
+        }
+        Remainder remainder = remainders.get(answer.senderId());
+        return remainder == null ? Wall.updated(answer) : remainder.visibleFrom();
+    }
+
+    private void put(String address, Writer writer) {
+        if (!writer.equals(writers.put(address, writer))) {
+            visibleFrom = null;
+        }
+    }
+
+    /** Keeps a DEAD member's registrations visible for its lease (MGP1-LEA-001). */
+    void memberDied(String address, Mono now) {
+        Writer writer = writers.get(address);
+        put(address, writer.dead());
+        if (writer.lease() > 0 && hasRoom()) {
+            remainders.put(writer.id(), remainder(writer.lease(), writer.visibleFrom(), now));
+        }
+    }
+
+    /** Forgets a DEAD member. The remainder of its lease stays. */
+    void memberRemoved(String address) {
+        writers.remove(address);
+    }
+
+    /** Any host can answer a probe and claim any lease, so the number of remainders is limited. */
+    private boolean hasRoom() {
+        return remainders.size() < config.get(Parameter.MAX_MEMBERS);
+    }
+
+    /** Any host can claim any lease, so the length of a remainder is limited. */
+    private Remainder remainder(long lease, Wall from, Mono now) {
+        return new Remainder(now.plus(Math.min(lease, config.get(Parameter.TOMBSTONE_RETENTION))), from);
+    }
+
+    /** Hides the registrations whose lease has expired. */
+    void expire(Mono now) {
+        if (remainders.values().removeIf(remainder -> now.hasReached(remainder.until()))) {
+            visibleFrom = null;
+        }
+    }
+
+    /** Extends all leases by the time for which this node was paused (MGP1-LIV-013). */
+    void postpone(long pause) {
+        remainders.replaceAll((id, remainder) -> new Remainder(remainder.until().plus(pause), remainder.visibleFrom()));
+    }
+
+    /** Builds the {@code leases} field of a message with these entries (MGP1-LEA-004). */
+    Map<String, Lease> describe(List<Entry> entries, Mono now) {
+        Set<String> ids = entries.stream()
+                .filter(Entry::registered)
+                .map(Entry::sourceNode)
+                .collect(Collectors.toSet());
+        Map<String, Lease> leases = new HashMap<>();
+        if (!ids.isEmpty()) {
+            remainders.forEach((id, it) -> leases.put(
+                    id, new Lease(it.until().since(now), it.visibleFrom().millis())));
+            liveWriters()
+                    .forEach(it -> leases.put(
+                            it.id(), new Lease(it.lease(), it.visibleFrom().millis())));
+            leases.entrySet()
+                    .removeIf(item ->
+                            !ids.contains(item.getKey()) || item.getValue().remaining() <= 0);
+        }
+        return leases;
+    }
+
+    /** Makes a new node show the same registrations as the peer that it loads (MGP1-LEA-005). */
+    void adopt(String id, Lease lease, Mono now) {
+        Wall from = new Wall(lease.visibleFrom());
+        visibleFrom = null;
+        for (Map.Entry<String, Writer> item : writers.entrySet()) {
+            if (item.getValue().isLive() && item.getValue().id().equals(id)) {
+                item.setValue(item.getValue().alsoVisibleFrom(from));
+                return;
+            }
+        }
+        if (hasRoom()) {
+            remainders.putIfAbsent(id, remainder(lease.remaining(), from, now));
+        }
+    }
+
+    /**
+     * Returns the time at which to write a registration. Peers hide a registration that is dated
+     * before its writer's start (MGP1-LEA-003).
+     */
+    Wall registrationTime(Wall now) {
+        return run.updated().isAfter(config.horizon(now)) ? now : now.max(run.updated());
+    }
+}

@@ -1,0 +1,111 @@
+package mumbai.gossip.protocol;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import mumbai.gossip.config.Parameter;
+import mumbai.gossip.wire.Entry;
+
+/** STATE of chapter 1, plus the state of the later chapters. The parts of a {@link Machine} share it. */
+final class NodeState {
+    final Config config;
+    final Run run;
+    final Randomness random;
+    final Counters counters = new Counters();
+    final List<Event> events = new ArrayList<>();
+    final Warnings warnings = new Warnings(events::add);
+    final Outbox outbox;
+    final Leases leases;
+    final Members members;
+    final Probes probes;
+    final Reachability reachability;
+    final VisibleEntries visible;
+    final Store store;
+    final Registrations registrations = new Registrations();
+    final Broadcast broadcast;
+    final PendingWrites pendingWrites = new PendingWrites();
+    final Sync sync;
+    final Sender sender;
+
+    Bootstrap bootstrap;
+    Shutdown shutdown = new Shutdown.Running();
+    ClockRepair clockRepair = ClockRepair.IDLE;
+    /** Whether the node has seeds, or may still get some. */
+    boolean hasSeeds = true;
+
+    private Clocks now;
+
+    /** {@code seen} holds the entries that readers of the previous run still see. */
+    NodeState(Config config, Clocks start, Wall updated, boolean remembersMembers, Map<String, Entry> seen) {
+        this.config = config;
+        this.run = new Run(updated, start.mono());
+        this.random = new Randomness(config.randomSeed());
+        this.leases = new Leases(config, run);
+        this.members = new Members(config, run, random, events::add, leases);
+        this.outbox = new Outbox(config, updated, random.token(), entries -> leases.describe(entries, mono()));
+        this.sender = new Sender(this);
+        this.probes = new Probes(config, members, random, sender::sendProbe, events::add);
+        this.reachability = new Reachability(config, start.mono());
+        this.visible = new VisibleEntries(leases.visibleFrom(), events::add, seen);
+        this.store = new Store(config, counters, visible);
+        this.broadcast = new Broadcast(config);
+        this.sync = new Sync(config, store, members, outbox);
+        this.bootstrap = new Bootstrap.Loading(
+                start.mono().plus(config.halfInterval()),
+                start.mono().plus(remembersMembers ? config.get(Parameter.FAILURE_TIMEOUT) : 0));
+        setClocks(start);
+    }
+
+    void setClocks(Clocks time) {
+        now = time;
+        outbox.setWall(time.wall());
+    }
+
+    Clocks now() {
+        return now;
+    }
+
+    Mono mono() {
+        return now.mono();
+    }
+
+    Wall wall() {
+        return now.wall();
+    }
+
+    /** Returns the latest timestamp that this node accepts. */
+    Wall horizon() {
+        return config.horizon(now.wall());
+    }
+
+    long gossipInterval() {
+        return config.get(Parameter.GOSSIP_INTERVAL);
+    }
+
+    boolean isSynchronized() {
+        return !(bootstrap instanceof Bootstrap.Loading);
+    }
+
+    /** Returns whether the node has been synchronized for a gossip interval. */
+    boolean hasSettled() {
+        return bootstrap instanceof Bootstrap.Synchronized done && mono().since(done.since()) >= gossipInterval();
+    }
+
+    /** Ends the initial sync, and reports that once (MGP1-SYN-007). */
+    void setSynchronized() {
+        if (!isSynchronized()) {
+            bootstrap = new Bootstrap.Synchronized(mono());
+            events.add(new Event.Synchronized());
+        }
+    }
+
+    /** Returns the handover, while the node is shutting down. */
+    Optional<Handover> handover() {
+        return shutdown instanceof Shutdown.HandingOver state ? Optional.of(state.handover()) : Optional.empty();
+    }
+
+    boolean hasLeft() {
+        return shutdown instanceof Shutdown.Left;
+    }
+}

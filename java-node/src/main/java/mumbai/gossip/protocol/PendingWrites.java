@@ -1,0 +1,53 @@
+package mumbai.gossip.protocol;
+
+import java.util.ArrayDeque;
+import java.util.Deque;
+import java.util.List;
+import mumbai.gossip.wire.Entry;
+
+/** This node's last writes, which its peers may lack (MGP1-REC-002). */
+final class PendingWrites {
+    private static final int CAPACITY = 1_000;
+    /** A probe may have no room for more entries, so one answer does not prove that they all arrived. */
+    private static final int WRITES_PER_PROBE = 10;
+
+    /** Oldest first. */
+    private final Deque<Entry> entries = new ArrayDeque<>();
+    /** The time of the last write, or null once a member has answered a later GOSSIP. */
+    private Mono unacknowledgedSince;
+
+    void record(Entry entry, Mono now) {
+        entries.add(entry);
+        if (entries.size() > CAPACITY) {
+            entries.remove();
+        }
+        unacknowledgedSince = now;
+    }
+
+    /** Records that a member has merged the entries of a GOSSIP sent at {@code probeSent}. */
+    void acknowledge(Mono probeSent) {
+        if (unacknowledgedSince != null && probeSent.hasReached(unacknowledgedSince)) {
+            unacknowledgedSince = null;
+        }
+    }
+
+    /** Records that a member has the same digests as this node, and therefore all its writes. */
+    void clear() {
+        entries.clear();
+        unacknowledgedSince = null;
+    }
+
+    /** Returns whether no member has answered a GOSSIP that was sent after the last write. */
+    boolean isUnacknowledged() {
+        return unacknowledgedSince != null;
+    }
+
+    /** Returns how many rounds of a handover members must answer. */
+    int roundsNeeded() {
+        return entries.size() > WRITES_PER_PROBE ? 2 : Math.min(1, entries.size());
+    }
+
+    List<Entry> entries() {
+        return List.copyOf(entries);
+    }
+}

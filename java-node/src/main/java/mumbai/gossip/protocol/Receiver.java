@@ -1,0 +1,217 @@
+package mumbai.gossip.protocol;
+
+import java.util.ArrayList;
+import java.util.List;
+import mumbai.gossip.config.Parameter;
+import mumbai.gossip.protocol.Broadcast.Source;
+import mumbai.gossip.protocol.Probes.Probe;
+import mumbai.gossip.wire.Codec;
+import mumbai.gossip.wire.Entry;
+import mumbai.gossip.wire.Keyring;
+import mumbai.gossip.wire.Keyring.Opened;
+import mumbai.gossip.wire.Message;
+import mumbai.gossip.wire.Message.Decoded;
+import mumbai.gossip.wire.Message.Skip;
+import mumbai.gossip.wire.Message.Type;
+import mumbai.gossip.wire.Reason;
+import mumbai.gossip.wire.RefusedException;
+
+/** RECEIVE of chapter 1. */
+final class Receiver {
+    private final NodeState node;
+    private final Exchanges exchanges;
+    private final Codec codec;
+
+    Receiver(NodeState node, Exchanges exchanges) {
+        this.node = node;
+        this.exchanges = exchanges;
+        this.codec = new Codec(node.config.cluster(), node.config.legacy());
+    }
+
+    /**
+     * Decodes and applies a datagram, and returns its skipped items.
+     *
+     * @throws RefusedException if the datagram is rejected
+     */
+    List<Skip> receive(String udpSource, byte[] datagram) throws RefusedException {
+        Keyring keyring = node.config.keyring();
+        Opened opened = keyring == null
+                ? null
+                : keyring.open(datagram, node.wall().millis(), node.config.get(Parameter.SEAL_WINDOW));
+        Decoded decoded = codec.decode(opened == null ? datagram : opened.frame(), udpSource);
+        List<Skip> skipped = new ArrayList<>(decoded.skipped());
+        accept(decoded.message(), udpSource, skipped);
+        skipped.forEach(skip -> node.counters.add(skip.reason()));
+        if (opened != null) {
+            node.counters.addAccepted(opened);
+        }
+        return skipped;
+    }
+
+    /** Follows the pseudo-code of chapter 1 step by step. */
+    private void accept(Message message, String udpSource, List<Skip> skipped) throws RefusedException {
+        if (message.address().equals(node.config.address())) {
+            throw new RefusedException(Reason.SENDER_SELF);
+        }
+        if (message.dialect() != null) {
+            acceptLegacy(message, skipped);
+            return;
+        }
+        Origin origin = Origin.classify(message, udpSource, node.probes, node.members);
+        String source = origin == Origin.UNPROVEN ? udpSource : message.address();
+        if (message.type() == Type.PONG) {
+            onPong(message, source);
+        }
+        Member sender = node.members.get(source);
+        boolean isVerified = sender != null && sender.isVerified(message);
+        if (message.type() != Type.PONG && message.body().pingId() != null) {
+            reply(message, udpSource, isVerified);
+        }
+        if (!isVerified) {
+            onUnverified(message, origin, udpSource);
+            return;
+        }
+        applyHeartbeats(message, sender, origin);
+        adoptLeases(message);
+        boolean hasChanges = merge(message, skipped);
+        if (message.type() == Type.SYNC) {
+            exchanges.onSync(message, skipped, hasChanges);
+        }
+    }
+
+    private void onPong(Message pong, String source) throws RefusedException {
+        Probe probe = node.probes.take(pong.body().pingId(), source, node.mono());
+        if (probe == null) {
+            throw new RefusedException(Reason.PONG_UNSOLICITED);
+        }
+        if (pong.address().equals(source)) {
+            onAnswer(pong, probe.sent());
+        }
+    }
+
+    /** Applies an answer, which is the only way to become a member or to come back (MGP1-LIV-003). */
+    private void onAnswer(Message answer, Clocks probeSent) {
+        State before = node.members.state(answer.address());
+        node.members.answered(answer, probeSent, node.now());
+        if (exchanges.mayHaveMoreEntries(answer.address(), before)) {
+            node.sync.prefer(answer.address(), node.mono());
+        }
+        warnIfRefused(answer);
+        node.probes.answered(answer, node.mono());
+        // A peer sends heartbeats only to its members, and only after it has merged their entries.
+        if (answer.body().heartbeats() != null) {
+            node.reachability.accepted(node.mono());
+            node.pendingWrites.acknowledge(probeSent.mono());
+            node.handover().ifPresent(handover -> handover.answered(probeSent.mono()));
+        }
+    }
+
+    /** Warns if a peer was not added because the member list is full (MGP1-LIV-007). */
+    private void warnIfRefused(Message message) {
+        if (node.members.get(message.address()) == null) {
+            long limit = node.config.get(Parameter.MAX_MEMBERS);
+            node.warnings.warn(Warning.MEMBER_LIST_FULL, node.mono(), limit, message.senderId(), message.address());
+        }
+    }
+
+    /**
+     * Answers a probe. A long PONG goes to the member's address, so that a forged source cannot be
+     * flooded. A short PONG goes to the UDP source, which may be the only way back through NAT
+     * (MGP1-NET-003).
+     */
+    private void reply(Message probe, String udpSource, boolean isVerified) {
+        if (isVerified && probe.type() == Type.GOSSIP) {
+            node.sender.sendLongPong(probe.address(), probe);
+        } else {
+            node.sender.sendShortPong(udpSource, probe);
+        }
+    }
+
+    /** Ignores the contents of a message, and probes its sender (MGP1-LIV-005, MGP1-LIV-006). */
+    private void onUnverified(Message message, Origin origin, String udpSource) {
+        Member named = node.members.get(message.address());
+        if (message.body().hasHeartbeatsOrEntries()) {
+            node.counters.add(Reason.SENDER_UNKNOWN);
+            if (named != null && origin != Origin.DIRECT && named.sentWithoutNatSupport(message)) {
+                node.warnings.warn(Warning.WRONG_SOURCE, node.mono(), named.id(), udpSource, named.address);
+            }
+        }
+        if (named != null && origin != Origin.UNPROVEN) {
+            named.markUnverified(node.mono());
+        }
+        node.probes.probeV1(message.address(), node.now());
+    }
+
+    /** Records the signs of life in a message, and probes the new addresses in an answer. */
+    private void applyHeartbeats(Message message, Member sender, Origin origin) {
+        Mono sent = sender.timeOf(message, node.mono());
+        if (origin.isSignOfLife(message)) {
+            sender.heard(sent);
+        }
+        if (message.body().heartbeats() != null) {
+            boolean isAnswer = message.type() == Type.PONG;
+            message.body()
+                    .heartbeats()
+                    .forEach((address, age) ->
+                            applyHeartbeat(address, sent.minus(age * Member.TENTH_OF_A_SECOND), isAnswer));
+            node.probes.probeCandidates(node.now());
+        }
+    }
+
+    private void applyHeartbeat(String address, Mono heard, boolean isAnswer) {
+        Member member = node.members.get(address);
+        if (member == null) {
+            if (isAnswer && !address.equals(node.config.address()) && node.members.hasRoom()) {
+                node.probes.addCandidate(address, node.mono());
+            }
+        } else if (!member.isLive()) {
+            if (node.mono().since(heard) <= node.config.get(Parameter.SUSPECT_TIMEOUT)) {
+                node.probes.probe(address, node.now());
+            }
+        } else if (!member.isUnverified()) {
+            member.heard(heard);
+        }
+    }
+
+    /** Only a node that has just started adopts the leases of its peers (MGP1-LEA-005). */
+    private void adoptLeases(Message message) {
+        if (!node.hasSettled()) {
+            message.leases().forEach((id, lease) -> node.leases.adopt(id, lease, node.mono()));
+        }
+    }
+
+    /** Merges the entries of a message, and returns whether the store changed. */
+    private boolean merge(Message message, List<Skip> skipped) {
+        if (message.body().localData() == null) {
+            return false;
+        }
+        boolean hasChanges = false;
+        for (Entry entry : message.body().localData()) {
+            try {
+                if (node.store.merge(entry, node.wall())) {
+                    hasChanges = true;
+                    node.registrations.received(entry, node.config.nodeId());
+                    node.events.add(new Event.EntryChanged(entry.key(), entry.deleted()));
+                    node.broadcast.add(entry, message.type() == Type.SYNC ? Source.SYNC : Source.GOSSIP, node.mono());
+                }
+            } catch (RefusedException e) {
+                skipped.add(new Skip(entry.key(), e.reason()));
+            }
+        }
+        return hasChanges;
+    }
+
+    /** Applies a version 0 message, whose sender cannot be verified (chapter 9). */
+    private void acceptLegacy(Message message, List<Skip> skipped) {
+        node.members.heardLegacy(message, node.mono());
+        warnIfRefused(message);
+        if (message.type() == Type.PING) {
+            String pingId = message.body().pingId();
+            byte[] pong = message.dialect()
+                    .pong(node.config.nodeId(), pingId, node.wall().millis(), node.random.token());
+            node.outbox.send(message.address(), pong);
+        } else if (message.type() == Type.GOSSIP) {
+            merge(message, skipped);
+        }
+    }
+}

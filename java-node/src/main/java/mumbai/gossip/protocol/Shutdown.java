@@ -1,0 +1,13 @@
+package mumbai.gossip.protocol;
+
+/** How far a node has come in stopping. It is independent of {@link Bootstrap}. */
+sealed interface Shutdown {
+    /** The node has not been asked to stop. */
+    record Running() implements Shutdown {}
+
+    /** The node is retransmitting its last writes before it leaves. */
+    record HandingOver(Handover handover) implements Shutdown {}
+
+    /** The node has sent its leave message, and sends nothing more (MGP1-LIV-019). */
+    record Left() implements Shutdown {}
+}

@@ -1,0 +1,120 @@
+package mumbai.gossip.protocol;
+
+import java.util.List;
+import mumbai.gossip.config.Parameter;
+
+/** TICK and the timers of chapter 1. */
+final class Ticker {
+    private final NodeState node;
+    private final Replica replica;
+    private final Exchanges exchanges;
+    private Mono nextCheck;
+    private Mono nextGossip;
+    private Mono nextReconnect;
+    private Mono nextBroadcast = Mono.NEVER;
+
+    Ticker(NodeState node, Replica replica, Exchanges exchanges) {
+        this.node = node;
+        this.replica = replica;
+        this.exchanges = exchanges;
+        this.nextCheck = node.mono().plus(node.config.quarterInterval());
+        this.nextGossip = node.mono().plus(node.random.around(node.gossipInterval()));
+        this.nextReconnect = node.mono().plus(node.config.get(Parameter.RECONNECT_INTERVAL));
+    }
+
+    /** Returns when the next timer is due. */
+    Mono due() {
+        return nextCheck.min(nextGossip).min(nextReconnect).min(nextBroadcast);
+    }
+
+    /** Runs the periodic tasks that are due. */
+    void runTimers() {
+        Mono now = node.mono();
+        if (now.hasReached(nextCheck)) {
+            discountPause(now.since(nextCheck));
+            nextCheck = now.plus(node.config.quarterInterval());
+            check();
+        }
+        if (now.hasReached(nextGossip)) {
+            nextGossip = now.plus(node.random.around(node.gossipInterval()));
+            node.probes.probeNextMember(node.now());
+        }
+    }
+
+    /** Sends the new entries if a broadcast is due (MGP1-DIS-003, MGP1-DIS-004). */
+    void broadcast() {
+        nextBroadcast = node.broadcast.send(node.members, node.outbox, node.mono());
+    }
+
+    /** Returns whether entries are waiting for a broadcast that has receivers. */
+    boolean isBroadcastScheduled() {
+        return !nextBroadcast.equals(Mono.NEVER);
+    }
+
+    /** A very late check means that this node was paused, and its members were not (MGP1-LIV-013). */
+    private void discountPause(long late) {
+        if (late > node.gossipInterval()) {
+            node.members.postpone(late, node.mono());
+            node.leases.postpone(late);
+            node.reachability.postpone(late);
+        }
+    }
+
+    /** Runs every quarter gossip interval: updates all states and sends the messages that are due. */
+    private void check() {
+        node.members.check(node.mono());
+        node.leases.expire(node.mono());
+        node.probes.repeat(node.now());
+        reconnect();
+        node.store.expire(node.wall());
+        replica.repairRegistrations();
+        exchanges.tick();
+        warnAboutProblems();
+        becomeFirstNode();
+    }
+
+    /** Probes missing seeds and one lost address (MGP1-LIV-017, MGP1-LIV-018). */
+    private void reconnect() {
+        Mono now = node.mono();
+        long reconnectInterval = node.config.get(Parameter.RECONNECT_INTERVAL);
+        if (now.hasReached(nextReconnect)) {
+            node.probes.reconnect(node.now());
+            nextReconnect = now.plus(reconnectInterval);
+        }
+        if (node.members.isAlone()) {
+            nextReconnect = nextReconnect.min(now.plus(node.gossipInterval()));
+        } else if (node.members.hasDiedSince(now.minus(6 * reconnectInterval))) {
+            // A member that died recently may only be partitioned (MGP1-REC-008).
+            nextReconnect = nextReconnect.min(now.plus(3 * node.gossipInterval()));
+        }
+    }
+
+    private void warnAboutProblems() {
+        node.reachability
+                .check(node.members.isAlone(), node.isSynchronized(), node.mono())
+                .ifPresent(problem -> node.warnings.warn(problem, node.mono(), node.config.address()));
+        if (node.store.freeEntries() == 0) {
+            node.warnings.warn(Warning.STORE_FULL, node.mono(), node.config.get(Parameter.MAX_ENTRIES));
+        }
+    }
+
+    /** Replaces the seeds, and probes the new ones. */
+    void setSeeds(List<String> addresses, boolean awaitsMore) {
+        List<String> others = addresses.stream()
+                .filter(address -> !address.equals(node.config.address()))
+                .toList();
+        node.probes.setSeeds(others, node.now());
+        node.hasSeeds = awaitsMore || !others.isEmpty();
+        becomeFirstNode();
+    }
+
+    /** A node without seeds and members starts a new cluster, so it has nothing to load. */
+    private void becomeFirstNode() {
+        if (node.bootstrap instanceof Bootstrap.Loading loading
+                && node.mono().hasReached(loading.aloneAfter())
+                && !node.hasSeeds
+                && node.members.isAlone()) {
+            node.setSynchronized();
+        }
+    }
+}
