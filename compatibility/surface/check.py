@@ -5,15 +5,13 @@ japicmp compares the Java API and griffe the Python API. The binaries are asked 
 
 import json
 import re
-import subprocess
 from functools import cache
 
 import griffe
 
-from promises import LANGUAGES, WORK, command, expect, promise, run
-from releases import CACHE, NEW, RELEASES, ROOT
+from promises import HERE, LANGUAGES, WORK, command, expect, promise, run
+from releases import NEW, RELEASES, ROOT
 
-JAPICMP_VERSION = "0.27.0"
 # python-node/README.md calls all other modules internal.
 PUBLIC_PYTHON_MODULES = ("aio", "events")
 
@@ -23,18 +21,19 @@ def expect_all(released, current, what):
     expect(sorted(set(released) - set(current)), [], f"{what} that are gone")
 
 
-def japicmp():
-    jar = CACHE / f"japicmp-{JAPICMP_VERSION}-jar-with-dependencies.jar"
-    if not jar.exists():
-        artifact = f"-Dartifact=com.github.siom79.japicmp:japicmp:{JAPICMP_VERSION}:jar:jar-with-dependencies"
-        subprocess.run(["mvn", "--quiet", "--batch-mode", "dependency:copy", artifact, f"-DoutputDirectory={CACHE}"], cwd=WORK, check=True)
-    return jar
+@cache
+def japicmp_class_path():
+    file = WORK / "japicmp-class-path"
+    result = run(["mvn", "-q", "-B", "-f", HERE / "surface/pom.xml", "dependency:build-classpath", f"-Dmdep.outputFile={file}"], seconds=600)
+    expect(result.returncode, 0, result.stdout)
+    return file.read_text()
 
 
 def check_java(release):
     exported = re.findall(r"exports ([\w.]+);", release.read("java-node/src/main/java/module-info.java"))
     result = run([
-        "java", "-jar", japicmp(), "--old", release.jar, "--new", NEW.jar, "--include", ";".join(exported), "--include-exclusively",
+        "java", "-cp", japicmp_class_path(), "japicmp.JApiCmp", "--old", release.jar, "--new", NEW.jar,
+        "--include", ";".join(exported), "--include-exclusively",
         "--only-incompatible", "--ignore-missing-classes", "--error-on-binary-incompatibility", "--error-on-source-incompatibility",
     ], seconds=300)
     expect(result.returncode, 0, result.stderr + result.stdout)
