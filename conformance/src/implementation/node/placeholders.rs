@@ -10,7 +10,7 @@ use crate::implementation::command::template::{TemplateError, Values};
 use crate::oracle::Plain;
 
 /// All placeholders and their meanings.
-pub const PLACEHOLDERS: [(&str, &str); 24] = [
+pub const PLACEHOLDERS: [(&str, &str); 25] = [
     ("id", "node id; required"),
     ("port", "UDP port to listen on; required"),
     ("host", "IP address to listen on; default 127.0.0.1"),
@@ -23,6 +23,7 @@ pub const PLACEHOLDERS: [(&str, &str); 24] = [
     ("metadata", "KEY=JSON, a field of the node's metadata; none or several"),
     ("key_file", "path of a key file (chapter 15); none or one"),
     ("plain", "send or accept if a node with keys must do this with plain datagrams, else none"),
+    ("lease_ms", "the node's own lease in milliseconds (chapter 18); none or one"),
     ("gossip_interval_ms", "gossipInterval in milliseconds"),
     ("suspect_timeout_ms", "suspectTimeout"),
     ("failure_timeout_ms", "failureTimeout"),
@@ -86,6 +87,7 @@ pub fn timing(command: &CommandLine, settings: &NodeSettings) -> Timing {
 /// Explains which placeholder these settings need and the command lacks.
 pub fn not_offered(command: &CommandLine, settings: &NodeSettings) -> Option<String> {
     let needs = [
+        ("lease_ms", settings.lease_ms.is_some(), "has a lease"),
         (
             "host",
             settings.listen.ip() != IpAddr::V4(Ipv4Addr::LOCALHOST),
@@ -183,6 +185,7 @@ pub fn values(settings: &NodeSettings, timing: Timing) -> Values {
                 Plain::Refuse => Vec::new(),
             },
         ),
+        ("lease_ms", settings.lease_ms.iter().map(u64::to_string).collect()),
         ("gossip_interval_ms", one(&timing.gossip_interval)),
         ("suspect_timeout_ms", one(&timing.suspect_timeout)),
         ("failure_timeout_ms", one(&timing.failure_timeout)),
