@@ -177,11 +177,16 @@ impl Nodes {
             // MGP1-SEA-018
             settings.plain = if settings.legacy { Plain::Accept } else { Plain::Refuse };
         }
-        NodeSettings {
-            gossip_interval_ms: settings.gossip_interval_ms * self.slowdown,
-            dead_retention_ms: settings.dead_retention_ms.map(|time| time * self.slowdown),
-            ..settings
-        }
+        let slower = |factor: u64| NodeSettings {
+            gossip_interval_ms: settings.gossip_interval_ms * factor,
+            dead_retention_ms: settings.dead_retention_ms.map(|time| time * factor),
+            ..settings.clone()
+        };
+        // Times without a placeholder keep their defaults, which limits how slow a node can be.
+        let is_valid = |settings: &NodeSettings| {
+            self.launcher.timing(settings).too_short_for(settings.gossip_interval_ms).is_none()
+        };
+        (2..=self.slowdown).rev().map(slower).find(is_valid).unwrap_or(settings)
     }
 
     /// The shared node of that name. The first case that needs it starts it, and so does the first

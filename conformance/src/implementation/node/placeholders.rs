@@ -71,7 +71,7 @@ pub fn timing(command: &CommandLine, settings: &NodeSettings) -> Timing {
     let mut wanted = Timing::scaled(gossip_interval_ms);
     wanted.dead_retention = settings.dead_retention_ms.unwrap_or(wanted.dead_retention);
     let choose = |name: &str, time: fn(&Timing) -> u64| {
-        if command.has(name) { time(&wanted) } else { time(&default).max(gossip_interval_ms) }
+        time(if command.has(name) { &wanted } else { &default })
     };
     Timing {
         gossip_interval: gossip_interval_ms,
@@ -84,57 +84,27 @@ pub fn timing(command: &CommandLine, settings: &NodeSettings) -> Timing {
     }
 }
 
-/// Explains which placeholder these settings need and the command lacks.
+/// Names a placeholder that these settings need and the command lacks.
 pub fn not_offered(command: &CommandLine, settings: &NodeSettings) -> Option<String> {
     let needs = [
-        ("lease_ms", settings.lease_ms.is_some(), "has a lease"),
-        (
-            "host",
-            settings.listen.ip() != IpAddr::V4(Ipv4Addr::LOCALHOST),
-            "listens on another address",
-        ),
-        ("seed", !settings.seeds.is_empty(), "has a seed"),
-        ("cluster", !settings.cluster.is_empty(), "is in a named cluster"),
-        ("advertise", settings.advertise.is_some(), "advertises another address"),
-        ("legacy", settings.legacy, "receives version 0"),
-        ("set", !settings.set.is_empty(), "writes an entry at its start"),
-        ("register", !settings.register.is_empty(), "registers something at its start"),
-        ("metadata", !settings.metadata.is_empty(), "has metadata"),
-        ("key_file", settings.key_file.is_some(), "has keys"),
-        ("plain", settings.plain != Plain::Refuse, "has keys and accepts plain datagrams"),
+        ("host", settings.listen.ip() != IpAddr::V4(Ipv4Addr::LOCALHOST)),
+        ("seed", !settings.seeds.is_empty()),
+        ("cluster", !settings.cluster.is_empty()),
+        ("advertise", settings.advertise.is_some()),
+        ("legacy", settings.legacy),
+        ("set", !settings.set.is_empty()),
+        ("register", !settings.register.is_empty()),
+        ("metadata", !settings.metadata.is_empty()),
+        ("key_file", settings.key_file.is_some()),
+        ("plain", settings.plain != Plain::Refuse),
+        ("lease_ms", settings.lease_ms.is_some()),
     ];
-    let missing = |name: &str, what: &str| {
-        format!("the case needs a node that {what}, and the command has no {{{name}}}")
-    };
-    if let Some((name, _, what)) =
-        needs.into_iter().find(|(name, is_needed, _)| *is_needed && !command.has(name))
-    {
-        return Some(missing(name, what));
-    }
-    if let Some((name, value)) = settings.limits.iter().find(|(name, _)| !command.has(name)) {
-        return Some(missing(name, &format!("has the limit {value}")));
-    }
-    let timing = timing(command, settings);
-    let rounds = format!("has rounds of {} ms", settings.gossip_interval_ms);
-    // Shorter rounds only save time, but some cases need longer ones to act between two rounds.
-    if timing.gossip_interval < settings.gossip_interval_ms {
-        Some(missing("gossip_interval_ms", &rounds))
-    } else if timing.suspect_timeout <= timing.gossip_interval {
-        Some(missing("suspect_timeout_ms", &rounds))
-    } else if timing.failure_timeout <= timing.suspect_timeout {
-        Some(missing("failure_timeout_ms", &rounds))
-    } else {
-        // These must be at least `gossipInterval`.
-        let default = Timing::scaled(1_000);
-        let others = [
-            ("verify_timeout_ms", default.verify_timeout),
-            ("reconnect_interval_ms", default.reconnect_interval),
-        ];
-        let is_short = |(name, default): &(&str, u64)| {
-            !command.has(name) && *default < settings.gossip_interval_ms
-        };
-        others.into_iter().find(is_short).map(|(name, _)| missing(name, &rounds))
-    }
+    let needed = needs.into_iter().filter(|(_, is_needed)| *is_needed).map(|(name, _)| name);
+    let mut needed = needed.chain(settings.limits.iter().map(|(name, _)| *name));
+    let missing = needed
+        .find(|name| !command.has(name))
+        .or_else(|| timing(command, settings).too_short_for(settings.gossip_interval_ms))?;
+    Some(format!("the command has no {{{missing}}}"))
 }
 
 /// JSON text without other characters than ASCII: a program may expect them in another encoding.
@@ -266,6 +236,17 @@ mod tests {
         let command = CommandLine::parse("n {id} {port} {seed}").unwrap();
         let line = not_offered(&command, &settings).unwrap();
         assert!(line.contains("{gossip_interval_ms}"), "{line}");
+    }
+
+    #[test]
+    fn the_gossip_interval_cannot_exceed_a_default_sync_interval() {
+        let command = CommandLine::parse(
+            "n {id} {port} {gossip_interval_ms} {suspect_timeout_ms} {failure_timeout_ms} \
+             {verify_timeout_ms} {reconnect_interval_ms}",
+        );
+        let settings = NodeSettings { gossip_interval_ms: 12_000, ..NodeSettings::default() };
+        let reason = not_offered(&command.unwrap(), &settings);
+        assert_eq!(reason.as_deref(), Some("the command has no {sync_interval_ms}"));
     }
 
     #[test]
