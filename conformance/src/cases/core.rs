@@ -3,6 +3,7 @@
 use rand::seq::SliceRandom;
 use serde_json::{Map, Value, json};
 
+use super::seed::Seed;
 use super::{Case, Needs, Procedure};
 use crate::implementation::{Adapter, AdapterError};
 use crate::oracle::varying_bits;
@@ -15,11 +16,14 @@ use crate::virtual_time::{TimelineRunner, WALL, run_timeline};
 const ORDERS: usize = 24;
 
 /// `repetitions` of each timeline, with different random seeds.
-pub(super) fn cases(repetitions: usize) -> Vec<Case> {
+pub(super) fn cases(seed: Seed, repetitions: usize) -> Vec<Case> {
     let run = move |rule: &str, vector: &Timeline, adapter: &mut dyn Adapter| {
-        timeline(rule, vector, repetitions, adapter)
+        timeline(rule, vector, seed, repetitions, adapter)
     };
     let timelines = load::<Timeline>().0.into_iter().map(|vector| case(Needs::Core, vector, run));
+    let merge = move |rule: &str, vector: &Merge, adapter: &mut dyn Adapter| {
+        merge(rule, vector, seed, adapter)
+    };
     let merges = load::<Merge>().0.into_iter().map(|vector| case(Needs::Core, vector, merge));
     let digests = load::<Digest>().0.into_iter().map(|vector| case(Needs::Core, vector, digest));
     merges.chain(timelines).chain(digests).chain(written()).collect()
@@ -209,14 +213,11 @@ pub(super) fn case<D: Kind + Send + Sync + 'static>(
 fn timeline(
     rule: &str,
     vector: &Timeline,
+    seed: Seed,
     repetitions: usize,
     adapter: &mut dyn Adapter,
 ) -> Result<(), CaseError> {
-    let seeds = [
-        crate::cases::seed::number("timeline"),
-        crate::cases::seed::number("timeline again"),
-        (1 << 53) - 1,
-    ];
+    let seeds = [seed.number("timeline"), seed.number("timeline again"), (1 << 53) - 1];
     for seed in seeds.into_iter().take(repetitions) {
         let mut config = vector.config.clone();
         config.insert("randomSeed".to_owned(), json!(seed));
@@ -227,8 +228,13 @@ fn timeline(
     Ok(())
 }
 
-fn merge(rule: &str, vector: &Merge, adapter: &mut dyn Adapter) -> Result<(), CaseError> {
-    for order in orders(vector.local_data.len()) {
+fn merge(
+    rule: &str,
+    vector: &Merge,
+    seed: Seed,
+    adapter: &mut dyn Adapter,
+) -> Result<(), CaseError> {
+    for order in orders(vector.local_data.len(), seed) {
         run_timeline(adapter, rule, &vector.config, vector.wall, &one_peer(), |runner| {
             for _ in 0..2 {
                 order.iter().try_for_each(|index| tell(runner, &vector.local_data[*index]))?;
@@ -254,8 +260,8 @@ pub(super) fn tell(runner: &mut TimelineRunner<'_>, entries: &Value) -> Result<(
 }
 
 /// The given order, its reverse, and others by chance.
-fn orders(count: usize) -> Vec<Vec<usize>> {
-    let mut rng = crate::cases::seed::rng("merge: orders");
+fn orders(count: usize, seed: Seed) -> Vec<Vec<usize>> {
+    let mut rng = seed.rng("merge: orders");
     let given: Vec<usize> = (0..count).collect();
     let mut orders = vec![given.clone(), given.iter().rev().copied().collect()];
     for _ in orders.len()..ORDERS {

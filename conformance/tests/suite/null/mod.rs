@@ -63,7 +63,8 @@ fn null_adapters_pass_no_case() {
         for kind in Kind::ALL {
             let runs = if kind == Kind::Random { RANDOM_RUNS } else { 1 };
             let passes = |run| {
-                let random_seed = seed::number(&format!("null {run}: {}", case.id));
+                let random_seed =
+                    seed::Seed(seed::DEFAULT).number(&format!("null {run}: {}", case.id));
                 procedure(&mut NullAdapter::new(kind, random_seed)) == Verdict::Pass
             };
             if (0..runs).any(passes) {
