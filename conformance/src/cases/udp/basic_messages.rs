@@ -1,10 +1,10 @@
 //! Does the node accept one plain message of each type? These cases run first
-//! ([`crate::cases::is_basic`]). If one of them fails, the others are skipped.
+//! ([`Level::Basic`]). If one of them fails, the others are skipped.
 
 use serde_json::json;
 
 use super::sync::is_request;
-use super::{Case, fail};
+use super::{Case, Level, fail};
 use crate::spec::message::{entry, tombstone, wall_ms};
 use crate::udp::UdpHarness;
 use crate::verdict::CaseError;
@@ -17,20 +17,24 @@ pub(super) fn cases() -> Vec<Case> {
             &["MGP1-ENV-002"],
             "answers no PING, or from another port, or to its `address` instead of its source",
             plain_ping,
-        ),
+        )
+        .at_level(Level::Basic),
         Case::udp(
             "MGP1-LIV-003/plain-pong",
             &["MGP1-LIV-001", "MGP1-LIV-002", "MGP1-LIV-005"],
             "does not add a peer that answers its probe",
             |harness| harness.member("pong", &*harness.shared_node()?).map(drop),
-        ),
-        Case::udp("MGP1-SYN-002/plain-sync", &[], "does not respond to SYNC", plain_sync),
+        )
+        .at_level(Level::Basic),
+        Case::udp("MGP1-SYN-002/plain-sync", &[], "does not respond to SYNC", plain_sync)
+            .at_level(Level::Basic),
         Case::udp(
             "MGP1-STO-006/plain-gossip",
             &["MGP1-SYN-003", "MGP1-SYN-004"],
             "ignores the entries of a member, or leaves them out of its SYNC responses",
             plain_gossip,
-        ),
+        )
+        .at_level(Level::Basic),
     ]
 }
 

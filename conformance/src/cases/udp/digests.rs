@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use super::sync::hold;
-use super::{Case, fail};
+use super::{Case, Level, fail};
 use crate::implementation::NodeSettings;
 use crate::oracle::REVERSED;
 use crate::oracle::store::{Entry, digest, path};
@@ -19,7 +19,7 @@ pub(super) fn cases() -> Vec<Case> {
         &[],
         "hashes entries in another form than the canonical one, so that equal stores seem to differ",
         canonical_form,
-    )]
+    ).at_level(Level::Entries)]
 }
 
 /// Sends the entries of the golden vectors, and compares the digest that the node has of each.

@@ -47,7 +47,8 @@ pub(super) fn cases() -> Vec<Case> {
             &["MGP1-FRM-002"],
             "never compresses a long message, or compresses one that is too long",
             compresses,
-        ),
+        )
+        .running_last(),
     ]
 }
 

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use super::{Case, fail};
+use super::{Case, Level, fail};
 use crate::implementation::NodeSettings;
 use crate::oracle::frame;
 use crate::spec::message::{entry, wall_ms, with};
@@ -23,13 +23,15 @@ pub(super) fn cases() -> Vec<Case> {
             &["MGP1-DIS-005", "MGP1-DIS-007", "MGP1-LIV-011", "MGP1-ERR-004"],
             "floods other hosts for an attacker, or loses members in a flood of forged datagrams",
             flood,
-        ),
+        )
+        .at_level(Level::Flood),
         Case::udp(
             "MGP1-LIV-003/forged-datagrams",
             &["MGP1-LIV-010", "MGP1-LIV-011", "MGP1-DIS-007"],
             "changes or removes a member because of a single forged datagram",
             forged_datagrams,
-        ),
+        )
+        .at_level(Level::Flood),
     ]
 }
 

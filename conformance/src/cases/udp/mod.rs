@@ -21,7 +21,7 @@ mod store;
 mod sync;
 mod vectors;
 
-use super::Case;
+use super::{Case, Level};
 use crate::udp::Received;
 use crate::verdict::CaseError;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::forged_datagrams::{Network, datagram};
-use super::{Case, fail};
+use super::{Case, Level, fail};
 use crate::implementation::NodeSettings;
 use crate::implementation::node::key_file::KeyFile;
 use crate::oracle::frame::deflate;
@@ -65,13 +65,15 @@ pub(super) fn cases() -> Vec<Case> {
             &["MGP1-ERR-004"],
             "loses members in a flood of datagrams with its key id and a wrong tag",
             flood,
-        ),
+        )
+        .at_level(Level::Flood),
         Case::udp(
             "MGP1-SEA-003/forged-datagrams",
             &["MGP1-ERR-002"],
             "answers a host without the key, or believes anything that it sends",
             forged_datagrams,
-        ),
+        )
+        .at_level(Level::Flood),
         Case::udp(
             "MGP1-SEA-003/message-types",
             &["MGP1-ERR-002"],

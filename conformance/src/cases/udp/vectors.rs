@@ -8,14 +8,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde_json::{Map, Value, json};
 
-use super::{Case, fail};
+use super::{Case, Level, fail};
 use crate::implementation::NodeSettings;
 use crate::oracle::sealed::OVERHEAD;
 use crate::oracle::store::Entry;
 use crate::oracle::{self, Decoded, json_equal};
 use crate::spec::fixtures::{Decode, Merge, Vector, load};
 use crate::spec::message::{entry, wall_ms};
-use crate::spec::requirements;
+use crate::spec::requirements::{self, Requirement};
 use crate::udp::{Peer, Received, UdpHarness};
 use crate::verdict::CaseError;
 
@@ -33,7 +33,26 @@ const NOT_VISIBLE: [&str; 2] = ["MGP1-ERR-001", "MGP1-ERR-005"];
 pub(super) fn cases() -> Vec<Case> {
     let (decode, merge) = (load::<Decode>().0, load::<Merge>().0);
     let cases = requirements::all().iter().filter(|rule| !NOT_VISIBLE.contains(&rule.id.as_str()));
-    cases.filter_map(|rule| case(&rule.id, &decode, &merge)).collect()
+    cases.filter_map(|rule| Some(case(&rule.id, &decode, &merge)?.at_level(level(rule)))).collect()
+}
+
+fn level(requirement: &Requirement) -> Level {
+    /// The vectors of these requirements are any message in any form, so they rely on other rules.
+    const BROAD: [&str; 7] = [
+        "MGP1-FRM-001",
+        "MGP1-FRM-004",
+        "MGP1-FRM-009",
+        "MGP1-FRM-010",
+        "MGP1-JSN-008",
+        "MGP1-STO-002",
+        "MGP1-STO-004",
+    ];
+    match requirement.chapter {
+        _ if BROAD.contains(&requirement.id.as_str()) => Level::BroadVectors,
+        // Framing, JSON and the envelope.
+        2..=4 => Level::Texts,
+        _ => Level::Entries,
+    }
 }
 
 fn case(rule: &str, decode: &[Vector<Decode>], merge: &[Vector<Merge>]) -> Option<Case> {
