@@ -18,7 +18,7 @@ use hmac::{Hmac, Mac};
 use sha2::Sha256;
 use thiserror::Error;
 
-use crate::wire::{self, Added, Message, Reason, SizeLimits, TooLarge};
+use crate::wire::{self, Extensions, Message, Reason, SizeLimits, TooLarge};
 
 const FIRST_BYTE: u8 = 0xE1;
 /// Bytes before the frame.
@@ -225,20 +225,20 @@ pub(crate) fn sent_at(datagram: &[u8]) -> u64 {
 /// # Errors
 /// [`TooLarge`], if the sealed datagram or the text would be longer than allowed.
 pub fn encode(message: &Message, sizes: SizeLimits) -> Result<Vec<u8>, TooLarge> {
-    encode_added(message, &Added::default(), sizes)
+    encode_extended(message, &Extensions::default(), sizes)
 }
 
 /// The same, with the fields of later profiles.
-pub(crate) fn encode_added(
+pub(crate) fn encode_extended(
     message: &Message,
-    added: &Added,
+    extensions: &Extensions,
     sizes: SizeLimits,
 ) -> Result<Vec<u8>, TooLarge> {
     let has_entries = message.data.local_data.as_ref().is_some_and(|entries| !entries.is_empty());
     let threshold = if has_entries { usize::MAX } else { sizes.compression_threshold };
     let max_packet_size = sizes.max_packet_size.saturating_sub(HEADER + TAG);
     let sizes = SizeLimits { max_packet_size, compression_threshold: threshold };
-    wire::encode_added(message, added, sizes)
+    wire::encode_extended(message, extensions, sizes)
 }
 
 /// What a node with keys does with plain datagrams. To protect a running cluster, restart all nodes

@@ -5,34 +5,48 @@ use std::sync::Arc;
 
 use super::Parameters;
 use super::store::Store;
+use super::time::{Millis, Mono};
 use crate::wire::Entry;
 
-/// Entries that wait for their broadcast. SYNC spreads the others.
+/// The number of entries that can wait for their broadcast. SYNC spreads any that are dropped.
 const MAX_WAITING: usize = 65_536;
-/// Entries that wait for the first member, which loads the store by SYNC anyway.
+/// The lower limit for a node without members. Its first member loads the store by SYNC anyway.
 const MAX_WAITING_ALONE: usize = 1_000;
-/// Recent entries kept.
+/// The number of recent entries that are kept from each source.
 const MAX_RECENT: usize = 1_000;
-/// Entries tried in one message: more do not fit into 1,400 bytes.
+/// The number of entries that are tried in one message. More do not fit into 1,400 bytes.
 const MAX_IN_MESSAGE: usize = 100;
+
+/// How a new entry reached this node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Source {
+    /// A local write, or any message other than SYNC. The entry is broadcast.
+    Gossip,
+    /// An exchange. The entry is recent but is not broadcast, because most peers already have it.
+    Sync,
+}
+
+/// Recent entries with the time at which each arrived. The oldest comes first.
+type Recent = VecDeque<(Mono, Arc<Entry>)>;
 
 /// Entries that wait for their broadcast, and recent entries.
 #[derive(Debug)]
 pub(super) struct Broadcasts {
     waiting: VecDeque<Arc<Entry>>,
-    /// Recent entries with the time at which this node received or wrote each: first those that
-    /// were broadcast, then those that came by SYNC. A new node has many of these at once.
-    recent: [VecDeque<(u64, Arc<Entry>)>; 2],
+    gossiped: Recent,
+    /// These are kept apart so that an initial sync does not crowd out the gossiped entries.
+    synced: Recent,
     /// How long an entry is recent.
-    retention: u64,
+    retention: Millis,
 }
 
 impl Broadcasts {
     pub(super) fn new(p: &Parameters) -> Self {
         Self {
             waiting: VecDeque::new(),
-            recent: Default::default(),
-            retention: 3 * p.gossip_interval,
+            gossiped: Recent::new(),
+            synced: Recent::new(),
+            retention: p.gossip_interval() * 3,
         }
     }
 
@@ -46,8 +60,11 @@ impl Broadcasts {
     }
 
     /// Adds a recent entry, which probes and answers repeat.
-    pub(super) fn add_recent(&mut self, entry: Arc<Entry>, by_sync: bool, now: u64) {
-        let recent = &mut self.recent[usize::from(by_sync)];
+    pub(super) fn add_recent(&mut self, entry: Arc<Entry>, source: Source, now: Mono) {
+        let recent = match source {
+            Source::Gossip => &mut self.gossiped,
+            Source::Sync => &mut self.synced,
+        };
         if recent.len() >= MAX_RECENT {
             recent.pop_front();
         }
@@ -72,31 +89,31 @@ impl Broadcasts {
         entries.rev().for_each(|entry| self.waiting.push_front(entry));
     }
 
-    /// The recent entries of a store, as many as a message can hold. Those that came by SYNC are
-    /// last.
+    /// The recent entries that have not been replaced, up to as many as a message can hold. Entries
+    /// that came by SYNC are last.
     pub(super) fn recent(&self, store: &Store) -> Option<Vec<Arc<Entry>>> {
-        let recent = self.recent.iter().flat_map(|entries| entries.iter().rev());
+        let recent = self.gossiped.iter().rev().chain(self.synced.iter().rev());
         let recent = recent.take(MAX_IN_MESSAGE).filter(|(_, entry)| !store.has_newer(entry));
         let recent = newest(recent.map(|(_, entry)| Arc::clone(entry)));
         (!recent.is_empty()).then_some(recent)
     }
 
-    /// Whether an entry is recent that did not come by SYNC.
-    pub(super) fn has_recent(&self, now: u64) -> bool {
-        self.recent[0].back().is_some_and(|(since, _)| now - since <= self.retention)
+    /// Whether there is a recent entry that did not come by SYNC.
+    pub(super) fn has_recent(&self, now: Mono) -> bool {
+        self.gossiped.back().is_some_and(|(since, _)| now.since(*since) <= self.retention)
     }
 
     /// Removes entries that are no longer recent.
-    pub(super) fn expire(&mut self, now: u64) {
-        for recent in &mut self.recent {
-            while recent.front().is_some_and(|(since, _)| now - since > self.retention) {
+    pub(super) fn expire(&mut self, now: Mono) {
+        for recent in [&mut self.gossiped, &mut self.synced] {
+            while recent.front().is_some_and(|(since, _)| now.since(*since) > self.retention) {
                 recent.pop_front();
             }
         }
     }
 }
 
-/// Of several entries for one key only the first, which is the newest.
+/// Keeps only the first entry for each key. Callers pass the newest entries first.
 fn newest(entries: impl Iterator<Item = Arc<Entry>>) -> Vec<Arc<Entry>> {
     let mut keys = BTreeSet::new();
     let mut newest: Vec<_> = entries.collect();

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use super::Parameters;
 use super::parameters::count;
+use super::time::{Millis, Mono};
 
 /// Candidates that are probed at a time (MGP1-LIV-015).
 const MAX_PROBED: usize = 32;
@@ -12,14 +13,14 @@ const MAX_PROBED: usize = 32;
 /// The candidates, and which of them are being probed.
 #[derive(Debug)]
 pub(super) struct Candidates {
-    /// When each was named.
-    since: BTreeMap<SocketAddr, u64>,
+    /// When each candidate was first named.
+    since: BTreeMap<SocketAddr, Mono>,
     waiting: VecDeque<SocketAddr>,
-    /// Those probed within the last `probe_interval`, and when.
-    probed: BTreeMap<SocketAddr, u64>,
+    /// The candidates that were probed within the last `probe_interval`, and when.
+    probed: BTreeMap<SocketAddr, Mono>,
     max: usize,
-    probe_interval: u64,
-    failure_timeout: u64,
+    probe_interval: Millis,
+    failure_timeout: Millis,
 }
 
 impl Candidates {
@@ -29,19 +30,19 @@ impl Candidates {
             waiting: VecDeque::new(),
             probed: BTreeMap::new(),
             max: count(p.max_members),
-            probe_interval: p.half(),
-            failure_timeout: p.failure_timeout,
+            probe_interval: p.half_interval(),
+            failure_timeout: p.failure_timeout(),
         }
     }
 
-    pub(super) fn add(&mut self, address: SocketAddr, now: u64) {
+    pub(super) fn add(&mut self, address: SocketAddr, now: Mono) {
         if self.since.len() < self.max && !self.since.contains_key(&address) {
             self.since.insert(address, now);
             self.waiting.push_back(address);
         }
     }
 
-    /// Whether one has not answered yet.
+    /// Whether any candidate has yet to answer.
     pub(super) fn are_waiting(&self) -> bool {
         !self.since.is_empty()
     }
@@ -54,11 +55,11 @@ impl Candidates {
 
     /// Queues the candidates whose probes were not answered, and removes those that were silent for
     /// `failureTimeout`.
-    pub(super) fn expire(&mut self, now: u64) {
+    pub(super) fn expire(&mut self, now: Mono) {
         let (since, waiting) = (&mut self.since, &mut self.waiting);
-        since.retain(|_, since| now - *since <= self.failure_timeout);
+        since.retain(|_, since| now.since(*since) <= self.failure_timeout);
         self.probed.retain(|address, at| {
-            let recent = now - *at < self.probe_interval;
+            let recent = now.since(*at) < self.probe_interval;
             if !recent && since.contains_key(address) {
                 waiting.push_back(*address);
             }
@@ -74,7 +75,7 @@ impl Candidates {
         while due.len() < free
             && let Some(address) = self.waiting.pop_front()
         {
-            // Others were removed since.
+            // A candidate may have answered or timed out while it was queued.
             if self.since.contains_key(&address) {
                 due.push(address);
             }
@@ -83,7 +84,7 @@ impl Candidates {
     }
 
     /// Records whether a candidate could be probed; otherwise it waits for its next turn.
-    pub(super) fn probed(&mut self, address: SocketAddr, sent: bool, now: u64) {
+    pub(super) fn probed(&mut self, address: SocketAddr, sent: bool, now: Mono) {
         if sent {
             self.probed.insert(address, now);
         } else {

@@ -1,44 +1,62 @@
-//! The registrations of this node: entries that belong to their writer (chapter 6).
+//! This node's own registrations, and the repairs that keep the store in line with them
+//! (chapter 6).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
+use super::time::Wall;
 use crate::wire::{CanonicalJson, Entry};
 
-/// How to replace an entry that an earlier start of this node wrote.
+/// How to replace an entry that has this node's id but was not written by this run.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Repair {
     /// Register this value again (MGP1-STO-016).
     Register(String, CanonicalJson),
-    /// Delete a registration of an earlier start (MGP1-STO-015).
+    /// Delete a previous run's registration (MGP1-STO-015).
     Delete(String),
 }
 
-/// What this node has registered since its start.
+/// What happens to a registration when this node leaves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Lifetime {
+    /// The node deletes it.
+    Node,
+    /// It stays for the node's lease, because its service keeps running.
+    Leased,
+}
+
+#[derive(Debug)]
+struct Registration {
+    timestamp: Wall,
+    value: CanonicalJson,
+    lifetime: Lifetime,
+}
+
+/// What this node has registered in its current run.
 #[derive(Debug, Default)]
 pub(super) struct Registrations {
-    /// By key: the timestamp and the value.
-    own: BTreeMap<String, (u64, CanonicalJson)>,
-    /// Those that a lease keeps when this node leaves.
-    leased: BTreeSet<String>,
-    /// Keys whose entries have our id, but were written by an earlier start or another process.
+    own: BTreeMap<String, Registration>,
+    /// Keys whose entries have our id, but were written by a previous run or another process.
     foreign: BTreeSet<String>,
 }
 
 impl Registrations {
-    /// This node wrote an entry.
+    /// Records a local write.
     pub(super) fn wrote(&mut self, entry: &Entry) {
         self.foreign.remove(&entry.key);
-        self.leased.remove(&entry.key);
         if entry.registered {
-            let registration = (entry.timestamp, entry.value.clone());
+            let registration = Registration {
+                timestamp: Wall(entry.timestamp),
+                value: entry.value.clone(),
+                lifetime: Lifetime::Node,
+            };
             self.own.insert(entry.key.clone(), registration);
         } else {
             self.own.remove(&entry.key);
         }
     }
 
-    /// A received entry replaced what this node held.
+    /// Records that a received entry has replaced the stored one.
     pub(super) fn received(&mut self, entry: &Entry, own_id: &str) {
         if entry.source_node != own_id {
             self.foreign.remove(&entry.key);
@@ -54,40 +72,43 @@ impl Registrations {
         !self.foreign.is_empty()
     }
 
-    /// Whether this node has registered a value since its start, and nobody has replaced it.
+    /// Whether this run has registered this value, and nobody has replaced it.
     pub(super) fn has(&self, key: &str, value: &CanonicalJson) -> bool {
-        self.own.get(key).is_some_and(|(_, own)| own == value) && !self.foreign.contains(key)
+        self.own.get(key).is_some_and(|own| own.value == *value) && !self.foreign.contains(key)
     }
 
-    /// Keeps a registration when this node leaves: its service goes on.
+    /// Makes a registration outlive this node.
     pub(super) fn lease(&mut self, key: &str) {
-        self.leased.insert(key.to_owned());
+        if let Some(own) = self.own.get_mut(key) {
+            own.lifetime = Lifetime::Leased;
+        }
     }
 
-    /// The registrations that end with this node.
+    /// The keys of the registrations that end when this node leaves.
     pub(super) fn ending(&self) -> Vec<String> {
-        self.own.keys().filter(|key| !self.leased.contains(*key)).cloned().collect()
+        let ending = self.own.iter().filter(|(_, own)| own.lifetime == Lifetime::Node);
+        ending.map(|(key, _)| key.clone()).collect()
     }
 
-    /// What the holder of the id has to repair. Registrations of an earlier start may have a lease
-    /// that has not ended.
-    pub(super) fn repairs(&mut self, has_ended: bool) -> Vec<Repair> {
+    /// Takes the repairs that are due. While the node `is_inheriting`, it deletes nothing, because
+    /// the services of its previous run still have time to renew (chapter 18).
+    pub(super) fn take_repairs(&mut self, is_inheriting: bool) -> Vec<Repair> {
         let own = &self.own;
-        let foreign = self.foreign.extract_if(.., |key| has_ended || own.contains_key(key));
-        let foreign: Vec<String> = foreign.collect();
-        let repair = |key: String| match self.own.get(&key) {
-            Some((_, value)) => Repair::Register(key, value.clone()),
+        let due = self.foreign.extract_if(.., |key| !is_inheriting || own.contains_key(key));
+        let repair = |key: String| match own.get(&key) {
+            Some(own) => Repair::Register(key, own.value.clone()),
             None => Repair::Delete(key),
         };
-        foreign.into_iter().map(repair).collect()
+        due.map(repair).collect()
     }
 
-    /// The registrations with a timestamp outside of a range, which have to be written anew
-    /// (MGP1-STO-017).
-    pub(super) fn outside(&self, range: &RangeInclusive<u64>) -> Vec<(String, CanonicalJson)> {
-        let outside = self.own.iter().filter(|(key, (timestamp, _))| {
-            !range.contains(timestamp) && !self.foreign.contains(*key)
-        });
-        outside.map(|(key, (_, value))| (key.clone(), value.clone())).collect()
+    /// The registrations whose timestamps are outside the `fresh` range. They must be written
+    /// again (MGP1-STO-017).
+    pub(super) fn stale(&self, fresh: &RangeInclusive<Wall>) -> Vec<(String, CanonicalJson)> {
+        self.own
+            .iter()
+            .filter(|(key, own)| !fresh.contains(&own.timestamp) && !self.foreign.contains(*key))
+            .map(|(key, own)| (key.clone(), own.value.clone()))
+            .collect()
     }
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use sha2::{Digest, Sha256};
 
 use super::parameters::{Parameters, count};
+use super::time::{Millis, Wall};
 use super::visible::VisibleEntries;
 use super::{Counters, Event};
 use crate::wire::{Digests, Entry, Reason};
@@ -36,18 +37,18 @@ struct Block {
 pub(super) struct Store {
     held: BTreeMap<Path, Held>,
     pub(super) visible: VisibleEntries,
-    /// Grows when an entry changes that is not a registration.
+    /// Grows whenever an entry other than a registration changes.
     pub(super) revision: u64,
-    /// The greatest `timestamp`, or more.
-    latest: u64,
+    /// An upper bound on the timestamps of all entries.
+    latest: Wall,
     blocks: Vec<Block>,
     /// Tombstones and registrations by timestamp: the oldest go first.
-    tombstones: BTreeSet<(u64, Path)>,
-    registrations: BTreeSet<(u64, Path)>,
+    tombstones: BTreeSet<(Wall, Path)>,
+    registrations: BTreeSet<(Wall, Path)>,
     max_entries: usize,
     max_tombstones: usize,
-    max_future_skew: u64,
-    retention: u64,
+    max_future_skew: Millis,
+    retention: Millis,
 }
 
 impl Store {
@@ -56,14 +57,14 @@ impl Store {
             held: BTreeMap::new(),
             visible: VisibleEntries::new(own_id),
             revision: 0,
-            latest: 0,
+            latest: Wall::MIN,
             blocks: vec![Block::default(); 256],
             tombstones: BTreeSet::new(),
             registrations: BTreeSet::new(),
             max_entries: count(p.max_entries),
             max_tombstones: count(p.max_tombstones),
-            max_future_skew: p.max_future_skew,
-            retention: p.tombstone_retention,
+            max_future_skew: p.max_future_skew(),
+            retention: p.tombstone_retention(),
         }
     }
 
@@ -79,8 +80,8 @@ impl Store {
         self.held.get(&path(key)).map(|held| &held.entry)
     }
 
-    /// Whether a newer entry has replaced this one. A tombstone that a full list dropped is no such
-    /// case: others still need it.
+    /// Whether a newer entry has replaced this one. A tombstone that was dropped from a full list
+    /// does not count as replaced, because peers still need it.
     pub(super) fn has_newer(&self, entry: &Arc<Entry>) -> bool {
         let held = self.get(&entry.key);
         held.is_some_and(|held| !Arc::ptr_eq(held, entry) && held.timestamp >= entry.timestamp)
@@ -100,23 +101,23 @@ impl Store {
     pub(super) fn merge(
         &mut self,
         entry: &Arc<Entry>,
-        wall: u64,
+        wall: Wall,
         counters: &mut Counters,
         events: &mut Vec<Event>,
     ) -> Result<bool, Reason> {
-        if self.is_future(entry.timestamp, wall) {
+        if self.is_future(Wall(entry.timestamp), wall) {
             return Err(Reason::EntryFuture);
         }
-        if (entry.deleted || entry.registered) && self.is_expired(entry.timestamp, wall) {
+        if (entry.deleted || entry.registered) && self.is_expired(Wall(entry.timestamp), wall) {
             return Err(Reason::EntryExpired);
         }
         let path = path(&entry.key);
         let held = self.held.get(&path);
-        let held = held.filter(|held| !self.is_future(held.entry.timestamp, wall));
+        let held = held.filter(|held| !self.is_future(Wall(held.entry.timestamp), wall));
         let newer = held.is_none_or(|held| match entry.timestamp.cmp(&held.entry.timestamp) {
             Ordering::Less => false,
             Ordering::Greater => true,
-            // Most received entries are held already: those need no digest.
+            // Most received entries equal the stored one, so skip the digest for them.
             Ordering::Equal => *entry != held.entry && entry.digest() > held.digest,
         });
         if !newer {
@@ -124,7 +125,7 @@ impl Store {
         }
         self.insert(path, Arc::clone(entry), events);
         if !self.held.contains_key(&path) {
-            // It is older than all tombstones of a full store, and nothing new (MGP1-REC-003).
+            // The tombstone list is full and dropped it at once, so it is not new (MGP1-REC-003).
             return Ok(false);
         }
         // MGP1-STO-012
@@ -144,8 +145,8 @@ impl Store {
         if kept { Ok(true) } else { Err(Reason::EntryCapacity) }
     }
 
-    /// Writes an entry of this node. `entry.timestamp` is the wall clock; the entry that is held
-    /// may move it.
+    /// Stores a local write. Its timestamp is raised if necessary, so that it wins against the
+    /// stored entry.
     pub(super) fn write(
         &mut self,
         mut entry: Entry,
@@ -154,9 +155,9 @@ impl Store {
         let path = path(&entry.key);
         let held = self.held.get(&path).map(|held| &held.entry);
         let present = held.is_some_and(|held| !held.deleted);
-        let wall = entry.timestamp;
-        if let Some(held) = held.filter(|held| !self.is_future(held.timestamp, wall)) {
-            entry.timestamp = wall.max(held.timestamp + 1);
+        let wall = Wall(entry.timestamp);
+        if let Some(held) = held.filter(|held| !self.is_future(Wall(held.timestamp), wall)) {
+            entry.timestamp = entry.timestamp.max(held.timestamp + 1);
         }
         entry.check()?;
         if !present && self.free_entries() == 0 {
@@ -167,8 +168,8 @@ impl Store {
         Ok(entry)
     }
 
-    /// Takes back an entry of an earlier run. Its timestamp can be in the future while the clock of
-    /// this host is wrong.
+    /// Restores an entry from a previous run. It is kept even if it is future-dated, because this
+    /// host's clock may be wrong.
     pub(super) fn restore(&mut self, entry: &Arc<Entry>, events: &mut Vec<Event>) {
         self.insert(path(&entry.key), Arc::clone(entry), events);
     }
@@ -179,7 +180,7 @@ impl Store {
     }
 
     /// Drops old tombstones and registrations (MGP1-STO-010).
-    pub(super) fn expire(&mut self, wall: u64, events: &mut Vec<Event>) {
+    pub(super) fn expire(&mut self, wall: Wall, events: &mut Vec<Event>) {
         for deleted in [true, false] {
             while let Some((timestamp, path)) = self.by_age(deleted).first().copied()
                 && self.is_expired(timestamp, wall)
@@ -189,27 +190,32 @@ impl Store {
         }
     }
 
-    /// Other nodes skip an entry with such a timestamp. One that is held, because the wall clock
-    /// was wrong, loses against every other (MGP1-STO-018).
-    pub(super) fn is_future(&self, timestamp: u64, wall: u64) -> bool {
-        timestamp > wall.saturating_add(self.max_future_skew)
+    /// The latest timestamp that is not future-dated.
+    pub(super) fn horizon(&self, wall: Wall) -> Wall {
+        wall + self.max_future_skew
     }
 
-    /// Whether it has held such an entry since [`find_latest`](Self::find_latest).
-    pub(super) fn may_be_ahead(&self, wall: u64) -> bool {
+    /// Whether a timestamp is future-dated. Received entries with such a timestamp are skipped. A
+    /// stored one, left by a wrong wall clock, loses against any other entry (MGP1-STO-018).
+    pub(super) fn is_future(&self, timestamp: Wall, wall: Wall) -> bool {
+        timestamp > self.horizon(wall)
+    }
+
+    /// Whether the store has held a future-dated entry since [`find_latest`](Self::find_latest).
+    pub(super) fn may_hold_future_entries(&self, wall: Wall) -> bool {
         self.is_future(self.latest, wall)
     }
 
     /// Forgets the timestamps of entries that were replaced.
     pub(super) fn find_latest(&mut self) {
-        self.latest = self.iter().map(|entry| entry.timestamp).max().unwrap_or(0);
+        self.latest = self.iter().map(|entry| Wall(entry.timestamp)).max().unwrap_or(Wall::MIN);
     }
 
-    fn is_expired(&self, timestamp: u64, wall: u64) -> bool {
-        wall.saturating_sub(timestamp) > self.retention
+    fn is_expired(&self, timestamp: Wall, wall: Wall) -> bool {
+        timestamp < wall - self.retention
     }
 
-    fn by_age(&mut self, deleted: bool) -> &mut BTreeSet<(u64, Path)> {
+    fn by_age(&mut self, deleted: bool) -> &mut BTreeSet<(Wall, Path)> {
         if deleted { &mut self.tombstones } else { &mut self.registrations }
     }
 
@@ -218,15 +224,15 @@ impl Store {
         self.visible.replace(before.as_deref(), Some(&entry), events);
         self.revision += u64::from(!entry.registered);
         if entry.deleted || entry.registered {
-            self.by_age(entry.deleted).insert((entry.timestamp, path));
+            self.by_age(entry.deleted).insert((Wall(entry.timestamp), path));
         }
-        self.latest = self.latest.max(entry.timestamp);
+        self.latest = self.latest.max(Wall(entry.timestamp));
         let digest = entry.digest();
         let block = &mut self.blocks[usize::from(path[0])];
         block.entries += 1;
         block.digest ^= digest;
         self.held.insert(path, Held { entry, digest });
-        // MGP1-STO-013
+        // MGP1-STO-013. Of tombstones with one timestamp, the lowest path goes first (MGP1-REC-004).
         if self.tombstones.len() > self.max_tombstones
             && let Some((_, oldest)) = self.tombstones.first().copied()
         {
@@ -242,7 +248,7 @@ impl Store {
     fn take(&mut self, path: Path) -> Option<Arc<Entry>> {
         let Held { entry, digest } = self.held.remove(&path)?;
         if entry.deleted || entry.registered {
-            self.by_age(entry.deleted).remove(&(entry.timestamp, path));
+            self.by_age(entry.deleted).remove(&(Wall(entry.timestamp), path));
         }
         let block = &mut self.blocks[usize::from(path[0])];
         block.entries -= 1;

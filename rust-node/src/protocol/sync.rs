@@ -1,4 +1,4 @@
-//! Anti-entropy: finding the entries that another node holds and this one lacks (chapter 8).
+//! Anti-entropy: finding the entries that a peer holds and this node lacks (chapter 8).
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -9,58 +9,92 @@ use rand::seq::IndexedRandom;
 
 use super::Parameters;
 use super::store::Store;
+use super::time::Mono;
 use crate::wire::{Data, Digests, Entry, TooLarge};
 
-/// Requests that are open at a time.
+/// The number of requests that can be outstanding at once.
 const MAX_OPEN: usize = 16;
-/// Entries below one digit that are tried in a response. Each takes at least 47 of the 16,384 bytes
-/// of a text.
+/// The number of entries below one digit that are tried in a response. More can never fit, because
+/// each takes at least 47 of the 16,384 bytes of a JSON text.
 const MAX_ENTRIES: usize = 348;
-
-/// An exchange may take that many `syncInterval`, whatever its partner responds.
+/// An exchange is abandoned after this many `syncInterval`s, even if its partner keeps responding.
 const MAX_INTERVALS: u64 = 10;
-/// Members that wait for an exchange. Those from one side of a partition have the same entries.
+/// The number of members that can wait for an exchange. A few are enough, because members from the
+/// same side of a partition hold the same entries.
 const MAX_PREFERRED: usize = 4;
 
-/// An exchange with one other node.
+/// How the partner of the next exchange is chosen.
+#[derive(Debug)]
+pub(super) enum Partner<'a> {
+    /// The first of the offered members, which the caller sorts by age. The initial sync uses it,
+    /// because younger members may have started with this node and have no entries either.
+    Oldest,
+    /// The next preferred member (MGP1-REC-001), or else a random one (MGP1-SYN-001).
+    PreferredOrRandom(&'a mut StdRng),
+}
+
+/// A SYNC response whose entries have been merged.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Response<'a> {
+    pub(super) from: SocketAddr,
+    pub(super) prefix: &'a str,
+    pub(super) more: &'a str,
+    /// Whether any of its entries changed the store.
+    pub(super) found_new: bool,
+}
+
+/// What a response means for the current exchange.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Progress {
+    /// The response matches no outstanding request.
+    Ignored,
+    Running,
+    /// The response was the last one of the exchange.
+    Done {
+        /// Whether entries were skipped as future-dated (MGP1-REC-011).
+        skipped_future: bool,
+    },
+}
+
 #[derive(Debug)]
 struct Exchange {
     partner: SocketAddr,
-    /// Prefixes to request, the last one first.
+    /// A stack of the prefixes that have not been requested yet.
     waiting: Vec<String>,
-    /// Prefixes without a response, and when each was requested.
-    open: Vec<(String, u64)>,
-    /// Whether it brought new entries.
+    /// The outstanding requests: each prefix, and when it was last requested.
+    open: Vec<(String, Mono)>,
     found_new: bool,
-    started: u64,
-    /// When the partner last responded.
-    responded: u64,
+    started: Mono,
+    last_response: Mono,
 }
 
 /// The requesting side of SYNC. The responding side keeps no state.
 #[derive(Debug)]
 pub(super) struct Sync {
-    exchange: Option<Exchange>,
     p: Parameters,
+    exchange: Option<Exchange>,
     /// When the next exchange starts.
-    due: u64,
-    /// The last partner, if the exchange with it was given up.
-    silent: Option<SocketAddr>,
-    /// The next partners: perhaps nobody else has their entries (MGP1-REC-001).
+    due: Mono,
+    /// The last partner, if the exchange with it failed (MGP1-SYN-006, MGP1-REC-013).
+    avoided: Option<SocketAddr>,
+    /// The next partners. Each may hold entries that no other member has (MGP1-REC-001).
     preferred: VecDeque<SocketAddr>,
-    /// When a request last showed that its sender has other entries.
-    differed: Option<u64>,
+    /// When a member was last preferred because its digests differed from ours.
+    differed: Option<Mono>,
+    /// Whether entries were skipped as future-dated since the last complete exchange.
+    skipped_future: bool,
 }
 
 impl Sync {
     pub(super) fn new(p: &Parameters) -> Self {
         Self {
-            exchange: None,
             p: p.clone(),
-            due: 0,
-            silent: None,
+            exchange: None,
+            due: Mono::default(),
+            avoided: None,
             preferred: VecDeque::new(),
             differed: None,
+            skipped_future: false,
         }
     }
 
@@ -68,82 +102,85 @@ impl Sync {
         self.exchange.is_some()
     }
 
-    /// A member may have more entries: one of the next exchanges is with it.
-    pub(super) fn prefer(&mut self, member: SocketAddr, now: u64) {
+    /// Schedules an exchange with a member that may have more entries (MGP1-REC-001).
+    pub(super) fn prefer(&mut self, member: SocketAddr, now: Mono) {
         if self.preferred.len() < MAX_PREFERRED && !self.preferred.contains(&member) {
             self.preferred.push_back(member);
         }
-        self.due = self.due.min(now + self.p.half());
+        self.due = self.due.min(now + self.p.half_interval());
     }
 
-    /// The sender of a request has other entries.
-    pub(super) fn differs(&mut self, member: SocketAddr, now: u64) {
-        if self.differed.is_none_or(|at| now - at >= self.p.sync_interval) {
+    /// Prefers a member whose digests differ from ours. This counts once per `syncInterval`,
+    /// because digests nearly always differ in a busy cluster.
+    pub(super) fn differs(&mut self, member: SocketAddr, now: Mono) {
+        if self.differed.is_none_or(|at| now.since(at) >= self.p.sync_interval()) {
             self.differed = Some(now);
             self.prefer(member, now);
         }
     }
 
-    /// The next exchange is with another member, if there is one.
+    /// Makes the next exchange use a different member, if there is one.
     pub(super) fn avoid(&mut self, member: SocketAddr) {
-        self.silent = Some(member);
+        self.avoided = Some(member);
     }
 
-    /// Compares the store again, from the beginning.
-    pub(super) fn restart(&mut self, now: u64) {
+    /// Abandons the current exchange and makes a new one due.
+    pub(super) fn restart(&mut self, now: Mono) {
         self.exchange = None;
         self.due = now;
     }
 
-    /// Starts an exchange with one of these members, if possible not the last silent one.
-    fn start(&mut self, mut members: Vec<SocketAddr>, random: Option<&mut StdRng>, now: u64) {
+    /// Records that a SYNC message had entries that were skipped as future-dated.
+    pub(super) fn skipped_future(&mut self) {
+        self.skipped_future = true;
+    }
+
+    /// Starts an exchange with one of these members.
+    fn start(&mut self, mut members: Vec<SocketAddr>, choice: Partner<'_>, now: Mono) {
         if members.len() > 1 {
-            members.retain(|member| Some(*member) != self.silent);
+            members.retain(|member| Some(*member) != self.avoided);
         }
-        let is_awaited = random.is_some() && self.preferred.len() > 1;
-        let partner = match random {
-            Some(random) => {
+        let mut pause = self.p.sync_interval();
+        let partner = match choice {
+            Partner::Oldest => members.first().copied(),
+            Partner::PreferredOrRandom(random) => {
                 let preferred = self.preferred.pop_front();
-                let preferred = members.iter().find(|member| Some(**member) == preferred);
-                preferred.or_else(|| members.choose(random))
+                if !self.preferred.is_empty() {
+                    pause = self.p.half_interval();
+                }
+                let preferred = preferred.filter(|member| members.contains(member));
+                preferred.or_else(|| members.choose(random).copied())
             }
-            None => members.first(),
         };
         let Some(partner) = partner else {
             return;
         };
-        self.silent = None;
-        self.due = now + if is_awaited { self.p.half() } else { self.p.sync_interval };
+        self.avoided = None;
+        self.due = now + pause;
         self.exchange = Some(Exchange {
-            partner: *partner,
+            partner,
             waiting: vec![String::new()],
             open: Vec::new(),
             found_new: false,
             started: now,
-            responded: now,
+            last_response: now,
         });
     }
 
-    /// Takes a response with `new` new entries. Returns whether the exchange is complete.
-    pub(super) fn receive(
-        &mut self,
-        partner: SocketAddr,
-        prefix: &str,
-        more: &str,
-        new: usize,
-        now: u64,
-    ) -> bool {
-        let Some(exchange) = self.exchange.as_mut().filter(|exchange| exchange.partner == partner)
+    /// Takes a response, and queues the requests that follow from it (MGP1-SYN-005).
+    pub(super) fn receive(&mut self, response: Response<'_>, now: Mono) -> Progress {
+        let Response { from, prefix, more, found_new } = response;
+        let Some(exchange) = self.exchange.as_mut().filter(|exchange| exchange.partner == from)
         else {
-            return false;
+            return Progress::Ignored;
         };
         let Some(at) = exchange.open.iter().position(|(open, _)| open == prefix) else {
-            return false;
+            return Progress::Ignored;
         };
         exchange.open.swap_remove(at);
-        exchange.responded = now;
-        exchange.found_new |= new > 0;
-        if new > 0 && !more.is_empty() {
+        exchange.last_response = now;
+        exchange.found_new |= found_new;
+        if found_new && !more.is_empty() {
             exchange.waiting.push(prefix.to_owned());
         } else {
             let digits = "0123456789abcdef".chars().filter(|digit| more.contains(*digit));
@@ -151,44 +188,46 @@ impl Sync {
             exchange.waiting.extend(longer.filter(|prefix| prefix.len() < 64));
         }
         if !exchange.waiting.is_empty() || !exchange.open.is_empty() {
-            return false;
+            return Progress::Running;
         }
         // MGP1-SYN-008
         if exchange.found_new {
-            self.due = self.due.min(now + self.p.gossip_interval);
+            self.due = self.due.min(now + self.p.gossip_interval());
         }
         self.exchange = None;
-        true
+        Progress::Done { skipped_future: std::mem::take(&mut self.skipped_future) }
     }
 
-    /// The prefixes to request now, each with the partner: new ones, and those without a response for
-    /// half a `gossipInterval`. Starts an exchange with one of the `members` when one is due.
+    /// Returns the requests to send now, as pairs of partner and prefix. They include retries of
+    /// requests that have had no response for half a `gossipInterval`. When an exchange is due,
+    /// this starts it with one of the `members`.
     pub(super) fn requests(
         &mut self,
-        now: u64,
+        now: Mono,
         members: impl FnOnce() -> Vec<SocketAddr>,
-        random: Option<&mut StdRng>,
+        choice: Partner<'_>,
     ) -> Vec<(SocketAddr, String)> {
         // MGP1-SYN-006
-        let is_over = |exchange: &mut Exchange| {
-            now - exchange.responded >= self.p.suspect_timeout
-                || now - exchange.started >= MAX_INTERVALS.saturating_mul(self.p.sync_interval)
+        let has_failed = |exchange: &mut Exchange| {
+            now.since(exchange.last_response) >= self.p.suspect_timeout()
+                || now.since(exchange.started) >= self.p.sync_interval() * MAX_INTERVALS
         };
-        if let Some(exchange) = self.exchange.take_if(is_over) {
-            self.silent = Some(exchange.partner);
+        if let Some(exchange) = self.exchange.take_if(has_failed) {
+            self.avoid(exchange.partner);
             self.due = now;
         }
         if self.exchange.is_none() && now >= self.due {
-            self.start(members(), random, now);
+            self.start(members(), choice, now);
         }
         let Some(exchange) = &mut self.exchange else {
             return Vec::new();
         };
         let mut requests = Vec::new();
-        let repeated = |(_, sent): &&mut (String, u64)| now - *sent >= self.p.half();
-        for (prefix, sent) in exchange.open.iter_mut().filter(repeated) {
-            *sent = now;
-            requests.push((exchange.partner, prefix.clone()));
+        for (prefix, sent) in &mut exchange.open {
+            if now.since(*sent) >= self.p.half_interval() {
+                *sent = now;
+                requests.push((exchange.partner, prefix.clone()));
+            }
         }
         while exchange.open.len() < MAX_OPEN
             && let Some(prefix) = exchange.waiting.pop()
@@ -200,8 +239,8 @@ impl Sync {
     }
 }
 
-/// The response to a request: the differences below as many digits as fit, the other digits in
-/// `more` (MGP1-SYN-003, MGP1-SYN-004).
+/// Builds the response to a request. It holds the entries below as many differing digits as fit,
+/// and names the other differing digits in `more` (MGP1-SYN-003, MGP1-SYN-004).
 pub(super) fn response(
     store: &Store,
     prefix: &str,
@@ -246,7 +285,7 @@ pub(super) fn response(
                 take = groups.len().min(1);
             }
             Err(TooLarge { bytes, limit }) => {
-                // As many as fit if all compress alike, but fewer than before.
+                // Take as many groups as fit if all compress equally well, and at least one fewer.
                 let total: usize = groups[..take].iter().map(|(size, ..)| size).sum();
                 let mut room = total * limit / bytes;
                 let fits = |(size, ..): &&(usize, char, Vec<Arc<Entry>>)| {

@@ -8,9 +8,10 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use super::Event;
+use super::time::Wall;
 use crate::wire::Entry;
 
-/// An entry in the order of keys, which also finds it.
+/// An entry that is sorted and looked up by its key.
 #[derive(Debug, Clone)]
 struct ByKey(Arc<Entry>);
 
@@ -43,11 +44,10 @@ impl Ord for ByKey {
 #[derive(Debug)]
 pub(super) struct VisibleEntries {
     visible: BTreeSet<ByKey>,
-    /// All registrations by writer, also hidden ones.
+    /// All registrations by writer, including hidden ones.
     registrations: BTreeMap<String, BTreeSet<ByKey>>,
-    /// The ids of this node and of its live members, and the least `timestamp` of the registrations
-    /// of each that readers see.
-    writers: BTreeMap<String, u64>,
+    /// The `visible_from` of each writer that has one, as decided by `Leases`.
+    writers: BTreeMap<String, Wall>,
 }
 
 impl VisibleEntries {
@@ -55,7 +55,7 @@ impl VisibleEntries {
         Self {
             visible: BTreeSet::new(),
             registrations: BTreeMap::new(),
-            writers: BTreeMap::from([(own_id.to_owned(), 0)]),
+            writers: BTreeMap::from([(own_id.to_owned(), Wall::MIN)]),
         }
     }
 
@@ -64,10 +64,10 @@ impl VisibleEntries {
     }
 
     /// Whether there is a registration that readers do not see.
-    pub(super) fn hide_registrations(&self) -> bool {
+    pub(super) fn has_hidden_registrations(&self) -> bool {
         self.registrations.iter().any(|(writer, own)| {
             let from = self.writers.get(writer);
-            own.iter().any(|ByKey(entry)| from.is_none_or(|from| entry.timestamp < *from))
+            own.iter().any(|ByKey(entry)| from.is_none_or(|from| Wall(entry.timestamp) < *from))
         })
     }
 
@@ -102,7 +102,7 @@ impl VisibleEntries {
         }
         let from = |entry: &Entry| self.writers.get(&entry.source_node);
         let is_visible = |entry: &&Arc<Entry>| {
-            let is_shown = || from(entry).is_some_and(|from| entry.timestamp >= *from);
+            let is_shown = || from(entry).is_some_and(|from| Wall(entry.timestamp) >= *from);
             !entry.deleted && (!entry.registered || is_shown())
         };
         match (after.filter(is_visible), before) {
@@ -112,15 +112,21 @@ impl VisibleEntries {
         }
     }
 
-    /// Shows the registrations of a writer from this `timestamp` on, or none.
-    pub(super) fn set_shown(&mut self, writer: &str, from: Option<u64>, events: &mut Vec<Event>) {
+    /// Shows a writer's registrations from this timestamp on. `None` hides them all.
+    pub(super) fn set_visible_from(
+        &mut self,
+        writer: &str,
+        from: Option<Wall>,
+        events: &mut Vec<Event>,
+    ) {
         let before = match from {
             Some(from) => self.writers.insert(writer.to_owned(), from),
             None => self.writers.remove(writer),
         };
         let own = self.registrations.get(writer).filter(|_| before != from).cloned();
         for ByKey(entry) in own.into_iter().flatten() {
-            let is_shown = |from: Option<u64>| from.is_some_and(|from| entry.timestamp >= from);
+            let is_shown =
+                |from: Option<Wall>| from.is_some_and(|from| Wall(entry.timestamp) >= from);
             match (is_shown(before), is_shown(from)) {
                 (false, true) => self.show(&entry, events),
                 (true, false) => self.hide(&entry.key, events),

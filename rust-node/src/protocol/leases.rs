@@ -1,0 +1,251 @@
+//! Decides whose registrations readers see, and for how long after their writer is gone
+//! (MGP1-STO-014 and all of chapter 18).
+//!
+//! The answer for a writer is one timestamp, `visible_from`: readers see that writer's
+//! registrations from this timestamp on. It is above zero if an agent has returned after its lease
+//! expired, so that the services of its previous run do not reappear.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+
+use super::parameters::count;
+use super::time::{Millis, Mono, Wall};
+use super::{Config, Event, MemberChange, State};
+use crate::wire::Lease;
+
+/// What a member said about itself in its last answer.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Claim<'a> {
+    pub(super) id: &'a str,
+    pub(super) address: SocketAddr,
+    pub(super) updated: Wall,
+    pub(super) lease: Millis,
+}
+
+/// A listed member in its role as a writer of registrations.
+#[derive(Debug)]
+struct Writer {
+    id: String,
+    updated: Wall,
+    lease: Millis,
+    visible_from: Wall,
+    is_live: bool,
+}
+
+impl Writer {
+    fn has_running_lease(&self) -> bool {
+        self.is_live && self.lease > Millis::ZERO
+    }
+}
+
+/// What is left of the lease of a writer that is gone (MGP1-LEA-001).
+#[derive(Debug, Clone, Copy)]
+struct Remainder {
+    until: Mono,
+    visible_from: Wall,
+}
+
+/// The leases of this node, of its members, and of writers that are gone.
+#[derive(Debug)]
+pub(super) struct Leases {
+    own_id: String,
+    own_updated: Wall,
+    /// The `lease` in this node's answers.
+    advertised: Millis,
+    /// Until then, this node keeps the registrations of its previous run.
+    inherited_until: Option<Mono>,
+    writers: BTreeMap<SocketAddr, Writer>,
+    remainders: BTreeMap<String, Remainder>,
+    /// The ids whose visibility may have changed, with the new value if it is already known.
+    changed: Vec<(String, Option<Wall>)>,
+    /// Any host can answer and claim any lease, so their number and length are limited.
+    max_remainders: usize,
+    max_lease: Millis,
+}
+
+impl Leases {
+    pub(super) fn new(config: &Config, updated: Wall) -> Self {
+        Self {
+            own_id: config.node_id.clone(),
+            own_updated: updated,
+            advertised: Millis::ZERO,
+            inherited_until: None,
+            writers: BTreeMap::new(),
+            remainders: BTreeMap::new(),
+            changed: Vec::new(),
+            max_remainders: count(config.parameters.max_members),
+            max_lease: config.parameters.tombstone_retention(),
+        }
+    }
+
+    /// How long this node's registrations outlive it.
+    pub(super) fn advertised(&self) -> Millis {
+        self.advertised
+    }
+
+    /// Makes this node's registrations outlive it by at least `lease`.
+    pub(super) fn extend(&mut self, lease: Millis) {
+        self.advertised = self.advertised.max(lease);
+    }
+
+    /// Keeps the previous run's registrations for `lease`, so that their services can renew them.
+    pub(super) fn inherit(&mut self, lease: Millis, now: Mono) {
+        self.inherited_until = Some(now + lease);
+        self.extend(lease);
+    }
+
+    /// Whether the previous run's registrations are still kept. Afterwards, MGP1-STO-015 applies.
+    pub(super) fn is_inheriting(&self, now: Mono) -> bool {
+        self.inherited_until.is_some_and(|until| now < until)
+    }
+
+    /// The lowest timestamp of a visible registration by this writer, or `None` if all are hidden.
+    pub(super) fn visible_from(&self, id: &str) -> Option<Wall> {
+        let live = self.writers.values().filter(|writer| writer.is_live && writer.id == id);
+        let remainder = self.remainders.get(id).map(|remainder| remainder.visible_from);
+        let own = (id == self.own_id).then_some(Wall::MIN);
+        live.map(|writer| writer.visible_from).chain(remainder).chain(own).min()
+    }
+
+    /// Records that a member was added to the member list or has answered again.
+    pub(super) fn member_listed(&mut self, claim: Claim<'_>) {
+        let Claim { id, address, updated, lease } = claim;
+        let visible_from = self.visible_from_after(claim);
+        let writer = Writer { id: id.to_owned(), updated, lease, visible_from, is_live: true };
+        let previous = self.writers.insert(address, writer);
+        let is_unchanged = previous.as_ref().is_some_and(|previous| {
+            previous.is_live && previous.id == id && previous.visible_from == visible_from
+        });
+        if !is_unchanged {
+            self.remainders.remove(id);
+            self.changed.push((id.to_owned(), Some(visible_from)));
+        }
+        if let Some(replaced) = previous.filter(|previous| previous.id != id) {
+            self.changed.push((replaced.id, None));
+        }
+    }
+
+    /// Registrations from a previous run stay visible only if that run's lease has lasted until
+    /// now (MGP1-LEA-002).
+    fn visible_from_after(&self, claim: Claim<'_>) -> Wall {
+        if claim.lease == Millis::ZERO {
+            return Wall::MIN;
+        }
+        let previous = self.writers.get(&claim.address).filter(|writer| {
+            writer.id == claim.id && (writer.updated == claim.updated || writer.has_running_lease())
+        });
+        let remainder = self.remainders.get(claim.id).map(|remainder| remainder.visible_from);
+        previous.map(|writer| writer.visible_from).or(remainder).unwrap_or(claim.updated)
+    }
+
+    /// Follows the deaths and removals among these events.
+    pub(super) fn follow(&mut self, events: &[Event], now: Mono) {
+        for event in events {
+            match event {
+                Event::Member(MemberChange { address, after: Some(State::Dead), .. }) => {
+                    self.member_died(*address, now);
+                }
+                Event::Member(MemberChange { id, address, after: None, .. }) => {
+                    self.member_removed(id, *address);
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Starts the lease of a member that has become DEAD (MGP1-LEA-001).
+    fn member_died(&mut self, address: SocketAddr, now: Mono) {
+        let Some(writer) = self.writers.get_mut(&address) else {
+            return;
+        };
+        if writer.has_running_lease() && self.remainders.len() < self.max_remainders {
+            let until = now + writer.lease.min(self.max_lease);
+            let remainder = Remainder { until, visible_from: writer.visible_from };
+            self.remainders.insert(writer.id.clone(), remainder);
+        }
+        writer.is_live = false;
+        self.changed.push((writer.id.clone(), None));
+    }
+
+    fn member_removed(&mut self, id: &str, address: SocketAddr) {
+        // Another node may already have taken over the address.
+        if self.writers.get(&address).is_some_and(|writer| writer.id == id) {
+            self.writers.remove(&address);
+        }
+    }
+
+    /// Ends the leases that have run out.
+    pub(super) fn expire(&mut self, now: Mono) {
+        let expired = self.remainders.extract_if(.., |_, remainder| remainder.until <= now);
+        self.changed.extend(expired.map(|(id, _)| (id, None)));
+    }
+
+    /// Extends all running leases by the time for which this node was paused.
+    pub(super) fn postpone(&mut self, pause: Millis) {
+        let remainders = self.remainders.values_mut().map(|remainder| &mut remainder.until);
+        for until in remainders.chain(&mut self.inherited_until) {
+            *until += pause;
+        }
+    }
+
+    /// Builds the `leases` field of a message that has registrations by these writers
+    /// (MGP1-LEA-004). A node names itself only once it is synchronized, because peers may still
+    /// tell it that they hide its previous run's registrations.
+    pub(super) fn describe(
+        &self,
+        ids: &BTreeSet<&str>,
+        is_synchronized: bool,
+        now: Mono,
+    ) -> BTreeMap<String, Lease> {
+        if ids.is_empty() {
+            return BTreeMap::new();
+        }
+        let gone = self.remainders.iter().map(|(id, x)| (id, x.until.since(now), x.visible_from));
+        let live = self.writers.values().filter(|writer| writer.is_live);
+        let live = live.map(|writer| (&writer.id, writer.lease, writer.visible_from));
+        let own = self.inherited_until.filter(|_| is_synchronized);
+        let own = own.map(|until| (&self.own_id, until.since(now), Wall::MIN));
+        gone.chain(live)
+            .chain(own)
+            .filter(|(id, remaining, _)| *remaining > Millis::ZERO && ids.contains(id.as_str()))
+            .map(|(id, Millis(remaining), Wall(visible_from))| {
+                (id.clone(), Lease { remaining, visible_from })
+            })
+            .collect()
+    }
+
+    /// Takes over one item of a peer's `leases` field, so that a node that has just joined shows
+    /// the same registrations as its peers (MGP1-LEA-005).
+    pub(super) fn adopt(&mut self, id: String, lease: Lease, now: Mono) {
+        let visible_from = Wall(lease.visible_from);
+        if id == self.own_id {
+            if visible_from == self.own_updated {
+                // Peers already hide our previous run's registrations, so stop keeping them.
+                self.inherited_until = None;
+            }
+            return;
+        }
+        // Version 0 members, which have no `updated`, cannot hold a lease.
+        let mut writers = self.writers.values_mut().filter(|writer| writer.updated != Wall::MIN);
+        let live = writers.find(|writer| writer.is_live && writer.id == id);
+        if let Some(writer) = live {
+            writer.visible_from = writer.visible_from.min(visible_from);
+        } else if self.remainders.len() < self.max_remainders {
+            let until = now + Millis(lease.remaining).min(self.max_lease);
+            self.remainders.entry(id.clone()).or_insert(Remainder { until, visible_from });
+        }
+        self.changed.push((id, None));
+    }
+
+    /// Returns each id whose visibility may have changed since the last call, with its
+    /// [`visible_from`](Self::visible_from).
+    pub(super) fn take_changed(&mut self) -> Vec<(String, Option<Wall>)> {
+        let changed = std::mem::take(&mut self.changed).into_iter();
+        changed
+            .map(|(id, known)| {
+                let visible_from = known.or_else(|| self.visible_from(&id));
+                (id, visible_from)
+            })
+            .collect()
+    }
+}

@@ -1,0 +1,158 @@
+//! A node's life cycle, as three independent state machines. They are independent because a node
+//! can get new seeds at any time, and can stop before it has finished its initial sync.
+//!
+//! ```text
+//! Join       Probing <-> Accepted
+//! Bootstrap  Loading --> Synchronized
+//! Shutdown   Running --> HandingOver --> Left
+//! ```
+
+use super::Parameters;
+use super::handover::Handover;
+use super::time::{Clocks, Millis, Mono, Wall};
+
+/// When the current run of this node began.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Run {
+    /// The start time in the `updated` field of every message.
+    pub(super) updated: Wall,
+    pub(super) started: Mono,
+}
+
+impl Run {
+    /// Begins a run. Its `updated` is always above the previous run's, so peers detect the restart
+    /// even if the wall clock was set back.
+    pub(super) fn begin(now: Clocks, previous: Option<Wall>) -> Self {
+        let updated = previous.map_or(now.wall, |previous| now.wall.max(previous + Millis(1)));
+        Self { updated, started: now.mono }
+    }
+
+    /// What the wall clock would show if nobody had set it since the start.
+    pub(super) fn undisturbed_wall(self, now: Mono) -> Wall {
+        self.updated + now.since(self.started)
+    }
+}
+
+/// Whether a peer has accepted this node as a member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Join {
+    /// The seeds are probed until an answer contains heartbeats (MGP1-LIV-014). A new seed brings
+    /// the node back to this state.
+    Probing,
+    /// An answer contained heartbeats, which peers send only to their members.
+    Accepted { since: Mono },
+}
+
+impl Join {
+    pub(super) fn accept(&mut self, now: Mono) {
+        if *self == Self::Probing {
+            *self = Self::Accepted { since: now };
+        }
+    }
+
+    /// Whether the node was accepted at least `duration` ago.
+    pub(super) fn is_accepted_for(self, duration: Millis, now: Mono) -> bool {
+        matches!(self, Self::Accepted { since } if now.since(since) >= duration)
+    }
+}
+
+/// How far this node is with its initial sync.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Bootstrap {
+    /// No exchange has been completed yet.
+    Loading {
+        /// Until then, the first exchange waits for silent seeds, because one of them may have the
+        /// oldest store.
+        seeds_until: Mono,
+        /// From then on, a node without seeds and members is the first of its cluster. Before
+        /// then, it looks for the members of its previous run.
+        alone_after: Mono,
+    },
+    /// An exchange was completed, or this node is the first of its cluster (MGP1-SYN-007).
+    Synchronized { since: Mono },
+}
+
+impl Bootstrap {
+    pub(super) fn new(p: &Parameters, has_seeds: bool, remembers_members: bool, now: Mono) -> Self {
+        if !has_seeds && !remembers_members {
+            return Self::Synchronized { since: now };
+        }
+        let patience = if remembers_members { p.failure_timeout() } else { Millis::ZERO };
+        Self::Loading { seeds_until: now + p.half_interval(), alone_after: now + patience }
+    }
+
+    /// Finishes the initial sync. Returns false if it was already finished.
+    pub(super) fn synchronize(&mut self, now: Mono) -> bool {
+        let was_loading = !self.is_synchronized();
+        if was_loading {
+            *self = Self::Synchronized { since: now };
+        }
+        was_loading
+    }
+
+    pub(super) fn is_synchronized(self) -> bool {
+        !matches!(self, Self::Loading { .. })
+    }
+
+    /// Whether the initial sync finished at least `duration` ago.
+    pub(super) fn is_synchronized_for(self, duration: Millis, now: Mono) -> bool {
+        matches!(self, Self::Synchronized { since } if now.since(since) >= duration)
+    }
+
+    /// Whether the first exchange still waits for seeds that have not answered.
+    pub(super) fn waits_for_seeds(self, now: Mono) -> bool {
+        matches!(self, Self::Loading { seeds_until, .. } if now < seeds_until)
+    }
+
+    /// Whether a loading node has looked long enough for the members of its previous run.
+    pub(super) fn may_start_alone(self, now: Mono) -> bool {
+        matches!(self, Self::Loading { alone_after, .. } if now >= alone_after)
+    }
+}
+
+/// How far this node is with leaving the cluster.
+#[derive(Debug)]
+pub(super) enum Shutdown {
+    Running,
+    /// The node broadcasts its last writes until peers acknowledge them (MGP1-REC-010).
+    HandingOver(Handover),
+    /// The node has sent its leave message, and sends nothing more (MGP1-LIV-019).
+    Left {
+        interrupted_handover: bool,
+    },
+}
+
+impl Shutdown {
+    /// The handover, while it still needs answers.
+    pub(super) fn handover(&mut self) -> Option<&mut Handover> {
+        match self {
+            Self::HandingOver(handover) if !handover.is_finished() => Some(handover),
+            _ => None,
+        }
+    }
+
+    /// Whether a handover has begun and has not received all the answers that it needs.
+    pub(super) fn has_unfinished_handover(&self) -> bool {
+        match self {
+            Self::Running => false,
+            Self::HandingOver(handover) => !handover.is_finished(),
+            Self::Left { interrupted_handover } => *interrupted_handover,
+        }
+    }
+
+    /// When the handover's next round begins.
+    pub(super) fn next_round(&self) -> Option<Mono> {
+        match self {
+            Self::HandingOver(handover) => handover.next_round(),
+            Self::Running | Self::Left { .. } => None,
+        }
+    }
+
+    pub(super) fn leave(&mut self) {
+        *self = Self::Left { interrupted_handover: self.has_unfinished_handover() };
+    }
+
+    pub(super) fn has_left(&self) -> bool {
+        matches!(self, Self::Left { .. })
+    }
+}

@@ -1,0 +1,105 @@
+//! Problems that only an operator can fix, with their wording and their rate limits.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::SocketAddr;
+
+use super::time::{Millis, Mono};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Warning<'a> {
+    /// Peers answer this node's probes, but do not accept it as a member.
+    Unreachable { address: SocketAddr },
+    /// Peers accept this node, but its initial sync does not finish.
+    SyncStalled,
+    /// A member without the `networks` profile sends from an address other than its own.
+    WrongSource { id: &'a str, address: SocketAddr, from: SocketAddr },
+    /// A node answered, but the member list has no room for it (MGP1-LIV-007).
+    MemberListFull { id: &'a str, address: SocketAddr, max: u64 },
+    /// The store has no room for new keys (MGP1-STO-011).
+    StoreFull { max: u64 },
+}
+
+/// Warnings with the same topic share a rate limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Topic {
+    OwnNetwork,
+    PeerNetwork,
+    MemberList,
+    Store,
+}
+
+impl Warning<'_> {
+    fn topic(self) -> Topic {
+        match self {
+            Self::Unreachable { .. } | Self::SyncStalled => Topic::OwnNetwork,
+            Self::WrongSource { .. } => Topic::PeerNetwork,
+            Self::MemberListFull { .. } => Topic::MemberList,
+            Self::StoreFull { .. } => Topic::Store,
+        }
+    }
+}
+
+impl Topic {
+    /// The minimum time between two warnings. It is longer for limits, which tend to stay reached.
+    fn pause(self) -> Millis {
+        match self {
+            Self::MemberList | Self::Store => Millis::from_secs(600),
+            _ => Millis::from_secs(60),
+        }
+    }
+}
+
+impl fmt::Display for Warning<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unreachable { address } => write!(
+                f,
+                "the other nodes ignore this one, because they cannot reach it at {address}: \
+                 check --advertise, port mappings and firewalls; if they can, update them or \
+                 raise their --max-members"
+            ),
+            Self::SyncStalled => f.write_str(
+                "the entries of the cluster do not arrive: the network may lose large \
+                 datagrams; start all nodes with --max-packet-size 1150",
+            ),
+            Self::WrongSource { id, address, from } => write!(
+                f,
+                "ignored the entries of {id}, because they come from {from} and not from \
+                 {address}: update that node"
+            ),
+            Self::MemberListFull { id, address, max } => write!(
+                f,
+                "the member list is full with {max} members, so {id} at {address} was refused: \
+                 start all nodes with a larger --max-members"
+            ),
+            Self::StoreFull { max } => write!(
+                f,
+                "the store is full with {max} entries, so new keys are refused: delete some, or \
+                 start all nodes with a larger --max-entries"
+            ),
+        }
+    }
+}
+
+/// The warnings that the caller has not taken yet.
+#[derive(Debug, Default)]
+pub(super) struct Warnings {
+    muted_until: BTreeMap<Topic, Mono>,
+    queue: Vec<String>,
+}
+
+impl Warnings {
+    /// Queues a warning, unless one with the same topic was queued recently.
+    pub(super) fn raise(&mut self, warning: Warning<'_>, now: Mono) {
+        let topic = warning.topic();
+        if self.muted_until.get(&topic).is_none_or(|until| now >= *until) {
+            self.muted_until.insert(topic, now + topic.pause());
+            self.queue.push(warning.to_string());
+        }
+    }
+
+    pub(super) fn take(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.queue)
+    }
+}
