@@ -120,3 +120,31 @@ fn newest(entries: impl Iterator<Item = Arc<Entry>>) -> Vec<Arc<Entry>> {
     newest.retain(|entry| keys.insert(entry.key.clone()));
     newest
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::testing::{entry, store_with};
+
+    #[test]
+    fn a_broadcast_has_only_the_newest_entry_of_each_key() {
+        let mut broadcasts = Broadcasts::new(&Parameters::default());
+        let entries = [entry("a", 1, "own"), entry("b", 1, "own"), entry("a", 2, "own")];
+        entries.iter().for_each(|entry| broadcasts.add(Arc::clone(entry), false));
+        assert_eq!(broadcasts.take(), entries[1..]);
+        assert!(broadcasts.is_empty());
+    }
+
+    #[test]
+    fn entries_are_recent_for_three_intervals_and_synced_ones_come_last() {
+        let mut broadcasts = Broadcasts::new(&Parameters::default());
+        let entries = [entry("gossiped", 1, "peer"), entry("synced", 1, "peer")];
+        let store = store_with(entries.clone());
+        broadcasts.add_recent(Arc::clone(&entries[0]), Source::Gossip, Mono(0));
+        broadcasts.add_recent(Arc::clone(&entries[1]), Source::Sync, Mono(0));
+        broadcasts.expire(Mono(3_000));
+        assert_eq!(broadcasts.recent(&store).unwrap(), entries);
+        broadcasts.expire(Mono(3_001));
+        assert_eq!(broadcasts.recent(&store), None);
+    }
+}

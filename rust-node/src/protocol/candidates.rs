@@ -92,3 +92,28 @@ impl Candidates {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::testing::address;
+
+    fn probe_due(candidates: &mut Candidates, now: u64) -> Vec<SocketAddr> {
+        candidates.expire(Mono(now));
+        let due = candidates.take_due();
+        due.iter().for_each(|address| candidates.probed(*address, true, Mono(now)));
+        due
+    }
+
+    #[test]
+    fn candidates_take_turns_32_at_a_time_until_they_time_out() {
+        let mut candidates = Candidates::new(&Parameters::default());
+        (1..=40).for_each(|host| candidates.add(address(host), Mono(0)));
+        assert_eq!(probe_due(&mut candidates, 0).len(), 32);
+        candidates.remove(address(1));
+        assert_eq!(probe_due(&mut candidates, 10), [address(33)], "an answer frees a slot");
+        assert_eq!(probe_due(&mut candidates, 500)[0], address(34));
+        assert_eq!(probe_due(&mut candidates, 6_001), []);
+        assert!(!candidates.are_waiting());
+    }
+}

@@ -87,3 +87,46 @@ pub(super) fn repairs(store: &Store, own_id: &str, evidence: Evidence) -> Vec<Re
     };
     future_dated.filter_map(repair).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::testing::{answer, entry, registration, store_with};
+    use crate::protocol::time::Millis;
+
+    const RIGHT: Evidence =
+        Evidence { horizon: Wall(500), latest_member_clock: Wall(9), undisturbed_wall: Wall(9) };
+    const BEHIND_A_MEMBER: Evidence = Evidence { latest_member_clock: Wall(501), ..RIGHT };
+
+    #[test]
+    fn future_dated_entries_start_one_exchange() {
+        let wall = Wall(1_000);
+        let store = store_with([entry("k", (wall + Millis(86_400_001)).0, "own")]);
+        let mut repair = ClockRepair::Idle;
+        assert!(repair.check(&store, wall) && !repair.check(&store, wall));
+        assert_eq!(repair, ClockRepair::AwaitingExchange);
+        repair.check(&store, wall + Millis(1));
+        assert_eq!(repair, ClockRepair::Idle);
+    }
+
+    #[test]
+    fn a_future_dated_response_or_skipped_entries_reveal_a_slow_clock() {
+        let response = |timestamp| Message { timestamp, updated: 0, ..answer(1, "peer", 0) };
+        assert!(RIGHT.is_clock_slow(&response(501), false));
+        assert!(BEHIND_A_MEMBER.is_clock_slow(&response(500), true));
+        assert!(!BEHIND_A_MEMBER.is_clock_slow(&response(500), false));
+        assert!(!RIGHT.is_clock_slow(&response(500), true), "the writer's clock was fast");
+    }
+
+    #[test]
+    fn entries_of_other_writers_are_repaired_only_with_a_right_clock() {
+        let (own, theirs) = (entry("a", 501, "own"), entry("b", 501, "peer"));
+        let service = registration("c", 501, "peer");
+        let untouched = [registration("d", 501, "own"), entry("e", 500, "own")];
+        let store = store_with([&own, &theirs, &service].into_iter().cloned().chain(untouched));
+        assert_eq!(repairs(&store, "own", BEHIND_A_MEMBER), [Repair::Rewrite(own.clone())]);
+        let all = repairs(&store, "own", RIGHT);
+        let expected = [Repair::Rewrite(own), Repair::Rewrite(theirs), Repair::Forget(service)];
+        assert!(all.len() == 3 && expected.iter().all(|repair| all.contains(repair)), "{all:?}");
+    }
+}

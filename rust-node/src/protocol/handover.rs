@@ -123,3 +123,60 @@ impl Handover {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::testing::entry;
+
+    fn writes(count: usize) -> PendingWrites {
+        let mut writes = PendingWrites::default();
+        (0..count).for_each(|n| writes.record(entry(&format!("k{n}"), 0, "own"), Mono(100)));
+        writes
+    }
+
+    /// Runs rounds that are all answered, and returns how many were needed.
+    fn rounds_for(writes: &PendingWrites) -> u64 {
+        let mut handover = Handover::new(Millis(500), Mono(0));
+        handover.cover(writes);
+        let mut rounds = 0;
+        while let Some(due) = handover.next_round() {
+            assert!(handover.begin_round(due) && handover.end_round(due));
+            // Several members answer, but the round counts once.
+            handover.answered(due);
+            handover.answered(due);
+            rounds += 1;
+        }
+        rounds
+    }
+
+    #[test]
+    fn only_a_gossip_sent_after_the_last_write_acknowledges_it() {
+        let mut writes = writes(1);
+        writes.acknowledge(Mono(99));
+        assert!(writes.is_unacknowledged());
+        writes.acknowledge(Mono(100));
+        assert!(!writes.is_unacknowledged());
+    }
+
+    #[test]
+    fn the_last_thousand_writes_are_kept() {
+        let writes = writes(1_001);
+        assert_eq!(writes.entries().len(), 1_000);
+        assert_eq!(writes.entries().next().unwrap().key, "k1");
+    }
+
+    #[test]
+    fn more_than_ten_writes_need_two_answered_rounds() {
+        assert_eq!([0, 10, 11, 500].map(|count| rounds_for(&writes(count))), [0, 1, 2, 2]);
+    }
+
+    #[test]
+    fn an_unanswered_round_is_repeated_after_a_pause() {
+        let mut handover = Handover::new(Millis(500), Mono(0));
+        handover.cover(&writes(1));
+        assert!(handover.begin_round(Mono(0)) && handover.end_round(Mono(20)));
+        handover.answered(Mono(10));
+        assert!(!handover.begin_round(Mono(519)) && handover.begin_round(Mono(520)));
+    }
+}

@@ -249,3 +249,95 @@ impl Leases {
             .collect()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::testing::{address, config};
+
+    const OWN_START: Wall = Wall(7_000);
+
+    fn leases() -> Leases {
+        Leases::new(&config(), OWN_START)
+    }
+
+    /// The answer of the run of `agent` that started at `updated`.
+    fn agent(host: u8, updated: u64, lease: u64) -> Claim<'static> {
+        Claim { id: "agent", address: address(host), updated: Wall(updated), lease: Millis(lease) }
+    }
+
+    fn described(leases: &Leases, id: &str, now: u64) -> Option<(u64, u64)> {
+        let lease = leases.describe(&BTreeSet::from([id]), true, Mono(now)).remove(id)?;
+        Some((lease.remaining, lease.visible_from))
+    }
+
+    #[test]
+    fn without_a_lease_registrations_come_and_go_with_their_writer() {
+        let mut leases = leases();
+        leases.member_listed(agent(1, 100, 0));
+        assert_eq!(leases.take_changed(), [("agent".to_owned(), Some(Wall::MIN))]);
+        leases.member_died(address(1), Mono(0));
+        assert_eq!(leases.take_changed(), [("agent".to_owned(), None)]);
+    }
+
+    #[test]
+    fn a_lease_starts_when_its_writer_dies_and_does_not_run_during_a_pause() {
+        let mut leases = leases();
+        leases.member_listed(agent(1, 100, 5_000));
+        leases.member_died(address(1), Mono(1_000));
+        leases.postpone(Millis(2_000));
+        leases.expire(Mono(7_999));
+        assert_eq!(described(&leases, "agent", 7_999), Some((1, 100)));
+        leases.expire(Mono(8_000));
+        assert_eq!(leases.visible_from("agent"), None);
+    }
+
+    #[test]
+    fn a_restart_within_the_lease_keeps_the_previous_runs_registrations() {
+        let mut leases = leases();
+        leases.member_listed(agent(1, 100, 5_000));
+        leases.member_listed(agent(1, 200, 5_000));
+        leases.member_died(address(1), Mono(0));
+        leases.member_listed(agent(1, 300, 5_000));
+        assert_eq!(leases.visible_from("agent"), Some(Wall(100)));
+    }
+
+    #[test]
+    fn a_restart_after_the_lease_does_not_bring_registrations_back() {
+        let mut leases = leases();
+        leases.member_listed(agent(1, 100, 5_000));
+        leases.member_died(address(1), Mono(0));
+        leases.expire(Mono(5_000));
+        leases.member_listed(agent(1, 300, 5_000));
+        assert_eq!(leases.visible_from("agent"), Some(Wall(300)));
+    }
+
+    #[test]
+    fn a_claimed_lease_is_limited_to_the_tombstone_retention() {
+        let mut leases = leases();
+        leases.member_listed(agent(1, 100, u64::MAX));
+        leases.member_died(address(1), Mono(0));
+        assert_eq!(described(&leases, "agent", 0), Some((86_400_000, 100)));
+    }
+
+    #[test]
+    fn a_newcomer_adopts_the_lease_of_a_writer_that_it_has_never_seen() {
+        let mut leases = leases();
+        leases.adopt("agent".to_owned(), Lease { remaining: 3_000, visible_from: 100 }, Mono(0));
+        assert_eq!(leases.visible_from("agent"), Some(Wall(100)));
+        leases.expire(Mono(3_000));
+        assert_eq!(leases.visible_from("agent"), None);
+    }
+
+    #[test]
+    fn a_node_stops_inheriting_when_peers_already_hide_its_previous_run() {
+        let mut leases = leases();
+        leases.inherit(Millis(15_000), Mono(0));
+        assert_eq!(described(&leases, "own", 1_000), Some((14_000, 0)));
+        let from = |Wall(visible_from)| Lease { remaining: 15_000, visible_from };
+        leases.adopt("own".to_owned(), from(Wall(100)), Mono(1_000));
+        assert!(leases.is_inheriting(Mono(14_999)) && !leases.is_inheriting(Mono(15_000)));
+        leases.adopt("own".to_owned(), from(OWN_START), Mono(1_000));
+        assert!(!leases.is_inheriting(Mono(1_000)));
+    }
+}

@@ -156,3 +156,58 @@ impl Shutdown {
         matches!(self, Self::Left { .. })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::handover::PendingWrites;
+    use crate::protocol::testing::{at, entry};
+
+    #[test]
+    fn a_run_starts_after_the_previous_one_even_if_the_clock_was_set_back() {
+        let now = at(0);
+        assert_eq!(Run::begin(now, Some(now.wall - Millis(5))).updated, now.wall);
+        assert_eq!(Run::begin(now, Some(now.wall + Millis(5))).updated, now.wall + Millis(6));
+    }
+
+    #[test]
+    fn joining_counts_from_the_first_acceptance() {
+        let mut join = Join::Probing;
+        assert!(!join.is_accepted_for(Millis::ZERO, Mono(100)));
+        join.accept(Mono(100));
+        join.accept(Mono(900));
+        assert!(join.is_accepted_for(Millis(800), Mono(900)));
+    }
+
+    #[test]
+    fn a_node_without_seeds_or_remembered_members_starts_synchronized() {
+        assert!(Bootstrap::new(&Parameters::default(), false, false, Mono(0)).is_synchronized());
+    }
+
+    #[test]
+    fn a_restarted_node_looks_for_its_members_for_a_failure_timeout() {
+        let bootstrap = Bootstrap::new(&Parameters::default(), false, true, Mono(0));
+        assert!(!bootstrap.may_start_alone(Mono(5_999)) && bootstrap.may_start_alone(Mono(6_000)));
+    }
+
+    #[test]
+    fn the_first_exchange_waits_half_an_interval_for_seeds_and_synchronizes_once() {
+        let mut bootstrap = Bootstrap::new(&Parameters::default(), true, false, Mono(0));
+        assert!(bootstrap.waits_for_seeds(Mono(499)) && !bootstrap.waits_for_seeds(Mono(500)));
+        assert!(bootstrap.synchronize(Mono(600)) && !bootstrap.synchronize(Mono(700)));
+        assert!(bootstrap.is_synchronized_for(Millis(100), Mono(700)));
+    }
+
+    #[test]
+    fn leaving_ends_the_rounds_of_a_handover_but_does_not_finish_it() {
+        let mut writes = PendingWrites::default();
+        writes.record(entry("k", 0, "own"), Mono(0));
+        let mut handover = Handover::new(Millis(500), Mono(0));
+        handover.cover(&writes);
+        let mut shutdown = Shutdown::HandingOver(handover);
+        assert_eq!(shutdown.next_round(), Some(Mono(0)));
+        shutdown.leave();
+        assert_eq!(shutdown.next_round(), None);
+        assert!(shutdown.has_left() && shutdown.has_unfinished_handover());
+    }
+}

@@ -79,3 +79,39 @@ impl Reachability {
         is_due
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::testing::config;
+
+    fn loading() -> Bootstrap {
+        Bootstrap::new(&config().parameters, true, false, Mono(0))
+    }
+
+    #[test]
+    fn a_node_that_no_member_accepts_for_30_intervals_is_unreachable() {
+        let mut reachability = Reachability::new(&config(), Mono(0));
+        assert_eq!(reachability.check(false, loading(), Mono(50_000)), None, "it was alone");
+        assert_eq!(reachability.check(true, loading(), Mono(79_999)), None);
+        let warning = Warning::Unreachable { address: config().address };
+        assert_eq!(reachability.check(true, loading(), Mono(80_000)), Some(warning));
+    }
+
+    #[test]
+    fn an_accepted_node_that_is_still_loading_has_a_stalled_sync() {
+        let mut reachability = Reachability::new(&config(), Mono(0));
+        reachability.accepted(Mono(29_000));
+        assert_eq!(reachability.check(true, loading(), Mono(30_000)), Some(Warning::SyncStalled));
+    }
+
+    #[test]
+    fn silent_seeds_are_reported_less_often_after_joining() {
+        let mut reachability = Reachability::new(&config(), Mono(0));
+        let joined = Join::Accepted { since: Mono(0) };
+        assert!(!reachability.take_seed_report(Join::Probing, Mono(9_999)));
+        assert!(reachability.take_seed_report(Join::Probing, Mono(10_000)));
+        assert!(reachability.take_seed_report(joined, Mono(70_000)));
+        assert!(!reachability.take_seed_report(joined, Mono(3_669_999)));
+    }
+}

@@ -112,3 +112,48 @@ impl Registrations {
             .collect()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::testing::{entry, registration};
+
+    #[test]
+    fn a_previous_runs_registration_is_deleted_once_it_is_no_longer_inherited() {
+        let mut registrations = Registrations::default();
+        registrations.received(&registration("web", 1, "own"), "own");
+        assert_eq!(registrations.take_repairs(true), []);
+        assert_eq!(registrations.take_repairs(false), [Repair::Delete("web".to_owned())]);
+    }
+
+    #[test]
+    fn a_registration_is_restored_if_a_previous_run_replaced_it_but_not_if_a_peer_did() {
+        let mut registrations = Registrations::default();
+        let own = registration("web", 1, "own");
+        registrations.wrote(&own);
+        registrations.received(&entry("web", 2, "own"), "own");
+        let repair = Repair::Register("web".to_owned(), own.value.clone());
+        assert_eq!(registrations.take_repairs(true), [repair]);
+        registrations.received(&entry("web", 3, "peer"), "own");
+        assert!(!registrations.has("web", &own.value) && !registrations.has_foreign());
+    }
+
+    #[test]
+    fn only_registrations_without_a_lease_end_with_the_node() {
+        let mut registrations = Registrations::default();
+        registrations.wrote(&registration("embedded", 1, "own"));
+        registrations.wrote(&registration("external", 1, "own"));
+        registrations.lease("external");
+        assert_eq!(registrations.ending(), ["embedded"]);
+    }
+
+    #[test]
+    fn old_and_future_dated_registrations_are_stale() {
+        let mut registrations = Registrations::default();
+        for (key, timestamp) in [("old", 9), ("fresh", 10), ("future", 21)] {
+            registrations.wrote(&registration(key, timestamp, "own"));
+        }
+        let stale = registrations.stale(&(Wall(10)..=Wall(20)));
+        assert_eq!(stale.iter().map(|(key, _)| key).collect::<Vec<_>>(), ["future", "old"]);
+    }
+}

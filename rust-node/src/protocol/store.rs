@@ -306,3 +306,58 @@ impl Store {
         (entries.len() <= most).then_some(entries)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::testing::{entry, store_with, tombstone};
+
+    const DAY: u64 = 86_400_000;
+
+    fn merge(store: &mut Store, entry: &Arc<Entry>, wall: u64) -> Result<bool, Reason> {
+        store.merge(entry, Wall(wall), &mut Counters::default(), &mut Vec::new())
+    }
+
+    #[test]
+    fn stores_converge_whatever_the_order_of_arrival() {
+        let mut entries = [entry("k", 1, "a"), entry("k", 2, "a"), entry("k", 2, "b")];
+        let digests = [0, 1, 2].map(|_| {
+            let mut store = store_with([]);
+            entries.rotate_left(1);
+            entries.iter().for_each(|entry| assert!(merge(&mut store, entry, 2).is_ok()));
+            assert_eq!(store.get("k").unwrap().timestamp, 2);
+            store.digest("")
+        });
+        assert_eq!(digests, [digests[0]; 3]);
+    }
+
+    #[test]
+    fn a_local_write_wins_even_if_the_stored_entry_is_dated_later() {
+        let mut store = store_with([entry("k", 500, "peer")]);
+        let written = store.write(Entry::clone(&entry("k", 100, "own")), &mut Vec::new());
+        assert_eq!(written.unwrap().timestamp, 501);
+    }
+
+    #[test]
+    fn a_future_dated_entry_is_skipped_and_a_stored_one_loses() {
+        let future = entry("k", DAY + 101, "peer");
+        assert_eq!(merge(&mut store_with([]), &future, 100), Err(Reason::EntryFuture));
+        assert_eq!(merge(&mut store_with([future]), &entry("k", 1, "peer"), 100), Ok(true));
+    }
+
+    #[test]
+    fn tombstones_expire_but_values_do_not() {
+        let mut store = store_with([tombstone("gone", 1, "own"), entry("kept", 1, "own")]);
+        store.expire(Wall(DAY + 1), &mut Vec::new());
+        assert_eq!(store.iter().count(), 2);
+        store.expire(Wall(DAY + 2), &mut Vec::new());
+        assert!(store.get("gone").is_none() && store.get("kept").is_some());
+    }
+
+    #[test]
+    fn a_tombstone_that_a_full_list_drops_at_once_is_not_new() {
+        let mut store = store_with([tombstone("newer", 5, "own")]);
+        store.max_tombstones = 1;
+        assert_eq!(merge(&mut store, &tombstone("older", 4, "peer"), 5), Ok(false));
+    }
+}

@@ -298,3 +298,84 @@ pub(super) fn response(
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use rand::SeedableRng;
+
+    use super::*;
+    use crate::protocol::testing::{address, entry, store_with};
+
+    /// Returns the requests that are due, as pairs of host and prefix. Hosts 1 to 3 are ALIVE.
+    fn requests(sync: &mut Sync, now: u64) -> Vec<(SocketAddr, String)> {
+        let mut random = StdRng::seed_from_u64(now);
+        let members = || [1, 2, 3].map(address).to_vec();
+        sync.requests(Mono(now), members, Partner::PreferredOrRandom(&mut random))
+    }
+
+    fn request(host: u8, prefix: &str) -> (SocketAddr, String) {
+        (address(host), prefix.to_owned())
+    }
+
+    fn reply<'a>(host: u8, prefix: &'a str, more: &'a str) -> Response<'a> {
+        Response { from: address(host), prefix, more, found_new: false }
+    }
+
+    /// Starts an exchange with host 1 at the time 0.
+    fn started() -> Sync {
+        let mut sync = Sync::new(&Parameters::default());
+        sync.prefer(address(1), Mono(0));
+        assert_eq!(requests(&mut sync, 0), [request(1, "")]);
+        sync
+    }
+
+    const DONE: Progress = Progress::Done { skipped_future: false };
+
+    #[test]
+    fn an_exchange_descends_into_the_digits_that_did_not_fit() {
+        let mut sync = started();
+        assert_eq!(sync.receive(reply(1, "", "a7"), Mono(10)), Progress::Running);
+        assert_eq!(requests(&mut sync, 10), [request(1, "a"), request(1, "7")]);
+        assert_eq!(sync.receive(reply(1, "7", ""), Mono(20)), Progress::Running);
+        assert_eq!(sync.receive(reply(1, "a", ""), Mono(20)), DONE);
+    }
+
+    #[test]
+    fn a_response_counts_only_if_it_was_requested() {
+        let mut sync = started();
+        assert_eq!(sync.receive(reply(2, "", ""), Mono(10)), Progress::Ignored);
+        assert_eq!(sync.receive(reply(1, "f", ""), Mono(10)), Progress::Ignored);
+    }
+
+    #[test]
+    fn a_request_is_retried_and_then_a_silent_partner_is_replaced() {
+        let mut sync = started();
+        assert_eq!(requests(&mut sync, 499), []);
+        assert_eq!(requests(&mut sync, 500), [request(1, "")]);
+        assert_ne!(requests(&mut sync, 3_500)[0].0, address(1));
+    }
+
+    #[test]
+    fn preferred_members_take_turns_without_waiting_for_the_sync_interval() {
+        let mut sync = started();
+        sync.prefer(address(3), Mono(0));
+        sync.prefer(address(2), Mono(0));
+        sync.receive(reply(1, "", ""), Mono(10));
+        assert_eq!(requests(&mut sync, 500), [request(3, "")]);
+        sync.receive(reply(3, "", ""), Mono(510));
+        assert_eq!(requests(&mut sync, 1_000), [request(2, "")]);
+    }
+
+    #[test]
+    fn a_response_names_the_digits_whose_entries_do_not_fit() {
+        let store = store_with((0..40).map(|n| entry(&format!("k{n}"), 1, "own")));
+        let encode = |data: Data| match data.local_data.map_or(0, |entries| entries.len()) {
+            bytes if bytes > 10 => Err(TooLarge { bytes, limit: 10 }),
+            _ => Ok(data.more.unwrap().into_bytes()),
+        };
+        let more = response(&store, "", &Digests::default(), encode).unwrap();
+        let differing = store.digests("").iter().flatten().count();
+        assert!((1..differing).contains(&more.len()), "{more:?}");
+        assert_eq!(response(&store, "", &store.digests(""), encode), Some(Vec::new()));
+    }
+}

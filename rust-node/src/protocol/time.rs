@@ -121,3 +121,22 @@ impl ClockOffset {
         Wall(ours.0.saturating_sub_signed(self.0))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn arithmetic_saturates() {
+        assert_eq!(Mono(5).since(Mono(9)), Millis::ZERO);
+        assert_eq!(Wall(5) - Millis(9), Wall::MIN);
+        assert_eq!(Mono(1) + Millis(u64::MAX) * 2, Mono(u64::MAX));
+    }
+
+    #[test]
+    fn an_offset_converts_between_our_clock_and_a_peers_clock() {
+        let offset = ClockOffset::between(Mono(100), Wall(50_000));
+        assert_eq!(offset.to_mono(Wall(50_250)), Mono(350));
+        assert_eq!(offset.to_wall(Mono(350)), Wall(50_250));
+    }
+}

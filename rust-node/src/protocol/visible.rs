@@ -148,3 +148,32 @@ impl VisibleEntries {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::testing::{entry, registration, tombstone};
+
+    #[test]
+    fn a_registration_is_visible_from_its_writers_cutoff_on() {
+        let (mut visible, mut events) = (VisibleEntries::new("own"), Vec::new());
+        visible.replace(None, Some(&registration("web", 100, "peer")), &mut events);
+        let shown = [None, Some(Wall(100)), Some(Wall(101))].map(|from| {
+            visible.set_visible_from("peer", from, &mut events);
+            visible.get("web").is_some()
+        });
+        assert_eq!(shown, [false, true, false]);
+        assert!(visible.has_hidden_registrations());
+        assert_eq!(events.len(), 2, "the registration came and went");
+    }
+
+    #[test]
+    fn a_plain_entry_is_visible_without_its_writer_until_it_is_deleted() {
+        let mut visible = VisibleEntries::new("own");
+        let written = entry("k", 1, "peer");
+        visible.replace(None, Some(&written), &mut Vec::new());
+        assert_eq!(visible.get("k"), Some(&written));
+        visible.replace(Some(&written), Some(&tombstone("k", 2, "peer")), &mut Vec::new());
+        assert_eq!(visible.len(), 0);
+    }
+}

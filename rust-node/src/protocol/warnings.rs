@@ -103,3 +103,19 @@ impl Warnings {
         std::mem::take(&mut self.queue)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_topic_has_its_own_rate_limit() {
+        let mut warnings = Warnings::default();
+        let mut logged_at = |now| {
+            warnings.raise(Warning::SyncStalled, Mono(now));
+            warnings.raise(Warning::StoreFull { max: 1 }, Mono(now));
+            warnings.take().len()
+        };
+        assert_eq!([0, 59_999, 60_000, 600_000].map(&mut logged_at), [2, 0, 1, 2]);
+    }
+}
