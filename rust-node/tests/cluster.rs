@@ -2,6 +2,8 @@
 
 #[path = "cluster/network.rs"]
 mod network;
+#[path = "cluster/shutdown.rs"]
+mod shutdown;
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -78,6 +78,13 @@ impl Network {
         self.restart(config, clock, None);
     }
 
+    /// Starts a node on the n-th host, with the first host as its seed.
+    pub fn join(&mut self, n: usize, id: &str) {
+        let mut config = Config::new(id, host(n));
+        config.seeds = vec![host(0)];
+        self.start(config, 0);
+    }
+
     pub fn restart(&mut self, config: Config, clock: i64, earlier: Option<Snapshot>) {
         let address = config.address;
         let now = self.time(clock);

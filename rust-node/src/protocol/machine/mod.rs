@@ -370,6 +370,12 @@ impl Machine {
         self.members.state(wire::canonical_address(address))
     }
 
+    /// Returns whether the member at `address` has announced its departure and has not answered
+    /// since. This tells a DEAD member that left from one that crashed or is unreachable.
+    pub fn has_departed(&self, address: SocketAddr) -> bool {
+        self.members.has_departed(wire::canonical_address(address))
+    }
+
     /// Returns whether `source` belongs to a member or a seed node. Under overload, drop datagrams
     /// from other sources first.
     pub fn expects(&self, source: SocketAddr) -> bool {

@@ -204,6 +204,9 @@ impl Machine {
         if origin.is_authentic() {
             // If the sender is a live member, it has left, restarted or changed.
             self.members.set_unverified(m.address, self.now.mono);
+            if m.kind == Type::Membership {
+                self.members.set_departed(m);
+            }
         }
         self.probe_v1(m.address);
     }

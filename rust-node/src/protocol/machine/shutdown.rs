@@ -41,7 +41,8 @@ impl Machine {
         });
     }
 
-    /// Returns whether leaving now could lose entries that waiting might still deliver.
+    /// Returns whether leaving now could lose entries that waiting might still deliver. Peers that
+    /// have announced their own departure are not waited for.
     pub fn has_unsent_entries(&self) -> bool {
         self.awaits_live_member() || self.awaits_handover() || self.awaits_acceptance()
     }
@@ -49,12 +50,12 @@ impl Machine {
     /// Whether a live member has yet to receive or acknowledge entries (MGP1-REC-002).
     fn awaits_live_member(&self) -> bool {
         let has_entries = !self.broadcasts.is_empty() || self.pending_writes.is_unacknowledged();
-        has_entries && !self.members.live().is_empty()
+        has_entries && self.members.has_staying_live_member()
     }
 
     /// Whether the handover needs more answers from members that may still return (MGP1-REC-010).
     fn awaits_handover(&self) -> bool {
-        self.shutdown.has_unfinished_handover() && !self.members.have_all_left()
+        self.shutdown.has_unfinished_handover() && self.members.may_hear_from_any()
     }
 
     /// Whether a joining node has entries that peers may have ignored. Peers ignore its entries
@@ -63,7 +64,8 @@ impl Machine {
         let now = self.now.mono;
         let two_gossips = self.config.parameters.gossip_interval() * 2;
         let is_joining = self.config.has_seeds() && !self.join.is_accepted_for(two_gossips, now);
-        is_joining && (!self.broadcasts.is_empty() || self.broadcasts.has_recent(now))
+        let has_entries = !self.broadcasts.is_empty() || self.broadcasts.has_recent(now);
+        is_joining && has_entries && !self.members.have_all_departed()
     }
 
     /// Tells all live members that this node is leaving. This is the last step of a
