@@ -14,6 +14,16 @@ const WRITES_PER_PROBE: usize = 10;
 /// The number of answered rounds that end a handover of any size.
 const MAX_ROUNDS: usize = 2;
 
+/// What it costs if a write never reaches a peer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stakes {
+    /// The application's data is lost.
+    Data,
+    /// Nothing is lost. The write only retracts one of this node's registrations, which peers hide
+    /// anyway once this node is gone.
+    Cleanup,
+}
+
 /// The local writes that no peer is known to hold.
 #[derive(Debug, Default)]
 pub(super) struct PendingWrites {
@@ -21,20 +31,26 @@ pub(super) struct PendingWrites {
     entries: VecDeque<Arc<Entry>>,
     /// The time of the last write, until a member answers a GOSSIP that was sent after it.
     unacknowledged: Option<Mono>,
+    /// Like `unacknowledged`, but only for writes of the application's data.
+    unacknowledged_data: Option<Mono>,
 }
 
 impl PendingWrites {
-    pub(super) fn record(&mut self, entry: Arc<Entry>, now: Mono) {
+    pub(super) fn record(&mut self, entry: Arc<Entry>, stakes: Stakes, now: Mono) {
         if self.entries.len() >= MAX_WRITES {
             self.entries.pop_front();
         }
         self.entries.push_back(entry);
         self.unacknowledged = Some(now);
+        if stakes == Stakes::Data {
+            self.unacknowledged_data = Some(now);
+        }
     }
 
     /// Records that a member has merged the recent entries of the GOSSIP that was `sent` then.
     pub(super) fn acknowledge(&mut self, sent: Mono) {
         self.unacknowledged.take_if(|written| *written <= sent);
+        self.unacknowledged_data.take_if(|written| *written <= sent);
     }
 
     /// Forgets all writes, because a member has shown that its store equals ours.
@@ -45,6 +61,11 @@ impl PendingWrites {
     /// Whether no member has answered a GOSSIP since the last write (MGP1-REC-002).
     pub(super) fn is_unacknowledged(&self) -> bool {
         self.unacknowledged.is_some()
+    }
+
+    /// Whether any of the application's data is unacknowledged.
+    pub(super) fn has_data_at_risk(&self) -> bool {
+        self.unacknowledged_data.is_some()
     }
 
     pub(super) fn entries(&self) -> impl ExactSizeIterator<Item = &Arc<Entry>> {
@@ -131,7 +152,9 @@ mod tests {
 
     fn writes(count: usize) -> PendingWrites {
         let mut writes = PendingWrites::default();
-        (0..count).for_each(|n| writes.record(entry(&format!("k{n}"), 0, "own"), Mono(100)));
+        (0..count).for_each(|n| {
+            writes.record(entry(&format!("k{n}"), 0, "own"), Stakes::Data, Mono(100))
+        });
         writes
     }
 

@@ -160,7 +160,7 @@ impl Shutdown {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::handover::PendingWrites;
+    use crate::protocol::handover::{PendingWrites, Stakes};
     use crate::protocol::testing::{at, entry};
 
     #[test]
@@ -201,7 +201,7 @@ mod tests {
     #[test]
     fn leaving_ends_the_rounds_of_a_handover_but_does_not_finish_it() {
         let mut writes = PendingWrites::default();
-        writes.record(entry("k", 0, "own"), Mono(0));
+        writes.record(entry("k", 0, "own"), Stakes::Data, Mono(0));
         let mut handover = Handover::new(Millis(500), Mono(0));
         handover.cover(&writes);
         let mut shutdown = Shutdown::HandingOver(handover);

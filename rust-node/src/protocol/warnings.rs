@@ -18,6 +18,8 @@ pub(super) enum Warning<'a> {
     MemberListFull { id: &'a str, address: SocketAddr, max: u64 },
     /// The store has no room for new keys (MGP1-STO-011).
     StoreFull { max: u64 },
+    /// This node has left while it held writes that no peer had acknowledged.
+    UnacknowledgedWrites,
 }
 
 /// Warnings with the same topic share a rate limit.
@@ -27,6 +29,7 @@ enum Topic {
     PeerNetwork,
     MemberList,
     Store,
+    Shutdown,
 }
 
 impl Warning<'_> {
@@ -36,6 +39,7 @@ impl Warning<'_> {
             Self::WrongSource { .. } => Topic::PeerNetwork,
             Self::MemberListFull { .. } => Topic::MemberList,
             Self::StoreFull { .. } => Topic::Store,
+            Self::UnacknowledgedWrites => Topic::Shutdown,
         }
     }
 }
@@ -78,6 +82,9 @@ impl fmt::Display for Warning<'_> {
                 "the store is full with {max} entries, so new keys are refused: delete some, or \
                  start all nodes with a larger --max-entries"
             ),
+            Self::UnacknowledgedWrites => {
+                f.write_str("recent writes may be lost: no peer acknowledged them before shutdown")
+            }
         }
     }
 }

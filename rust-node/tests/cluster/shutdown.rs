@@ -1,6 +1,7 @@
 //! What a node waits for and warns about when it stops.
 
 use mumbai_gossip::protocol::Machine;
+use serde_json::json;
 
 use crate::network::{Network, host};
 
@@ -9,6 +10,16 @@ fn must_wait(net: &mut Network, node: usize) -> bool {
     net.call(host(node), Machine::end_registrations);
     net.call(host(node), Machine::confirm_entries);
     net.machine(host(node)).has_unsent_entries()
+}
+
+/// Shuts a node down as the runtime does, and returns whether it warned about lost writes.
+fn warns_at_shutdown(net: &mut Network, node: usize) -> bool {
+    must_wait(net, node);
+    let deadline = net.now + 5_000;
+    net.until(6_000, |net| !net.machine(host(node)).has_unsent_entries() || net.now >= deadline);
+    net.call(host(node), Machine::leave);
+    let warnings = net.call(host(node), |machine, _| machine.take_warnings());
+    warnings.iter().any(|warning| warning.starts_with("recent writes may be lost"))
 }
 
 #[test]
@@ -41,4 +52,30 @@ fn a_node_waits_for_a_dead_peer_that_may_only_be_partitioned() {
     net.cut = |_, _| false;
     net.until(5_000, |net| !net.machine(host(0)).has_unsent_entries());
     assert!(net.machine(host(1)).get("k").is_some());
+}
+
+#[test]
+fn an_unacknowledged_write_always_causes_a_warning() {
+    // The peer is still ALIVE, is DEAD, or has been removed from the member list.
+    for isolated_for in [0, 7_000, 70_000] {
+        let mut net = Network::cluster(2, 1, |_| {});
+        net.cut = |_, _| true;
+        net.run(isolated_for);
+        net.set(host(0), "k", 1);
+        assert!(warns_at_shutdown(&mut net, 0), "isolated for {isolated_for} ms");
+    }
+    let mut net = Network::cluster(1, 1, |_| {});
+    net.set(host(0), "k", 1);
+    assert!(warns_at_shutdown(&mut net, 0), "a node that never had a peer");
+}
+
+#[test]
+fn a_cluster_whose_writes_were_acknowledged_stops_without_warnings() {
+    let mut net = Network::cluster(2, 1, |_| {});
+    net.call(host(0), |machine, now| machine.register(now, "web", &json!(80))).unwrap();
+    net.run(2_000);
+    net.set(host(1), "k", 1);
+    assert!(!warns_at_shutdown(&mut net, 1));
+    net.run(20);
+    assert!(!warns_at_shutdown(&mut net, 0), "the last node only retracts its registration");
 }

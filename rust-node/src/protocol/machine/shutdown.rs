@@ -7,6 +7,7 @@ use crate::protocol::broadcast::Source;
 use crate::protocol::handover::Handover;
 use crate::protocol::lifecycle::Shutdown;
 use crate::protocol::time::Mono;
+use crate::protocol::warnings::Warning;
 use crate::wire::{Data, Type};
 
 impl Machine {
@@ -71,11 +72,17 @@ impl Machine {
     /// Tells all live members that this node is leaving. This is the last step of a
     /// [clean shutdown](Self#example). The node sends nothing after these
     /// [effects](Self::take_effects).
+    ///
+    /// If the node holds writes that no peer has acknowledged, it raises a
+    /// [warning](Self::take_warnings), even if it had no peer to wait for.
     pub fn leave(&mut self, now: Now) {
         if self.has_left() {
             return;
         }
         self.step(now, |machine| {
+            if machine.has_unsent_entries() || machine.pending_writes.has_data_at_risk() {
+                machine.warnings.raise(Warning::UnacknowledgedWrites, machine.now.mono);
+            }
             let members = machine.members.live().to_vec();
             machine.send(&members, Type::Membership, Data::default());
             machine.shutdown.leave();

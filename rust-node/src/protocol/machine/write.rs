@@ -7,6 +7,7 @@ use serde_json::Value;
 use super::Machine;
 use crate::protocol::Now;
 use crate::protocol::broadcast::Source;
+use crate::protocol::handover::Stakes;
 use crate::protocol::registrations::Repair;
 use crate::protocol::time::{Millis, Wall};
 use crate::wire::{CanonicalJson, Entry, Reason};
@@ -16,6 +17,8 @@ pub(super) enum EntryKind {
     Plain,
     Registered,
     Deleted,
+    /// A tombstone for a registration with this node's id, written by the protocol itself.
+    Retracted,
 }
 
 impl Machine {
@@ -101,12 +104,13 @@ impl Machine {
             value,
             timestamp: at.0,
             source_node: self.config.node_id.clone(),
-            deleted: kind == EntryKind::Deleted,
+            deleted: matches!(kind, EntryKind::Deleted | EntryKind::Retracted),
             registered: kind == EntryKind::Registered,
         };
         let entry = self.store.write(entry, &mut self.events)?;
         self.registrations.wrote(&entry);
-        self.pending_writes.record(Arc::clone(&entry), self.now.mono);
+        let stakes = if kind == EntryKind::Retracted { Stakes::Cleanup } else { Stakes::Data };
+        self.pending_writes.record(Arc::clone(&entry), stakes, self.now.mono);
         self.spread(entry, Source::Gossip);
         Ok(())
     }
@@ -120,7 +124,7 @@ impl Machine {
         let is_future = self.store.is_future(registered, self.now.wall);
         let at = if is_future { self.now.wall } else { registered };
         // A tombstone for an existing key always fits.
-        let _ = self.write_at(at, key, CanonicalJson::null(), EntryKind::Deleted);
+        let _ = self.write_at(at, key, CanonicalJson::null(), EntryKind::Retracted);
     }
 
     /// Writes one of this run's registrations again.
