@@ -1,5 +1,7 @@
 //! What a cluster guarantees, in virtual time.
 
+#[path = "cluster/leases.rs"]
+mod leases;
 #[path = "cluster/network.rs"]
 mod network;
 #[path = "cluster/shutdown.rs"]

@@ -29,13 +29,6 @@ struct Writer {
     updated: Wall,
     lease: Millis,
     visible_from: Wall,
-    is_live: bool,
-}
-
-impl Writer {
-    fn has_running_lease(&self) -> bool {
-        self.is_live && self.lease > Millis::ZERO
-    }
 }
 
 /// What is left of the lease of a writer that is gone (MGP1-LEA-001).
@@ -55,9 +48,12 @@ pub(super) struct Leases {
     /// Until then, this node keeps the registrations of its previous run.
     inherited_until: Option<Mono>,
     writers: BTreeMap<SocketAddr, Writer>,
+    /// The addresses of the live writers with each id. An id has several addresses for a few
+    /// seconds after an agent has restarted at a new one.
+    live: BTreeMap<String, Vec<SocketAddr>>,
     remainders: BTreeMap<String, Remainder>,
-    /// The ids whose visibility may have changed, with the new value if it is already known.
-    changed: Vec<(String, Option<Wall>)>,
+    /// The ids whose visibility may have changed.
+    changed: Vec<String>,
     /// Any host can answer and claim any lease, so their number and length are limited.
     max_remainders: usize,
     max_lease: Millis,
@@ -71,6 +67,7 @@ impl Leases {
             advertised: Millis::ZERO,
             inherited_until: None,
             writers: BTreeMap::new(),
+            live: BTreeMap::new(),
             remainders: BTreeMap::new(),
             changed: Vec::new(),
             max_remainders: count(config.parameters.max_members),
@@ -99,43 +96,63 @@ impl Leases {
         self.inherited_until.is_some_and(|until| now < until)
     }
 
+    fn live_addresses(&self, id: &str) -> &[SocketAddr] {
+        self.live.get(id).map_or(&[], Vec::as_slice)
+    }
+
+    fn live_writers(&self, id: &str) -> impl Iterator<Item = &Writer> {
+        self.live_addresses(id).iter().map(|address| &self.writers[address])
+    }
+
     /// The lowest timestamp of a visible registration by this writer, or `None` if all are hidden.
+    /// Readers and the `leases` field both use this function, so they cannot disagree.
     pub(super) fn visible_from(&self, id: &str) -> Option<Wall> {
-        let live = self.writers.values().filter(|writer| writer.is_live && writer.id == id);
+        let live = self.live_writers(id).map(|writer| writer.visible_from);
         let remainder = self.remainders.get(id).map(|remainder| remainder.visible_from);
         let own = (id == self.own_id).then_some(Wall::MIN);
-        live.map(|writer| writer.visible_from).chain(remainder).chain(own).min()
+        live.chain(remainder).chain(own).min()
     }
 
     /// Records that a member was added to the member list or has answered again.
-    pub(super) fn member_listed(&mut self, claim: Claim<'_>) {
+    pub(super) fn member_listed(&mut self, claim: Claim<'_>, now: Mono) {
         let Claim { id, address, updated, lease } = claim;
-        let visible_from = self.visible_from_after(claim);
-        let writer = Writer { id: id.to_owned(), updated, lease, visible_from, is_live: true };
-        let previous = self.writers.insert(address, writer);
-        let is_unchanged = previous.as_ref().is_some_and(|previous| {
-            previous.is_live && previous.id == id && previous.visible_from == visible_from
-        });
-        if !is_unchanged {
-            self.remainders.remove(id);
-            self.changed.push((id.to_owned(), Some(visible_from)));
+        let is_live = self.live_addresses(id).contains(&address);
+        if let Some(writer) = self.writers.get_mut(&address)
+            && is_live
+            && writer.updated == updated
+        {
+            writer.lease = lease;
+            if lease == Millis::ZERO && writer.visible_from != Wall::MIN {
+                writer.visible_from = Wall::MIN;
+                self.changed.push(id.to_owned());
+            }
+            return;
         }
-        if let Some(replaced) = previous.filter(|previous| previous.id != id) {
-            self.changed.push((replaced.id, None));
+        let visible_from = self.carried_over(claim);
+        if !is_live {
+            // If a writer with another id was live at this address, that writer is gone.
+            self.member_died(address, now);
+            self.live.entry(id.to_owned()).or_default().push(address);
         }
+        self.writers.insert(address, Writer { id: id.to_owned(), updated, lease, visible_from });
+        self.remainders.remove(id);
+        self.changed.push(id.to_owned());
     }
 
-    /// Registrations from a previous run stay visible only if that run's lease has lasted until
-    /// now (MGP1-LEA-002).
-    fn visible_from_after(&self, claim: Claim<'_>) -> Wall {
+    /// The `visible_from` of a run that has just appeared or returned. Registrations from a
+    /// previous run stay visible only if that run's lease has lasted until now, at whatever
+    /// address it ran (MGP1-LEA-002).
+    fn carried_over(&self, claim: Claim<'_>) -> Wall {
         if claim.lease == Millis::ZERO {
             return Wall::MIN;
         }
-        let previous = self.writers.get(&claim.address).filter(|writer| {
-            writer.id == claim.id && (writer.updated == claim.updated || writer.has_running_lease())
-        });
+        let is_same_run =
+            |writer: &&Writer| writer.id == claim.id && writer.updated == claim.updated;
+        let same_run = self.writers.get(&claim.address).filter(is_same_run);
+        let leased = self.live_writers(claim.id).filter(|writer| writer.lease > Millis::ZERO);
         let remainder = self.remainders.get(claim.id).map(|remainder| remainder.visible_from);
-        previous.map(|writer| writer.visible_from).or(remainder).unwrap_or(claim.updated)
+        let earlier = leased.chain(same_run).map(|writer| writer.visible_from).chain(remainder);
+        earlier.min().unwrap_or(claim.updated)
     }
 
     /// Follows the deaths and removals among these events.
@@ -153,18 +170,29 @@ impl Leases {
         }
     }
 
-    /// Starts the lease of a member that has become DEAD (MGP1-LEA-001).
+    /// Starts the lease of the live writer at an address, if there is one (MGP1-LEA-001).
     fn member_died(&mut self, address: SocketAddr, now: Mono) {
-        let Some(writer) = self.writers.get_mut(&address) else {
+        let Some(Writer { id, lease, visible_from, .. }) = self.writers.get(&address) else {
             return;
         };
-        if writer.has_running_lease() && self.remainders.len() < self.max_remainders {
-            let until = now + writer.lease.min(self.max_lease);
-            let remainder = Remainder { until, visible_from: writer.visible_from };
-            self.remainders.insert(writer.id.clone(), remainder);
+        let Some(live) = self.live.get_mut(id).filter(|live| live.contains(&address)) else {
+            return;
+        };
+        live.retain(|other| *other != address);
+        if live.is_empty() {
+            self.live.remove(id);
         }
-        writer.is_live = false;
-        self.changed.push((writer.id.clone(), None));
+        if *lease > Millis::ZERO {
+            let until = now + self.max_lease.min(*lease);
+            if let Some(running) = self.remainders.get_mut(id) {
+                running.until = running.until.max(until);
+                running.visible_from = running.visible_from.min(*visible_from);
+            } else if self.remainders.len() < self.max_remainders {
+                self.remainders
+                    .insert(id.clone(), Remainder { until, visible_from: *visible_from });
+            }
+        }
+        self.changed.push(id.clone());
     }
 
     fn member_removed(&mut self, id: &str, address: SocketAddr) {
@@ -177,7 +205,7 @@ impl Leases {
     /// Ends the leases that have run out.
     pub(super) fn expire(&mut self, now: Mono) {
         let expired = self.remainders.extract_if(.., |_, remainder| remainder.until <= now);
-        self.changed.extend(expired.map(|(id, _)| (id, None)));
+        self.changed.extend(expired.map(|(id, _)| id));
     }
 
     /// Extends all running leases by the time for which this node was paused.
@@ -197,21 +225,16 @@ impl Leases {
         is_synchronized: bool,
         now: Mono,
     ) -> BTreeMap<String, Lease> {
-        if ids.is_empty() {
-            return BTreeMap::new();
-        }
-        let gone = self.remainders.iter().map(|(id, x)| (id, x.until.since(now), x.visible_from));
-        let live = self.writers.values().filter(|writer| writer.is_live);
-        let live = live.map(|writer| (&writer.id, writer.lease, writer.visible_from));
-        let own = self.inherited_until.filter(|_| is_synchronized);
-        let own = own.map(|until| (&self.own_id, until.since(now), Wall::MIN));
-        gone.chain(live)
-            .chain(own)
-            .filter(|(id, remaining, _)| *remaining > Millis::ZERO && ids.contains(id.as_str()))
-            .map(|(id, Millis(remaining), Wall(visible_from))| {
-                (id.clone(), Lease { remaining, visible_from })
-            })
-            .collect()
+        let describe = |id: &&str| {
+            let inherited = self.inherited_until.filter(|_| is_synchronized && *id == self.own_id);
+            let running = self.remainders.get(*id).map(|remainder| remainder.until);
+            let running = running.max(inherited).map(|until| until.since(now));
+            let longest = self.live_writers(id).map(|writer| writer.lease).chain(running).max();
+            let Millis(remaining) = longest.filter(|lease| *lease > Millis::ZERO)?;
+            let Wall(visible_from) = self.visible_from(id)?;
+            Some(((*id).to_owned(), Lease { remaining, visible_from }))
+        };
+        ids.iter().filter_map(describe).collect()
     }
 
     /// Takes over one item of a peer's `leases` field, so that a node that has just joined shows
@@ -225,16 +248,16 @@ impl Leases {
             }
             return;
         }
-        // Version 0 members, which have no `updated`, cannot hold a lease.
-        let mut writers = self.writers.values_mut().filter(|writer| writer.updated != Wall::MIN);
-        let live = writers.find(|writer| writer.is_live && writer.id == id);
-        if let Some(writer) = live {
-            writer.visible_from = writer.visible_from.min(visible_from);
+        if let Some(addresses) = self.live.get(&id) {
+            for address in addresses {
+                let writer = self.writers.entry(*address);
+                writer.and_modify(|x| x.visible_from = x.visible_from.min(visible_from));
+            }
         } else if self.remainders.len() < self.max_remainders {
             let until = now + Millis(lease.remaining).min(self.max_lease);
             self.remainders.entry(id.clone()).or_insert(Remainder { until, visible_from });
         }
-        self.changed.push((id, None));
+        self.changed.push(id);
     }
 
     /// Returns each id whose visibility may have changed since the last call, with its
@@ -242,8 +265,8 @@ impl Leases {
     pub(super) fn take_changed(&mut self) -> Vec<(String, Option<Wall>)> {
         let changed = std::mem::take(&mut self.changed).into_iter();
         changed
-            .map(|(id, known)| {
-                let visible_from = known.or_else(|| self.visible_from(&id));
+            .map(|id| {
+                let visible_from = self.visible_from(&id);
                 (id, visible_from)
             })
             .collect()
@@ -274,7 +297,7 @@ mod tests {
     #[test]
     fn without_a_lease_registrations_come_and_go_with_their_writer() {
         let mut leases = leases();
-        leases.member_listed(agent(1, 100, 0));
+        leases.member_listed(agent(1, 100, 0), Mono(0));
         assert_eq!(leases.take_changed(), [("agent".to_owned(), Some(Wall::MIN))]);
         leases.member_died(address(1), Mono(0));
         assert_eq!(leases.take_changed(), [("agent".to_owned(), None)]);
@@ -283,7 +306,7 @@ mod tests {
     #[test]
     fn a_lease_starts_when_its_writer_dies_and_does_not_run_during_a_pause() {
         let mut leases = leases();
-        leases.member_listed(agent(1, 100, 5_000));
+        leases.member_listed(agent(1, 100, 5_000), Mono(0));
         leases.member_died(address(1), Mono(1_000));
         leases.postpone(Millis(2_000));
         leases.expire(Mono(7_999));
@@ -295,27 +318,27 @@ mod tests {
     #[test]
     fn a_restart_within_the_lease_keeps_the_previous_runs_registrations() {
         let mut leases = leases();
-        leases.member_listed(agent(1, 100, 5_000));
-        leases.member_listed(agent(1, 200, 5_000));
+        leases.member_listed(agent(1, 100, 5_000), Mono(0));
+        leases.member_listed(agent(1, 200, 5_000), Mono(0));
         leases.member_died(address(1), Mono(0));
-        leases.member_listed(agent(1, 300, 5_000));
+        leases.member_listed(agent(1, 300, 5_000), Mono(0));
         assert_eq!(leases.visible_from("agent"), Some(Wall(100)));
     }
 
     #[test]
     fn a_restart_after_the_lease_does_not_bring_registrations_back() {
         let mut leases = leases();
-        leases.member_listed(agent(1, 100, 5_000));
+        leases.member_listed(agent(1, 100, 5_000), Mono(0));
         leases.member_died(address(1), Mono(0));
         leases.expire(Mono(5_000));
-        leases.member_listed(agent(1, 300, 5_000));
+        leases.member_listed(agent(1, 300, 5_000), Mono(0));
         assert_eq!(leases.visible_from("agent"), Some(Wall(300)));
     }
 
     #[test]
     fn a_claimed_lease_is_limited_to_the_tombstone_retention() {
         let mut leases = leases();
-        leases.member_listed(agent(1, 100, u64::MAX));
+        leases.member_listed(agent(1, 100, u64::MAX), Mono(0));
         leases.member_died(address(1), Mono(0));
         assert_eq!(described(&leases, "agent", 0), Some((86_400_000, 100)));
     }
@@ -339,5 +362,28 @@ mod tests {
         assert!(leases.is_inheriting(Mono(14_999)) && !leases.is_inheriting(Mono(15_000)));
         leases.adopt("own".to_owned(), from(OWN_START), Mono(1_000));
         assert!(!leases.is_inheriting(Mono(1_000)));
+    }
+
+    #[test]
+    fn a_restart_at_a_new_address_keeps_the_previous_runs_registrations() {
+        for (old, new) in [(1, 2), (2, 1)] {
+            let mut leases = leases();
+            leases.member_listed(agent(old, 100, 5_000), Mono(0));
+            leases.member_listed(agent(new, 200, 4_000), Mono(0));
+            assert_eq!(described(&leases, "agent", 0), Some((5_000, 100)));
+            leases.member_died(address(old), Mono(0));
+            leases.expire(Mono(5_000));
+            assert_eq!(described(&leases, "agent", 5_000), Some((4_000, 100)));
+        }
+    }
+
+    #[test]
+    fn a_second_death_with_the_same_id_does_not_shorten_the_lease() {
+        let mut leases = leases();
+        leases.member_listed(agent(1, 100, 9_000), Mono(0));
+        leases.member_listed(agent(2, 200, 1_000), Mono(0));
+        leases.member_died(address(1), Mono(0));
+        leases.member_died(address(2), Mono(0));
+        assert_eq!(described(&leases, "agent", 0), Some((9_000, 100)));
     }
 }

@@ -140,7 +140,8 @@ impl Machine {
         let before = self.members.state(address);
         let first_event = self.events.len();
         if self.members.answered(m, run, probed, self.now, &mut self.events) {
-            self.leases.member_listed(Claim { id, address, updated: Wall(m.updated), lease });
+            let claim = Claim { id, address, updated: Wall(m.updated), lease };
+            self.leases.member_listed(claim, now);
             self.leases.follow(&self.events[first_event..], now);
         }
         self.warn_if_refused(id, address);
@@ -275,7 +276,7 @@ impl Machine {
         let first_event = self.events.len();
         if self.members.heard_legacy(id, address, now, &mut self.events) {
             let claim = Claim { id, address, updated: Wall::MIN, lease: Millis::ZERO };
-            self.leases.member_listed(claim);
+            self.leases.member_listed(claim, now);
             self.leases.follow(&self.events[first_event..], now);
         }
         self.warn_if_refused(id, address);

@@ -1,0 +1,79 @@
+//! Registrations that outlive the agent that wrote them (chapter 18).
+
+use mumbai_gossip::protocol::Event;
+use serde_json::json;
+
+use crate::network::{Network, host};
+
+const LEASE: u64 = 15_000;
+const OBSERVER: usize = 0;
+
+fn start_agent(net: &mut Network, n: usize, id: &str) {
+    net.join(n, id);
+    net.call(host(n), |machine, _| machine.inherit_registrations(LEASE));
+}
+
+/// An observer, and an agent on host 5 that has registered `api/1`.
+fn cluster() -> Network {
+    let mut net = Network::cluster(1, 1, |_| {});
+    start_agent(&mut net, 5, "agent");
+    net.call(host(5), |agent, now| agent.register_leased(now, "api/1", &json!(80), LEASE)).unwrap();
+    net.run(3_000);
+    assert!(is_visible(&net, OBSERVER));
+    net.events(host(OBSERVER));
+    net
+}
+
+fn is_visible(net: &Network, n: usize) -> bool {
+    net.machine(host(n)).get("api/1").is_some()
+}
+
+/// Runs for a while, and checks that the observer's entries did not change even briefly.
+#[track_caller]
+fn assert_undisturbed(net: &mut Network, duration: u64) {
+    net.run(duration);
+    let mut events = net.events(host(OBSERVER));
+    events.retain(|event| matches!(event, Event::Entry { .. }));
+    assert_eq!(events, []);
+}
+
+#[test]
+fn services_stay_for_the_lease_wherever_their_agent_restarts() {
+    for new_host in [4, 5, 6] {
+        let mut net = cluster();
+        net.kill(host(5));
+        start_agent(&mut net, new_host, "agent");
+        assert_undisturbed(&mut net, 2_000);
+        net.join(9, "newcomer");
+        assert_undisturbed(&mut net, LEASE - 2_100);
+        assert!(is_visible(&net, new_host) && is_visible(&net, 9));
+        net.until(1_000, |net| !is_visible(net, OBSERVER) && !is_visible(net, 9));
+    }
+}
+
+#[test]
+fn services_stay_for_the_lease_when_another_node_takes_their_agents_address() {
+    let mut net = cluster();
+    net.kill(host(5));
+    start_agent(&mut net, 5, "other");
+    assert_undisturbed(&mut net, LEASE - 100);
+    net.until(1_500, |net| !is_visible(net, OBSERVER));
+}
+
+#[test]
+fn an_agent_keeps_showing_its_own_services_when_another_node_uses_its_id() {
+    let mut net = cluster();
+    start_agent(&mut net, 6, "agent");
+    net.run(3_000);
+    assert!(is_visible(&net, 5));
+}
+
+#[test]
+fn services_do_not_reappear_when_their_agent_returns_after_the_lease() {
+    let mut net = cluster();
+    net.kill(host(5));
+    net.until(LEASE + 7_000, |net| !is_visible(net, OBSERVER));
+    net.events(host(OBSERVER));
+    start_agent(&mut net, 6, "agent");
+    assert_undisturbed(&mut net, 5_000);
+}
