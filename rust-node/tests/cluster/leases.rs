@@ -77,3 +77,14 @@ fn services_do_not_reappear_when_their_agent_returns_after_the_lease() {
     start_agent(&mut net, 6, "agent");
     assert_undisturbed(&mut net, 5_000);
 }
+
+#[test]
+fn a_refused_registration_does_not_extend_the_lease() {
+    let mut net = cluster();
+    let refused =
+        net.call(host(5), |agent, now| agent.register_leased(now, "", &json!(1), 600_000));
+    assert!(refused.is_err());
+    net.run(3_000);
+    net.kill(host(5));
+    net.until(LEASE + 7_000, |net| !is_visible(net, OBSERVER));
+}

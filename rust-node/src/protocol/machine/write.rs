@@ -55,12 +55,12 @@ impl Machine {
         lease: u64,
     ) -> Result<(), Reason> {
         self.step(now, |machine| {
-            machine.leases.extend(Millis(lease));
             let value = to_json(value)?;
             if !machine.registrations.has(key, &value) {
                 machine.write(key, value, EntryKind::Registered)?;
             }
             machine.registrations.lease(key);
+            machine.leases.extend(Millis(lease));
             Ok(())
         })
     }
