@@ -84,6 +84,10 @@ impl Registrations {
         }
     }
 
+    pub(super) fn is_leased(&self, key: &str) -> bool {
+        self.own.get(key).is_some_and(|own| own.lifetime == Lifetime::Leased)
+    }
+
     /// The keys of the registrations that end when this node leaves.
     pub(super) fn ending(&self) -> Vec<String> {
         let ending = self.own.iter().filter(|(_, own)| own.lifetime == Lifetime::Node);

@@ -1,6 +1,6 @@
 //! Registrations that outlive the agent that wrote them (chapter 18).
 
-use mumbai_gossip::protocol::Event;
+use mumbai_gossip::protocol::{Event, Machine};
 use serde_json::json;
 
 use crate::network::{Network, host};
@@ -87,4 +87,14 @@ fn a_refused_registration_does_not_extend_the_lease() {
     net.run(3_000);
     net.kill(host(5));
     net.until(LEASE + 7_000, |net| !is_visible(net, OBSERVER));
+}
+
+#[test]
+fn a_leased_registration_survives_a_clean_stop_after_the_node_has_refreshed_it() {
+    let mut net = Network::cluster(2, 1, |config| config.parameters.tombstone_retention = 20_000);
+    net.call(host(1), |agent, now| agent.register_leased(now, "api/1", &json!(80), LEASE)).unwrap();
+    net.run(11_000);
+    net.call(host(1), Machine::end_registrations);
+    net.run(100);
+    assert!(is_visible(&net, OBSERVER));
 }

@@ -127,10 +127,14 @@ impl Machine {
         let _ = self.write_at(at, key, CanonicalJson::null(), EntryKind::Retracted);
     }
 
-    /// Writes one of this run's registrations again.
+    /// Writes one of this run's registrations again, without changing its lifetime.
     fn renew_registration(&mut self, key: &str, value: CanonicalJson) {
+        let was_leased = self.registrations.is_leased(key);
         // This fails only if the entry was dropped and the store has filled up since.
         let _ = self.write(key, value, EntryKind::Registered);
+        if was_leased {
+            self.registrations.lease(key);
+        }
     }
 
     /// Replaces entries that a previous run left under this node's id (MGP1-STO-015,
