@@ -20,6 +20,8 @@ pub(super) enum Warning<'a> {
     StoreFull { max: u64 },
     /// This node has left while it held writes that no peer had acknowledged.
     UnacknowledgedWrites,
+    /// The application wrote an entry after this node had left.
+    WriteAfterLeave,
 }
 
 /// Warnings with the same topic share a rate limit.
@@ -30,6 +32,7 @@ enum Topic {
     MemberList,
     Store,
     Shutdown,
+    Misuse,
 }
 
 impl Warning<'_> {
@@ -40,6 +43,7 @@ impl Warning<'_> {
             Self::MemberListFull { .. } => Topic::MemberList,
             Self::StoreFull { .. } => Topic::Store,
             Self::UnacknowledgedWrites => Topic::Shutdown,
+            Self::WriteAfterLeave => Topic::Misuse,
         }
     }
 }
@@ -85,6 +89,9 @@ impl fmt::Display for Warning<'_> {
             Self::UnacknowledgedWrites => {
                 f.write_str("recent writes may be lost: no peer acknowledged them before shutdown")
             }
+            Self::WriteAfterLeave => f.write_str(
+                "a write will not be sent because this node has already left the cluster",
+            ),
         }
     }
 }

@@ -79,3 +79,17 @@ fn a_cluster_whose_writes_were_acknowledged_stops_without_warnings() {
     net.run(20);
     assert!(!warns_at_shutdown(&mut net, 0), "the last node only retracts its registration");
 }
+
+#[test]
+fn a_write_after_leaving_stays_local_and_causes_a_warning() {
+    let mut net = Network::cluster(2, 1, |_| {});
+    net.call(host(1), Machine::leave);
+    net.set(host(1), "k", 1);
+    net.run(2_000);
+    assert!(net.machine(host(1)).get("k").is_some() && net.machine(host(0)).get("k").is_none());
+    let warnings = net.call(host(1), |machine, _| machine.take_warnings());
+    assert_eq!(
+        warnings,
+        ["a write will not be sent because this node has already left the cluster"]
+    );
+}

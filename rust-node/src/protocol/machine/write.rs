@@ -10,6 +10,7 @@ use crate::protocol::broadcast::Source;
 use crate::protocol::handover::Stakes;
 use crate::protocol::registrations::Repair;
 use crate::protocol::time::{Millis, Wall};
+use crate::protocol::warnings::Warning;
 use crate::wire::{CanonicalJson, Entry, Reason};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,6 +24,10 @@ pub(super) enum EntryKind {
 
 impl Machine {
     /// Writes a value, which stays until any node overwrites or deletes it.
+    ///
+    /// After [`leave`](Self::leave), this and the other write methods still change the local store
+    /// and the [`snapshot`](Self::snapshot), but send nothing. They then raise a
+    /// [warning](Self::take_warnings).
     ///
     /// # Errors
     /// Returns the reason why peers would skip the entry, such as an invalid key or a value that is
@@ -108,6 +113,9 @@ impl Machine {
             registered: kind == EntryKind::Registered,
         };
         let entry = self.store.write(entry, &mut self.events)?;
+        if self.has_left() {
+            self.warnings.raise(Warning::WriteAfterLeave, self.now.mono);
+        }
         self.registrations.wrote(&entry);
         let stakes = if kind == EntryKind::Retracted { Stakes::Cleanup } else { Stakes::Data };
         self.pending_writes.record(Arc::clone(&entry), stakes, self.now.mono);
