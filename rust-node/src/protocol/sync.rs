@@ -137,14 +137,15 @@ impl Sync {
 
     /// Starts an exchange with one of these members.
     fn start(&mut self, mut members: Vec<SocketAddr>, choice: Partner<'_>, now: Mono) {
-        if members.len() > 1 {
-            members.retain(|member| Some(*member) != self.avoided);
-        }
+        let avoided = self.avoided.filter(|_| members.len() > 1);
+        members.retain(|member| Some(*member) != avoided);
         let mut pause = self.p.sync_interval();
         let partner = match choice {
             Partner::Oldest => members.first().copied(),
             Partner::PreferredOrRandom(random) => {
-                let preferred = self.preferred.pop_front();
+                // An avoided member keeps its place in the queue for the exchange after this one.
+                let next = self.preferred.iter().position(|member| Some(*member) != avoided);
+                let preferred = next.and_then(|next| self.preferred.remove(next));
                 if !self.preferred.is_empty() {
                     pause = self.p.half_interval();
                 }
@@ -377,5 +378,15 @@ mod tests {
         let differing = store.digests("").iter().flatten().count();
         assert!((1..differing).contains(&more.len()), "{more:?}");
         assert_eq!(response(&store, "", &store.digests(""), encode), Some(Vec::new()));
+    }
+
+    #[test]
+    fn a_preferred_member_that_was_silent_gets_its_exchange_after_the_next_one() {
+        let mut sync = started();
+        sync.prefer(address(1), Mono(3_000));
+        let (other, _) = requests(&mut sync, 3_500).remove(0);
+        assert_ne!(other, address(1));
+        sync.receive(Response { from: other, ..reply(0, "", "") }, Mono(3_510));
+        assert_eq!(requests(&mut sync, 4_000), [request(1, "")]);
     }
 }
