@@ -41,6 +41,8 @@ pub(super) struct Response<'a> {
     pub(super) more: &'a str,
     /// Whether any of its entries changed the store.
     pub(super) found_new: bool,
+    /// Whether any of its entries was skipped as future-dated.
+    pub(super) skipped_future: bool,
 }
 
 /// What a response means for the current exchange.
@@ -64,6 +66,7 @@ struct Exchange {
     /// The outstanding requests: each prefix, and when it was last requested.
     open: Vec<(String, Mono)>,
     found_new: bool,
+    skipped_future: bool,
     started: Mono,
     last_response: Mono,
 }
@@ -81,8 +84,6 @@ pub(super) struct Sync {
     preferred: VecDeque<SocketAddr>,
     /// When a member was last preferred because its digests differed from ours.
     differed: Option<Mono>,
-    /// Whether entries were skipped as future-dated since the last complete exchange.
-    skipped_future: bool,
 }
 
 impl Sync {
@@ -94,7 +95,6 @@ impl Sync {
             avoided: None,
             preferred: VecDeque::new(),
             differed: None,
-            skipped_future: false,
         }
     }
 
@@ -130,11 +130,6 @@ impl Sync {
         self.due = now;
     }
 
-    /// Records that a SYNC message had entries that were skipped as future-dated.
-    pub(super) fn skipped_future(&mut self) {
-        self.skipped_future = true;
-    }
-
     /// Starts an exchange with one of these members.
     fn start(&mut self, mut members: Vec<SocketAddr>, choice: Partner<'_>, now: Mono) {
         let avoided = self.avoided.filter(|_| members.len() > 1);
@@ -163,6 +158,7 @@ impl Sync {
             waiting: vec![String::new()],
             open: Vec::new(),
             found_new: false,
+            skipped_future: false,
             started: now,
             last_response: now,
         });
@@ -170,7 +166,7 @@ impl Sync {
 
     /// Takes a response, and queues the requests that follow from it (MGP1-SYN-005).
     pub(super) fn receive(&mut self, response: Response<'_>, now: Mono) -> Progress {
-        let Response { from, prefix, more, found_new } = response;
+        let Response { from, prefix, more, found_new, skipped_future } = response;
         let Some(exchange) = self.exchange.as_mut().filter(|exchange| exchange.partner == from)
         else {
             return Progress::Ignored;
@@ -181,6 +177,7 @@ impl Sync {
         exchange.open.swap_remove(at);
         exchange.last_response = now;
         exchange.found_new |= found_new;
+        exchange.skipped_future |= skipped_future;
         if found_new && !more.is_empty() {
             exchange.waiting.push(prefix.to_owned());
         } else {
@@ -195,8 +192,9 @@ impl Sync {
         if exchange.found_new {
             self.due = self.due.min(now + self.p.gossip_interval());
         }
+        let done = Progress::Done { skipped_future: exchange.skipped_future };
         self.exchange = None;
-        Progress::Done { skipped_future: std::mem::take(&mut self.skipped_future) }
+        done
     }
 
     /// Returns the requests to send now, as pairs of partner and prefix. They include retries of
@@ -319,7 +317,7 @@ mod tests {
     }
 
     fn reply<'a>(host: u8, prefix: &'a str, more: &'a str) -> Response<'a> {
-        Response { from: address(host), prefix, more, found_new: false }
+        Response { from: address(host), prefix, more, found_new: false, skipped_future: false }
     }
 
     /// Starts an exchange with host 1 at the time 0.
@@ -388,5 +386,21 @@ mod tests {
         assert_ne!(other, address(1));
         sync.receive(Response { from: other, ..reply(0, "", "") }, Mono(3_510));
         assert_eq!(requests(&mut sync, 4_000), [request(1, "")]);
+    }
+
+    #[test]
+    fn skipped_entries_count_only_against_their_own_exchange() {
+        let skipping = Response { skipped_future: true, ..reply(1, "", "a") };
+        let mut sync = started();
+        sync.receive(skipping, Mono(10));
+        requests(&mut sync, 10);
+        let progress = sync.receive(reply(1, "a", ""), Mono(20));
+        assert_eq!(progress, Progress::Done { skipped_future: true });
+
+        let mut sync = started();
+        sync.receive(skipping, Mono(10));
+        sync.prefer(address(2), Mono(10));
+        assert_eq!(requests(&mut sync, 3_510), [request(2, "")], "host 1 has gone silent");
+        assert_eq!(sync.receive(reply(2, "", ""), Mono(3_520)), DONE);
     }
 }

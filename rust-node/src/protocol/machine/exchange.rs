@@ -13,16 +13,14 @@ use crate::wire::{Data, Digests, Message, Reason, Skipped, Type};
 impl Machine {
     /// Handles a SYNC from a verified sender, after its entries have been merged.
     pub(super) fn on_sync(&mut self, m: &Message, found_new: bool, skipped: &[Skipped]) {
-        if skipped.iter().any(|item| item.reason == Reason::EntryFuture) {
-            self.sync.skipped_future();
-        }
         let prefix = m.data.prefix.as_deref().unwrap_or_default();
         if let Some(digests) = &m.data.digests {
             self.on_sync_request(m.address, prefix, digests);
             return;
         }
         let more = m.data.more.as_deref().unwrap_or_default();
-        let response = Response { from: m.address, prefix, more, found_new };
+        let skipped_future = skipped.iter().any(|item| item.reason == Reason::EntryFuture);
+        let response = Response { from: m.address, prefix, more, found_new, skipped_future };
         if let Progress::Done { skipped_future } = self.sync.receive(response, self.now.mono) {
             self.on_exchange_done(m, skipped_future);
         }
