@@ -32,8 +32,6 @@ pub struct TrafficChecker {
     is_complete: bool,
     /// Probes that the node received and has not answered.
     unanswered: Vec<(SocketAddr, Value)>,
-    /// Probes that it has answered, by source and `pingId`.
-    closed: BTreeSet<(SocketAddr, String)>,
     /// Source and `pingId` of messages that it must reject, and the requirement that demands it.
     rejected: BTreeMap<(SocketAddr, String), &'static str>,
     /// Its own probes, by `pingId`.
@@ -237,16 +235,14 @@ impl TrafficChecker {
         let Some(place) = self.unanswered.iter().position(answers) else {
             let (requirement, expected) = match self.rejected.get(&(to, id.to_owned())) {
                 Some(requirement) => (*requirement, "no answer to a message that must be rejected"),
-                None if !self.is_complete && !self.closed.contains(&(to, id.to_owned())) => {
-                    return Ok(());
-                }
+                // A capture can lack the probe, or the second copy of a duplicated probe.
+                None if !self.is_complete => return Ok(()),
                 None => ("MGP1-LIV-001", "one PONG for each probe, to its source"),
             };
             let actual = format!("a PONG with the pingId {id:?} to {to}");
             return Err(Violation::new(requirement, expected, actual));
         };
         let (_, probe) = self.unanswered.remove(place);
-        self.closed.insert((to, id.to_owned()));
         let is_member = self.answered.contains(&to) || !self.is_complete;
         let is_full = probe["type"] == "GOSSIP" && is_member;
         for name in ["heartbeats", "localData"] {

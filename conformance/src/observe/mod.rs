@@ -1,8 +1,8 @@
 //! Checks recorded traffic of a running cluster.
 //!
 //! A capture begins in the middle of conversations and can lack datagrams. A [`Finding`] is
-//! therefore a broken MUST that no missing datagram can explain. What the network or the settings
-//! of a node can also cause is a hint.
+//! therefore a violated MUST that no missing datagram can explain. Anything that the network or a
+//! node's settings could also cause is only a hint.
 
 pub mod capture;
 mod entries;
@@ -31,18 +31,18 @@ use entries::Entries;
 use hints::Traffic;
 use statistics::Statistics;
 
-/// A broken MUST.
+/// A MUST that one node violates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
     /// The node, as `id address`.
     pub node: String,
-    /// How many of its datagrams break the requirement.
+    /// The number of the node's datagrams that violate the requirement.
     pub count: u64,
-    /// The number of the first one in the capture.
+    /// The packet number of the first such datagram.
     pub number: u64,
     /// Time from the first packet of the capture to this datagram.
     pub at: Duration,
-    /// Where the node sent it.
+    /// The destination of this datagram.
     pub to: SocketAddr,
     /// The requirement, and what is wrong with this datagram.
     pub violation: Violation,
@@ -59,23 +59,23 @@ impl Finding {
 /// A node that sent at least one datagram.
 #[derive(Debug)]
 pub struct ObservedNode {
-    /// Its id; empty if no datagram names it.
+    /// The node's id, or an empty string if no datagram has it.
     pub id: String,
     /// The name of its cluster.
     pub cluster: String,
-    /// The address that it names.
+    /// The address that the node advertises.
     pub address: SocketAddr,
     /// Where its datagrams come from.
     pub host: IpAddr,
     /// Number of its datagrams.
     pub datagrams: u64,
-    /// Bytes in them.
+    /// The total size of its datagrams, in bytes.
     pub bytes: u64,
-    /// Unix time of the first one.
+    /// The Unix time of the node's first datagram.
     pub first: Duration,
-    /// Unix time of the last one.
+    /// The Unix time of the node's last datagram.
     pub last: Duration,
-    /// Its clock minus that of the capturing host, in milliseconds.
+    /// The node's clock minus the capturing host's clock, in milliseconds.
     pub clock: Option<i64>,
     /// How often `updated` changed: starts, and changes of its metadata.
     pub changes: u64,
@@ -102,7 +102,7 @@ impl ObservedNode {
 pub struct Observation {
     /// The nodes, in the order of their addresses.
     pub nodes: Vec<ObservedNode>,
-    /// Broken requirements, the most frequent first.
+    /// The violated requirements, the most frequent first.
     pub findings: Vec<Finding>,
     /// What else an operator should know, one line each.
     pub hints: Vec<String>,
@@ -140,7 +140,7 @@ fn content(datagram: &Datagram, is_node: impl Fn(&SocketAddr) -> bool) -> Conten
     }
 }
 
-/// Checks a capture. `max_packet_size` is that of the cluster, in bytes.
+/// Checks a capture. `max_packet_size` is the cluster's `maxPacketSize`, in bytes.
 pub fn observe(capture: &Capture, max_packet_size: usize) -> Observation {
     let summary = CaptureSummary::of(capture);
     let mut observer = Observer {
@@ -328,12 +328,7 @@ impl Observer {
         if is_new {
             entries.restarted(named);
         }
-        // The statistical checks show whether the network repeats its probes.
-        let is_second_answer = |violation: &Violation| {
-            violation.requirement == "MGP1-LIV-001" && violation.actual.starts_with("a PONG")
-        };
-        let violation = judged.err().filter(|violation| !is_second_answer(violation));
-        let violation = violation.or_else(|| entries.check(named, message));
+        let violation = judged.err().or_else(|| entries.check(named, message));
         let violation = violation.or_else(|| self.accepted_probe(datagram, message));
         if let Some(violation) = violation {
             self.add(key, Finding::new(datagram, violation));
