@@ -16,25 +16,25 @@ Example:
   mumbai-conformance observe capture.pcap
 
 Exit status:
-  0  no datagram breaks a MUST
-  1  a MUST is broken
-  2  wrong options, or the file is not a capture
-  3  the capture has no datagram of a node";
+  0  no datagram violates a MUST
+  1  a MUST is violated
+  2  the options are invalid, or the file is not a capture
+  3  the capture has no datagram from a node";
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Observe {
-    /// A pcap or pcapng file of tcpdump or Wireshark, also compressed by gzip; `-` reads standard
-    /// input
+    /// A pcap or pcapng file, optionally compressed with gzip; `-` reads standard input
     capture: PathBuf,
+    /// Further captures, accepted only to explain how to merge them
     #[arg(hide = true)]
     more: Vec<PathBuf>,
     /// Check only datagrams from or to this UDP port (repeatable)
     #[arg(long = "port", value_name = "PORT")]
     ports: Vec<u16>,
-    /// The key file of the cluster, if its datagrams are sealed
+    /// Decrypt datagrams with the cluster's key file
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
-    /// `maxPacketSize` of the cluster, in bytes
+    /// Check datagrams against this `maxPacketSize`
     #[arg(long, value_name = "BYTES", default_value_t = parameters::default("maxPacketSize"),
         value_parser = clap::value_parser!(u64).range(1_150..=65_507))]
     max_packet_size: u64,
@@ -45,7 +45,9 @@ pub(super) fn main(options: &Observe) -> Result<u8, String> {
     if !options.more.is_empty() {
         let files = [path].into_iter().chain(&options.more);
         let files = Vec::from_iter(files.map(|file| file.display().to_string())).join(" ");
-        return Err(format!("one file at a time: join them with `mergecap -w all.pcapng {files}`"));
+        return Err(format!(
+            "observe reads one capture; merge the files with `mergecap -w all.pcapng {files}`"
+        ));
     }
     let in_file = |why: String| format!("{}: {why}", path.display());
     let source: Box<dyn Read> = if path == Path::new("-") {
@@ -65,14 +67,14 @@ pub(super) fn main(options: &Observe) -> Result<u8, String> {
     })
 }
 
-/// The message never repeats the contents of the file.
+/// Reads a key file. Error messages never include the file's contents.
 fn read_keys(path: &Path) -> Result<Keyring, String> {
     let fault = |why: &str| format!("--key-file {}: {why}", path.display());
     let bytes = crate::read_bytes(path).map_err(|why| fault(&why.to_string()))?;
-    // Nodes refuse it, too.
+    // Nodes refuse these encodings too.
     if bytes.starts_with(&[0xef, 0xbb, 0xbf]) || bytes.contains(&0) {
         return Err(fault(
-            "it has UTF-16, or begins with a byte-order mark; save it as plain UTF-8",
+            "the file is UTF-16 or starts with a byte-order mark; save it as plain UTF-8",
         ));
     }
     let expected =

@@ -46,9 +46,9 @@ pub struct Datagram {
     pub from: SocketAddr,
     /// Destination.
     pub to: SocketAddr,
-    /// Its contents, decrypted if it was sealed.
+    /// The payload, decrypted if it was encrypted.
     pub payload: Vec<u8>,
-    /// Whether it was sealed.
+    /// Whether the datagram was encrypted.
     pub is_sealed: bool,
     /// How often it was captured again: on another interface, or because the network repeated it.
     pub copies: u32,
@@ -57,9 +57,9 @@ pub struct Datagram {
 /// Packets of one kind that could not be used.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Omitted {
-    /// How many.
+    /// The number of packets.
     pub count: u64,
-    /// The number of the first one.
+    /// The packet number of the first of these packets.
     pub first: u64,
 }
 
@@ -75,7 +75,7 @@ impl Omitted {
 /// The contents of a capture.
 #[derive(Debug, Default)]
 pub struct Capture {
-    /// The datagrams in the order of their times, each one once.
+    /// The datagrams in time order, without duplicates.
     pub datagrams: Vec<Datagram>,
     /// All packets, of any protocol.
     pub packets: u64,
@@ -85,7 +85,7 @@ pub struct Capture {
     pub end: Duration,
     /// IP fragments.
     pub fragments: Omitted,
-    /// UDP datagrams that the capture has only in part.
+    /// UDP datagrams that the capture has truncated.
     pub truncated: Omitted,
     /// Packets of a link type that this reader does not know.
     pub unknown_links: Omitted,

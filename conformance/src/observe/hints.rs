@@ -97,14 +97,14 @@ pub(super) fn of(
         let silence = capture.end.saturating_sub(node.last);
         if node.left.is_none() && silence.as_millis() > timeout {
             hints.push(format!(
-                "{name} sent nothing in the last {} s and did not leave: it crashed, or its network is down",
+                "{name} sent nothing in the last {} s and did not leave; it may have crashed or lost its network",
                 silence.as_secs()
             ));
         }
         let time = node.last.saturating_sub(node.first);
         if node.changes >= MIN_CHANGES && time.as_secs() < node.changes * CHANGE_SECONDS {
             hints.push(format!(
-                "{name} changed `updated` {} times: it starts again and again, or changes its metadata, or breaks MGP1-ENV-001",
+                "{name} changed `updated` {} times; it keeps restarting, changes its metadata, or violates MGP1-ENV-001",
                 node.changes
             ));
         }
@@ -112,7 +112,7 @@ pub(super) fn of(
             && (interval * 5 < usual * 3 || interval * 3 > usual * 5)
         {
             hints.push(format!(
-                "{name} sends a GOSSIP every {interval} ms, most nodes every {usual} ms: it has another gossipInterval, probes members that do not answer, or breaks MGP1-DIS-001"
+                "{name} sends a GOSSIP every {interval} ms, but most nodes every {usual} ms; it has a different gossipInterval, probes members that do not answer, or violates MGP1-DIS-001"
             ));
         }
     }
@@ -135,9 +135,7 @@ fn shared_ids(nodes: &[ObservedNode]) -> Vec<String> {
             nodes.iter().copied().filter(is_shared).map(|node| node.address.to_string()).collect();
         if !addresses.is_empty() {
             let addresses = Vec::from_iter(addresses).join(" and ");
-            hints.push(format!(
-                "{addresses} have the same id {id:?}: give each node an id of its own"
-            ));
+            hints.push(format!("{addresses} have the same id {id:?}; give each node a unique id"));
         }
     }
     hints
@@ -156,7 +154,7 @@ fn clocks(nodes: &[ObservedNode]) -> Vec<String> {
         let direction = if clock > middle { "ahead of" } else { "behind" };
         (difference > allowed).then(|| {
             let seconds = difference as f64 / 1_000.0;
-            format!("the clock of {name} is {seconds:.1} s {direction} the others: set it, for example with NTP")
+            format!("the clock of {name} is {seconds:.1} s {direction} its peers; synchronize it, for example with NTP")
         })
     };
     let of_nodes = nodes.iter().filter_map(|node| describe(node.name(), node.clock?));
@@ -175,11 +173,11 @@ fn without_answers(nodes: &[ObservedNode], traffic: &Traffic) -> Vec<String> {
         }
         hints.push(match node {
             Some(node) => format!(
-                "{} answered {answers} of {probes} probes, but sends other datagrams: the network drops the probes, or it breaks MGP1-LIV-001",
+                "{} answered {answers} of {probes} probes, but sends other datagrams; either the network drops the probes or the node violates MGP1-LIV-001",
                 node.name()
             ),
             None => format!(
-                "{target} got {probes} probes and sent nothing: no node runs there, a firewall drops the probes, or the capture lacks its datagrams"
+                "{target} got {probes} probes and sent nothing; no node is running there, a firewall drops the probes, or the capture lacks its datagrams"
             ),
         });
     }
@@ -193,12 +191,12 @@ fn without_answers(nodes: &[ObservedNode], traffic: &Traffic) -> Vec<String> {
             .any(|(from, to)| *from == node.address && traffic.sent_by(*to).answers > 0);
         if probes >= MIN_PROBES && answers == 0 && has_live_target {
             hints.push(format!(
-                "{} got no answer to its {probes} probes, although others did: its probes do not arrive, or the answers go elsewhere",
+                "{} got no answer to its {probes} probes, although its peers got answers; its probes do not arrive, or the answers go elsewhere",
                 node.name()
             ));
         } else if sent.pings >= MIN_PROBES && answers >= MIN_PROBES && sent.gossips == 0 {
             hints.push(format!(
-                "{} got {answers} answers and still has no member: a firewall drops them, or it is reached at another address than it names",
+                "{} got {answers} answers and still has no member; a firewall drops the answers, or the node advertises the wrong address",
                 node.name()
             ));
         }
@@ -219,7 +217,7 @@ fn other_clusters(nodes: &[ObservedNode], traffic: &Traffic) -> Vec<String> {
     }
     let describe = |((from, to), (count, example)): ((&str, &str), (u64, String))| {
         format!(
-            "{count} datagrams from cluster {from:?} to cluster {to:?}, which rejects them, such as from {example}: wrong seeds, or the wrong name of a cluster"
+            "{count} datagrams from cluster {from:?} to cluster {to:?}, which rejects them (for example from {example}); check the seeds and the cluster names"
         )
     };
     crossing.into_iter().map(describe).collect()
@@ -252,7 +250,7 @@ fn separate_parts(nodes: &[ObservedNode], traffic: &Traffic) -> Vec<String> {
         };
         let parts = Vec::from_iter(parts.iter().map(describe)).join(" | ");
         hints.push(format!(
-            "cluster {cluster:?} has parts without answers between them: {parts}: a firewall separates them, or they have no common seed"
+            "cluster {cluster:?} is partitioned into {parts}; a firewall separates the parts, or they have no seed in common"
         ));
     }
     hints

@@ -12,7 +12,7 @@ use super::capture::{Capture, Omitted};
 use super::{Finding, Observation, ObservedNode};
 use crate::report::printable;
 
-/// The whole report. Times are seconds since the first packet, as Wireshark shows them.
+/// Renders the whole report. Times are seconds since the first packet, as Wireshark shows them.
 pub fn render(capture: &Capture, observation: &Observation) -> String {
     printable(&text_of(capture, observation))
 }
@@ -29,14 +29,14 @@ fn text_of(capture: &Capture, observation: &Observation) -> String {
         let _ = writeln!(text, "\n{}\n", table(capture, &observation.nodes));
     }
     let sealed = match capture.has_keys {
-        true => "sealed datagrams: none of the keys in --key-file opens them",
+        true => "sealed datagrams: no key in --key-file decrypts them",
         false => "sealed datagrams: give their keys with --key-file",
     };
     let unknown_link =
         format!("packets of link type {}: capture with `tcpdump -i any`", capture.unknown_link);
     let omitted = [
         (capture.fragments, "IP fragments: datagrams larger than the network allows"),
-        (capture.truncated, "truncated datagrams: capture whole packets, `tcpdump -s 0`"),
+        (capture.truncated, "truncated datagrams: capture whole packets with `tcpdump -s 0`"),
         (capture.unknown_links, &*unknown_link),
         (capture.sealed, sealed),
         (observation.legacy, "datagrams of version 0"),
@@ -48,14 +48,14 @@ fn text_of(capture: &Capture, observation: &Observation) -> String {
     }
     if capture.datagrams.is_empty() && !capture.other_ports.is_empty() {
         let most = most(&capture.other_ports);
-        let _ = writeln!(text, "no datagram has a port of --port; most go to {most}");
+        let _ = writeln!(text, "no datagram matches --port; the most frequent ports are {most}");
     }
     if observation.nodes.is_empty() && !capture.other_packets.is_empty() {
         let count: u64 = capture.other_packets.values().sum();
         let most = most(&capture.other_packets);
         let _ = writeln!(
             text,
-            "not checked: {count} packets without UDP, most of {most}: if these carry the datagrams of nodes, capture on the host of a node, `tcpdump -i any`"
+            "not checked: {count} packets without UDP, most of {most}: if they carry gossip, run `tcpdump -i any` on a node's host"
         );
     }
     if capture.packets == 0 {
