@@ -1,14 +1,17 @@
-//! Commands of the user, with placeholders. The suite runs them without a shell.
+//! The user's commands, with placeholders. The suite runs them without a shell.
 
+mod diagnosis;
 pub mod process_group;
 pub mod tail;
 pub mod template;
+#[cfg(unix)]
+mod watchdog;
 
 use std::collections::BTreeMap;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use diagnosis::Program;
 use process_group::Group;
 use template::{TemplateError, Values};
 
@@ -24,12 +27,12 @@ impl CommandLine {
     /// Splits a command line into words.
     ///
     /// # Errors
-    /// What is wrong with it; see [`template::split`].
+    /// The text is empty or has an unclosed quote; see [`template::split`].
     pub fn parse(text: &str) -> Result<Self, TemplateError> {
         Ok(Self { words: template::split(text)?, directory: None, environment: BTreeMap::new() })
     }
 
-    /// Runs it in that directory. Relative paths of programs start there.
+    /// Sets the working directory, from which a relative program path also starts.
     #[must_use]
     pub fn in_directory(mut self, directory: PathBuf) -> Self {
         self.directory = Some(directory);
@@ -77,34 +80,34 @@ impl CommandLine {
         self
     }
 
-    /// Its words, with placeholders.
+    /// Returns the words, with their placeholders unfilled.
     pub fn words(&self) -> &[String] {
         &self.words
     }
 
-    /// Whether its first word is `word`.
+    /// Returns whether the first word is `word`.
     pub fn starts_with(&self, word: &str) -> bool {
         self.words.first().is_some_and(|first| first == word)
     }
 
-    /// Its first placeholder.
+    /// Returns the name of the first placeholder.
     pub fn placeholder(&self) -> Option<String> {
         self.words.iter().find_map(|word| template::placeholders(word).into_iter().next())
     }
 
-    /// The directory in which it runs, if it has one.
+    /// Returns the working directory, if one is set.
     pub fn directory(&self) -> Option<&Path> {
         self.directory.as_deref()
     }
 
-    /// Whether the command has that placeholder.
+    /// Returns whether the command has a placeholder with this name.
     pub fn has(&self, placeholder: &str) -> bool {
         self.words
             .iter()
             .any(|word| template::placeholders(word).iter().any(|name| name == placeholder))
     }
 
-    /// The words with all placeholders filled.
+    /// Returns the words with all placeholders filled.
     pub fn fill(&self, values: &Values) -> Result<Vec<String>, TemplateError> {
         template::fill(&self.words, values)
     }
@@ -112,11 +115,15 @@ impl CommandLine {
     /// Starts filled words, with standard output and standard error piped.
     ///
     /// # Errors
-    /// The error of the system, and what to try.
+    /// A message with the cause of the failure, and what to do.
     pub fn spawn(&self, words: &[String], input: Stdio) -> Result<Group, String> {
         let Some((program, arguments)) = words.split_first() else {
             return Err("the command is empty".to_owned());
         };
+        let diagnosis = self.program(program);
+        if let Some(problem) = diagnosis.script_problem() {
+            return Err(format!("cannot run `{}`: {problem}", show(words)));
+        }
         let mut command = Command::new(self.locate(program));
         command
             .args(arguments)
@@ -129,11 +136,16 @@ impl CommandLine {
         }
         Group::spawn(&mut command).map_err(|error| {
             format!(
-                "cannot run `{}`: {error}\n  try: {}",
+                "cannot run `{}`: {}\n  system error: {error}",
                 show(words),
-                self.advice(program, &error)
+                diagnosis.explain(&error)
             )
         })
+    }
+
+    /// Returns a cause for an early exit of the command that its own output would not reveal.
+    pub fn explain_exit(&self, words: &[String]) -> Option<String> {
+        diagnosis::shell_script_with_crlf(words, &self.working_directory())
     }
 
     /// Makes a relative path start in the new working directory; systems differ in this.
@@ -147,43 +159,28 @@ impl CommandLine {
         }
     }
 
-    fn advice(&self, program: &str, error: &io::Error) -> String {
-        let from = self
-            .directory
-            .clone()
-            .or_else(|| std::env::current_dir().ok())
-            .map_or_else(|| "?".to_owned(), |path| path.display().to_string());
-        match error.kind() {
-            io::ErrorKind::NotFound if program.contains(" -") => {
-                "the whole command is one word: remove the quotes around it".to_owned()
-            }
-            io::ErrorKind::NotFound if Path::new(program).components().count() > 1 => {
-                format!("{program} does not exist in {from}; build it, or change the directory")
-            }
-            io::ErrorKind::NotFound => {
-                format!(
-                    "`{program}` is not in PATH; for a program in {from} write `./{program}`. The suite uses no shell, so `cd`, `&&` and `~` do not work"
-                )
-            }
-            io::ErrorKind::PermissionDenied => {
-                format!(
-                    "`{program}` is not executable; use chmod +x, or put its interpreter in front"
-                )
-            }
-            _ => format!("run it in a terminal in {from}"),
-        }
+    fn working_directory(&self) -> PathBuf {
+        let current = || std::env::current_dir().unwrap_or_else(|_| ".".into());
+        self.directory.clone().unwrap_or_else(current)
+    }
+
+    fn program<'a>(&self, name: &'a str) -> Program<'a> {
+        let path =
+            self.environment.get("PATH").map(Into::into).or_else(|| std::env::var_os("PATH"));
+        let search_path = std::env::split_paths(&path.unwrap_or_default()).collect();
+        Program { name, directory: self.working_directory(), search_path }
     }
 }
 
 /// The placeholder for a program that the suite builds, in the files of this repository.
 pub const PROGRAM: &str = "{program}";
 
-/// Quotes words for a POSIX shell, or for those of Windows. [`template::split`] reads them again.
+/// Quotes words for this system's shell, in a form that [`template::split`] can read back.
 pub fn show(words: &[String]) -> String {
     words.iter().map(|word| quote(word)).collect::<Vec<_>>().join(" ")
 }
 
-/// The same for one word, if it needs quotes. Placeholders such as `{id}` need them in PowerShell.
+/// Quotes one word if a shell would change it. PowerShell also changes placeholders such as `{id}`.
 pub fn quote(word: &str) -> String {
     quote_for(word, cfg!(windows))
 }

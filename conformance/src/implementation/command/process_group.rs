@@ -1,17 +1,42 @@
-//! Process groups. Each process that the suite starts leads one. The suite kills all groups when it
-//! ends, also after a signal.
+//! Each process that the suite starts leads a process group. No group outlives the suite, even if
+//! the suite is killed.
 
 use std::collections::BTreeSet;
 use std::io;
 use std::ops::{Deref, DerefMut};
 use std::process::{Child, Command, ExitStatus, Output};
-use std::sync::Mutex;
+use std::sync::{LazyLock, Mutex};
 use std::time::{Duration, Instant};
 
+#[cfg(unix)]
+use super::watchdog::Watchdog;
 use crate::lock;
 
-/// The running groups, by the process id of their leader.
-static GROUPS: Mutex<BTreeSet<u32>> = Mutex::new(BTreeSet::new());
+/// The running groups. They are process-wide state, because signals are too.
+static GROUPS: LazyLock<Mutex<Groups>> = LazyLock::new(|| {
+    Mutex::new(Groups {
+        leaders: BTreeSet::new(),
+        #[cfg(unix)]
+        watchdog: Watchdog::start(),
+    })
+});
+
+struct Groups {
+    /// The process ids of the groups' leaders.
+    leaders: BTreeSet<u32>,
+    #[cfg(unix)]
+    watchdog: Option<Watchdog>,
+}
+
+impl Groups {
+    fn change<T>(&mut self, change: impl FnOnce(&mut BTreeSet<u32>) -> T) {
+        change(&mut self.leaders);
+        #[cfg(unix)]
+        if let Some(watchdog) = &mut self.watchdog {
+            watchdog.guard(&self.leaders);
+        }
+    }
+}
 
 /// A process and all processes that it starts. Dropping it kills them.
 pub struct Group {
@@ -34,11 +59,11 @@ impl Group {
         let mut groups = lock(&GROUPS);
         let child = command.spawn()?;
         let registered = Registered(Some(child.id()));
-        groups.insert(child.id());
+        groups.change(|leaders| leaders.insert(child.id()));
         Ok(Self { child, registered })
     }
 
-    /// Kills the group and waits for the end of its leader.
+    /// Kills the group and waits for its leader to exit.
     pub fn kill(&mut self) {
         self.registered.end();
         // An error means that it has ended.
@@ -46,7 +71,7 @@ impl Group {
         let _ = self.child.wait();
     }
 
-    /// Waits for the end of its leader. `None` if that runs longer.
+    /// Waits for the leader to exit. Returns `None` if it is still running after `limit`.
     pub fn wait_within(&mut self, limit: Duration) -> Option<ExitStatus> {
         let began = Instant::now();
         loop {
@@ -60,7 +85,7 @@ impl Group {
         }
     }
 
-    /// Waits for its end and collects its output; see [`Child::wait_with_output`].
+    /// Waits for the leader to exit and collects its output; see [`Child::wait_with_output`].
     pub fn wait_with_output(self) -> io::Result<Output> {
         let Self { child, registered } = self;
         let output = child.wait_with_output();
@@ -87,7 +112,7 @@ impl Registered {
     fn end(&mut self) {
         if let Some(leader) = self.0.take() {
             kill_group(leader);
-            lock(&GROUPS).remove(&leader);
+            lock(&GROUPS).change(|leaders| leaders.remove(&leader));
         }
     }
 }
@@ -114,10 +139,11 @@ fn kill_group(_: u32) {}
 #[cfg(unix)]
 fn exit(status: i32) -> ! {
     // This lock stays, so that no other thread starts a process.
-    let groups = lock(&GROUPS);
-    for leader in groups.iter() {
+    let mut groups = lock(&GROUPS);
+    for leader in &groups.leaders {
         kill_group(*leader);
     }
+    groups.change(BTreeSet::clear);
     std::process::exit(status)
 }
 

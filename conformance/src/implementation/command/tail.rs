@@ -1,4 +1,4 @@
-//! The output of a process, for error messages.
+//! Keeps the first and last lines of a process's output, for reports and error messages.
 
 use std::collections::VecDeque;
 use std::io::{BufRead, BufReader, Read};
@@ -70,12 +70,20 @@ impl Tail {
         }
     }
 
-    /// All kept lines.
+    /// Returns all kept lines.
     pub fn text(&self) -> String {
         self.lines(LINES).join("\n")
     }
 
-    /// The name of the stream, with its first and last lines.
+    /// Returns all kept lines and forgets them. Returns `None` if there are none.
+    pub fn take(&self) -> Option<String> {
+        let mut kept = self.kept();
+        let first = std::mem::take(&mut kept.first);
+        let lines: Vec<String> = first.into_iter().chain(kept.lines.drain(..)).collect();
+        (!lines.is_empty()).then(|| lines.join("\n"))
+    }
+
+    /// Returns the name of the stream, with its first and last lines.
     pub fn describe(&self, stream: &str) -> String {
         match &*self.lines(LAST_LINES) {
             [] => format!("{stream}: nothing"),
@@ -84,7 +92,7 @@ impl Tail {
         }
     }
 
-    /// Whether the process wrote nothing.
+    /// Returns whether the process wrote nothing.
     pub fn is_empty(&self) -> bool {
         self.kept().first.is_empty()
     }

@@ -8,23 +8,23 @@ use std::collections::BTreeMap;
 /// A command line that cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TemplateError {
-    /// It has no words.
+    /// The command has no words.
     #[error("the command is empty")]
     Empty,
     /// A quote that is never closed, or a backslash at the end.
     #[error("the command has a quote that is never closed: {0}")]
     OpenQuote(String),
     /// A placeholder that does not exist.
-    #[error("the command has the unknown placeholder {{{name}}}; known are {known}")]
+    #[error("the command has the unknown placeholder {{{name}}}; use one of {known}")]
     UnknownPlaceholder {
-        /// Its name.
+        /// The unknown name.
         name: String,
         /// The names that exist.
         known: String,
     },
     /// A required placeholder is missing.
     #[error(
-        "the command has no {{{0}}}: the suite starts several nodes, and each needs its own; for example `./my-node --id {{id}} --port {{port}}`"
+        "the command has no {{{0}}}; each node that the suite starts needs its own, as in `./my-node --id {{id}} --port {{port}}`"
     )]
     Missing(&'static str),
     /// A word has several placeholders, and one of them does not have exactly one value.
@@ -40,7 +40,8 @@ pub type Values = BTreeMap<&'static str, Vec<String>>;
 /// Stands for a backslash, which is not an escape in the paths of Windows.
 const BACKSLASH: &str = "\u{f05c}";
 
-/// Splits a command line into words as a POSIX shell does. On Windows a backslash is a letter.
+/// Splits a command line into words as a POSIX shell does. On Windows a backslash is not an
+/// escape, except at the end of a line.
 ///
 /// # Errors
 /// [`TemplateError::OpenQuote`] and [`TemplateError::Empty`].
@@ -49,14 +50,45 @@ pub fn split(command: &str) -> Result<Vec<String>, TemplateError> {
 }
 
 fn split_with(command: &str, has_escapes: bool) -> Result<Vec<String>, TemplateError> {
+    let joined = join_lines(command, has_escapes);
     let words = if has_escapes {
-        shlex::split(command)
+        shlex::split(&joined)
     } else {
-        let words = shlex::split(&command.replace('\\', BACKSLASH));
+        let words = shlex::split(&joined.replace('\\', BACKSLASH));
         words.map(|words| words.iter().map(|word| word.replace(BACKSLASH, "\\")).collect())
     };
     let words = words.ok_or_else(|| TemplateError::OpenQuote(command.to_owned()))?;
     if words.is_empty() { Err(TemplateError::Empty) } else { Ok(words) }
+}
+
+/// Removes each backslash that continues a line, together with the line break. `shlex` would turn
+/// the pair into an empty word. Outside of single quotes, CRLF counts as a line break.
+fn join_lines(command: &str, has_escapes: bool) -> String {
+    let (mut joined, mut quote, mut rest) = (String::new(), None, command);
+    while let Some(character) = rest.chars().next() {
+        let mut length = character.len_utf8();
+        let continuation = ["\\\n", "\\\r\n"].iter().find_map(|it| rest.strip_prefix(it));
+        match (character, quote, continuation) {
+            ('\'', Some('\''), _) | ('"', Some('"'), _) => quote = None,
+            (_, Some('\''), _) => {}
+            (_, _, Some(next_line)) => {
+                rest = next_line;
+                continue;
+            }
+            ('\r', None, _) if rest.starts_with("\r\n") || rest == "\r" => {
+                rest = &rest[1..];
+                continue;
+            }
+            ('\\', _, _) if has_escapes => {
+                length += rest[1..].chars().next().map_or(0, char::len_utf8)
+            }
+            ('\'' | '"', None, _) => quote = Some(character),
+            _ => {}
+        }
+        joined.push_str(&rest[..length]);
+        rest = &rest[length..];
+    }
+    joined
 }
 
 /// Fills the placeholders of a command that [`split`] has split.
@@ -112,8 +144,8 @@ fn substitute(word: &str, name: &str, value: &str) -> String {
     word.replace(&format!("{{{name}}}"), value)
 }
 
-/// The placeholders in a word, in order. Braces around other text, such as JSON, are no
-/// placeholders.
+/// Returns the placeholders in a word, in order. Braces around other text, such as JSON, do not
+/// form a placeholder.
 pub fn placeholders(word: &str) -> Vec<String> {
     let mut names = Vec::new();
     let mut rest = word;
@@ -151,6 +183,20 @@ mod tests {
     fn a_path_of_windows_keeps_its_backslashes() {
         let words = split_with(r#""C:\my nodes\n.exe" --id {id}"#, false).unwrap();
         assert_eq!(words, [r"C:\my nodes\n.exe", "--id", "{id}"]);
+    }
+
+    #[test]
+    fn a_command_can_span_lines_as_in_a_shell() {
+        for (command, words) in [
+            ("n a \\\n  b\n", &["n", "a", "b"][..]),
+            ("n a \\\r\n  b\r\n", &["n", "a", "b"]),
+            ("n a\\\nb", &["n", "ab"]),
+            ("n \"it's\" \\\n ''", &["n", "it's", ""]),
+            ("n 'a\\\nb'", &["n", "a\\\nb"]),
+            ("n a\\\\\nb", &["n", "a\\", "b"]),
+        ] {
+            assert_eq!(split_with(command, true).unwrap(), words, "{command:?}");
+        }
     }
 
     #[test]
