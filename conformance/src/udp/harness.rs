@@ -31,7 +31,7 @@ pub struct Attempt {
     pub result: Result<(), CaseError>,
     /// A requirement that a datagram broke.
     pub violation: Option<Violation>,
-    /// The last output of a node whose process ended. Another case that used it can be the cause.
+    /// How a node exited without being told to. Another case that shares the node can be the cause.
     pub ended: Option<String>,
     /// Whether a node wrote one of its keys (MGP1-SEA-016).
     pub has_written_key: bool,
@@ -73,14 +73,16 @@ impl<'a> UdpHarness<'a> {
         Attempt {
             result,
             violation: self.log.violation(self.case),
-            ended: used.iter().find_map(|node| {
-                let mut process = node.process();
-                (!process.is_running()).then(|| process.log_tail())
-            }),
+            ended: used.iter().find_map(|node| node.process().unexpected_exit()),
             has_written_key: used.iter().any(has_written_key),
             was_machine_busy: busy.was_machine_busy(),
             datagrams: self.log.datagrams(),
         }
+    }
+
+    /// Returns the nodes that the case has started or shared so far.
+    pub fn used_nodes(&self) -> Vec<Arc<Node>> {
+        lock(&self.used).clone()
     }
 
     /// The times of a node with the usual settings.

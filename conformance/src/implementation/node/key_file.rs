@@ -1,58 +1,77 @@
 //! Key files for node processes (chapter 15).
 
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
-use tempfile::TempPath;
+use tempfile::{NamedTempFile, TempPath};
 
 use crate::oracle::Keyring;
 use crate::oracle::sealed::key_line;
 
-/// A key file. It is deleted together with its last clone.
+/// A temporary key file, which is deleted when its last clone is dropped.
+///
+/// Test cases do not handle I/O errors. The launcher and the runner check [`KeyFile::problem`]
+/// instead, so that a failure is reported as an error of the suite and never blamed on the node.
 #[derive(Debug, Clone)]
-pub struct KeyFile(Arc<TempPath>);
+pub struct KeyFile(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    path: Option<TempPath>,
+    problem: OnceLock<String>,
+}
 
 impl KeyFile {
-    /// A new file with these of the suite's own keys.
-    ///
-    /// # Panics
-    /// If the temporary directory is not writable.
+    /// Creates a file with the suite's own keys that have these numbers.
     pub fn new(keys: &[u8]) -> Self {
         Self::with_text(&keys.iter().copied().map(key_line).collect::<String>())
     }
 
-    /// A new file with this text.
-    ///
-    /// # Panics
-    /// As [`KeyFile::new`].
+    /// Creates a file with this text.
     pub fn with_text(text: &str) -> Self {
-        let file = tempfile::NamedTempFile::new().expect("the temporary directory is writable");
-        let file = Self(Arc::new(file.into_temp_path()));
+        let (path, problem) = match NamedTempFile::new() {
+            Ok(file) => (Some(file.into_temp_path()), OnceLock::new()),
+            Err(error) => (None, describe(&error).into()),
+        };
+        let file = Self(Arc::new(Shared { path, problem }));
         file.write(text);
         file
     }
 
-    /// Replaces its text.
-    ///
-    /// # Panics
-    /// As [`KeyFile::new`].
+    /// Replaces the file's text.
     pub fn write(&self, text: &str) {
-        std::fs::write(&*self.0, text).expect("the temporary directory is writable");
+        if let Err(error) = std::fs::write(self.path(), text) {
+            self.0.problem.get_or_init(|| describe(&error));
+        }
     }
 
-    /// Deletes the file before its nodes end.
+    /// Returns why the file could not be created or written, and what to do.
+    pub fn problem(&self) -> Option<String> {
+        self.0.problem.get().cloned()
+    }
+
+    /// Deletes the file while its nodes are still running.
     pub fn delete(&self) {
-        // A file that is missing already is what the caller wants.
-        let _ = std::fs::remove_file(&*self.0);
+        // A file that is already missing is what the caller wants.
+        let _ = std::fs::remove_file(self.path());
     }
 
-    /// Its path.
+    /// Returns the file's path, which is empty if the file could not be created.
     pub fn path(&self) -> &Path {
-        &self.0
+        self.0.path.as_deref().unwrap_or(Path::new(""))
     }
 
-    /// The keys in it. `None` if it is missing or invalid.
+    /// Returns the keys in the file, or `None` if the file is missing or invalid.
     pub fn keyring(&self) -> Option<Keyring> {
-        Keyring::read(&std::fs::read_to_string(&*self.0).ok()?)
+        Keyring::read(&std::fs::read_to_string(self.path()).ok()?)
     }
+}
+
+fn describe(error: &std::io::Error) -> String {
+    let variable = if cfg!(windows) { "TMP" } else { "TMPDIR" };
+    format!(
+        "cannot write a key file in {}: {}; set {variable} to a writable directory",
+        std::env::temp_dir().display(),
+        error.kind()
+    )
 }

@@ -4,8 +4,11 @@ use std::net::SocketAddr;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
+use super::key_file::KeyFile;
 use super::placeholders::{self, not_offered, values};
 use super::ready::Probe;
+#[cfg(unix)]
+use super::ready::answers_now;
 use super::{Launcher, NodeProcess, NodeSettings, NotLaunched, Timing};
 use crate::implementation::SetupClock;
 use crate::implementation::command::process_group::Group;
@@ -18,8 +21,13 @@ pub use super::ports::free_port;
 /// Start attempts: another program can take the port after the suite chose it.
 const ATTEMPTS: u32 = 3;
 
-/// Java nodes run for seconds here: thorough compilation takes more time than it saves.
-const JAVA_OPTIONS: &str = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC";
+/// How long a node may keep answering after SIGSTOP.
+#[cfg(unix)]
+const PAUSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Java nodes run for only seconds, so thorough compilation takes more time than it saves. Only
+/// options that a node can override belong here: a JVM refuses to start with two garbage collectors.
+const JAVA_OPTIONS: &str = "-XX:TieredStopAtLevel=1";
 
 /// Starts node processes from a command with the placeholders of [`placeholders`].
 ///
@@ -31,7 +39,8 @@ pub struct ProcessLauncher {
 }
 
 impl ProcessLauncher {
-    /// A launcher whose nodes must answer within `start_timeout`. `setup` adds up their starts.
+    /// Creates a launcher whose nodes must answer within `start_timeout`. `setup` adds up the time
+    /// that their starts take.
     pub fn new(
         command: CommandLine,
         start_timeout: Duration,
@@ -54,7 +63,8 @@ impl ProcessLauncher {
         let (output, errors) = (Tail::default(), Tail::default());
         output.follow(child.stdout.take());
         errors.follow(child.stderr.take());
-        let mut process = Process { child, address: settings.listen, output, errors, probe };
+        let address = settings.listen;
+        let mut process = Process { child, address, output, errors, probe, is_told_to_exit: false };
         match process.wait_until_ready(settings, self.start_timeout) {
             Ok(()) => {
                 self.setup.add_process(began.elapsed());
@@ -66,11 +76,12 @@ impl ProcessLauncher {
                 process.errors.settle();
                 process.output.settle();
                 let output = process.describe_output().replace('\n', "\n  ");
-                let advice = if output.to_lowercase().contains("in use") {
-                    "\n  try: make the node listen only on {port}, which was free"
-                } else {
-                    ""
-                };
+                // The node's own words are the only sign of a port conflict.
+                let has_conflict = output.to_lowercase().contains("in use");
+                let conflict = "make the node listen only on {port}, which was free";
+                let advice =
+                    self.command.explain_exit(&words).or(has_conflict.then(|| conflict.into()));
+                let advice = advice.map(|advice| format!("\n  try: {advice}")).unwrap_or_default();
                 let line = format!("`{}` {why}\n  {output}{advice}", show(&words));
                 Err(if ended { NotLaunched::Ended(line) } else { NotLaunched::Silent(line) })
             }
@@ -82,6 +93,9 @@ impl Launcher for ProcessLauncher {
     fn launch(&self, settings: &NodeSettings) -> Result<Box<dyn NodeProcess>, NotLaunched> {
         if let Some(what) = not_offered(&self.command, settings) {
             return Err(NotLaunched::NotOffered(what));
+        }
+        if let Some(problem) = settings.key_file.as_ref().and_then(KeyFile::problem) {
+            return Err(NotLaunched::Failed(problem));
         }
         let mut settings = settings.clone();
         let chosen_here = settings.listen.port() == 0;
@@ -109,6 +123,8 @@ struct Process {
     output: Tail,
     errors: Tail,
     probe: Probe,
+    /// Whether the suite has sent a signal that ends the process.
+    is_told_to_exit: bool,
 }
 
 impl Process {
@@ -120,7 +136,7 @@ impl Process {
         let child = &mut self.child;
         self.probe.wait(settings, within, || match child.try_wait() {
             Ok(Some(status)) => Some(format!(
-                "ended at once ({status}); a node must run until it gets SIGTERM\n  try: run the command in a terminal"
+                "exited immediately ({status}); a node must run until it gets SIGTERM\n  try: run the command in a terminal"
             )),
             Ok(None) => None,
             Err(error) => Some(error.to_string()),
@@ -132,7 +148,10 @@ impl Process {
     fn end_by(&mut self, number: rustix::process::Signal, deadline: Duration) -> Option<i32> {
         use std::os::unix::process::ExitStatusExt;
         // It may have ended before; then only its status matters.
-        let _ = self.is_running() && signal(&self.child, number);
+        if self.is_running() {
+            self.is_told_to_exit = true;
+            let _ = rustix::process::kill_process(leader(&self.child), number);
+        }
         let status = self.child.wait_within(deadline)?;
         // As a shell reports it: 128 and the number of the signal.
         Some(status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or(0)))
@@ -173,17 +192,44 @@ impl NodeProcess for Process {
 
     #[cfg(unix)]
     fn stop(&mut self) -> bool {
-        self.is_running() && signal(&self.child, rustix::process::Signal::STOP)
+        if !self.is_running() || !signal_group(&self.child, rustix::process::Signal::STOP) {
+            return false;
+        }
+        // On a busy machine, a process takes a while to stop. A node outside the group, such as one
+        // in a container, never stops.
+        let began = Instant::now();
+        while answers_now(self.address) {
+            if began.elapsed() > PAUSE_TIMEOUT {
+                self.go_on();
+                return false;
+            }
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        true
     }
 
     #[cfg(unix)]
     fn go_on(&mut self) {
-        // One that has ended needs nothing.
-        let _ = signal(&self.child, rustix::process::Signal::CONT);
+        // A process that has exited needs no signal.
+        signal_group(&self.child, rustix::process::Signal::CONT);
     }
 
     fn kill(&mut self) {
+        self.is_told_to_exit |= self.is_running();
         self.child.kill();
+    }
+
+    fn log(&self) -> Option<String> {
+        let streams = [self.output.text(), self.errors.text()];
+        let written: Vec<String> = streams.into_iter().filter(|text| !text.is_empty()).collect();
+        (!written.is_empty()).then(|| written.join("\n"))
+    }
+
+    fn unexpected_exit(&mut self) -> Option<String> {
+        let status = self.child.try_wait().ok().flatten().filter(|_| !self.is_told_to_exit)?;
+        self.errors.settle();
+        self.output.settle();
+        Some(format!("the node's process exited ({status})"))
     }
 
     fn log_tail(&self) -> String {
@@ -197,10 +243,16 @@ impl NodeProcess for Process {
     }
 }
 
-/// Whether the signal was sent.
 #[cfg(unix)]
-fn signal(child: &Group, signal: rustix::process::Signal) -> bool {
-    rustix::process::kill_process(rustix::process::Pid::from_child(child), signal).is_ok()
+fn leader(group: &Group) -> rustix::process::Pid {
+    rustix::process::Pid::from_child(group)
+}
+
+/// Signals the whole group, which includes a node that a wrapper script started without `exec`.
+/// Returns whether the signal was sent.
+#[cfg(unix)]
+fn signal_group(group: &Group, signal: rustix::process::Signal) -> bool {
+    rustix::process::kill_process_group(leader(group), signal).is_ok()
 }
 
 impl Drop for Process {
@@ -234,6 +286,6 @@ mod tests {
     #[test]
     fn a_node_that_ends_at_once_is_reported_with_its_status_and_its_words() {
         let line = failure("sh -c 'echo no such luck >&2; exit 3' {id} {port}");
-        assert!(line.contains("status: 3") && line.contains("ended at once"), "{line}");
+        assert!(line.contains("status: 3") && line.contains("exited immediately"), "{line}");
     }
 }

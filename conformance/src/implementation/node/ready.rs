@@ -2,7 +2,6 @@
 
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
-use std::sync::Once;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
@@ -35,7 +34,7 @@ impl Probe {
     /// Prepares PINGs to a node that will listen on that address.
     pub fn new(address: SocketAddr) -> Result<Self, String> {
         let socket = UdpSocket::bind((address.ip(), 0))
-            .map_err(|error| format!("the suite has no socket on {}: {error}", address.ip()))?;
+            .map_err(|error| format!("cannot open a UDP socket on {}: {error}", address.ip()))?;
         socket.set_read_timeout(Some(PING_INTERVAL)).map_err(|error| error.to_string())?;
         let own = socket.local_addr().map_err(|error| error.to_string())?;
         Ok(Self { socket, own, address, wrong_answer: None })
@@ -84,19 +83,15 @@ impl Probe {
         ))
     }
 
-    /// Reports that the suite still waits. Once is enough, because a wrong command is wrong for all
-    /// cases.
+    /// Tells the user that the suite is still waiting.
     fn report_waiting(&self, settings: &NodeSettings, within: Duration) {
-        static SAID: Once = Once::new();
-        SAID.call_once(|| {
-            eprintln!(
-                "  no PONG from {} after {} s{}\n  waiting for up to {} s until it listens (--start-timeout)",
-                self.address,
-                REPORT_AFTER.as_secs(),
-                self.diagnosis(settings),
-                within.as_secs()
-            );
-        });
+        eprintln!(
+            "  no PONG from {} after {} s{}\n  waiting for up to {} s until it listens (--start-timeout)",
+            self.address,
+            REPORT_AFTER.as_secs(),
+            self.diagnosis(settings),
+            within.as_secs()
+        );
     }
 
     fn has_answered(&mut self, settings: &NodeSettings) -> bool {
@@ -136,7 +131,7 @@ impl Probe {
         }
         if self.is_refused(settings) {
             return format!(
-                ": nothing listens on UDP {}\n  try: does the node take {{port}} and {{host}} from its command line, and is it UDP?",
+                ": nothing listens on UDP {}\n  try: make the node listen on UDP at the {{host}} and {{port}} from its command line",
                 self.address
             );
         }
@@ -161,6 +156,12 @@ pub(crate) fn still_answers(address: SocketAddr) -> bool {
     const ATTEMPTS: usize = 3;
     let settings = NodeSettings::default();
     (0..ATTEMPTS).any(|_| ask(address, &settings, ANSWER_AFTER_THE_END).is_ok())
+}
+
+/// Returns whether anything answers a single PING at an address.
+#[cfg(unix)]
+pub(super) fn answers_now(address: SocketAddr) -> bool {
+    ask(address, &NodeSettings::default(), ANSWER_AFTER_THE_END).is_ok()
 }
 
 /// Sends a PING and waits for any datagram.

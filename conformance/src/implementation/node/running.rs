@@ -1,4 +1,4 @@
-//! A node that already runs. The suite neither starts nor ends it.
+//! A node that is already running. The suite neither starts nor stops it.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub struct RunningNode {
 }
 
 impl RunningNode {
-    /// The node that answers at that address.
+    /// Finds the node that answers at `address`.
     ///
     /// # Errors
     /// What arrived instead, and what to try.
@@ -37,7 +37,7 @@ impl Launcher for RunningNode {
         }
         match still_answers(self.address) {
             true => Ok(Box::new(self.clone())),
-            false => Err(NotLaunched::Failed(format!("{} answers no more", self.address))),
+            false => Err(NotLaunched::Failed(format!("{} no longer answers", self.address))),
         }
     }
 
@@ -66,6 +66,6 @@ impl NodeProcess for RunningNode {
     fn kill(&mut self) {}
 
     fn log_tail(&self) -> String {
-        "the suite did not start the node, so it has no output of it".to_owned()
+        "the node's output is not available with --target".to_owned()
     }
 }
