@@ -1,5 +1,5 @@
 name: Mumbai Gossip conformance
-description: Tests an implementation of the Mumbai Gossip Protocol and names the requirements that it breaks
+description: Test an implementation of the Mumbai Gossip Protocol and report the requirements that it violates
 branding:
   icon: radio
   color: green
@@ -18,24 +18,24 @@ inputs:
     description: Profiles that the node claims, separated by commas; only with `wire` or `adapter`
     default: ""
   cases:
-    description: Cases to run, one id or pattern per line; empty for all
+    description: Test cases to run, one id or pattern per line; empty for all
     default: ""
   skip:
-    description: Cases that are not run, one id or pattern per line
+    description: Test cases to leave out, one id or pattern per line
     default: ""
   seed:
-    description: Seed of all random numbers
+    description: Random seed for the test cases
     default: "1"
   reports:
-    description: Folder for report.html, report.json, junit.xml, summary.md, badge.svg and the bundles of failed cases
+    description: Directory for report.html, report.json, junit.xml, summary.md, badge.svg and the bundles of failed cases
     default: conformance-report
   artifact:
-    description: Name of the artifact that holds the reports; empty for none. The jobs of a matrix get a number after it
+    description: Name of the artifact that holds the reports; empty for none. In a matrix, each job appends its number
     default: conformance-report
 
 outputs:
   exit-status:
-    description: "0 conformant, 1 a MUST is broken, 2 wrong options, 3 the suite or an adapter failed, 4 inconclusive"
+    description: "0 conformant or partial, 1 a MUST is violated, 2 invalid options, 3 a claimed profile was not tested or something could not run, 4 inconclusive"
     value: ${{ steps.run.outputs.exit-status }}
 
 runs:
@@ -48,7 +48,7 @@ runs:
       id: run
       shell: bash
       run: bash "$GITHUB_ACTION_PATH/.github/action/run.sh"
-      # Inputs reach the script as variables: text of an input never becomes text of a script.
+      # Inputs reach the script as environment variables, so the shell never interprets them.
       env:
         WIRE: ${{ inputs.wire }}
         ADAPTER: ${{ inputs.adapter }}

@@ -1,25 +1,29 @@
 #!/usr/bin/env bash
-# Runs the suite with the inputs of the action, shows its summary on the page of the job, and exits with the status of the suite.
+# Runs the suite with the action's inputs, adds its summary to the job page, and exits with the suite's exit status.
 set -u
 
 SEED=${SEED:-1}
 REPORTS=${REPORTS:-conformance-report}
 
-# Leaves with a status that the steps after this one can read as the output `exit-status`.
+# Exits with a status that later steps can read as the output `exit-status`.
 leave() {
   echo "exit-status=$1" >>"${GITHUB_OUTPUT:-/dev/null}"
   exit "$1"
 }
 
+# An earlier step may have used the same directory. If this step writes no reports, the old ones must not stand in.
+rm -f -- "$REPORTS"/{report.html,report.json,junit.xml,summary.md,badge.svg}
+rm -f -- "$REPORTS"/bundles/*/*/{bundle.json,datagrams.ndjson,datagrams.pcap,node.log}
+
 arguments=(run --seed "$SEED")
 if [[ -n ${IMPLEMENTATION:-} ]]; then
   if [[ -n ${WIRE:-}${ADAPTER:-}${PROFILES:-} ]]; then
-    echo "::error::'implementation' stands in place of 'wire', 'adapter' and 'profiles': give one or the others"
+    echo "::error::'implementation' cannot be combined with 'wire', 'adapter' or 'profiles'; put those settings in the file"
     leave 2
   fi
   arguments+=(--impl "$IMPLEMENTATION")
 elif [[ -z ${WIRE:-}${ADAPTER:-} ]]; then
-  echo "::error::nothing to test: give 'wire' (a command that starts the node), 'adapter', or 'implementation'"
+  echo "::error::nothing to test; set 'wire' (a command that starts the node), 'adapter', or 'implementation'"
   leave 2
 fi
 [[ -n ${WIRE:-} ]] && arguments+=(--wire "$WIRE")
@@ -39,6 +43,9 @@ arguments+=(
 
 mumbai-conformance "${arguments[@]}"
 status=$?
-# Wrong options leave no summary.
-[[ -s $REPORTS/summary.md ]] && cat "$REPORTS/summary.md" >>"${GITHUB_STEP_SUMMARY:-/dev/null}"
+if [[ -s $REPORTS/summary.md ]]; then
+  cat -- "$REPORTS/summary.md"
+else
+  printf '### Mumbai Gossip: no verdict\n\nThe suite exited with status %s and wrote no report. See the log of this step.\n' "$status"
+fi >>"${GITHUB_STEP_SUMMARY:-/dev/null}"
 leave "$status"
