@@ -268,7 +268,7 @@ pub fn find(
     for needs in groups {
         let cases: Vec<&Case> = cases.iter().filter(|case| case.needs == *needs).collect();
         let results = run::run(&[copy.implementation.clone()], &cases, 1, &Silent);
-        if let Some(part) = results.not_run.iter().find(|part| part.what == "everything") {
+        if let Some(part) = results.not_run.iter().find(|part| part.what == run::Part::Everything) {
             let name = fault.map_or("no fault", |fault| &fault.name);
             return Err(format!("{FILE}: `{name}`: {}", part.why));
         }

@@ -17,15 +17,24 @@
 //! | [`cli`] | the command line |
 #![forbid(unsafe_code)]
 
-use std::fs::File;
-use std::io::{self, Read as _};
-use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use files::{read_bytes, read_text};
+
+/// Replaces the standard macro in this crate. The standard one panics if standard error is closed,
+/// as it is after `2>&1 | head`, and the panic would replace the exit status of the run.
+macro_rules! eprintln {
+    ($($arguments:tt)*) => {{
+        use std::io::Write as _;
+        let _ = writeln!(std::io::stderr(), $($arguments)*);
+    }};
+}
 
 pub mod audit;
 pub mod cases;
 pub mod cli;
 pub mod cluster;
+mod files;
 pub mod implementation;
 pub mod observe;
 pub mod report;
@@ -41,31 +50,4 @@ pub use conformance_oracle as oracle;
 /// Locks, also after another thread has panicked with the lock.
 fn lock<T: ?Sized>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// The text of a file that people write: UTF-8, or UTF-16 as PowerShell saves it.
-fn read_text(path: &Path) -> io::Result<String> {
-    let bytes = read_bytes(path)?;
-    let units = |unit: fn([u8; 2]) -> u16| {
-        let pairs = bytes[2..].as_chunks::<2>().0;
-        String::from_utf16(&pairs.iter().map(|pair| unit(*pair)).collect::<Vec<_>>()).ok()
-    };
-    let text = match &bytes[..] {
-        [0xff, 0xfe, ..] => units(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => units(u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] => String::from_utf8(rest.to_vec()).ok(),
-        _ => String::from_utf8(bytes).ok(),
-    };
-    text.ok_or_else(|| io::Error::other("it is neither UTF-8 nor UTF-16; save it as UTF-8"))
-}
-
-/// The content of a file that people write.
-fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
-    const MAX: u64 = 16 << 20;
-    let mut bytes = Vec::new();
-    File::open(path)?.take(MAX + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > MAX {
-        return Err(io::Error::other("it has more than 16 MB, so it is probably another file"));
-    }
-    Ok(bytes)
 }

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use conformance::cases::{self, Case, Needs, Procedure};
 use conformance::implementation::{Adapter, Implementation, built_in};
 use conformance::report::console;
-use conformance::run::{judge, reason_to_skip, udp_verdict};
+use conformance::run::{Outcome, reason_to_skip, run_case, run_udp_case};
 use conformance::spec::groups;
 use conformance::udp::Nodes;
 use conformance::verdict::Verdict;
@@ -45,11 +45,7 @@ fn main() -> ExitCode {
             trials.push(trial(&implementation, case, seed));
         }
     }
-    let conclusion = libtest_mimic::run(&arguments, trials);
-    for case in conformance::run::repeated() {
-        println!("passed only when repeated: {case}");
-    }
-    conclusion.exit_code()
+    libtest_mimic::run(&arguments, trials).exit_code()
 }
 
 /// An implementation whose node program is built when the first wire case wants it.
@@ -102,13 +98,11 @@ fn trial(reached: &Arc<Reached>, case: &Arc<Case>, seed: u64) -> Trial {
                     .nodes
                     .get_or_init(|| Ok(Nodes::new(reached.implementation.launcher()?.into())));
                 let nodes = nodes.as_ref().map_err(Clone::clone)?;
-                judge(&reached.implementation, &case, || {
-                    udp_verdict(&reached.implementation.name, &case, nodes).0
-                })
+                run_udp_case(&reached.implementation, &case, nodes)
             }
             Needs::Codec | Needs::Core | Needs::Cluster => {
                 let mut adapter = reached.take_adapter()?;
-                let outcome = judge(&reached.implementation, &case, || match &case.procedure {
+                let outcome = run_case(&reached.implementation, &case, || match &case.procedure {
                     Procedure::Adapter(procedure) => procedure(adapter.as_mut()),
                     Procedure::Wire(_) => {
                         Verdict::Error("a wire procedure was put to an adapter".to_owned())
@@ -118,6 +112,13 @@ fn trial(reached: &Arc<Reached>, case: &Arc<Case>, seed: u64) -> Trial {
                 outcome
             }
         };
+        if let Some(retry) = &outcome.retry {
+            let Outcome { implementation, case, .. } = &outcome;
+            println!(
+                "passed after a retry: {implementation} {case}; before: {}",
+                retry.first_failure
+            );
+        }
         // The nodes of this repository also follow every SHOULD.
         console::problem(&outcome, seed).map_or(Ok(()), |problem| Err(Failed::from(problem)))
     })

@@ -10,9 +10,9 @@ use crate::verdict::Verdict;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Explain {
-    /// The requirement, for example MGP1-FRM-008
+    /// A requirement such as MGP1-FRM-008, or a test case such as MGP1-JSN-004/datagrams
     id: String,
-    /// Print the cases without running them
+    /// Print the test cases without running them
     #[arg(long)]
     no_run: bool,
     #[command(flatten)]
@@ -20,10 +20,21 @@ pub(super) struct Explain {
 }
 
 pub(super) fn main(explain: &Explain) -> Result<u8, String> {
-    let id = &explain.id;
+    let (id, case_name) = match explain.id.split_once('/') {
+        Some((id, name)) => (&id.to_uppercase(), Some(name)),
+        None => (&explain.id.to_uppercase(), None),
+    };
     let requirement = requirements::find(id).ok_or_else(|| {
-        format!("the specification has no requirement {id}; `mumbai-conformance list --requirements` lists them")
+        format!("the specification has no requirement {id}; see `mumbai-conformance list --requirements`")
     })?;
+    let mut cases = cases::all(cases::seed::DEFAULT);
+    cases.retain(|case| case.requirements.contains(id));
+    if let Some(name) = case_name {
+        cases.retain(|case| cases::glob::matches(&format!("{id}/{name}"), &case.id));
+        if cases.is_empty() {
+            return Err(format!("there is no case {id}/{name}; `explain {id}` lists the cases"));
+        }
+    }
     let instead = requirement.replaces.iter().map(|earlier| format!(", instead of {earlier}"));
     print(&format!(
         "{id} ({}{}), chapter {} {}\n  {}\n",
@@ -36,10 +47,8 @@ pub(super) fn main(explain: &Explain) -> Result<u8, String> {
     if let Some(untested) = requirements::untested_reason(id) {
         print(&format!("  {}: {}\n", untested.kind.name(), untested.reason));
     }
-    let mut cases = cases::all(cases::seed::DEFAULT);
-    cases.retain(|case| case.requirements.contains(id));
     if !cases.is_empty() {
-        print("its cases, and the fault of a node that each finds:\n");
+        print("test cases, each of which detects a node that …\n");
     }
     if explain.no_run || explain.implementations.is_empty() {
         for case in &cases {
@@ -63,6 +72,7 @@ pub(super) fn main(explain: &Explain) -> Result<u8, String> {
             .map(|outcome| {
                 let why = match &outcome.verdict {
                     Verdict::Skipped(why) => format!(": {why}"),
+                    _ if outcome.retry.is_some() => " after a retry".to_owned(),
                     _ => String::new(),
                 };
                 format!("{} {}{why}", outcome.implementation, outcome.status().name())
@@ -71,6 +81,10 @@ pub(super) fn main(explain: &Explain) -> Result<u8, String> {
         let verdicts = if verdicts.is_empty() { "not run".to_owned() } else { verdicts.join(", ") };
         print(&format!("  {}  {}\n    {verdicts}\n", case.id, case.fault));
     }
+    for claim in results.claims.iter().filter(|it| !it.profiles.contains(&requirement.profile)) {
+        let (name, profile) = (&claim.implementation, &requirement.profile);
+        print(&format!("hint: {name} does not claim the profile {profile}; see --profile\n"));
+    }
     print(&console::not_run(&results));
-    Ok(run::exit_status(&results))
+    Ok(results.exit_status())
 }

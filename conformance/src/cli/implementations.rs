@@ -12,62 +12,61 @@ use crate::implementation::node::placeholders;
 use crate::implementation::{
     self, Implementation, Limits, absent, built_in, check_profiles, names,
 };
-use crate::run::NotRun;
+use crate::run::{NotRun, Part};
 
-const NO_NODE: &str = "which node? Give the command that starts it:
+const NO_NODE: &str = "no node to test; give the command that starts your node:
   mumbai-conformance run -- ./my-node --id {id} --host {host} --port {port} --seed {seed}";
 
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct ImplementationOptions {
-    /// Test this implementation: rust, java, python, mixed, or an implementation file that
-    /// `init` wrote; repeatable [default in a checkout of the suite: all]
+    /// Test this implementation: rust, java, python, mixed, or an implementation file such as
+    /// `init` writes (repeatable) [default in a checkout of the suite: all four]
     #[arg(long = "impl", value_name = "NAME|FILE")]
     implementations: Vec<String>,
-    /// Test the node that this command starts; see the placeholders below; repeatable
+    /// Test the node that this command starts, using the placeholders below (repeatable)
     #[arg(long, value_name = "COMMAND")]
     wire: Vec<String>,
-    /// Test the node that already runs at this address. Cases that must start a node are skipped.
-    /// The suite sends it members, entries and invalid datagrams: it must not be in production
+    /// Test a node that is already running, and skip the test cases that must start one. Never use
+    /// a production node: the suite sends it members, entries and invalid datagrams
     #[arg(long, value_name = "HOST:PORT", conflicts_with_all = ["wire", "command"])]
     target: Option<String>,
-    /// Test the adapter that this command starts (`spec adapter` describes it); repeatable. One --wire
-    /// and one --adapter are the same implementation
+    /// Test the adapter that this command starts; see `spec adapter` (repeatable). One --wire and
+    /// one --adapter count as one implementation
     #[arg(long, value_name = "COMMAND")]
     adapter: Vec<String>,
-    /// Name in reports, for each --wire or --adapter in order [default: the program's name]
+    /// Name each --wire or --adapter in reports, in order [default: the executable's name]
     #[arg(long, value_name = "NAME")]
     name: Vec<String>,
-    /// Profiles that the implementation of --wire or --adapter claims [default: those that the
-    /// adapter names, else core,membership]
+    /// Claim these profiles for --wire or --adapter [default: the adapter's profiles, or
+    /// core,membership]
     #[arg(long = "profile", value_name = "PROFILE,…", value_delimiter = ',',
         value_parser = |name: &str| Ok::<_, String>(name.trim().to_owned()))]
     profiles: Vec<String>,
-    /// Time limit for the first answer of a node or an adapter after its start
+    /// Wait this long for the first response of a new node or adapter
     #[arg(long, value_name = "SECONDS", default_value_t = Limits::default().start.as_secs(),
         value_parser = value_parser!(u64).range(1..=3600))]
     start_timeout: u64,
-    /// Time limit for each answer of an adapter
+    /// Wait this long for each response of an adapter
     #[arg(long, value_name = "SECONDS", default_value_t = Limits::default().answer.as_secs(),
         value_parser = value_parser!(u64).range(1..=3600))]
     answer_timeout: u64,
-    /// Time limit for a case through an adapter
+    /// Stop a test case that uses an adapter after this long
     #[arg(long, value_name = "SECONDS", default_value_t = Limits::default().case.as_secs(),
         value_parser = value_parser!(u64).range(1..=3600))]
     case_timeout: u64,
-    /// Time limit for each implementation; no case begins later, and the exit status is 3
+    /// Start no more test cases on an implementation after this long, and exit with status 3
     #[arg(long, value_name = "SECONDS", default_value_t = Limits::default().run.as_secs(),
         value_parser = value_parser!(u64).range(1..=86_400))]
     run_timeout: u64,
-    /// Begin no more cases after that many failures of an implementation [default: 20 over UDP]
+    /// Start no more test cases on an implementation after N failures [default: 20 over UDP]
     #[arg(long, value_name = "N")]
     max_failures: Option<usize>,
-    /// Run at most N implementations at once, never more than one above the number of processors,
-    /// and at most N cases over UDP of each. These cases mostly wait, so N can be large. The
-    /// verdicts are the same for every N
+    /// Run at most N implementations at once, and at most N UDP test cases on each. UDP cases mostly
+    /// wait, so N can be far above the number of CPUs
     #[arg(long, value_name = "N", default_value_t = Limits::default().jobs as u64,
         value_parser = value_parser!(u64).range(1..=1024))]
     jobs: u64,
-    /// The command that starts a node, without quotes around it, instead of --wire:
+    /// The command that starts a node, unquoted, as an alternative to --wire:
     /// mumbai-conformance run -- ./my-node --id {id} --port {port}
     #[arg(last = true, value_name = "COMMAND")]
     command: Vec<String>,
@@ -97,12 +96,11 @@ impl ImplementationOptions {
                 return Err(NO_NODE.to_owned());
             }
             selected = built_in();
-            not_run.extend(absent().into_iter().map(|absent| NotRun {
-                implementation: absent.name,
-                what: "everything".to_owned(),
-                why: absent.why,
-                asked: true,
-            }));
+            not_run.extend(
+                absent()
+                    .into_iter()
+                    .map(|absent| NotRun::by_choice(&absent.name, Part::Everything, absent.why)),
+            );
         }
         for implementation in &mut selected {
             implementation.limits = Limits {
@@ -119,7 +117,7 @@ impl ImplementationOptions {
         names.sort_unstable();
         if let Some(pair) = names.windows(2).find(|pair| pair[0] == pair[1]) {
             return Err(format!(
-                "two implementations are called {}; --name changes the name for a --wire or --adapter",
+                "two implementations are named {}; rename one with --name",
                 pair[0]
             ));
         }
@@ -146,18 +144,18 @@ impl ImplementationOptions {
             (wires, []) => wires.iter().map(|wire| (Some(wire), None)).collect(),
             ([], adapters) => adapters.iter().map(|adapter| (None, Some(adapter))).collect(),
             _ => {
-                return Err("--wire and --adapter can form one pair only; for more implementations write a file for each (`mumbai-conformance init`)".to_owned());
+                return Err("--wire and --adapter can form only one pair; to test more implementations, write a file for each (`mumbai-conformance init`)".to_owned());
             }
         };
         if let Some(name) = self.name.get(pairs.len()) {
             return Err(format!(
-                "--name {name} has no --wire or --adapter; an --impl has the name in its file"
+                "--name {name} has no --wire or --adapter; for --impl, set `name` in the implementation file"
             ));
         }
         if !self.profiles.is_empty() {
             if pairs.is_empty() {
                 return Err(
-                    "--profile needs a --wire or --adapter; an --impl has the profiles in its file"
+                    "--profile needs a --wire or --adapter; for --impl, set `profiles` in the file"
                         .to_owned(),
                 );
             }
@@ -205,7 +203,9 @@ impl ImplementationOptions {
         if let Some(text) = adapter {
             let command = CommandLine::parse(text).map_err(|why| format!("--adapter: {why}"))?;
             if let Some(name) = command.placeholder() {
-                return Err(format!("--adapter: an adapter has no placeholders, not {{{name}}}"));
+                return Err(format!(
+                    "--adapter: an adapter's command takes no placeholders; remove {{{name}}}"
+                ));
             }
             implementation.adapter_command = Some(command);
             arguments.push(format!("--adapter {}", quote(text)));
@@ -249,7 +249,10 @@ fn named(wanted: &str) -> Result<Implementation, String> {
     if path.is_file() || path.components().count() > 1 || wanted.ends_with(".toml") {
         return implementation::read(path).map_err(|mistake| mistake.to_string());
     }
-    Err(format!("--impl {wanted}: unknown; use {} or an implementation file", names().join(", ")))
+    Err(format!(
+        "--impl {wanted}: unknown implementation; use {} or an implementation file",
+        names().join(", ")
+    ))
 }
 
 /// A file name without its extension, as the name of an implementation. `None` if nothing is left.

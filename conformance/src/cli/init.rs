@@ -12,7 +12,7 @@ use crate::spec::texts::create_parent;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Init {
-    /// The file to write; it must not exist
+    /// The file to create, which must not exist yet
     #[arg(default_value = "my-node.toml")]
     file: PathBuf,
 }
@@ -31,9 +31,9 @@ pub(super) fn main(init: &Init) -> Result<u8, String> {
             ));
             Ok(0)
         }
-        Err(error) if error.kind() == ErrorKind::AlreadyExists => {
-            Err(format!("{shown} exists; choose another name"))
+        Err(error) if error.kind() == ErrorKind::AlreadyExists && init.file.exists() => {
+            Err(format!("{shown} already exists; choose another name"))
         }
-        Err(error) => Err(format!("{shown}: {error}")),
+        Err(error) => Err(format!("cannot write {shown}: {error}")),
     }
 }

@@ -2,37 +2,38 @@
 
 use std::collections::BTreeMap;
 
-use super::{CaseOptions, print};
-use crate::cases::{self, Case};
+use super::print;
+use super::run::CaseOptions;
+use crate::cases::Case;
 use crate::spec::requirements;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct List {
     #[command(flatten)]
     cases: CaseOptions,
-    /// List the requirements and how many cases test each
+    /// List the requirements and the number of test cases for each
     #[arg(long)]
     requirements: bool,
 }
 
 pub(super) fn main(list: &List) -> Result<u8, String> {
+    let suite = list.cases.suite()?;
     if list.requirements {
-        let cases = cases::all(list.cases.seed);
         for requirement in requirements::all() {
             let (id, keyword) = (&requirement.id, requirement.keyword.name());
-            let cases = count(&cases, id);
+            let cases = count(&suite, id);
             print(&format!("{id} {:<12} {keyword:<10} {cases}\n", requirement.profile));
         }
     } else {
         print(&format!("{:<55} {:<8} a node that …\n", "case", "through"));
-        for case in list.cases.select()? {
+        for case in suite.iter().filter(|case| list.cases.selects(&case.id)) {
             print(&format!("{:<55} {:<8} {}\n", case.id, case.needs.name(), case.fault));
         }
     }
     Ok(0)
 }
 
-/// How many cases test a requirement, by how they reach the node, or why there is none.
+/// Counts a requirement's test cases by how they reach the node, or says why it has none.
 fn count(cases: &[Case], requirement: &str) -> String {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for case in cases.iter().filter(|case| case.requirements.iter().any(|id| id == requirement)) {

@@ -7,14 +7,14 @@ use crate::spec::texts::{self, Text};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Spec {
-    /// A requirement (MGP1-FRM-004), the number of a chapter, or the name of another text [default:
-    /// list them]
+    /// A requirement such as MGP1-FRM-004, a chapter number, or the name of a page [default: list
+    /// the chapters and pages]
     text: Option<String>,
 }
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Export {
-    /// The folder; existing files in it are replaced
+    /// The directory to write to; files with the same names are replaced
     folder: PathBuf,
 }
 
@@ -25,15 +25,16 @@ pub(super) fn main(spec: &Spec) -> Result<u8, String> {
         }
         return Ok(0);
     };
-    let id = wanted.to_uppercase();
+    // The id of a test case starts with the id of its requirement.
+    let id = wanted.split('/').next().unwrap_or_default().to_uppercase();
     if let Some(section) = texts::section_with(&format!("- **{id}**")) {
         print(&format!("{}\n", section.trim_end()));
         return Ok(0);
     }
     let text = texts::all().into_iter().find(|text| text.name == *wanted).ok_or_else(|| {
         format!(
-            "`{wanted}` is not a requirement, a chapter or another text; `mumbai-conformance spec` lists \
-             the texts, and `mumbai-conformance list --requirements` the requirements"
+            "`{wanted}` is not a requirement, a chapter or a page; see `mumbai-conformance spec` \
+             and `mumbai-conformance list --requirements`"
         )
     })?;
     print(text.content);
@@ -42,6 +43,6 @@ pub(super) fn main(spec: &Spec) -> Result<u8, String> {
 
 pub(super) fn export(export: &Export) -> Result<u8, String> {
     let count = texts::export(&export.folder)?;
-    print(&format!("wrote {count} files below {}\n", export.folder.display()));
+    print(&format!("wrote {count} files in {}\n", export.folder.display()));
     Ok(0)
 }

@@ -11,6 +11,7 @@ use toml::Spanned;
 use super::{Implementation, KnownFailure, Transport, check_profiles};
 use crate::implementation::command::{CommandLine, PROGRAM, quote};
 use crate::implementation::node::placeholders;
+use crate::spec::requirements;
 
 /// The fields of a file.
 #[derive(Debug, Deserialize)]
@@ -27,8 +28,7 @@ struct Fields {
     transport: Option<Spanned<String>>,
     #[serde(default)]
     environment: BTreeMap<String, String>,
-    #[serde(default)]
-    known_failures: Vec<Spanned<Known>>,
+    known_failures: Option<Spanned<Vec<Spanned<Known>>>>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -36,14 +36,20 @@ struct Fields {
 struct Known {
     case: String,
     reason: Spanned<String>,
+    requirement: Option<Spanned<String>>,
+    crashes: Option<bool>,
 }
 
-/// A mistake in an implementation file.
+/// Before `crashes` existed, `--write-known-failures` recorded a crash with one of these phrases in
+/// `reason`. Files from those versions still cover their crashes.
+const RECORDED_CRASHES: [&str; 2] = ["the process of the node ended", "an internal error on `"];
+
+/// An error in an implementation file.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub struct Mistake {
-    /// The file.
+    /// The path of the file.
     pub file: String,
-    /// The line, from 1, if the mistake has one.
+    /// The line number, starting at 1, if the error has one.
     pub line: Option<usize>,
     /// What is wrong, and what is allowed.
     pub what: String,
@@ -59,12 +65,20 @@ impl fmt::Display for Mistake {
 }
 
 /// Reads an implementation file.
+///
+/// # Errors
+/// The file cannot be read, or has an invalid field.
 pub fn read(path: &Path) -> Result<Implementation, Mistake> {
     let shown = path.display().to_string();
     let text = crate::read_text(path).map_err(|error| Mistake {
         file: shown.clone(),
         line: None,
-        what: format!("{error}; `mumbai-conformance init {}` writes one", quote(&shown)),
+        what: match error.kind() {
+            std::io::ErrorKind::NotFound => {
+                format!("{error}; create it with `mumbai-conformance init {}`", quote(&shown))
+            }
+            _ => error.to_string(),
+        },
     })?;
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
     let folder = parent.unwrap_or(Path::new("."));
@@ -76,7 +90,7 @@ pub fn read(path: &Path) -> Result<Implementation, Mistake> {
             file: shown,
             line: None,
             what: format!(
-                "`directory`: {} does not exist; the path is relative to the file",
+                "`directory`: {} is not a directory; the path is relative to the file",
                 directory.display()
             ),
         }),
@@ -128,13 +142,8 @@ impl Source<'_> {
         is_own: bool,
     ) -> Result<Implementation, Mistake> {
         let name = fields.name.get_ref();
-        let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-        if name.is_empty() || !name.chars().all(is_plain) {
-            return Err(self.mistake(
-                fields.name.span(),
-                format!("`name`: {name:?}; a name has letters, digits, `-`, `_` and `.` only"),
-            ));
-        }
+        check_name(name)
+            .map_err(|why| self.mistake(fields.name.span(), format!("`name`: {why}")))?;
         let mut implementation = Implementation::named(name, arguments);
         implementation.language = fields.language;
         implementation.version = fields.version;
@@ -203,26 +212,86 @@ impl Source<'_> {
                 what: "`wire` or `adapter` is required".to_owned(),
             });
         }
-        for known in fields.known_failures {
-            let line = self.line(known.span());
-            let known = known.into_inner();
-            if known.reason.get_ref().trim().is_empty() {
-                return Err(self.mistake(
-                    known.reason.span(),
-                    "`reason` of `known_failures` is empty; say why the case fails, for example with a link to an issue".to_owned(),
-                ));
-            }
-            implementation.known_failures.push(KnownFailure {
-                case: known.case,
-                reason: known.reason.into_inner(),
-                place: format!("{}:{line}", self.file),
-            });
+        for known in fields.known_failures.map(Spanned::into_inner).unwrap_or_default() {
+            implementation.known_failures.push(self.known_failure(known)?);
         }
         Ok(implementation)
     }
+
+    fn known_failure(&self, known: Spanned<Known>) -> Result<KnownFailure, Mistake> {
+        let place = format!("{}:{}", self.file, self.line(known.span()));
+        let Known { case, reason, requirement, crashes } = known.into_inner();
+        if reason.get_ref().trim().is_empty() {
+            let what = "`reason` is empty; say why the case fails, for example with a ticket";
+            return Err(self.mistake(reason.span(), what.to_owned()));
+        }
+        if let Some(id) = &requirement
+            && requirements::find(id.get_ref()).is_none()
+        {
+            let what = format!("`requirement`: the specification has no {}", id.get_ref());
+            return Err(self.mistake(id.span(), what));
+        }
+        let reason = reason.into_inner();
+        let crashes =
+            crashes.unwrap_or_else(|| RECORDED_CRASHES.iter().any(|text| reason.contains(text)));
+        let requirement = requirement.map(Spanned::into_inner);
+        Ok(KnownFailure { case, reason, requirement, crashes, place })
+    }
 }
 
-/// The file that `init` writes.
+/// Checks that `name` can be the name in an implementation file.
+pub(crate) fn check_name(name: &str) -> Result<(), String> {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    if name.is_empty() || !name.chars().all(is_plain) {
+        return Err(format!(
+            "the name {name:?} may contain only letters, digits, `-`, `_` and `.`"
+        ));
+    }
+    Ok(())
+}
+
+/// Adds known failures to the text of an implementation file, in the form that the file already
+/// uses. The function only inserts text, so comments and layout survive.
+pub(crate) fn add_known_failures(text: &str, entries: &[KnownFailure]) -> Result<String, String> {
+    let parse = |text: &str| toml::from_str::<Fields>(text).map_err(|e| e.message().to_owned());
+    let newline = if text.contains("\r\n") { "\r\n" } else { "\n" };
+    let is_inline = |list: &Spanned<Vec<Spanned<Known>>>| {
+        list.get_ref().first().is_none_or(|first| text[first.span()].starts_with('{'))
+    };
+    let mut changed = text.to_owned();
+    if let Some(list) = parse(text)?.known_failures.filter(is_inline) {
+        let bracket = list.span().end - 1;
+        let line_start = if text[..bracket].ends_with('\n') { "" } else { "\n" };
+        let lines = entries.iter().map(|entry| format!("  {{ {} }},\n", fields(entry).join(", ")));
+        let added = line_start.to_owned() + &lines.collect::<String>();
+        changed.insert_str(bracket, &added.replace('\n', newline));
+        if let Some(end) = list.get_ref().last().map(|last| last.span().end) {
+            let has_comma = |line: &str| line.trim_start().starts_with(',');
+            if !text[end..bracket].lines().any(has_comma) {
+                changed.insert(end, ',');
+            }
+        }
+    } else {
+        let line_start = if text.ends_with('\n') { "" } else { "\n" };
+        let tables = entries
+            .iter()
+            .map(|entry| format!("\n[[known_failures]]\n{}\n", fields(entry).join("\n")));
+        changed += &(line_start.to_owned() + &tables.collect::<String>()).replace('\n', newline);
+    }
+    parse(&changed).map(|_| changed)
+}
+
+/// Returns the `key = value` pairs of a known failure.
+fn fields(entry: &KnownFailure) -> Vec<String> {
+    let pair = |key: &str, value: &str| format!("{key} = {}", toml::Value::from(value));
+    let mut pairs = vec![pair("case", &entry.case)];
+    pairs.extend(entry.requirement.as_deref().map(|id| pair("requirement", id)));
+    pairs.extend(entry.crashes.then(|| "crashes = true".to_owned()));
+    pairs.push(pair("reason", &entry.reason));
+    pairs
+}
+
+/// Returns the file that `init` writes for an implementation with this name.
 pub fn template(name: &str) -> String {
     include_str!("template.toml").replace("my-node", name)
 }
@@ -272,6 +341,24 @@ mod tests {
         let good = "[[known_failures]]\ncase = \"x\"\nreason = \"because\"\n";
         let known = &parsed(&format!("{GOOD}{good}")).unwrap().known_failures[0];
         assert_eq!(known.place, "n.toml:3");
+    }
+
+    #[test]
+    fn a_known_failure_names_only_a_requirement_that_exists() {
+        let line = mistake("[[known_failures]]\ncase = 'x'\nreason = 'y'\nrequirement = 'JSN-4'");
+        assert!(line.starts_with("n.toml:6: `requirement`"), "{line}");
+    }
+
+    #[test]
+    fn a_crash_that_an_earlier_version_recorded_stays_known() {
+        let crashes = |reason: &str| {
+            let text = format!("{GOOD}[[known_failures]]\ncase = 'x'\nreason = '{reason}'");
+            parsed(&text).unwrap().known_failures[0].crashes
+        };
+        assert!(crashes(
+            "expected a PONG, got none; the process of the node ended; it wrote nothing"
+        ));
+        assert!(!crashes("expected no PONG, got a PONG"));
     }
 
     #[test]

@@ -1,16 +1,17 @@
-//! The report in a terminal: the failures, the matrix, and a summary in the last line.
+//! The report in a terminal: the problems, the matrix, the verdicts, and a last line of totals.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
 
 use console::Style;
 
-use super::{common_causes, datagram, evidence, in_order, matrix, printable};
+use super::{
+    CommonCause, common_causes, datagram, evidence, in_order, last_lines, matrix, printable,
+};
 use crate::implementation::command::quote;
-use crate::run::{self, Counts, NotRun, Outcome, Results};
-use crate::spec::requirements::{self, Requirement};
+use crate::run::{Conformance, Counts, NotRun, Outcome, Results, Retry};
 use crate::verdict::{LoggedDatagram, Verdict, Violation};
 
 pub use super::progress::Ticker;
@@ -19,7 +20,8 @@ pub use super::progress::Ticker;
 const MAX_SHOWN: usize = 20;
 
 /// Describes an outcome that did not pass: the requirement, what it demands, what happened, the
-/// datagrams, and the command that runs only this case. `None` if it passed or was skipped.
+/// datagrams, the node's log, and the command that reruns the test case. Returns `None` if the
+/// case passed or was skipped.
 pub fn problem(outcome: &Outcome, seed: u64) -> Option<String> {
     let status = outcome.status().name().to_uppercase();
     let mut text = format!("{status} {} {}\n", outcome.implementation, outcome.case);
@@ -43,11 +45,17 @@ pub fn problem(outcome: &Outcome, seed: u64) -> Option<String> {
     if let Some(reason) = &outcome.known_failure {
         line(&mut text, "known", reason);
     }
+    if let Some(note) = &outcome.note {
+        line(&mut text, "note", note);
+    }
+    if let Some(log) = &outcome.log {
+        line(&mut text, "node log", &last_lines(log).join("\n"));
+    }
     line(&mut text, "replay", &replay(&outcome.arguments, &outcome.case, seed));
     Some(printable(&text))
 }
 
-/// The command that runs one case again on the implementation that `arguments` select.
+/// Returns the command that reruns one test case on the implementation that `arguments` select.
 pub fn replay(arguments: &str, case: &str, seed: u64) -> String {
     format!("{} run --case {} --seed {seed} {arguments}", program(), quote(case))
 }
@@ -57,7 +65,8 @@ fn program() -> String {
     if std::env::var_os("CARGO").is_some() {
         return cargo_run();
     }
-    quote(&std::env::args().next().unwrap_or_else(|| "mumbai-conformance".to_owned()))
+    let program = std::env::args_os().next().unwrap_or_else(|| "mumbai-conformance".into());
+    quote(&program.to_string_lossy())
 }
 
 /// The `cargo run` command that starts this suite from the current directory.
@@ -75,11 +84,14 @@ fn cargo_run() -> String {
 }
 
 fn describe(failure: &Violation, datagrams: &[LoggedDatagram], text: &mut String) {
-    let sentence = requirements::find(&failure.requirement)
-        .map_or("(not in the specification)", |r| r.sentence.as_str());
+    let sentence = &failure.requirement.requirement().sentence;
     line(text, "rule", &format!("{} {sentence}", failure.requirement));
     line(text, "expected", &failure.expected);
     line(text, "actual", &failure.actual);
+    // In a cluster, the last datagrams are usually idle heartbeats, and the steps explain more.
+    if !failure.steps.is_empty() {
+        return line(text, "steps", &failure.steps.join("\n"));
+    }
     let shown = evidence::select(failure, datagrams);
     if shown.len() < datagrams.len() {
         line(text, "datagrams", &format!("{} of {}", shown.len(), datagrams.len()));
@@ -95,56 +107,85 @@ fn describe(failure: &Violation, datagrams: &[LoggedDatagram], text: &mut String
 }
 
 fn line(text: &mut String, label: &str, content: &str) {
-    let _ = writeln!(text, "  {label:<10}{content}");
+    let _ = writeln!(text, "  {label:<10}{}", content.replace('\n', "\n            "));
 }
 
-/// The whole report.
-pub fn render(results: &Results, seed: u64, colours: bool) -> String {
+/// Renders the whole report. The last line counts the test cases, and is green only if the exit
+/// status is 0.
+pub fn render(results: &Results, seed: u64, has_colors: bool) -> String {
     let mut text = String::new();
-    for cause in common_causes(results) {
-        let _ = writeln!(text, "{cause}\n");
+    let causes = common_causes(results);
+    for cause in &causes {
+        let _ = writeln!(text, "{}\n", printable(&cause.to_string()));
     }
-    let mut problems = in_order(results)
-        .into_iter()
-        .filter_map(|outcome| problem(outcome, seed).map(|problem| (outcome, problem)));
-    for (_, problem) in problems.by_ref().take(MAX_SHOWN) {
+    let is_problem = |it: &&Outcome| !matches!(it.verdict, Verdict::Pass | Verdict::Skipped(_));
+    let mut problems = in_order(results).into_iter().filter(is_problem);
+    for problem in problems.by_ref().take(MAX_SHOWN).filter_map(|it| problem(it, seed)) {
         let _ = writeln!(text, "{problem}");
     }
-    text.push_str(&others(problems.map(|(outcome, _)| outcome)));
+    text.push_str(&others(problems));
     for (implementation, description) in &results.descriptions {
-        let _ = writeln!(text, "{implementation}: {}", printable(description));
+        let _ = writeln!(text, "{}", printable(&format!("{implementation}: {description}")));
     }
-    let _ = writeln!(text, "{}", matrix::render(results, colours));
-    text.push_str(&not_run(results));
+    if !results.outcomes.is_empty() {
+        let legend = matrix::legend(results).join("\n");
+        let _ = writeln!(text, "{}\n{legend}\n", matrix::render(results, has_colors, printable));
+    }
+    let mut notes = not_run(results);
     for stale in &results.stale {
-        let _ = writeln!(text, "{stale}");
+        let _ = writeln!(notes, "{stale}");
     }
-    for case in run::repeated() {
-        let _ = writeln!(text, "passed only when repeated: {case}");
+    for (outcome, retry) in results.retried() {
+        let _ = writeln!(notes, "passed after a retry: {}", retried(outcome, retry));
     }
-    text.push_str(&skipped(results));
-    let _ = writeln!(text, "{}", coverage(results));
-    for cause in common_causes(results) {
-        let _ = writeln!(text, "{}: start with {}", cause.implementation, cause.first_case);
+    notes.push_str(&skipped(results));
+    if !notes.is_empty() {
+        let _ = writeln!(text, "{}", printable(&notes));
     }
-    let counts = Counts::of(results);
-    let known = match counts.known {
-        0 => String::new(),
-        count => format!("{count} known failures, "),
-    };
-    let summary = format!(
-        "{} passed, {} failed, {} warnings, {} inconclusive, {} errors, {known}{} skipped, seed {seed}, {:.1} s",
-        counts.pass,
-        counts.fail,
-        counts.warning,
-        counts.inconclusive,
-        counts.error,
-        counts.skipped,
+    text.push_str(&verdicts(results, has_colors));
+    for CommonCause { implementation, first_case, .. } in &causes {
+        let _ = writeln!(text, "{}: start with {first_case}", printable(implementation));
+    }
+    let style = if results.exit_status() == 0 { Style::new().green() } else { Style::new().red() };
+    let _ = writeln!(text, "{}", style.force_styling(has_colors).apply_to(totals(results, seed)));
+    text
+}
+
+/// Describes a pass after a retry in one line.
+pub(super) fn retried(outcome: &Outcome, retry: &Retry) -> String {
+    format!("{} {}; before: {}", outcome.implementation, outcome.case, retry.first_failure)
+}
+
+/// Lists the verdict of each claimed profile below the name of its implementation.
+fn verdicts(results: &Results, has_colors: bool) -> String {
+    let mut text = String::new();
+    for profiles in results.profiles.chunk_by(|a, b| a.implementation == b.implementation) {
+        let _ = writeln!(text, "{}", printable(&profiles[0].implementation));
+        for it in profiles {
+            let style = match it.verdict {
+                Conformance::Conformant => Style::new().green(),
+                Conformance::Partial | Conformance::NotTested => Style::new().yellow(),
+                Conformance::Failed => Style::new().red(),
+            };
+            let verdict = style.force_styling(has_colors).apply_to(it.verdict.name());
+            let _ = writeln!(text, "  {:<14}{verdict:<13}{}", it.profile, printable(&it.detail));
+        }
+    }
+    text
+}
+
+fn totals(results: &Results, seed: u64) -> String {
+    let Counts { pass, fail, warning, inconclusive, error, known, skipped } = Counts::of(results);
+    let known = if known > 0 { format!("{known} known failures, ") } else { String::new() };
+    let mut text = format!(
+        "{pass} passed, {fail} failed, {warning} warnings, {inconclusive} inconclusive, \
+         {error} errors, {known}{skipped} skipped, seed {seed}, {:.1} s",
         results.took.as_secs_f64(),
     );
-    let is_good = counts.fail == 0 && results.stale.is_empty();
-    let style = if is_good { Style::new().green() } else { Style::new().red() };
-    let _ = writeln!(text, "{}", style.force_styling(colours).apply_to(summary));
+    // Without this, the counts of an unsuccessful run would read like a success.
+    if results.exit_status() != 0 && fail + inconclusive + error == 0 {
+        text += &format!("; {}", results.headline());
+    }
     text
 }
 
@@ -167,10 +208,10 @@ fn others<'a>(outcomes: impl Iterator<Item = &'a Outcome>) -> String {
     format!("{all} more, which --html FILE and --json FILE show: {}\n\n", counts.join(", "))
 }
 
-/// What was not tested, one line each. What the user left out is only a hint.
+/// Lists the test cases that did not run. Those that the user's options leave out get only a hint.
 pub fn not_run(results: &Results) -> String {
     let describe = |part: &NotRun| {
-        let NotRun { implementation, what, why, asked } = part;
+        let NotRun { implementation, what, why, asked, .. } = part;
         match asked {
             true => format!("hint: {implementation}: {why}\n"),
             false => format!("NOT RUN {implementation} {what}: {why}\n"),
@@ -184,9 +225,7 @@ fn skipped(results: &Results) -> String {
     let mut reasons: BTreeMap<&str, usize> = BTreeMap::new();
     for outcome in &results.outcomes {
         if let Verdict::Skipped(why) = &outcome.verdict {
-            // Each case needs something else, but the command lacks the same placeholder.
-            let lacking = why.rfind("the command has no {").map(|at| &why[at..]);
-            *reasons.entry(lacking.unwrap_or(why)).or_default() += 1;
+            *reasons.entry(why).or_default() += 1;
         }
     }
     let mut reasons: Vec<_> = reasons.into_iter().collect();
@@ -198,25 +237,4 @@ fn skipped(results: &Results) -> String {
     let reasons: Vec<String> =
         reasons.iter().map(|(reason, count)| format!("{reason} ({count})")).collect();
     format!("{all} skipped: {}\n", reasons.join(", "))
-}
-
-/// How many requirements of the specification this run tested.
-fn coverage(results: &Results) -> String {
-    let is_tested = |requirement: &&Requirement| {
-        results.outcomes.iter().any(|outcome| {
-            matches!(outcome.verdict, Verdict::Pass | Verdict::Fail(_))
-                && outcome.requirements.contains(&requirement.id)
-        })
-    };
-    let all = requirements::all();
-    let tested: Vec<&Requirement> = all.iter().filter(is_tested).collect();
-    let profiles: BTreeSet<&str> =
-        tested.iter().map(|requirement| requirement.profile.as_str()).collect();
-    let profiles: Vec<&str> = profiles.into_iter().collect();
-    let others = match tested.len() < all.len() {
-        true => "; `mumbai-conformance list --requirements` lists all",
-        false => "",
-    };
-    let (tested, all) = (tested.len(), all.len());
-    format!("{tested} of {all} requirements tested (profiles {}){others}", profiles.join(", "))
 }

@@ -1,4 +1,4 @@
-//! Decoded datagrams in reports.
+//! Datagrams in reports, shown as they were sent.
 
 use serde_json::{Value, json};
 
@@ -6,8 +6,8 @@ use crate::oracle::pattern::excerpt;
 use crate::oracle::{self, Decoded, sealed};
 use crate::verdict::{Direction, LoggedDatagram};
 
-/// A line such as `  1203 ms  sent to  127.0.0.1:9001  zlib 312 B  {"data":…}`. The direction is
-/// that of the implementation.
+/// Formats a line such as `  1203 ms  sent to  127.0.0.1:9001  zlib 312 B  {"data":…}`, from the
+/// implementation's point of view.
 pub fn line(datagram: &LoggedDatagram) -> String {
     let arrow = match datagram.direction {
         Direction::Sent => "sent to ",
@@ -15,7 +15,9 @@ pub fn line(datagram: &LoggedDatagram) -> String {
     };
     let peer = datagram.peer.map_or_else(|| "?".to_owned(), |peer| peer.to_string());
     let content = match oracle::decode(&sealed::readable(&datagram.bytes)) {
-        Decoded::Accepted { message, .. } => oracle::canonical(&message),
+        Decoded::Accepted { .. } => {
+            text(&datagram.bytes).unwrap_or_default().replace('\n', "\\n").replace('\r', "\\r")
+        }
         Decoded::Rejected { reason } => format!("{reason}: {}", oracle::beginning(&datagram.bytes)),
     };
     format!(
@@ -27,14 +29,19 @@ pub fn line(datagram: &LoggedDatagram) -> String {
     )
 }
 
-/// The frame of a datagram (chapter 2): `raw`, `zlib`, or `unread` if it is invalid. For a
-/// sealed datagram, this is the frame in it.
+/// Returns the datagram's text after decryption and decompression, if that text is UTF-8.
+fn text(bytes: &[u8]) -> Option<String> {
+    String::from_utf8(oracle::frame::text_of(&sealed::readable(bytes)).ok()?.1).ok()
+}
+
+/// Names the frame of a datagram (chapter 2): `raw`, `zlib`, or `unread` if the frame is invalid.
+/// For an encrypted datagram, this is the frame inside it.
 pub fn frame(bytes: &[u8]) -> &'static str {
     oracle::frame::text_of(&sealed::readable(bytes)).map_or("unread", |(frame, _)| frame.name())
 }
 
-/// A datagram in the JSON report and in bundles. If it is longer than `longest`, it is cut and not
-/// decoded.
+/// Describes a datagram for the JSON report and for bundles. A datagram of more than `longest`
+/// bytes is truncated and not decoded.
 pub fn value(datagram: &LoggedDatagram, longest: usize) -> Value {
     let bytes = &datagram.bytes;
     let mut value = json!({
@@ -50,6 +57,9 @@ pub fn value(datagram: &LoggedDatagram, longest: usize) -> Value {
     });
     if bytes.len() <= longest {
         value["decoded"] = oracle::decode(&sealed::readable(bytes)).to_value();
+        if let Some(text) = text(bytes) {
+            value["text"] = text.into();
+        }
     }
     value
 }

@@ -4,15 +4,14 @@ use std::cmp::Reverse;
 use std::fmt::Write as _;
 
 use crate::cases::Needs;
-use crate::run::{self, Outcome, Results};
+use crate::run::{Outcome, Results};
 
 /// How many of the slowest cases are listed.
 const SLOWEST: usize = 10;
 
-/// The time of each implementation by part, and the slowest cases.
+/// Renders the time of each phase for each implementation, and the slowest test cases.
 pub fn render(results: &Results) -> String {
     let mut text = String::from("Where the time went (implementations run at the same time):\n");
-    let repeated = run::repeated();
     for timing in &results.timings {
         let name = &timing.implementation;
         let cases = |is_udp: bool| {
@@ -21,13 +20,13 @@ pub fn render(results: &Results) -> String {
             };
             results.outcomes.iter().filter(of_part).count()
         };
-        let repeated = repeated.iter().filter(|line| line.starts_with(&format!("{name} "))).count();
+        let retried = results.retried().filter(|(it, _)| it.implementation == *name).count();
         let setup = &timing.setup;
         let _ = writeln!(
             text,
             "  {name}\n    {:>7.1} s  build\n    {:>7.1} s  {} cases through the adapter\n    \
-             {:>7.1} s  {} cases over UDP: {} processes needed {:.1} s to start, {repeated} cases \
-             passed only when repeated",
+             {:>7.1} s  {} cases over UDP: {} processes needed {:.1} s to start, {retried} cases \
+             passed after a retry",
             setup.build.as_secs_f64(),
             timing.adapter.as_secs_f64(),
             cases(false),

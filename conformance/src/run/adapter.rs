@@ -1,51 +1,45 @@
-//! Runs cases through an adapter. An adapter that fails loses one case; after several failures the
-//! run gives up.
+//! Runs test cases through an adapter. An adapter that crashes or hangs loses one case, and after
+//! several such failures the run gives up.
 
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use super::{NotRun, Progress, Results, judge, out_of_time};
-use crate::cases::{Case, Needs, Procedure, is_basic};
-use crate::implementation::adapter::preflight;
+use super::{CaseRun, NotRun, Part, Progress, Results, Status, applies, run_case};
+use crate::cases::{Case, Level, Needs, Procedure};
+use crate::implementation::adapter::preflight::{self, AdapterInfo};
 use crate::implementation::adapter::recording::RecordingAdapter;
 use crate::implementation::{Adapter, AdapterError, Implementation};
 use crate::verdict::Verdict;
 
-/// Consecutive cases in which an adapter may fail.
+/// The number of consecutive cases in which an adapter may fail.
 const MAX_CONSECUTIVE_FAILURES: usize = 5;
-/// Time that failures of an adapter may take in total. One that hangs would otherwise take hours.
+/// The total time that an adapter's failures may take. A hanging adapter would take hours.
 const MAX_LOST_TIME: Duration = Duration::from_secs(300);
-/// What [`NotRun`] calls these cases.
-const WHAT: &str = "codec and core";
 
-/// Runs the cases. If the user gave no profiles, the implementation gets those of its adapter.
+/// Runs the test cases. If the user named no profiles, the implementation gets the adapter's.
 pub(super) fn run(
     implementation: &mut Implementation,
     cases: &[&Case],
-    ends: Instant,
+    deadline: Instant,
     progress: &dyn Progress,
     results: &mut Results,
 ) {
-    let mut adapter = match implementation.adapter() {
-        Ok(adapter) => adapter,
-        Err(why) => return results.not_run.push(NotRun::failed(implementation, WHAT, why)),
+    let name = implementation.name.clone();
+    let not_run = |why, summary| NotRun::failed(&name, Part::Adapter, why).with_summary(summary);
+    let (mut adapter, info) = match start(implementation) {
+        Ok(started) => started,
+        Err(why) => return results.not_run.push(not_run(why, "the adapter does not work")),
     };
-    let info = match preflight::check(adapter.as_mut()) {
-        Ok(info) => info,
-        Err(why) => {
-            let why = format!(
-                "the adapter does not work: {why}\n  see: mumbai-conformance smoke {}",
-                implementation.arguments
-            );
-            return results.not_run.push(NotRun::failed(implementation, WHAT, why));
-        }
-    };
-    results.descriptions.insert(implementation.name.clone(), info.description.clone());
+    results.descriptions.insert(name.clone(), info.description.clone());
     if let Err(why) = settle_profiles(implementation, &info.profiles) {
-        return results.not_run.push(NotRun::failed(implementation, WHAT, why));
+        return results.not_run.push(not_run(why, "the adapter claims other profiles"));
     }
-    progress.begin(&implementation.name, implementation.transport(Needs::Core), cases.len());
+    let cases: Vec<&Case> =
+        cases.iter().copied().filter(|case| applies(case, &implementation.profiles)).collect();
+    if !cases.is_empty() {
+        progress.begin(&name, implementation.transport(Needs::Core), cases.len());
+    }
     let mut monitored = Monitored {
         adapter: adapter.as_mut(),
         failure: None,
@@ -56,37 +50,41 @@ pub(super) fn run(
         internal_error: None,
     };
     let (mut consecutive, mut lost, mut failed) = (0, Duration::ZERO, 0);
-    let mut failed_basic = None;
+    let mut failed_basic: Option<&str> = None;
     for (done, case) in cases.iter().enumerate() {
         let began = Instant::now();
-        if began >= ends {
-            return results.not_run.push(out_of_time(implementation, WHAT, cases.len() - done));
+        if began >= deadline {
+            let left = cases.len() - done;
+            return results.not_run.push(NotRun::out_of_time(implementation, Part::Adapter, left));
         }
         monitored.ends = began + monitored.limit;
-        let mut transcript = Vec::new();
-        let mut outcome = judge(implementation, case, || match &case.procedure {
-            _ if !info.offers(case.needs) => Verdict::Skipped(format!(
-                "the adapter does not offer {}",
-                preflight::capability(case.needs)
-            )),
-            _ if failed_basic.is_some() && case.needs != Needs::Codec => Verdict::Skipped(format!(
-                "{} must pass first",
-                failed_basic.as_deref().unwrap_or_default()
-            )),
-            Procedure::Adapter(procedure) => {
+        let outcome = run_case(implementation, case, || match (&case.procedure, failed_basic) {
+            _ if !info.offers(case.needs) => {
+                let capability = preflight::capability(case.needs);
+                Verdict::Skipped(format!("the adapter does not offer {capability}")).into()
+            }
+            (_, Some(basic)) if case.needs != Needs::Codec => {
+                CaseRun::blocked(format!("{basic} must pass first"))
+            }
+            (Procedure::Adapter(procedure), _) => {
                 let mut recording = RecordingAdapter::new(&mut monitored);
                 let verdict = procedure(&mut recording);
-                transcript = recording.into_datagrams();
-                monitored.explain(verdict)
+                let transcript = recording.into_datagrams();
+                CaseRun {
+                    transcript,
+                    log: monitored.adapter.take_log(),
+                    ..monitored.explain(verdict)
+                }
             }
-            Procedure::Wire(_) => Verdict::Error("this case needs a node process".to_owned()),
+            (Procedure::Wire(_), _) => {
+                Verdict::Error("this case needs a node process".to_owned()).into()
+            }
         });
-        outcome.transcript = transcript;
-        if is_basic(&case.id) && matches!(outcome.verdict, Verdict::Fail(_)) {
-            failed_basic.get_or_insert_with(|| case.id.clone());
+        if case.level == Level::Basic && matches!(outcome.verdict, Verdict::Fail(_)) {
+            failed_basic.get_or_insert(&case.id);
         }
         progress.end(&outcome);
-        failed += usize::from(matches!(outcome.verdict, Verdict::Fail(_)));
+        failed += usize::from(outcome.status() == Status::Fail);
         results.outcomes.push(outcome);
         if implementation.limits.failures.is_some_and(|limit| failed >= limit) {
             return;
@@ -101,26 +99,43 @@ pub(super) fn run(
             let left = cases.len() - done - 1;
             let why = format!(
                 "{left} cases did not run, because the adapter failed in {consecutive} consecutive \
-                 cases, and its failures took {} s; the last one: {failure}",
+                 cases and its failures took {} s; the last failure: {failure}",
                 lost.as_secs()
             );
-            return results.not_run.push(NotRun::failed(implementation, WHAT, why));
+            return results.not_run.push(not_run(why, "the adapter failed repeatedly"));
         }
     }
 }
 
-/// Takes the profiles of the adapter, or checks that they are those that the user gave.
+fn start(implementation: &Implementation) -> Result<(Box<dyn Adapter>, AdapterInfo), String> {
+    let mut adapter = implementation.adapter()?;
+    let info = preflight::check(adapter.as_mut()).map_err(|why| {
+        let arguments = &implementation.arguments;
+        format!("the adapter does not work: {why}\n  see: mumbai-conformance smoke {arguments}")
+    })?;
+    Ok((adapter, info))
+}
+
+/// Adopts the adapter's profiles, or checks that they match the profiles that the user named.
 fn settle_profiles(implementation: &mut Implementation, claimed: &[String]) -> Result<(), String> {
     if !implementation.has_given_profiles {
         implementation.profiles = claimed.to_vec();
+        implementation.has_given_profiles = true;
         return Ok(());
     }
     let given = &implementation.profiles;
-    if given.len() == claimed.len() && given.iter().all(|profile| claimed.contains(profile)) {
+    // An adapter need not claim a profile for which this machine lacks a library.
+    let unavailable = implementation.unavailable_profile();
+    let is_excused =
+        |profile: &String| unavailable.as_ref().is_some_and(|it| it.profile == *profile);
+    if claimed.iter().all(|profile| given.contains(profile))
+        && given.iter().all(|profile| claimed.contains(profile) || is_excused(profile))
+    {
         return Ok(());
     }
     Err(format!(
-        "the adapter claims the profiles {}, but the options or the implementation file say {}",
+        "the adapter claims the profiles {}, but --profile or the implementation file says {}; \
+         make the two lists equal",
         claimed.join(", "),
         given.join(", ")
     ))
@@ -141,10 +156,11 @@ struct Monitored<'a> {
 
 impl Monitored<'_> {
     /// An error of the adapter can mean that it lacks a function, or that its node failed.
-    fn explain(&mut self, verdict: Verdict) -> Verdict {
+    fn explain(&mut self, verdict: Verdict) -> CaseRun {
         let lacked_encode = std::mem::take(&mut self.lacked_encode);
         let internal_error = self.internal_error.take();
-        match (verdict, internal_error) {
+        let has_crashed = internal_error.is_some();
+        let verdict = match (verdict, internal_error) {
             (Verdict::Error(_), Some(actual)) => {
                 let expected = "a node that accepts or rejects each datagram and goes on";
                 Verdict::fail("MGP1-ERR-004", expected, actual)
@@ -153,7 +169,8 @@ impl Monitored<'_> {
                 Verdict::Skipped("the adapter does not offer encode".to_owned())
             }
             (verdict, _) => verdict,
-        }
+        };
+        CaseRun { has_crashed, ..verdict.into() }
     }
 }
 

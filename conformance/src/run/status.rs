@@ -1,31 +1,31 @@
-//! How an outcome counts: the one word that all reports use.
+//! The status of an outcome, which is the word that all reports use for it.
 
 use serde::{Deserialize, Serialize};
 
 use super::Results;
 
-/// How an outcome counts in reports and in the exit status; reports show them in this order.
+/// How an outcome counts in reports and in the exit status. Reports sort outcomes in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Status {
     /// The requirement holds.
     Pass,
-    /// A MUST is broken.
+    /// A MUST is violated.
     Fail,
-    /// A SHOULD is broken.
+    /// A SHOULD is violated.
     Warning,
-    /// The case could not reach its test.
+    /// The test case could not reach the behavior that it checks.
     Inconclusive,
     /// The suite or the adapter failed.
     Error,
     /// The implementation file lists this failure. It does not change the exit status.
     Known,
-    /// Not run.
+    /// The test case belongs to a claimed profile, but could not run.
     Skipped,
 }
 
 impl Status {
-    /// Its name in reports.
+    /// Returns the name that reports use.
     pub fn name(self) -> &'static str {
         match self {
             Status::Pass => "pass",
@@ -60,7 +60,7 @@ impl Counts {
         counts
     }
 
-    /// Counts one more.
+    /// Counts one outcome with this status.
     pub fn add(&mut self, status: Status) {
         *match status {
             Status::Pass => &mut self.pass,

@@ -1,126 +1,110 @@
-//! Runs cases against node processes. They mostly wait, so many run at once.
+//! Runs test cases against node processes. The cases mostly wait, so many run at once.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
-use super::judge::attempt_verdict;
-use super::{NotRun, Outcome, Progress, Results, judge, out_of_time};
-use crate::cases::{Case, Needs, Procedure, is_basic};
+use super::outcome::{attempt_verdict, known_failure};
+use super::{CaseRun, NotRun, Outcome, Part, Progress, Results, Retry, Status};
+use super::{in_parallel, run_case};
+use crate::cases::{Case, Level, Needs, Procedure};
 use crate::implementation::{Implementation, NodeSettings, Timing};
-use crate::lock;
 use crate::oracle::pattern::excerpt;
-use crate::udp::{Nodes, UdpHarness};
-use crate::verdict::{LoggedDatagram, Verdict};
+use crate::udp::{Node, Nodes, UdpHarness};
+use crate::verdict::Verdict;
 
-/// After so many failures the other cases are skipped, so that a broken node takes seconds.
+/// After this many failures the remaining cases are skipped, so that a broken node takes seconds.
 const MAX_FAILURES: usize = 20;
-/// After so many cases that failed again when they were repeated, no more are repeated.
+/// After this many cases have failed again in a retry, no more cases are retried.
 const MAX_CONFIRMED: usize = 3;
-/// Repeated cases use slower nodes, up to this slowdown.
+/// The largest factor by which a retry lengthens the node's timers.
 const MAX_SLOWDOWN: u64 = 8;
 
-/// The cases of this process that passed only when they were repeated.
-static REPEATED: Mutex<Vec<String>> = Mutex::new(Vec::new());
-
-/// Runs the cases against processes of the implementation, if it starts at all. Their times are
-/// longer by the factor `slowdown`.
+/// Runs the test cases against processes of the implementation, with timers that are longer by the
+/// factor `slowdown`.
 pub(super) fn run(
     implementation: &Implementation,
     cases: &[&Case],
     slowdown: u64,
-    ends: Instant,
+    deadline: Instant,
     progress: &dyn Progress,
     results: &mut Results,
 ) {
-    let started = implementation.launcher().and_then(|launcher| {
-        let nodes = if implementation.limits.is_shared {
-            Nodes::with_slowdown(launcher.into(), 1).starting_at_once()
-        } else {
-            Nodes::with_slowdown(launcher.into(), slowdown)
-        };
-        let nodes = nodes.of_profiles(&implementation.profiles);
-        let nodes = if implementation.is_sealed { nodes.with_keys() } else { nodes };
-        UdpHarness::new("", &nodes).shared_node().map_err(|error| match Verdict::from(error) {
-            Verdict::Error(why) | Verdict::Skipped(why) => why,
-            other => format!("{other:?}"),
-        })?;
-        Ok(nodes)
-    });
-    let nodes = match started {
+    let name = &implementation.name;
+    let nodes = match start(implementation, slowdown) {
         Ok(nodes) => nodes,
-        Err(why) => return results.not_run.push(NotRun::failed(implementation, "wire", why)),
+        Err(why) => {
+            let not_run = NotRun::failed(name, Part::Udp, why);
+            return results.not_run.push(not_run.with_summary("the node did not start"));
+        }
     };
-    progress.begin(&implementation.name, &describe_speed(implementation, &nodes), cases.len());
-    let (outcomes, failures) = (Mutex::new(Vec::new()), AtomicUsize::new(0));
-    // A basic case that failed, and whether that is known.
-    let failed_basic: OnceLock<(String, bool)> = OnceLock::new();
+    progress.begin(name, &describe_speed(implementation, &nodes), cases.len());
+    let failures = AtomicUsize::new(0);
+    let failed_basic: OnceLock<(&str, Status)> = OnceLock::new();
     let max_failures = implementation.limits.failures.unwrap_or(MAX_FAILURES);
-    let run_case = |index: usize| {
-        if Instant::now() >= ends {
-            return;
+    let run_numbered = |index: usize| {
+        if Instant::now() >= deadline {
+            return None;
         }
         let case = cases[index];
-        let mut transcript = Vec::new();
-        let mut outcome = judge(implementation, case, || {
+        let outcome = run_case(implementation, case, || {
             if let Some((basic, _)) = failed_basic.get() {
-                return Verdict::Skipped(format!("{basic} must pass first"));
+                CaseRun::blocked(format!("{basic} must pass first"))
+            } else if failures.load(Ordering::Relaxed) >= max_failures {
+                CaseRun::blocked(format!("{max_failures} other cases failed (--max-failures)"))
+            } else {
+                run_with_retries(implementation, case, &nodes)
             }
-            if failures.load(Ordering::Relaxed) >= max_failures {
-                return Verdict::Skipped(format!("{max_failures} other cases failed"));
-            }
-            let (verdict, datagrams) = udp_verdict(&implementation.name, case, &nodes);
-            transcript = datagrams;
-            verdict
         });
-        outcome.transcript = transcript;
-        if let Verdict::Fail(failure) = &outcome.verdict {
-            let is_known = outcome.known_failure.is_some();
-            failures.fetch_add(usize::from(!is_known), Ordering::Relaxed);
-            // A datagram that breaks another requirement does not affect the other cases.
-            if is_basic(&case.id) && case.requirements.contains(&failure.requirement.to_string()) {
-                failed_basic.get_or_init(|| (case.id.clone(), is_known));
-            }
+        failures.fetch_add(usize::from(outcome.status() == Status::Fail), Ordering::Relaxed);
+        // A datagram that violates an unrelated requirement does not affect the other cases.
+        if let Verdict::Fail(failure) = &outcome.verdict
+            && case.level == Level::Basic
+            && case.requirements.iter().any(|id| failure.requirement == id.as_str())
+        {
+            failed_basic.get_or_init(|| (&case.id, outcome.status()));
         }
         progress.end(&outcome);
-        lock(&outcomes).push((index, outcome));
+        Some((index, outcome))
     };
     let (basic, others): (Vec<usize>, Vec<usize>) =
-        (0..cases.len()).partition(|index| is_basic(&cases[*index].id));
-    // With --target, all cases share one node, and this one fills its answers for seconds.
-    let is_last = |index: &usize| {
-        implementation.target.is_some() && cases[*index].id == "MGP1-FRM-003/compresses"
-    };
+        (0..cases.len()).partition(|index| cases[*index].level == Level::Basic);
+    // With --target, all cases share one node, so a case that disturbs the node must wait.
+    let is_last = |index: &usize| implementation.target.is_some() && cases[*index].runs_last;
     let (last, others): (Vec<usize>, Vec<usize>) = others.into_iter().partition(is_last);
-    basic.into_iter().for_each(&run_case);
-    let next = AtomicUsize::new(0);
-    std::thread::scope(|scope| {
-        for _ in 0..implementation.limits.jobs.min(others.len()) {
-            scope.spawn(|| {
-                while let Some(index) = others.get(next.fetch_add(1, Ordering::Relaxed)) {
-                    run_case(*index);
-                }
-            });
-        }
-    });
-    last.into_iter().for_each(&run_case);
-    let mut outcomes = outcomes.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let mut outcomes: Vec<(usize, Outcome)> = Vec::new();
+    for (phase, jobs) in [(basic, 1), (others, implementation.limits.jobs), (last, 1)] {
+        let finished = in_parallel(&phase, jobs, |_, index| run_numbered(*index));
+        outcomes.extend(finished.into_iter().flatten());
+    }
     outcomes.sort_by_key(|(index, _)| *index);
     if outcomes.len() < cases.len() {
         let left = cases.len() - outcomes.len();
-        results.not_run.push(out_of_time(implementation, "wire", left));
+        results.not_run.push(NotRun::out_of_time(implementation, Part::Udp, left));
     }
-    if let Some((basic, true)) = failed_basic.get() {
-        let is_skipped =
-            |numbered: &&(usize, Outcome)| matches!(numbered.1.verdict, Verdict::Skipped(_));
-        let count = outcomes.iter().filter(is_skipped).count();
-        let why = format!("{count} cases need {basic}, which is a known failure; correct it first");
-        results.not_run.push(NotRun::failed(implementation, "wire", why));
+    let blocked = outcomes.iter().filter(|(_, outcome)| outcome.is_blocked).count();
+    if let Some((basic, Status::Known)) = failed_basic.get().filter(|_| blocked > 0) {
+        let why = format!("{blocked} cases need {basic}, which is a known failure; fix it first");
+        results.not_run.push(NotRun::failed(name, Part::Udp, why));
     }
     results.outcomes.extend(outcomes.into_iter().map(|(_, outcome)| outcome));
 }
 
-/// How the suite reaches the node, and which placeholders would make the cases faster.
+/// Starts the shared node, so that a wrong command is reported once instead of in every case.
+fn start(implementation: &Implementation, slowdown: u64) -> Result<Nodes, String> {
+    let launcher = implementation.launcher()?.into();
+    let nodes = if implementation.limits.is_shared {
+        Nodes::with_slowdown(launcher, 1).starting_at_once()
+    } else {
+        Nodes::with_slowdown(launcher, slowdown)
+    };
+    let nodes = nodes.of_profiles(&implementation.profiles);
+    let nodes = if implementation.is_sealed { nodes.with_keys() } else { nodes };
+    let started = UdpHarness::new("", &nodes).shared_node();
+    started.map(|_| nodes).map_err(|error| describe(&error.into()))
+}
+
+/// Says how the suite reaches the node, and which placeholders would make the cases faster.
 fn describe_speed(implementation: &Implementation, nodes: &Nodes) -> String {
     let fastest = Timing::scaled(NodeSettings::default().gossip_interval_ms);
     let (has, slowdown) = (nodes.timing(), nodes.slowdown());
@@ -143,78 +127,114 @@ fn describe_speed(implementation: &Implementation, nodes: &Nodes) -> String {
         text += &format!(", at 1/{slowdown} of the speed because this machine is busy");
     }
     if !missing.is_empty() && implementation.target.is_none() {
-        text += ", with the default timeouts (slow; to speed it up, give the command the flags of \
-                 your node for ";
+        text += ", with default timeouts (slow; for a faster run, add your node's flags for ";
         text += &format!("{})", missing.join(", "));
     }
     text
 }
 
-/// The cases that passed only when they were repeated: implementation, id and the first failure.
-pub fn repeated() -> Vec<String> {
-    lock(&REPEATED).clone()
+/// Runs one test case over UDP.
+///
+/// Other cases and other processes can make a node late. A case that does not pass is therefore
+/// retried alone, with slower nodes of its own, until it passes or fails on an idle machine.
+/// [`Outcome::retry`] records a pass after a retry.
+pub fn run_udp_case(implementation: &Implementation, case: &Case, nodes: &Nodes) -> Outcome {
+    run_case(implementation, case, || run_with_retries(implementation, case, nodes))
 }
 
-/// Runs one case. Returns its verdict and its datagrams.
-///
-/// Other cases and programs can make a node late. So a case that does not pass is repeated alone,
-/// with slower nodes of its own, until it passes or fails on an idle machine.
-pub fn udp_verdict(
-    implementation: &str,
-    case: &Case,
-    nodes: &Nodes,
-) -> (Verdict, Vec<LoggedDatagram>) {
-    let Procedure::Wire(procedure) = &case.procedure else {
-        return (Verdict::Error("this case needs an adapter".to_owned()), Vec::new());
-    };
-    let run_once = |nodes: &Nodes| {
-        let harness = UdpHarness::new(&case.id, nodes);
-        // A node that lacks something basic should not take a minute to show it.
-        let harness = if is_basic(&case.id) { harness.with_short_timeouts() } else { harness };
-        let mut attempt = harness.run(procedure);
-        let (datagrams, was_busy) =
-            (std::mem::take(&mut attempt.datagrams), attempt.was_machine_busy);
-        let (has_ended, violation) = (attempt.ended.is_some(), attempt.violation.clone());
-        let verdict = attempt_verdict(attempt);
-        let is_proven = matches!((&verdict, violation), (Verdict::Fail(failure), Some(violation))
-            if failure.requirement == violation.requirement && violation.is_certain());
-        (verdict, datagrams, was_busy, has_ended, is_proven)
-    };
-    let (mut verdict, mut datagrams, mut was_busy, has_ended, is_proven) = run_once(nodes);
-    if is_proven {
-        return (verdict, datagrams);
+fn run_with_retries(implementation: &Implementation, case: &Case, nodes: &Nodes) -> CaseRun {
+    let first = Attempted::run(case, nodes);
+    // Another case may have crashed a shared node. Only a retry shows which case is responsible.
+    let has_crashed = first.run.has_crashed;
+    if matches!(first.run.verdict, Verdict::Pass | Verdict::Skipped(_))
+        || (first.is_proven && !has_crashed)
+        || known_failure(implementation, case, &first.run).is_some()
+    {
+        return first.run;
     }
-    let first_failure = match &verdict {
-        Verdict::Pass | Verdict::Skipped(_) => return (verdict, datagrams),
-        Verdict::Fail(failure) => {
-            format!("expected {}, got {}", failure.expected, failure.actual)
-        }
-        Verdict::Inconclusive(gap) => gap.missing.clone(),
-        Verdict::Error(why) => why.clone(),
-    };
-    let was_idle = !was_busy;
-    // Only one case at a time is repeated.
+    let first_failure = excerpt(&describe(&first.run.verdict));
+    // Holding this guard lets only one case retry at a time.
     let mut confirmed = nodes.confirmed_failures();
-    let mut slowdown = nodes.slowdown();
-    // Several cases share a node: only alone, a case shows whether it ended the process.
-    while slowdown < MAX_SLOWDOWN && (*confirmed < MAX_CONFIRMED || has_ended) {
+    let (mut latest, mut slowdown) = (first.run, nodes.slowdown());
+    while slowdown < MAX_SLOWDOWN && (*confirmed < MAX_CONFIRMED || has_crashed) {
         slowdown = MAX_SLOWDOWN.min(2 * slowdown);
         let slower = nodes.slower(slowdown);
-        let ended_alone;
-        (verdict, datagrams, was_busy, ended_alone, _) = run_once(&slower);
-        // The machine was idle, so the node fails now and then. It seldom passes twice.
-        if verdict == Verdict::Pass && was_idle {
-            (verdict, datagrams, was_busy, ..) = run_once(&slower);
+        let mut retry = Attempted::run(case, &slower);
+        // Load did not cause the first failure, so the node fails intermittently and must pass twice.
+        if retry.run.verdict == Verdict::Pass && !first.was_machine_busy {
+            retry = Attempted::run(case, &slower);
         }
-        if verdict == Verdict::Pass {
-            let line = format!("{implementation} {}; before: {}", case.id, excerpt(&first_failure));
-            lock(&REPEATED).push(line);
-            break;
+        match retry.run.verdict {
+            Verdict::Pass => {
+                return CaseRun { retry: Some(Retry { slowdown, first_failure }), ..retry.run };
+            }
+            // The command cannot express longer timers, so the earlier failure stands.
+            Verdict::Skipped(_) => break,
+            _ => latest = retry.run,
         }
-        if !was_busy || ended_alone || slowdown == MAX_SLOWDOWN {
+        if !retry.was_machine_busy || latest.has_crashed || slowdown == MAX_SLOWDOWN {
             *confirmed += 1;
             break;
         }
     }
-    (verdict, datagrams)
+    latest
+}
+
+/// One attempt at a test case, with the facts that decide about a retry.
+struct Attempted {
+    run: CaseRun,
+    was_machine_busy: bool,
+    /// Whether a datagram proves the failure, however late it was sent or read.
+    is_proven: bool,
+}
+
+impl Attempted {
+    fn run(case: &Case, nodes: &Nodes) -> Self {
+        let Procedure::Wire(procedure) = &case.procedure else {
+            let run = Verdict::Error("this case needs an adapter".to_owned()).into();
+            return Self { run, was_machine_busy: false, is_proven: true };
+        };
+        let mut harness = UdpHarness::new(&case.id, nodes);
+        // A node that lacks something basic should not take a minute to show it.
+        if case.level == Level::Basic {
+            harness = harness.with_short_timeouts();
+        }
+        let mut attempt = harness.run(procedure);
+        let used = harness.used_nodes();
+        let transcript = std::mem::take(&mut attempt.datagrams);
+        let (was_machine_busy, has_crashed) = (attempt.was_machine_busy, attempt.ended.is_some());
+        let certain = attempt.violation.clone().filter(|violation| violation.is_certain());
+        let verdict = match used.iter().find_map(|node| node.key_file.as_ref()?.problem()) {
+            Some(problem) => Verdict::Error(problem),
+            None => attempt_verdict(attempt),
+        };
+        let is_proven = matches!((&verdict, certain), (Verdict::Fail(failure), Some(certain))
+            if failure.requirement == certain.requirement);
+        let run = CaseRun { transcript, log: logs(&used), has_crashed, ..verdict.into() };
+        Self { run, was_machine_busy, is_proven }
+    }
+}
+
+/// Returns the output of the nodes. If several nodes wrote something, each part names its node.
+fn logs(nodes: &[Arc<Node>]) -> Option<String> {
+    let mut logs = Vec::new();
+    for node in nodes {
+        let log = node.process().log().map(|log| (node.address, log));
+        logs.extend(log.filter(|log| !logs.contains(log)));
+    }
+    if logs.len() <= 1 {
+        return logs.pop().map(|(_, log)| log);
+    }
+    let named = logs.iter().map(|(address, log)| format!("[node {address}]\n{log}"));
+    Some(named.collect::<Vec<_>>().join("\n"))
+}
+
+/// Describes a verdict for a message.
+fn describe(verdict: &Verdict) -> String {
+    match verdict {
+        Verdict::Pass => "passed".to_owned(),
+        Verdict::Fail(failure) => format!("expected {}, got {}", failure.expected, failure.actual),
+        Verdict::Inconclusive(gap) => gap.missing.clone(),
+        Verdict::Error(reason) | Verdict::Skipped(reason) => reason.clone(),
+    }
 }

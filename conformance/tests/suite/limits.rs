@@ -52,10 +52,12 @@ fn no_case_begins_after_the_time_for_the_run() {
 
 #[cfg(unix)]
 #[test]
-fn a_suite_that_is_told_to_end_ends_its_nodes() {
-    use rustix::process::{Pid, Signal, kill_process, test_kill_process};
+fn a_suite_that_is_killed_leaves_neither_nodes_nor_empty_reports() {
+    use rustix::process::{Pid, Signal, kill_process};
 
-    for (signal, status) in [(Signal::TERM, 143), (Signal::INT, 130)] {
+    for (signal, status) in
+        [(Signal::TERM, Some(143)), (Signal::INT, Some(130)), (Signal::KILL, None)]
+    {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("pid");
         let node = format!(
@@ -63,17 +65,25 @@ fn a_suite_that_is_told_to_end_ends_its_nodes() {
             file.display()
         );
         let mut suite = Command::new(SUITE)
-            .args(["run", "--wire", &node])
+            .args(["run", "--wire", &node, "--junit"])
+            .arg(folder.path().join("junit.xml"))
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()
             .unwrap();
         let written = wait_for(|| std::fs::read_to_string(Path::new(&file)).ok());
-        let node = Pid::from_raw(written.trim().parse().unwrap()).unwrap();
         kill_process(Pid::from_child(&suite), signal).unwrap();
-        assert_eq!(suite.wait().unwrap().code(), Some(status));
-        wait_for(|| test_kill_process(node).err());
+        assert_eq!(suite.wait().unwrap().code(), status);
+        wait_for(|| has_exited(written.trim()).then_some(()));
+        assert!(!folder.path().join("junit.xml").exists());
     }
+}
+
+/// An orphan remains a zombie if the container's first process does not reap it.
+#[cfg(unix)]
+fn has_exited(pid: &str) -> bool {
+    let state = Command::new("ps").args(["-o", "stat=", "-p", pid]).output().unwrap().stdout;
+    state.trim_ascii().first().is_none_or(|state| *state == b'Z')
 }
 
 /// Waits for something that a process does.

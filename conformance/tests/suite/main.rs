@@ -1,6 +1,7 @@
 //! Tests of the suite itself: the judge, its cases, its reports and its command line.
 
 mod audit;
+mod command_line;
 mod limits;
 mod null;
 mod observe;
@@ -10,6 +11,7 @@ mod reports;
 mod schemas;
 mod search;
 mod traceability;
+mod verdicts;
 mod worked_example;
 
 /// Fails with a list where there is anything on it.

@@ -12,7 +12,7 @@ use conformance::oracle::sealed::without_keys;
 use conformance::report::about::About;
 use conformance::report::bundle::{self, Bundle};
 use conformance::report::{console, html, json, junit, summary};
-use conformance::run::{NotRun, Outcome, Results, Status};
+use conformance::run::{Conformance, NotRun, Outcome, Part, ProfileVerdict, Results, Retry};
 use conformance::spec::message;
 use conformance::verdict::{Direction, Gap, LoggedDatagram, Verdict};
 use serde_json::json;
@@ -62,7 +62,7 @@ fn results() -> Results {
         outcome(
             "MGP1-LEG-001/a",
             Needs::Codec,
-            Verdict::Skipped("profile legacy is not claimed".to_owned()),
+            Verdict::Skipped("the command has no {legacy}".to_owned()),
         ),
         known,
     ];
@@ -75,13 +75,30 @@ fn results() -> Results {
     }));
     outcomes
         .extend((4..8).map(|n| outcome(&format!("MGP1-FRM-00{n}/a"), Needs::Codec, Verdict::Pass)));
-    let absent = NotRun {
-        implementation: "absent".to_owned(),
-        what: "wire".to_owned(),
-        why: "no node starts".to_owned(),
-        asked: false,
-    };
-    Results { outcomes, not_run: vec![absent], ..Results::default() }
+    let absent = NotRun::failed("absent", Part::Udp, "no node starts".to_owned());
+    outcomes[5].log = Some(format!("listening\n{HOSTILE}"));
+    outcomes[8].retry = Some(Retry { slowdown: 2, first_failure: "no `PONG`".to_owned() });
+    let profiles = vec![
+        profile("core", Conformance::Failed, "MGP1-JSN-004, MGP1-STO-006"),
+        profile("legacy", Conformance::NotTested, "the command has no {legacy}"),
+    ];
+    Results { outcomes, not_run: vec![absent], profiles, ..Results::default() }
+}
+
+fn profile(name: &str, verdict: Conformance, detail: &str) -> ProfileVerdict {
+    ProfileVerdict {
+        implementation: "broken".to_owned(),
+        profile: name.to_owned(),
+        verdict,
+        detail: detail.to_owned(),
+        explicit: true,
+        checked: 0,
+        testable: 0,
+        violated: Vec::new(),
+        unchecked: Vec::new(),
+        retried: 0,
+        is_known_failure: false,
+    }
 }
 
 fn about() -> About {
@@ -120,23 +137,34 @@ fn a_summary_names_the_failures_and_their_requirements() {
 }
 
 #[test]
-fn a_badge_says_conformant_only_after_a_complete_run_without_failures() {
-    let badge = |results: &Results| {
-        let text = summary::badge(results);
-        let label = text.rsplit("<text").next().unwrap_or_default();
-        label.split(['>', '<']).nth(1).unwrap_or_default().to_owned()
-    };
-    let passed = Results {
-        outcomes: vec![outcome("MGP1-FRM-004/a", Needs::Codec, Verdict::Pass)],
-        ..Results::default()
-    };
-    let mut known = results();
-    known.outcomes.retain(|outcome| outcome.status() == Status::Known);
-    known.not_run.clear();
-    let selection =
-        Results { outcomes: passed.outcomes.clone(), is_selection: true, ..Results::default() };
-    let badges = [&results(), &passed, &selection, &known].map(badge).join("\n");
-    insta::assert_snapshot!(badges);
+fn a_badge_shows_the_verdict_of_each_claimed_profile() {
+    insta::assert_snapshot!(summary::badge(&results()));
+}
+
+#[test]
+fn datagrams_are_shown_as_they_were_sent() {
+    let sent = r#"{"type":"PING","protocolVersion":1,"senderId":"a","address":"127.0.0.1:9000","timestamp":1,"updated":1,"run":"0123456789abcdef","data":{"pingId":"p"}}"#;
+    let mut results = results();
+    results.outcomes[0].transcript[0].bytes =
+        conformance::oracle::frame::deflate(sent.as_bytes(), 6);
+    assert!(console::render(&results, 1, false).contains(sent));
+    assert_eq!(json::report(&results, &about(), &[])["outcomes"][0]["datagrams"][0]["text"], sent);
+}
+
+#[test]
+fn the_name_of_an_implementation_is_never_markup() {
+    let mut results = results();
+    let name = "<img src=x> | [a](b)";
+    results.outcomes.iter_mut().for_each(|outcome| outcome.implementation = name.to_owned());
+    results.profiles[0].implementation = name.to_owned();
+    assert!(!summary::markdown(&results).contains(name));
+    let badge = summary::badge(&results);
+    assert!(
+        roxmltree::Document::parse(&badge)
+            .unwrap()
+            .descendants()
+            .any(|it| it.text().is_some_and(|text| text.contains(name)))
+    );
 }
 
 #[test]

@@ -91,6 +91,10 @@ impl Adapter for StdioAdapter {
         }
         answered
     }
+
+    fn take_log(&mut self) -> Option<String> {
+        self.running.as_ref()?.errors.take()
+    }
 }
 
 /// The result of reading a line.

@@ -18,10 +18,12 @@ const PAGE: &str = include_str!("page.html");
 const STYLE: &str = include_str!("style.css");
 const SCRIPT: &str = include_str!("script.js");
 
-/// The page of a run.
+/// Renders the page of a run. `cases` must include the test cases of the run.
 pub fn page(results: &Results, about: &About, cases: &[Case]) -> String {
     let (data, packed) = data::of(results, about, cases);
-    let hash = format!("'sha256-{}'", STANDARD.encode(Sha256::digest(SCRIPT)));
+    // A checkout can have CRLF line endings, but browsers hash a script with LF.
+    let script = SCRIPT.replace("\r\n", "\n");
+    let hash = format!("'sha256-{}'", STANDARD.encode(Sha256::digest(&script)));
     let data = script_safe(&data.to_string());
     // Marks are replaced in the template only, never in inserted text.
     let mut page = String::with_capacity(data.len() + packed.len() + 100_000);
@@ -33,7 +35,7 @@ pub fn page(results: &Results, about: &About, cases: &[Case]) -> String {
         page.push_str(match mark {
             "policy" => &hash,
             "style" => STYLE,
-            "script" => SCRIPT,
+            "script" => &script,
             "data" => &data,
             "packed" => &packed,
             _ => "",

@@ -7,6 +7,7 @@
   const VERDICTS = ['fail', 'error', 'inconclusive', 'warning', 'known', 'skipped', 'pass'];
   const SETTLED = ['pass', 'skipped'];
   const GLYPH = { pass: '✓', fail: '✗', warning: '!', inconclusive: '?', error: '⚠', known: '○', skipped: '–' };
+  const PROFILE_TONE = { conformant: 'pass', partial: 'warning', failed: 'fail', 'not tested': 'skipped' };
   const MANY = 60;
 
   /** An element with attributes and children; a child that is text stays text. */
@@ -28,8 +29,8 @@
   const number = value => value.toLocaleString('en');
   const plural = (count, word) => `${number(count)} ${word}${count === 1 ? '' : 's'}`;
   const took = ms => ms >= 1000 ? `${(ms / 1000).toFixed(1)} s` : ms >= 1 ? `${Math.round(ms)} ms` : '< 1 ms';
-  /** The sentence of a requirement: its backticks become code. */
-  const sentence = text => text.split('`').map((part, index) => index % 2 ? el('code', {}, part) : part);
+  /** A requirement or a message, in which text between a pair of backticks becomes code. */
+  const sentence = text => text.split(/`([^`]+)`/).map((part, index) => index % 2 ? el('code', {}, part) : part);
 
   // Colours: as the system has them, or as the reader wants them.
   const themes = ['auto', 'light', 'dark'];
@@ -38,7 +39,7 @@
     else document.documentElement.dataset.theme = theme;
     const name = theme[0].toUpperCase() + theme.slice(1);
     $('theme').querySelector('span').textContent = name;
-    $('theme').setAttribute('aria-label', `Colours: ${theme === 'auto' ? 'as the system has them' : theme}`);
+    $('theme').setAttribute('aria-label', `Color theme: ${theme === 'auto' ? 'system default' : theme}`);
     try { localStorage.setItem('conformance-theme', theme); } catch { /* a page from a file may have no storage */ }
   }
   let theme = 'auto';
@@ -61,6 +62,7 @@
   }
   const names = data.implementations.map(implementation => implementation.name);
   const ran = names.filter(name => outcomes.some(outcome => outcome.implementation === name));
+  const profilesOf = name => data.profiles.filter(profile => profile.implementation === name);
   const groupName = Object.fromEntries(data.groups);
 
   function tally(list) {
@@ -70,14 +72,13 @@
   }
   /** The verdict that decides how a number of outcomes looks. */
   const worst = counts => VERDICTS.find(verdict => counts[verdict]) || 'skipped';
-  /** `✓ 12`, or what did not pass first: `✗ 2 of 12`. */
+  /** `12 ✓` or `10/12 ✗`. The first number counts passes, as it does in the terminal. */
   function short(counts) {
     const verdict = worst(counts);
     const run = Object.entries(counts).reduce((sum, [key, count]) => sum + (key === 'skipped' ? 0 : count), 0);
-    if (verdict === 'pass') return `✓ ${number(counts.pass)}`;
-    if (verdict === 'skipped' && counts.pass) return `✓ ${number(counts.pass)}`;
-    if (verdict === 'skipped') return `– ${number(counts.skipped)}`;
-    return `${GLYPH[verdict]} ${number(counts[verdict])} of ${number(run)}`;
+    if (!run) return 'skipped';
+    if (run === counts.pass) return `${number(run)} ✓`;
+    return `${number(counts.pass || 0)}/${number(run)} ${GLYPH[verdict]}`;
   }
   const tone = counts => { const verdict = worst(counts); return verdict === 'skipped' && counts.pass ? 'pass' : verdict; };
   const spoken = counts => VERDICTS.filter(verdict => counts[verdict]).map(verdict => `${counts[verdict]} ${verdict}`).join(', ');
@@ -103,7 +104,7 @@
   }
   function matchesText(outcome) {
     if (!state.q) return true;
-    if (outcome.text === undefined) outcome.text = [outcome.implementation, ...Object.values(outcome.detail)].join(' ').toLowerCase();
+    if (outcome.text === undefined) outcome.text = [outcome.implementation, ...Object.values(outcome.detail).filter(value => typeof value === 'string')].join(' ').toLowerCase();
     return words().every(word => outcome.of.text.includes(word) || outcome.text.includes(word));
   }
   const words = () => state.q.toLowerCase().split(/\s+/).filter(Boolean);
@@ -114,37 +115,31 @@
 
   // ---- summary ------------------------------------------------------------------------------------------------------------------------
   function summary() {
-    const { counts, about } = data;
-    const [kind, line] = counts.fail ? ['fail', `Not conformant: ${plural(counts.fail, 'case')} ${counts.fail === 1 ? 'breaks' : 'break'} a MUST`]
-      : data.exitStatus === 3 ? ['error', 'No verdict: the suite or an adapter broke, or something could not be run']
-      : data.exitStatus === 4 ? ['inconclusive', `No full verdict: ${plural(counts.inconclusive, 'case')} stayed inconclusive`]
-      : data.stale.length ? ['fail', 'A case is listed as a known failure but passes, or does not exist: remove its line']
-      : ['pass', 'Conformant: every MUST that was tested holds'];
-    const judged = requirements.filter(requirement => requirement.cases.some(one => one.outcomes.some(outcome => ['pass', 'fail', 'warning'].includes(outcome.verdict)))).length;
-    const also = VERDICTS.filter(verdict => counts[verdict]).map(verdict => `${number(counts[verdict])} ${{ pass: 'passed', known: 'known to fail' }[verdict] || verdict}`).join(', ');
-    $('summary').append(el('div', { class: `verdict ${kind}` }, el('p', {}, line), el('p', {}, `${also}. ${judged} of ${requirements.length} requirements judged.`)));
+    const { counts, about, headline } = data;
+    const kind = { 1: 'fail', 3: 'error', 4: 'inconclusive' }[data.exitStatus] || (data.isConformant ? 'pass' : 'warning');
+    const words = { pass: 'passed', fail: 'failed', warning: 'with a warning', error: 'with an error', known: 'known to fail' };
+    const totals = VERDICTS.filter(verdict => counts[verdict]).map(verdict => `${number(counts[verdict])} ${words[verdict] || verdict}`).join(', ');
+    $('summary').append(el('div', { class: `verdict ${kind}` }, el('p', {}, headline[0].toUpperCase() + headline.slice(1)),
+      el('p', {}, `Test cases: ${totals || 'none ran'}. Exit status ${data.exitStatus}.`)));
+    $('summary').append(el('div', { class: 'cards' }, data.implementations.map(card)));
+    for (const cause of data.commonCauses) $('summary').append(el('p', { class: 'note' }, sentence(cause)));
+    for (const line of data.repeated) $('summary').append(el('p', { class: 'note' }, 'Passed after a retry: ', sentence(line)));
     const facts = {
-      Began: about.started.replace('T', ' ').replace('Z', ' UTC'), Took: took(data.seconds * 1000), Seed: about.seed,
-      Suite: about.suiteVersion, Machine: `${about.platform}, ${plural(about.processors, 'processor')}`, Java: about.jdk || 'none',
+      Started: about.started.replace('T', ' ').replace('Z', ' UTC'), Duration: took(data.seconds * 1000), 'Random seed': about.seed,
+      Suite: about.suiteVersion, Machine: `${about.platform}, ${plural(about.processors, 'CPU')}`, ...(data.java && { Java: data.java }),
     };
     $('summary').append(el('dl', { class: 'about' }, Object.entries(facts).map(([name, value]) => el('div', {}, el('dt', {}, name), el('dd', {}, String(value))))));
-    for (const cause of data.commonCauses) $('summary').append(el('p', { class: 'note' }, sentence(cause)));
-    $('summary').append(el('div', { class: 'cards' }, data.implementations.map(card)));
-    if (data.repeated.length) {
-      $('summary').append(el('p', { class: 'note' }, `Passed only when repeated: ${data.repeated.join(', ')}`));
-    }
   }
   function card(implementation) {
-    const own = outcomes.filter(outcome => outcome.implementation === implementation.name);
-    const rows = ['codec', 'core', 'cluster', 'wire'].map(through => [through, own.filter(outcome => outcome.through === through)]).filter(([, list]) => list.length);
-    const notRun = data.notRun.filter(left => left.implementation === implementation.name);
+    const profiles = profilesOf(implementation.name);
+    const notRun = data.notRun.filter(part => part.implementation === implementation.name);
+    const counts = tally(outcomes.filter(outcome => outcome.implementation === implementation.name));
     return el('article', { class: 'card' }, el('h3', {}, implementation.name), implementation.says ? el('p', {}, implementation.says) : null,
-      el('ul', {},
-        rows.map(([through, list]) => {
-          const counts = tally(list);
-          return el('li', {}, through, el('span', { class: `mark is-${tone(counts)}` }, short(counts)));
-        }),
-        notRun.map(part => el('li', {}, el('span', {}, part.asked ? part.why : `${part.what} not run: ${part.why}`)))));
+      profiles.length ? el('table', { class: 'profiles', 'aria-label': `Profiles that ${implementation.name} claims` }, el('tbody', {}, profiles.map(profile => el('tr', {},
+        el('th', { scope: 'row' }, profile.profile),
+        el('td', {}, el('span', { class: `mark is-${PROFILE_TONE[profile.verdict]}` }, profile.verdict)),
+        el('td', {}, sentence(profile.detail)))))) : el('p', {}, spoken(counts)),
+      el('ul', {}, notRun.map(part => el('li', {}, el('span', {}, sentence(part.asked ? `Hint: ${part.why}` : `Not run (${part.what}): ${part.why}`))))));
   }
 
   // ---- matrix -------------------------------------------------------------------------------------------------------------------------
@@ -180,7 +175,7 @@
 
   // ---- one case -----------------------------------------------------------------------------------------------------------------------
   function pill(outcome, place) {
-    const text = `${GLYPH[outcome.verdict]} ${outcome.implementation}${outcome.verdict === 'pass' ? '' : ` ${outcome.verdict}`}`;
+    const text = `${GLYPH[outcome.verdict]} ${outcome.implementation}${outcome.verdict === 'pass' ? '' : ` ${outcome.verdict}`}${outcome.detail.retry ? ' after a retry' : ''}`;
     const button = el('button', { class: `pill is-${outcome.verdict}`, type: 'button', 'aria-expanded': 'false', 'data-outcome': outcome.key, 'aria-label': `${outcome.implementation} ${outcome.verdict}, ${outcome.of.id}` }, text);
     button.addEventListener('click', () => {
       const was = button.getAttribute('aria-expanded') === 'true';
@@ -198,18 +193,22 @@
   }
   function caseRow(one, list) {
     const place = el('div', { class: 'place' });
-    return el('div', { class: 'case' }, el('div', { class: 'name' }, one.id), one.fault ? el('div', { class: 'fault' }, `Fault: ${one.fault}`) : null,
+    return el('div', { class: 'case' }, el('div', { class: 'name' }, one.id), one.fault ? el('div', { class: 'fault' }, 'Detects a node that ', sentence(one.fault)) : null,
       el('div', { class: 'pills' }, list.map(outcome => pill(outcome, place))), place);
   }
   function facts(outcome) {
-    const { broken, expected, actual, reason, known } = outcome.detail;
+    const { broken, expected, actual, reason, known, note, retry, log, steps } = outcome.detail;
     const rule = broken && data.requirements.find(requirement => requirement.id === broken);
     const rows = [];
     if (broken) rows.push(['Rule', el('dd', {}, el('span', { class: 'mono' }, broken), ' ', rule ? sentence(rule.sentence) : '')]);
-    if (expected) rows.push(['Expected', el('dd', {}, expected)]);
-    if (actual) rows.push(['Actual', el('dd', { class: 'broken' }, actual)]);
-    if (known) rows.push(['Known', el('dd', {}, known)]);
-    if (reason) rows.push([{ skipped: 'Skipped', error: 'Error', inconclusive: 'Open' }[outcome.verdict] || 'Reason', el('dd', {}, reason)]);
+    if (expected) rows.push(['Expected', el('dd', {}, sentence(expected))]);
+    if (actual) rows.push(['Actual', el('dd', { class: 'broken' }, sentence(actual))]);
+    if (steps) rows.push(['Steps', el('dd', {}, el('pre', { class: 'log', tabindex: '0' }, steps.join('\n')))]);
+    if (known) rows.push(['Known', el('dd', {}, sentence(known))]);
+    if (note) rows.push(['Note', el('dd', {}, sentence(note))]);
+    if (reason) rows.push([{ skipped: 'Skipped', error: 'Error', inconclusive: 'Inconclusive' }[outcome.verdict] || 'Reason', el('dd', {}, sentence(reason))]);
+    if (retry) rows.push(['Retry', el('dd', {}, `Passed with timers ${retry.slowdown} times as long. First attempt: `, sentence(retry.firstFailure))]);
+    if (log) rows.push(['Node log', el('dd', {}, el('pre', { class: 'log', tabindex: '0' }, log))]);
     return rows;
   }
   function replay(outcome) {
@@ -222,12 +221,12 @@
   }
   function details(outcome, withFacts = true) {
     const rows = withFacts ? facts(outcome) : [];
-    rows.push(['Through', el('dd', {}, `${outcome.through}, ${took(outcome.ms)}`)], ['Again', replay(outcome)]);
+    rows.push(['Through', el('dd', {}, `${outcome.through}, ${took(outcome.ms)}`)], ['Replay', replay(outcome)]);
     const box = el('div', { class: 'detail' }, el('dl', { class: 'facts' }, rows.map(([name, value]) => [el('dt', {}, name), value])));
     const place = el('div', {}, el('p', { class: 'soft' }, 'Reading the datagrams …'));
     box.append(place);
     exchange(outcome).then(
-      found => found ? draw(outcome, found, place) : place.replaceChildren(el('p', { class: 'soft' }, 'No datagrams were written down.')),
+      found => found ? draw(outcome, found, place) : place.replaceChildren(el('p', { class: 'soft' }, 'No datagrams were recorded.')),
       error => place.replaceChildren(el('p', { class: 'soft' }, `This browser cannot unpack the datagrams of cases that passed (${error.message}).`)));
     return box;
   }
@@ -257,9 +256,17 @@
     }
     return { list, leftOut: row[0] };
   }
-  /** JSON text with line breaks, where it is whole. */
+  /** Indents valid JSON. It keeps every token as sent, including duplicate names and long numbers. */
   function pretty(text) {
-    try { return JSON.stringify(JSON.parse(text), null, 2); } catch { return text; }
+    try { JSON.parse(text); } catch { return text; }
+    let depth = 0;
+    const newline = () => `\n${'  '.repeat(depth)}`;
+    return text.replace(/"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g, token => {
+      if (token === '{' || token === '[') { depth++; return token + newline(); }
+      if (token === '}' || token === ']') { depth--; return newline() + token; }
+      if (token === ',') return token + newline();
+      return token === ':' ? ': ' : token.trim();
+    });
   }
   const hexOf = datagram => datagram.hex !== null ? datagram.hex
     : [...new TextEncoder().encode(datagram.text)].map(byte => byte.toString(16).padStart(2, '0')).join('');
@@ -280,7 +287,7 @@
     };
     more.addEventListener('click', () => show(rows.length));
     items.parentElement.append(more);
-    if (leftOut) items.parentElement.append(el('p', { class: 'soft' }, `${plural(leftOut, 'datagram')} in the middle left out: the case passed.`));
+    if (leftOut) items.parentElement.append(el('p', { class: 'soft' }, `${plural(leftOut, 'datagram')} omitted from the middle, because the test case passed.`));
     // In the document it has a width.
     place.replaceChildren(box);
     show(MANY);
@@ -370,7 +377,7 @@
   }
   function problem(outcome) {
     const place = el('div', {});
-    const button = el('button', { type: 'button', class: 'quiet', 'aria-expanded': 'false' }, 'Datagrams and how to repeat it');
+    const button = el('button', { type: 'button', class: 'quiet', 'aria-expanded': 'false' }, 'Datagrams and replay command');
     button.addEventListener('click', () => {
       const was = button.getAttribute('aria-expanded') === 'true';
       button.setAttribute('aria-expanded', String(!was));
@@ -386,7 +393,14 @@
   function requirementRow(requirement, found) {
     const marks = ran.filter(name => !state.impl || name === state.impl).map(name => {
       const counts = tally(found.flatMap(([, list]) => list).filter(outcome => outcome.implementation === name));
-      return Object.keys(counts).length ? el('span', { class: `mark is-${tone(counts)}` }, `${name} ${short(counts)}`) : null;
+      const profiles = profilesOf(name);
+      const profile = profiles.find(claimed => claimed.profile === requirement.profile);
+      if (profiles.length && !profile) return el('span', { class: 'mark soft' }, `${name} not claimed`);
+      const hasRun = Object.keys(counts).some(verdict => verdict !== 'skipped');
+      if (hasRun) return el('span', { class: `mark is-${tone(counts)}` }, `${name} ${short(counts)}`);
+      // A filter can hide the outcomes of a requirement that was tested.
+      const isTested = requirement.cases.some(one => one.outcomes.some(outcome => outcome.implementation === name && outcome.verdict !== 'skipped'));
+      return profile && !isTested ? el('span', { class: 'mark is-warning' }, `${name} not tested`) : null;
     });
     const body = el('div', { class: 'body' });
     const row = el('details', { class: 'req', id: requirement.id }, el('summary', {},
@@ -395,8 +409,8 @@
       el('span', { class: 'sentence' }, sentence(requirement.sentence))), body);
     row.fill = () => {
       if (body.firstChild) return;
-      if (requirement.untested) body.append(el('p', { class: 'soft' }, `${requirement.untested.kind}: ${requirement.untested.reason}`));
-      if (!found.length && !requirement.untested) body.append(el('p', { class: 'soft' }, 'No case of this run tests it.'));
+      if (requirement.untested) body.append(el('p', { class: 'soft' }, sentence(`${requirement.untested.kind}: ${requirement.untested.reason}`)));
+      if (!found.length && !requirement.untested) body.append(el('p', { class: 'soft' }, 'No test case in this run checks this requirement.'));
       let shown = 0;
       const more = el('button', { type: 'button', class: 'more' });
       const show = upTo => {
@@ -508,5 +522,5 @@
   showOpen();
   window.addEventListener('hashchange', () => { readHash(); update(); showOpen(); });
   const kinds = Object.keys(groupName).length;
-  $('foot').append(`Suite ${data.about.suiteVersion}, ${plural(kinds, 'requirement group')}. Press / to search. Each command repeats its case with the same seed.`);
+  $('foot').append(`Suite ${data.about.suiteVersion}, ${plural(kinds, 'requirement group')}. Press / to search. Each replay command reruns its test case with the same random seed.`);
 })();

@@ -1,0 +1,153 @@
+//! `run`: selects test cases and implementations, runs them, and reports the verdicts.
+
+use std::time::SystemTime;
+
+use super::implementations::ImplementationOptions;
+use super::output::Output;
+use super::{BROKEN, print};
+use crate::cases::glob::matches;
+use crate::cases::{self, Case, Level, Needs};
+use crate::report::about::About;
+use crate::report::{console, timings};
+use crate::run::{self, NotRun, Part, Results, Status, stale_failures};
+use crate::spec::requirements;
+
+/// Selects test cases and implementations.
+#[derive(Debug, Clone, clap::Args)]
+pub(super) struct Selection {
+    #[command(flatten)]
+    pub(super) cases: CaseOptions,
+    #[command(flatten)]
+    implementations: ImplementationOptions,
+    /// Run only the test cases over UDP, with encryption enabled on every node (profile sealed)
+    #[arg(long)]
+    sealed: bool,
+}
+
+#[derive(Debug, Clone, clap::Args)]
+pub(super) struct CaseOptions {
+    /// Select test cases by id, or by a pattern such as 'MGP1-FRM-*' (repeatable)
+    #[arg(long = "case", value_name = "PATTERN")]
+    cases: Vec<String>,
+    /// Leave out test cases by id or pattern (repeatable)
+    #[arg(long = "skip", value_name = "PATTERN")]
+    skipped: Vec<String>,
+    /// Set the random seed of the test cases; each failure shows its seed
+    #[arg(long, default_value_t = cases::seed::DEFAULT)]
+    pub(super) seed: u64,
+}
+
+impl CaseOptions {
+    /// Returns all test cases, after checking that every pattern matches at least one.
+    pub(super) fn suite(&self) -> Result<Vec<Case>, String> {
+        let suite = cases::all(self.seed);
+        for (option, patterns) in [("--case", &self.cases), ("--skip", &self.skipped)] {
+            let is_unknown = |pattern: &&String| !suite.iter().any(|it| matches(pattern, &it.id));
+            if let Some(unknown) = patterns.iter().find(is_unknown) {
+                return Err(format!(
+                    "{option} '{unknown}' matches no case; see `mumbai-conformance list`"
+                ));
+            }
+        }
+        Ok(suite)
+    }
+
+    pub(super) fn selects(&self, id: &str) -> bool {
+        let is_named = self.cases.iter().any(|pattern| matches(pattern, id));
+        (self.cases.is_empty() || is_named) && !self.skips(id)
+    }
+
+    fn skips(&self, id: &str) -> bool {
+        self.skipped.iter().any(|pattern| matches(pattern, id))
+    }
+}
+
+pub(super) fn main(mut selection: Selection, output: &Output) -> Result<u8, String> {
+    if output.writes_known_failures() {
+        selection.implementations.expect_failures();
+    }
+    let (implementations, _) = selection.implementations.select()?;
+    let suite = selection.cases.suite()?;
+    output.check(&implementations)?;
+    let arguments = std::env::args_os().skip(1).map(|it| it.to_string_lossy().into_owned());
+    let about = About::this_process(selection.cases.seed, SystemTime::now(), arguments.collect());
+    let results = selection.run(&suite)?;
+    // A report on standard output must not be mixed with text for people.
+    let uses_stdout = output.uses_standard_output();
+    let has_colors =
+        if uses_stdout { ::console::colors_enabled_stderr() } else { ::console::colors_enabled() };
+    let mut text = console::render(&results, selection.cases.seed, has_colors);
+    if output.timings {
+        text += &timings::render(&results);
+    }
+    if uses_stdout {
+        eprintln!("{}", text.trim_end())
+    } else {
+        print(&text)
+    }
+    let is_written = output.write(&results, &about, &suite, &implementations);
+    Ok(if is_written { results.exit_status() } else { BROKEN })
+}
+
+impl Selection {
+    /// Runs the selected test cases of `suite`, and computes the verdicts.
+    pub(super) fn run(&self, suite: &[Case]) -> Result<Results, String> {
+        let (mut implementations, missing) = self.implementations.select()?;
+        for implementation in implementations.iter_mut().filter(|_| self.sealed) {
+            implementation.is_sealed = true;
+            implementation.arguments.insert_str(0, "--sealed ");
+        }
+        let (jobs, ticker) = (self.implementations.jobs(), console::Ticker::default());
+        let mut results = run::run(&implementations, &self.plan(suite), jobs, &ticker);
+        // Drop the basic cases that the plan added, unless they explain a failure.
+        results.outcomes.retain(|it| it.status() == Status::Fail || self.cases.selects(&it.case));
+        results.not_run.extend(missing);
+        let CaseOptions { cases, skipped, .. } = &self.cases;
+        results.is_selection = !cases.is_empty() || !skipped.is_empty() || self.sealed;
+        for implementation in &implementations {
+            results.stale.extend(stale_failures(
+                &implementation.known_failures,
+                &implementation.name,
+                &results.outcomes,
+                suite.iter().map(|case| case.id.as_str()),
+            ));
+        }
+        results.profiles = run::assess(&results, suite, |case| self.selects(case));
+        results.not_run.extend(self.unclaimed(suite, &results));
+        Ok(results)
+    }
+
+    fn selects(&self, case: &Case) -> bool {
+        self.cases.selects(&case.id) && (!self.sealed || case.needs == Needs::Wire)
+    }
+
+    /// Returns the test cases to run. The basic UDP cases come first even if they are not selected,
+    /// because the other UDP cases would wait in vain for a node that fails them.
+    fn plan<'a>(&self, suite: &'a [Case]) -> Vec<&'a Case> {
+        let is_basic = |case: &&Case| case.needs == Needs::Wire && case.level == Level::Basic;
+        let selected = || suite.iter().filter(|case| self.selects(case));
+        let has_udp = selected().any(|case| case.needs == Needs::Wire);
+        let basic = suite.iter().filter(is_basic).filter(|it| has_udp && !self.cases.skips(&it.id));
+        if basic.clone().any(|case| !self.selects(case)) {
+            eprintln!("running the basic cases first, because most other cases need them");
+        }
+        basic.chain(selected().filter(|case| !is_basic(case))).collect()
+    }
+
+    /// Returns a hint for each implementation that claims the profile of no selected test case.
+    fn unclaimed(&self, suite: &[Case], results: &Results) -> Vec<NotRun> {
+        let selected = || suite.iter().filter(|case| self.selects(case));
+        let first = selected().find_map(|case| requirements::find(case.requirements.first()?));
+        let Some(first) = first else { return Vec::new() };
+        let why = format!(
+            "no selected case belongs to a claimed profile; add {} to --profile or to the \
+             implementation file",
+            first.profile
+        );
+        let claims = results.claims.iter();
+        claims
+            .filter(|claim| !selected().any(|case| run::applies(case, &claim.profiles)))
+            .map(|claim| NotRun::by_choice(&claim.implementation, Part::Profile, why.clone()))
+            .collect()
+    }
+}

@@ -1,0 +1,343 @@
+//! Runs one test case and decides how its verdict counts.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+
+use super::Status;
+use crate::cases::glob::matches;
+use crate::cases::{Case, Level, Needs};
+use crate::implementation::{Implementation, KnownFailure};
+use crate::spec::requirements;
+use crate::udp::{Attempt, RATE_LIMITS};
+use crate::verdict::{CaseError, LoggedDatagram, Verdict, verdict_of};
+
+/// Requirements about answers. A test case explains a wrong answer better than the traffic checker.
+const ANSWER_RULES: [&str; 3] = ["MGP1-LIV-001", "MGP1-LIV-002", "MGP1-DIS-007"];
+
+/// The result of one test case on one implementation.
+#[derive(Debug, Clone)]
+pub struct Outcome {
+    /// The name of the implementation.
+    pub implementation: String,
+    /// How the test case reached the implementation.
+    pub needs: Needs,
+    /// The id of the test case.
+    pub case: String,
+    /// How much the test case relies on behavior that other cases test.
+    pub level: Level,
+    /// The ids of the requirements that the test case checks.
+    pub requirements: Vec<String>,
+    /// The verdict.
+    pub verdict: Verdict,
+    /// How long the test case took, including retries.
+    pub took: Duration,
+    /// The datagrams that were exchanged, oldest first. Long cases omit the middle.
+    pub transcript: Vec<LoggedDatagram>,
+    /// The output of the nodes, if the test case did not pass and they wrote anything.
+    pub log: Option<String>,
+    /// Whether a node exited on its own, or its adapter reported an internal error.
+    pub has_crashed: bool,
+    /// Whether the test case was skipped because other cases had failed.
+    pub is_blocked: bool,
+    /// The first attempt, if the test case passed only after a retry.
+    pub retry: Option<Retry>,
+    /// The reason from the implementation file, if the file lists this failure as known.
+    pub known_failure: Option<String>,
+    /// Why a known failure that names this test case does not cover this failure.
+    pub note: Option<String>,
+    /// The arguments of `run` that select the implementation, quoted for a shell.
+    pub arguments: String,
+}
+
+/// How a test case passed after it had first failed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Retry {
+    /// The factor by which timers were longer in the attempt that passed.
+    pub slowdown: u64,
+    /// What went wrong in the first attempt.
+    pub first_failure: String,
+}
+
+/// What the suite observed while it ran a test case. The fields are those of [`Outcome`].
+#[derive(Debug, Clone)]
+pub struct CaseRun {
+    pub(super) verdict: Verdict,
+    pub(super) transcript: Vec<LoggedDatagram>,
+    pub(super) log: Option<String>,
+    pub(super) has_crashed: bool,
+    pub(super) is_blocked: bool,
+    pub(super) retry: Option<Retry>,
+}
+
+impl CaseRun {
+    /// Skips a test case because other cases have failed.
+    pub(super) fn blocked(reason: String) -> Self {
+        Self { is_blocked: true, ..Verdict::Skipped(reason).into() }
+    }
+}
+
+impl From<Verdict> for CaseRun {
+    fn from(verdict: Verdict) -> Self {
+        let transcript = Vec::new();
+        Self { verdict, transcript, log: None, has_crashed: false, is_blocked: false, retry: None }
+    }
+}
+
+impl Outcome {
+    /// Creates an outcome that belongs to no test case.
+    pub fn empty(implementation: &str, needs: Needs, verdict: Verdict, took: Duration) -> Self {
+        Self {
+            implementation: implementation.to_owned(),
+            needs,
+            case: String::new(),
+            level: Level::Behaviour,
+            requirements: Vec::new(),
+            verdict,
+            took,
+            transcript: Vec::new(),
+            log: None,
+            has_crashed: false,
+            is_blocked: false,
+            retry: None,
+            known_failure: None,
+            note: None,
+            arguments: format!("--impl {implementation}"),
+        }
+    }
+
+    /// Returns how the outcome counts in reports and in the exit status.
+    pub fn status(&self) -> Status {
+        match &self.verdict {
+            Verdict::Fail(_) | Verdict::Inconclusive(_) if self.known_failure.is_some() => {
+                Status::Known
+            }
+            Verdict::Pass => Status::Pass,
+            Verdict::Fail(failure) if failure.requirement.requirement().keyword.is_absolute() => {
+                Status::Fail
+            }
+            Verdict::Fail(_) => Status::Warning,
+            Verdict::Inconclusive(_) => Status::Inconclusive,
+            Verdict::Error(_) => Status::Error,
+            Verdict::Skipped(_) => Status::Skipped,
+        }
+    }
+}
+
+/// Runs one test case, unless there is a [`reason_to_skip`] it. A panic becomes [`Verdict::Error`].
+pub fn run_case<R: Into<CaseRun>>(
+    implementation: &Implementation,
+    case: &Case,
+    procedure: impl FnOnce() -> R,
+) -> Outcome {
+    let began = Instant::now();
+    let mut run: CaseRun = match reason_to_skip(implementation, case) {
+        Some(reason) => Verdict::Skipped(reason).into(),
+        None => catch_unwind(AssertUnwindSafe(|| procedure().into())).unwrap_or_else(|panic| {
+            let message = panic
+                .downcast_ref::<String>()
+                .map(String::as_str)
+                .or_else(|| panic.downcast_ref::<&str>().copied());
+            let message = message.unwrap_or("no message");
+            Verdict::Error(format!("internal error in the suite: {message}")).into()
+        }),
+    };
+    if let Verdict::Fail(failure) = &run.verdict
+        && requirements::reason_not_to_judge(&failure.requirement, &implementation.profiles)
+            .is_some()
+    {
+        let id = failure.requirement;
+        run.verdict = Verdict::Skipped(format!("the case relies on {id}, which does not apply"));
+    }
+    let known = known_failure(implementation, case, &run);
+    let note = known.is_none().then(|| changed_failure(implementation, case, &run)).flatten();
+    let needs_log = !matches!(run.verdict, Verdict::Pass | Verdict::Skipped(_));
+    Outcome {
+        case: case.id.clone(),
+        level: case.level,
+        requirements: case.requirements.clone(),
+        transcript: run.transcript,
+        log: run.log.filter(|_| needs_log),
+        has_crashed: run.has_crashed,
+        is_blocked: run.is_blocked,
+        retry: run.retry,
+        known_failure: known.map(|known| known.reason.clone()),
+        note,
+        arguments: implementation.arguments.clone(),
+        ..Outcome::empty(&implementation.name, case.needs, run.verdict, began.elapsed())
+    }
+}
+
+/// Returns whether a test case applies to an implementation that claims these profiles.
+pub fn applies(case: &Case, profiles: &[String]) -> bool {
+    reason_not_to_apply(case, profiles).is_none()
+}
+
+fn reason_not_to_apply(case: &Case, profiles: &[String]) -> Option<String> {
+    requirements::reason_not_to_judge(case.requirements.first()?, profiles)
+}
+
+/// Returns why a test case does not apply to the implementation, or cannot run on this machine.
+pub fn reason_to_skip(implementation: &Implementation, case: &Case) -> Option<String> {
+    reason_not_to_apply(case, &implementation.profiles).or_else(|| {
+        let unavailable = implementation.unavailable_profile()?;
+        needs_profile(case, unavailable.profile).then(|| unavailable.reason.to_string())
+    })
+}
+
+pub(super) fn needs_profile(case: &Case, profile: &str) -> bool {
+    let mut listed = case.requirements.iter().filter_map(|id| requirements::find(id));
+    listed.any(|requirement| requirement.profile == profile)
+}
+
+/// Returns the entry of the implementation file that covers this failure.
+pub(super) fn known_failure<'a>(
+    implementation: &'a Implementation,
+    case: &Case,
+    run: &CaseRun,
+) -> Option<&'a KnownFailure> {
+    let covers = |known: &KnownFailure| match &run.verdict {
+        Verdict::Fail(_) if run.has_crashed && !known.crashes => false,
+        Verdict::Fail(failure) => {
+            known.requirement.as_ref().is_none_or(|id| failure.requirement == id.as_str())
+        }
+        Verdict::Inconclusive(_) => true,
+        Verdict::Pass | Verdict::Error(_) | Verdict::Skipped(_) => false,
+    };
+    let mut entries = implementation.known_failures.iter();
+    entries.find(|known| matches(&known.case, &case.id) && covers(known))
+}
+
+/// Explains why an entry that names this test case does not cover its failure.
+fn changed_failure(implementation: &Implementation, case: &Case, run: &CaseRun) -> Option<String> {
+    let Verdict::Fail(_) = run.verdict else { return None };
+    let known = implementation.known_failures.iter().find(|it| matches(&it.case, &case.id))?;
+    let place = &known.place;
+    Some(if run.has_crashed && !known.crashes {
+        format!(
+            "the known failure at {place} does not cover a crash, unless it has `crashes = true`"
+        )
+    } else {
+        format!("the known failure at {place} covers only {}", known.requirement.as_ref()?)
+    })
+}
+
+/// Returns the verdict of one attempt over UDP. The attempt also fails if a node crashed, logged an
+/// encryption key, or sent a datagram that violates a MUST.
+pub fn attempt_verdict(attempt: Attempt) -> Verdict {
+    if attempt.has_written_key {
+        let expected = "output of the node without its keys";
+        return Verdict::fail("MGP1-SEA-016", expected, "a key");
+    }
+    let result = match (attempt.result, &attempt.ended) {
+        (Err(error @ CaseError::Violated(_)), Some(exit)) => {
+            Err(error.map_actual(|actual| format!("{actual}; {exit}")))
+        }
+        // The remaining errors are about the suite or its command.
+        (Err(CaseError::Inconclusive(_) | CaseError::Skipped(_)), Some(exit)) => {
+            Err(CaseError::violated("MGP1-ERR-004", "a node that keeps running", exit))
+        }
+        (result, _) => result,
+    };
+    let is_detail = |id: &str| ANSWER_RULES.contains(&id) || RATE_LIMITS.contains(&id);
+    verdict_of(match attempt.violation {
+        Some(violation) if result.is_ok() || !is_detail(&violation.requirement) => {
+            Err(violation.into())
+        }
+        _ => result,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cases::Procedure;
+    use crate::verdict::Violation;
+
+    fn entry() -> KnownFailure {
+        KnownFailure {
+            case: "MGP1-FRM-010/known".to_owned(),
+            reason: "not yet".to_owned(),
+            place: "n.toml:7".to_owned(),
+            requirement: None,
+            crashes: false,
+        }
+    }
+
+    fn outcome(known: KnownFailure, run: impl Into<CaseRun>) -> Outcome {
+        let mut implementation = Implementation::named("n", String::new());
+        implementation.known_failures.push(known);
+        let procedure = Procedure::Adapter(Box::new(|_| Verdict::Pass));
+        let case = Case::new("MGP1-FRM-010/known", &[], "", Needs::Codec, procedure);
+        run_case(&implementation, &case, || run)
+    }
+
+    fn failure() -> Verdict {
+        Verdict::fail("MGP1-FRM-010", "x", "y")
+    }
+
+    #[test]
+    fn a_failure_that_the_implementation_file_lists_is_known() {
+        let known = outcome(entry(), failure());
+        assert_eq!(known.status(), Status::Known);
+        assert_eq!(known.known_failure.as_deref(), Some("not yet"));
+        assert_eq!(outcome(entry(), Verdict::inconclusive("x", "y")).status(), Status::Known);
+        assert_eq!(outcome(entry(), Verdict::Pass).status(), Status::Pass);
+    }
+
+    #[test]
+    fn a_known_failure_covers_a_crash_only_if_it_says_so() {
+        let crash = || CaseRun { has_crashed: true, ..failure().into() };
+        let changed = outcome(entry(), crash());
+        assert_eq!(changed.status(), Status::Fail);
+        assert!(changed.note.unwrap().contains("crashes = true"));
+        let known = KnownFailure { crashes: true, ..entry() };
+        assert_eq!(outcome(known, crash()).status(), Status::Known);
+    }
+
+    #[test]
+    fn a_known_failure_covers_only_the_requirement_that_it_names() {
+        let known = KnownFailure { requirement: Some("MGP1-FRM-010".to_owned()), ..entry() };
+        assert_eq!(outcome(known.clone(), failure()).status(), Status::Known);
+        let changed = outcome(known, Verdict::fail("MGP1-JSN-009", "x", "y"));
+        assert_eq!(changed.status(), Status::Fail);
+        assert!(changed.note.unwrap().contains("n.toml:7 covers only MGP1-FRM-010"));
+    }
+
+    #[test]
+    fn a_failure_of_a_profile_that_is_not_claimed_does_not_count() {
+        let unclaimed = outcome(entry(), Verdict::fail("MGP1-LEG-001", "x", "y"));
+        assert_eq!(unclaimed.status(), Status::Skipped);
+    }
+
+    fn named(result: Result<(), CaseError>, violation: Option<&str>, has_ended: bool) -> String {
+        let verdict = attempt_verdict(Attempt {
+            result,
+            violation: violation.map(|requirement| Violation::new(requirement, "x", "y")),
+            ended: has_ended.then(String::new),
+            has_written_key: false,
+            was_machine_busy: false,
+            datagrams: Vec::new(),
+        });
+        match verdict {
+            Verdict::Fail(failure) => failure.requirement.to_string(),
+            verdict => format!("{verdict:?}"),
+        }
+    }
+
+    #[test]
+    fn a_datagram_that_violates_another_requirement_fails_the_case() {
+        let failure = || Err(CaseError::violated("MGP1-SYN-003", "x", "y"));
+        assert_eq!(named(Ok(()), Some("MGP1-JSN-009"), false), "MGP1-JSN-009");
+        assert_eq!(named(failure(), Some("MGP1-JSN-009"), false), "MGP1-JSN-009");
+        assert_eq!(named(failure(), Some("MGP1-LIV-001"), false), "MGP1-SYN-003");
+    }
+
+    #[test]
+    fn a_node_that_exits_violates_a_requirement_unless_the_case_passes() {
+        assert_eq!(named(Ok(()), None, true), "Pass");
+        assert_eq!(named(Err(CaseError::inconclusive("x", "y")), None, true), "MGP1-ERR-004");
+    }
+}

@@ -1,0 +1,188 @@
+//! The results of a run, and the exit status and headline that follow from them.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use serde::{Serialize, Serializer};
+
+use super::{Claim, Conformance, Counts, Outcome, ProfileVerdict, Retry, StaleFailure};
+use crate::cases::Needs;
+use crate::implementation::{Implementation, Setup};
+
+/// A group of test cases that can be missing from a run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Part {
+    /// The test cases that use an adapter.
+    Adapter,
+    /// The test cases that use node processes over UDP.
+    Udp,
+    /// The test cases of particular profiles.
+    Profile,
+    /// All test cases.
+    Everything,
+}
+
+impl Part {
+    /// Returns the part to which test cases with these needs belong.
+    pub fn of(needs: Needs) -> Self {
+        if needs == Needs::Wire { Self::Udp } else { Self::Adapter }
+    }
+
+    /// Returns what an implementation must provide for this part.
+    pub(super) fn means(self) -> &'static str {
+        if self == Self::Adapter { "an adapter" } else { "a command that starts a node" }
+    }
+}
+
+impl fmt::Display for Part {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Adapter => "codec and core",
+            Self::Udp => "wire",
+            Self::Profile => "profile",
+            Self::Everything => "everything",
+        })
+    }
+}
+
+impl Serialize for Part {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+/// Test cases that did not run on an implementation.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct NotRun {
+    /// The name of the implementation.
+    pub implementation: String,
+    /// The test cases that did not run.
+    pub what: Part,
+    /// The reason, and what to do.
+    pub why: String,
+    /// The reason in a few words, for the verdicts of the affected profiles.
+    #[serde(skip)]
+    pub summary: String,
+    /// Whether this follows from the user's options. If not, the exit status is 3.
+    pub asked: bool,
+}
+
+impl NotRun {
+    /// Records test cases that should have run. The first line of `why` is the summary.
+    pub fn failed(implementation: &str, what: Part, why: String) -> Self {
+        let summary = why.lines().next().unwrap_or_default().to_owned();
+        Self { implementation: implementation.to_owned(), what, why, summary, asked: false }
+    }
+
+    /// Records test cases that the user's options leave out.
+    pub fn by_choice(implementation: &str, what: Part, why: String) -> Self {
+        Self { asked: true, ..Self::failed(implementation, what, why) }
+    }
+
+    pub(super) fn with_summary(self, summary: &str) -> Self {
+        Self { summary: summary.to_owned(), ..self }
+    }
+
+    pub(super) fn out_of_time(implementation: &Implementation, what: Part, left: usize) -> Self {
+        let limit = implementation.limits.run.as_secs();
+        let why = format!("{left} cases did not run within {limit} s (--run-timeout)");
+        Self::failed(&implementation.name, what, why)
+    }
+}
+
+/// How long the phases of a run took for one implementation.
+#[derive(Debug, Clone)]
+pub struct RunTiming {
+    /// The name of the implementation.
+    pub implementation: String,
+    /// All test cases through the adapter, including the adapter's start.
+    pub adapter: Duration,
+    /// All test cases over UDP, including the nodes' starts.
+    pub udp: Duration,
+    /// Building the implementation and starting its nodes.
+    pub setup: Setup,
+}
+
+/// The results of a run.
+#[derive(Debug, Default)]
+pub struct Results {
+    /// One outcome for each implementation and each test case that applies to it.
+    pub outcomes: Vec<Outcome>,
+    /// The test cases that did not run.
+    pub not_run: Vec<NotRun>,
+    /// The profiles that each implementation claims.
+    pub claims: Vec<Claim>,
+    /// The verdicts on the claims, once [`assess`](super::assess) has computed them.
+    pub profiles: Vec<ProfileVerdict>,
+    /// What each adapter says about itself, by the name of the implementation.
+    pub descriptions: BTreeMap<String, String>,
+    /// Known failures that must be removed from their implementation files.
+    pub stale: Vec<StaleFailure>,
+    /// One timing for each implementation.
+    pub timings: Vec<RunTiming>,
+    /// The wall-clock time of the run.
+    pub took: Duration,
+    /// Whether the user's options left out test cases.
+    pub is_selection: bool,
+    /// Whether the run used the JDK that the suite found.
+    pub uses_jdk: bool,
+}
+
+impl Results {
+    /// Returns the outcomes that passed only after a retry.
+    pub fn retried(&self) -> impl Iterator<Item = (&Outcome, &Retry)> {
+        self.outcomes.iter().filter_map(|outcome| Some((outcome, outcome.retry.as_ref()?)))
+    }
+
+    /// Returns whether the run succeeded and every claimed profile is conformant.
+    pub fn is_conformant(&self) -> bool {
+        let is_conformant = |profile: &ProfileVerdict| profile.verdict == Conformance::Conformant;
+        self.exit_status() == 0
+            && !self.profiles.is_empty()
+            && self.profiles.iter().all(is_conformant)
+    }
+
+    /// Returns whether the run fails because this profile is claimed but was not tested.
+    pub fn misses(&self, profile: &ProfileVerdict) -> bool {
+        profile.verdict == Conformance::NotTested && profile.explicit && !self.is_selection
+    }
+
+    /// Returns the exit status of `run`, which `run --help` describes.
+    pub fn exit_status(&self) -> u8 {
+        let counts = Counts::of(self);
+        let is_incomplete = counts.error > 0
+            || self.outcomes.len() == counts.skipped
+            || self.not_run.iter().any(|part| !part.asked)
+            || self.profiles.iter().any(|profile| self.misses(profile));
+        if counts.fail > 0 || !self.stale.is_empty() {
+            1
+        } else if is_incomplete {
+            3
+        } else if counts.inconclusive > 0 {
+            4
+        } else {
+            0
+        }
+    }
+
+    /// Describes the whole run in a few words.
+    pub fn headline(&self) -> String {
+        let counts = Counts::of(self);
+        let counted = |count: usize, one: &str, many: &str| {
+            format!("{count} {}", if count == 1 { one } else { many })
+        };
+        match self.exit_status() {
+            0 if counts.known > 0 => counted(counts.known, "known failure", "known failures"),
+            0 if self.is_conformant() => Conformance::Conformant.name().to_owned(),
+            0 if self.is_selection || self.profiles.is_empty() => {
+                counted(counts.pass, "selected case passed", "selected cases passed")
+            }
+            0 => Conformance::Partial.name().to_owned(),
+            1 if counts.fail == 0 => "known failures are out of date".to_owned(),
+            1 => counted(counts.fail, "case failed", "cases failed"),
+            4 => "inconclusive".to_owned(),
+            _ => "not tested completely".to_owned(),
+        }
+    }
+}

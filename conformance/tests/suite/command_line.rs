@@ -1,0 +1,269 @@
+//! The suite as a CI job uses it: exit statuses, pipes, report files and odd environments.
+#![cfg(unix)]
+
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::{Command, Output, Stdio};
+
+use conformance::cases::{self, Level};
+use serde_json::Value;
+use tempfile::{TempDir, tempdir};
+
+const SUITE: &str = env!("CARGO_BIN_EXE_mumbai-conformance");
+const PING: &str = "MGP1-LIV-001/plain-ping";
+
+/// Answers the PINGs that wait for its start. What it does with other PINGs depends on `MODE`.
+const SCRIPTED_NODE: &str = r#"
+import json, os, socket, sys, time
+name, port, mode = sys.argv[1], int(sys.argv[2]), os.environ["MODE"]
+if mode == "flaky":
+    mode = "answer" if os.path.exists("started") else "ignore"
+    open("started", "w").close()
+updated = int(time.time() * 1000)
+own = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+own.bind(("127.0.0.1", port))
+while True:
+    datagram, source = own.recvfrom(65536)
+    ping = json.loads(datagram)
+    if ping["senderId"] != "probe" and mode != "answer":
+        print("dropping a PING", file=sys.stderr, flush=True)
+        if mode == "crash":
+            os._exit(9)
+        continue
+    pong = dict(protocolVersion=1, type="PONG", senderId=name, address=f"127.0.0.1:{port}",
+                timestamp=int(time.time() * 1000), updated=updated,
+                data=dict(pingId=ping["data"]["pingId"], metadata={}))
+    own.sendto(json.dumps(pong, sort_keys=True, separators=(",", ":")).encode(), source)
+"#;
+
+/// A working directory for runs of the suite.
+struct Job(TempDir);
+
+impl Job {
+    fn new() -> Self {
+        let job = Self(tempdir().unwrap());
+        job.script("node", &format!("#!/bin/sh\nexec '{SUITE}' reference-node run \"$@\"\n"));
+        job.script("scripted.py", SCRIPTED_NODE);
+        job
+    }
+
+    fn script(&self, name: &str, text: &str) {
+        let file = self.0.path().join(name);
+        std::fs::write(&file, text).unwrap();
+        std::fs::set_permissions(file, std::fs::Permissions::from_mode(0o755)).unwrap();
+    }
+
+    fn read(&self, name: &str) -> String {
+        std::fs::read_to_string(self.0.path().join(name)).unwrap()
+    }
+
+    fn suite(&self, arguments: &[&str]) -> Command {
+        let mut command = Command::new(SUITE);
+        command.args(arguments).current_dir(self.0.path());
+        command.env_remove("NO_COLOR").env_remove("CLICOLOR_FORCE");
+        command
+    }
+
+    /// Runs only the test case [`PING`].
+    fn ping(&self, arguments: &[&str]) -> Command {
+        let mut command = self.suite(&["run", "--case", PING]);
+        for case in cases::quick(1).iter().filter(|it| it.level == Level::Basic && it.id != PING) {
+            command.args(["--skip", &case.id]);
+        }
+        command.args(arguments);
+        command
+    }
+}
+
+const NODE: [&str; 2] = ["--wire", "sh node --id {id} --port {port}"];
+const SCRIPTED: [&str; 2] = ["--wire", "python3 scripted.py {id} {port} {gossip_interval_ms}"];
+
+/// Checks the exit status, and returns standard output followed by standard error.
+#[track_caller]
+fn expect(command: &mut Command, status: i32) -> String {
+    let Output { status: found, stdout, stderr } = command.output().unwrap();
+    let text = String::from_utf8_lossy(&[stdout, stderr].concat()).into_owned();
+    assert_eq!(found.code(), Some(status), "{text}");
+    text
+}
+
+#[test]
+fn a_run_in_which_nothing_ran_does_not_end_in_green() {
+    let job = Job::new();
+    let mut command = job.suite(&["--", "./missing", "{id}", "{port}"]);
+    let text = expect(command.env("CLICOLOR_FORCE", "1"), 3);
+    let totals = text.lines().find(|line| line.contains("0 passed")).unwrap();
+    assert!(totals.starts_with("\x1b[31m") && totals.contains("not tested"), "{totals}");
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn no_color_turns_off_the_colors_in_a_terminal() {
+    let is_colored = |no_color: &str| {
+        let line = format!("{no_color} '{SUITE}' run -- ./missing {{id}} {{port}}");
+        let mut script = Command::new("script");
+        script.args(["-qec", &line, "/dev/null"]).stdin(Stdio::null());
+        script.env("TERM", "xterm").env_remove("NO_COLOR").env_remove("CLICOLOR_FORCE");
+        expect(&mut script, 3).contains("\x1b[31m")
+    };
+    assert_eq!([is_colored(""), is_colored("NO_COLOR=1")], [true, false]);
+}
+
+#[test]
+fn a_closed_pipe_changes_neither_the_exit_status_nor_the_reports() {
+    let job = Job::new();
+    let (reader, writer) = std::io::pipe().unwrap();
+    drop(reader);
+    for mut command in
+        [job.ping(&["--json", "r.json", NODE[0], NODE[1]]), job.suite(&["completions", "bash"])]
+    {
+        expect(command.stdout(writer.try_clone().unwrap()).stderr(writer.try_clone().unwrap()), 0);
+    }
+    assert!(job.read("r.json").contains(PING));
+}
+
+#[test]
+fn a_report_named_dash_is_alone_on_standard_output() {
+    let job = Job::new();
+    let output = job.ping(&["--json", "-"]).args(NODE).output().unwrap();
+    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(report["profiles"][0]["verdict"], "partial");
+    assert!(!job.0.path().join("-").exists());
+    assert!(expect(job.ping(&["--json", "-", "--html", "-"]).args(NODE), 2).contains("both"));
+}
+
+#[test]
+fn cases_of_a_profile_that_is_not_claimed_are_not_counted_as_skipped() {
+    let job = Job::new();
+    let text = expect(job.ping(&["--case", "MGP1-LEG-*"]).args(NODE), 0);
+    assert!(text.contains(" 0 skipped") && !text.contains("legacy"), "{text}");
+    let mut only_legacy = job.suite(&["run", "--case", "MGP1-LEG-*", "--skip", "*/plain-*"]);
+    assert!(expect(only_legacy.args(NODE), 3).contains("add legacy to --profile"));
+}
+
+#[test]
+fn an_unusable_temporary_directory_is_named_without_a_panic() {
+    let job = Job::new();
+    let wire = "sh node --id {id} --port {port} --key-file {key_file}";
+    let mut command = job.ping(&["--sealed", "--profile", "core,sealed", "--wire", wire]);
+    let text = expect(command.env("TMPDIR", job.0.path().join("missing")), 3);
+    assert!(text.contains("set TMPDIR") && !text.contains("panicked"), "{text}");
+}
+
+#[test]
+fn a_file_name_need_not_be_utf_8() {
+    let job = Job::new();
+    let mut command = job.suite(&["run", "--wire", "./missing {id} {port}", "--json"]);
+    expect(command.arg(OsStr::from_bytes(b"r\xff.json")), 3);
+}
+
+#[test]
+fn a_script_with_windows_line_endings_is_named_as_the_cause() {
+    let job = Job::new();
+    job.script("crlf", "#!/usr/bin/env sh\r\nexec sleep 1\r\n");
+    for command in [
+        ["--wire", "./crlf {id} {port}"],
+        ["--wire", "sh crlf {id} {port}"],
+        ["--adapter", "./crlf"],
+    ] {
+        assert!(expect(job.suite(&["smoke"]).args(command), 3).contains("CRLF"), "{command:?}");
+    }
+}
+
+#[test]
+fn the_suite_selects_no_garbage_collector_for_a_node() {
+    let job = Job::new();
+    let mut command =
+        job.suite(&["smoke", "--wire", "sh -c 'echo options: $JAVA_TOOL_OPTIONS' {id} {port}"]);
+    let text = expect(command.env_remove("JAVA_TOOL_OPTIONS"), 3);
+    assert!(text.contains("options: -XX") && !text.contains("GC"), "{text}");
+}
+
+#[test]
+fn a_node_behind_a_script_without_exec_can_be_paused() {
+    let job = Job::new();
+    job.script("wrapper", &job.read("node").replace("exec ", "").replace("\"$@\"", "\"$@\"; :"));
+    let mut command = job.suite(&["run", "--case", "MGP1-LIV-013/paused-process"]);
+    command.args([
+        "--skip",
+        "*/plain-*",
+        "--",
+        "sh",
+        "wrapper",
+        "--id",
+        "{id}",
+        "--port",
+        "{port}",
+    ]);
+    for name in ["gossip_interval", "suspect_timeout", "failure_timeout", "verify_timeout"] {
+        command.args([format!("--{}-ms", name.replace('_', "-")), format!("{{{name}_ms}}")]);
+    }
+    assert!(expect(&mut command, 0).contains("1 passed"));
+}
+
+#[test]
+fn explain_accepts_the_case_id_of_a_failure() {
+    let job = Job::new();
+    let text = expect(&mut job.suite(&["explain", "MGP1-JSN-004/datagrams", "--no-run"]), 0);
+    assert!(text.starts_with("MGP1-JSN-004 (core)"), "{text}");
+    assert_eq!(text.matches("MGP1-JSN-004/").count(), 1, "{text}");
+}
+
+#[test]
+fn completions_name_the_commands_and_options() {
+    let text = expect(&mut Job::new().suite(&["completions", "zsh"]), 0);
+    assert!(text.contains("observe") && text.contains("--write-known-failures"));
+}
+
+#[test]
+fn a_failure_of_a_python_node_has_its_log_and_replays_from_the_bundle_directory() {
+    let job = Job::new();
+    let reports = ["--json", "json", "--junit", "junit", "--html", "html", "--markdown", "md"];
+    let mut command = job.ping(&reports);
+    let terminal = expect(command.args(["--bundle", "b"]).args(SCRIPTED).env("MODE", "ignore"), 1);
+    let files = ["json", "junit", "html", "md", "b/python3/MGP1-LIV-001.plain-ping/node.log"];
+    for text in files.map(|file| job.read(file)).into_iter().chain([terminal]) {
+        assert!(text.contains("dropping a PING"), "{text}");
+    }
+    let replayed = expect(job.suite(&["replay", "b"]).env("MODE", "ignore"), 1);
+    assert!(replayed.contains("the same verdict as in the bundle"), "{replayed}");
+    expect(job.ping(&["--bundle", "b"]).args(SCRIPTED).env("MODE", "answer"), 0);
+    assert!(expect(&mut job.suite(&["replay", "b"]), 2).contains("has no bundle"));
+}
+
+#[test]
+fn a_known_failure_of_a_python_node_does_not_hide_a_new_crash() {
+    let job = Job::new();
+    let record = ["--write-known-failures", "n.toml"];
+    expect(job.ping(&record).args(SCRIPTED).env("MODE", "ignore"), 1);
+    expect(job.ping(&["--impl", "n.toml"]).env("MODE", "ignore"), 0);
+    let text = expect(job.ping(&["--impl", "n.toml"]).args(record).env("MODE", "crash"), 1);
+    assert!(text.contains("exit status: 9") && text.contains("does not cover a crash"), "{text}");
+    expect(job.ping(&["--impl", "n.toml"]).env("MODE", "crash"), 0);
+}
+
+#[test]
+fn a_python_node_that_passes_after_a_retry_is_marked() {
+    let job = Job::new();
+    let text = expect(job.ping(&["--json", "r.json"]).args(SCRIPTED).env("MODE", "flaky"), 0);
+    assert!(text.contains(&format!("passed after a retry: python3 {PING}")), "{text}");
+    let report: Value = serde_json::from_str(&job.read("r.json")).unwrap();
+    assert!(report["outcomes"][0]["retry"]["slowdown"].as_u64() > Some(1));
+}
+
+#[test]
+fn the_action_never_shows_the_summary_of_an_earlier_step() {
+    let job = Job::new();
+    std::fs::create_dir(job.0.path().join("reports")).unwrap();
+    job.script("reports/summary.md", "### Mumbai Gossip: conformant");
+    let directory = Path::new(SUITE).parent().unwrap().display();
+    let mut action = Command::new("bash");
+    action.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../.github/action/run.sh"));
+    action.env_clear().env("PATH", format!("{directory}:{}", std::env::var("PATH").unwrap()));
+    action.envs([("WIRE", NODE[1]), ("CASES", "no-such-case"), ("REPORTS", "reports")]);
+    expect(action.env("GITHUB_STEP_SUMMARY", "summary").current_dir(job.0.path()), 2);
+    assert!(job.read("summary").starts_with("### Mumbai Gossip: no verdict"));
+    assert!(!job.0.path().join("reports/summary.md").exists());
+}

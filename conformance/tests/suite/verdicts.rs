@@ -1,0 +1,214 @@
+//! Each claimed profile gets one verdict, and every format shows that verdict.
+
+use std::sync::LazyLock;
+use std::time::{Duration, SystemTime};
+
+use conformance::cases::{self, Case, Needs};
+use conformance::report::about::About;
+use conformance::report::{console, html, json, junit, summary};
+use conformance::run::{self, Claim, Conformance, NotRun, Outcome, Part, Results, Retry};
+use conformance::spec::requirements;
+use conformance::verdict::Verdict;
+
+use Conformance::{Conformant, Failed, NotTested, Partial};
+
+static SUITE: LazyLock<Vec<Case>> = LazyLock::new(|| cases::quick(1));
+
+/// Builds the results of a run in which `verdict` decides each case. `None` means no outcome.
+fn results(profiles: &[&str], verdict: impl Fn(&Case) -> Option<Verdict>) -> Results {
+    let profiles: Vec<String> = profiles.iter().map(ToString::to_string).collect();
+    let outcome = |case: &Case| {
+        Some(Outcome {
+            case: case.id.clone(),
+            requirements: case.requirements.clone(),
+            ..Outcome::empty("node", case.needs, verdict(case)?, Duration::ZERO)
+        })
+    };
+    let applied = SUITE.iter().filter(|case| run::applies(case, &profiles));
+    let outcomes = applied.filter_map(outcome).collect();
+    let claim = Claim { implementation: "node".to_owned(), profiles, is_explicit: true };
+    Results { outcomes, claims: vec![claim], ..Results::default() }
+}
+
+fn assessed(mut results: Results) -> Results {
+    results.profiles = run::assess(&results, &SUITE, |_| true);
+    results
+}
+
+fn verdicts(results: &Results) -> Vec<Conformance> {
+    results.profiles.iter().map(|profile| profile.verdict).collect()
+}
+
+fn lists(case: &Case, profile: &str) -> bool {
+    case.requirements.iter().any(|id| requirements::find(id).unwrap().profile == profile)
+}
+
+fn all_pass(profiles: &[&str]) -> Results {
+    results(profiles, |_| Some(Verdict::Pass))
+}
+
+fn outcome_of<'a>(results: &'a mut Results, requirement: &str) -> &'a mut Outcome {
+    results.outcomes.iter_mut().find(|outcome| outcome.requirements[0] == requirement).unwrap()
+}
+
+fn without_leases() -> Results {
+    results(&["core", "leases"], |case| {
+        let skipped = Verdict::Skipped("the command has no {register}".to_owned());
+        Some(if lists(case, "leases") { skipped } else { Verdict::Pass })
+    })
+}
+
+#[test]
+fn every_profile_can_be_conformant() {
+    let mut profiles: Vec<&str> = requirements::all().iter().map(|it| &*it.profile).collect();
+    profiles.sort_unstable();
+    profiles.dedup();
+    let results = assessed(all_pass(&profiles));
+    assert_eq!(verdicts(&results), vec![Conformant; profiles.len()]);
+    assert_eq!((results.exit_status(), &*results.headline()), (0, "conformant"));
+}
+
+#[test]
+fn core_can_be_conformant_without_any_other_profile() {
+    assert_eq!(verdicts(&assessed(all_pass(&["core"]))), [Conformant]);
+}
+
+#[test]
+fn a_profile_that_is_not_tested_fails_an_unfiltered_run_that_names_it() {
+    let results = assessed(without_leases());
+    assert_eq!(verdicts(&results), [Conformant, NotTested]);
+    assert_eq!(results.profiles[1].detail, "the command has no {register}");
+    assert_eq!(results.exit_status(), 3);
+    assert_eq!(assessed(Results { is_selection: true, ..without_leases() }).exit_status(), 0);
+    let mut by_default = without_leases();
+    by_default.claims[0].is_explicit = false;
+    assert_eq!(assessed(by_default).exit_status(), 0);
+}
+
+#[test]
+fn a_run_without_an_adapter_is_partial_and_succeeds() {
+    let mut results = results(&["core"], |case| {
+        (case.needs == Needs::Wire && !case.requirements.contains(&"MGP1-JSN-004".to_owned()))
+            .then_some(Verdict::Pass)
+    });
+    let unavailable = |part| NotRun::by_choice("node", part, String::new());
+    results.not_run = vec![unavailable(Part::Adapter), unavailable(Part::Udp)];
+    let results = assessed(results);
+    let core = &results.profiles[0];
+    assert_eq!((core.verdict, results.exit_status()), (Partial, 0));
+    assert!(core.detail.ends_with("an adapter would cover the rest"), "{}", core.detail);
+    assert!(core.unchecked.contains(&"MGP1-JSN-004".to_owned()));
+    assert_eq!(core.checked + core.unchecked.len(), core.testable);
+}
+
+#[test]
+fn an_adapter_that_only_decodes_is_not_conformant() {
+    let results = assessed(results(&["core", "membership"], |case| {
+        let skipped = Verdict::Skipped("the adapter does not offer core".to_owned());
+        Some(if case.needs == Needs::Codec { Verdict::Pass } else { skipped })
+    }));
+    assert_eq!((verdicts(&results), results.exit_status()), (vec![Partial, NotTested], 3));
+}
+
+#[test]
+fn one_undecided_case_prevents_conformance_even_if_other_cases_check_its_requirement() {
+    let blocked = Verdict::Skipped("20 other cases failed".to_owned());
+    for verdict in [Verdict::inconclusive("x", "y"), Verdict::Error("x".to_owned()), blocked] {
+        let mut results = all_pass(&["core"]);
+        let outcome = outcome_of(&mut results, "MGP1-JSN-004");
+        (outcome.verdict, outcome.is_blocked) = (verdict, true);
+        assert_eq!(verdicts(&assessed(results)), [Partial]);
+    }
+}
+
+#[test]
+fn leaving_out_one_case_prevents_conformance() {
+    let is_selected = |case: &Case| case.id != "MGP1-JSN-004/datagrams";
+    let mut results = results(&["core"], |case| is_selected(case).then_some(Verdict::Pass));
+    results.profiles = run::assess(&results, &SUITE, is_selected);
+    assert_eq!(verdicts(&results), [Partial]);
+}
+
+#[test]
+fn a_node_that_could_not_be_built_is_not_tested_and_not_blamed() {
+    let mut results = results(&["core", "sealed"], |_| None);
+    results.not_run.push(NotRun::failed("node", Part::Everything, "no JDK\ninstall".to_owned()));
+    let results = assessed(results);
+    assert_eq!((verdicts(&results), results.exit_status()), (vec![NotTested; 2], 3));
+    assert_eq!(results.profiles[0].detail, "no JDK");
+}
+
+#[test]
+fn a_violation_counts_against_the_profile_of_the_violated_requirement() {
+    let mut results = all_pass(&["core", "networks"]);
+    outcome_of(&mut results, "MGP1-NET-002").verdict = Verdict::fail("MGP1-ERR-004", "x", "y");
+    let results = assessed(results);
+    assert_eq!(verdicts(&results), [Failed, Partial]);
+    assert_eq!(results.profiles[0].violated, ["MGP1-ERR-004"]);
+}
+
+#[test]
+fn a_known_failure_keeps_status_0_but_is_never_conformant() {
+    let mut results = all_pass(&["core"]);
+    let outcome = outcome_of(&mut results, "MGP1-JSN-004");
+    outcome.verdict = Verdict::fail("MGP1-JSN-004", "x", "y");
+    outcome.known_failure = Some("later".to_owned());
+    let results = assessed(results);
+    assert_eq!((verdicts(&results), results.exit_status()), (vec![Failed], 0));
+    assert!(!summary::badge(&results).contains("conformant"));
+    assert!(!junit::report(&results, &about()).unwrap().contains("<failure"));
+}
+
+#[test]
+fn a_violated_should_is_named_but_does_not_prevent_conformance() {
+    let mut results = all_pass(&["core"]);
+    outcome_of(&mut results, "MGP1-FRM-003").verdict = Verdict::fail("MGP1-FRM-003", "x", "y");
+    let core = &assessed(results).profiles[0];
+    assert_eq!(core.verdict, Conformant);
+    assert!(core.detail.ends_with("warning for MGP1-FRM-003"), "{}", core.detail);
+}
+
+fn about() -> About {
+    About {
+        jdk: Some("17.0.99".to_owned()),
+        ..About::this_process(1, SystemTime::now(), Vec::new())
+    }
+}
+
+#[test]
+fn every_format_shows_the_same_verdicts_and_marks_a_retry() {
+    let mut results = results(&["core", "legacy", "networks", "leases"], |case| {
+        let skipped = Verdict::Skipped("the command has no {register}".to_owned());
+        Some(if lists(case, "leases") { skipped } else { Verdict::Pass })
+    });
+    outcome_of(&mut results, "MGP1-NET-002").verdict = Verdict::fail("MGP1-NET-002", "x", "y");
+    outcome_of(&mut results, "MGP1-LEG-001").verdict = Verdict::inconclusive("x", "y");
+    let retry = Retry { slowdown: 4, first_failure: "too late".to_owned() };
+    outcome_of(&mut results, "MGP1-JSN-004").retry = Some(retry);
+    let results = assessed(results);
+    assert_eq!(verdicts(&results)[1..], [Partial, Failed, NotTested]);
+
+    let terminal = console::render(&results, 1, false);
+    let report = json::report(&results, &about(), &[]);
+    let xml = junit::report(&results, &about()).unwrap();
+    let document = roxmltree::Document::parse(&xml).unwrap();
+    let (markdown, badge) = (summary::markdown(&results), summary::badge(&results));
+    let page = html::page(&results, &about(), &[]);
+    for (index, it) in results.profiles.iter().enumerate() {
+        let (profile, verdict, detail) = (&it.profile, it.verdict.name(), &it.detail);
+        assert!(terminal.contains(&format!("\n  {profile:<14}{verdict:<13}{detail}\n")));
+        assert!(markdown.contains(&format!("| node | {profile} | {verdict} | {detail} |")));
+        assert_eq!(report["profiles"][index]["verdict"], verdict);
+        assert!(page.contains(&report["profiles"][index].to_string()));
+        let case = document.descendants().find(|node| node.attribute("name") == Some(profile));
+        let output = case.unwrap().children().find(|node| node.has_tag_name("system-out"));
+        assert_eq!(output.unwrap().text(), Some(&*format!("{verdict}: {detail}")));
+        let mut segments = badge.split(['>', '<']).filter(|text| !text.contains(':'));
+        assert!(segments.any(|text| text.contains(profile) && text.ends_with(verdict)), "{badge}");
+    }
+    for text in [&terminal, &report.to_string(), &xml, &markdown, &page, &badge] {
+        assert!(text.contains("1 passed after a retry"));
+    }
+    assert!(xml.contains("<flakyFailure message=\"too late\""));
+    assert!(page.contains("\"java\":null"), "no Java node took part");
+}
