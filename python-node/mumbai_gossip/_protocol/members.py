@@ -37,6 +37,8 @@ class Member:
         self.heard = Mono(0)
         # When the member left, restarted or changed. None while it is verified.
         self.unverified_since: Mono | None = None
+        # Whether the member has sent a leave message since its last answer.
+        self.has_departed = False
         self.clock = ClockOffset(Mono(0), Wall(0))
         # A version 0 member is sent nothing but answers (MGP1-LEG-006).
         self.is_legacy = False
@@ -99,6 +101,7 @@ class Members:
         member.run = answer.run
         member.heard = now.mono
         member.unverified_since = None
+        member.has_departed = False
         member.clock = ClockOffset(probe_sent, answer.timestamp)
         member.is_legacy = False
         self._set_state(member, ALIVE, now.mono)
@@ -129,6 +132,12 @@ class Members:
             member.id = message.sender_id
             member.heard = mono
             self._set_state(member, ALIVE, mono)
+
+    def set_departed(self, message: Message) -> None:
+        """Records an authentic leave message, unless it is from a different run of the member."""
+        member = self._members.get(message.address)
+        if member is not None and not member.is_legacy and member.updated == message.updated:
+            member.has_departed = True
 
     def has_run(self, address: str, run: str | None) -> bool:
         """Returns whether the live member at an address sent this `run` in its last answer."""
@@ -299,9 +308,17 @@ class Members:
         """Returns whether a member became DEAD after `mono`."""
         return any(member.state == DEAD and member.since > mono for member in self._members.values())
 
-    def have_all_left(self) -> bool:
-        """Returns whether no member can return. A DEAD member that has not left may be partitioned."""
-        return all(member.is_legacy or member.unverified_since is not None for member in self)
+    def has_staying_live_member(self) -> bool:
+        """Returns whether a live member has not announced its departure."""
+        return any(not self._members[address].has_departed for address in self.live())
+
+    def may_hear_from_any(self) -> bool:
+        """Returns whether any member may answer again. A DEAD member may only be partitioned."""
+        return any(not member.is_legacy and not member.has_departed for member in self)
+
+    def have_all_departed(self) -> bool:
+        """Returns whether there are members, and all of them have announced their departure."""
+        return not self.may_hear_from_any() and any(member.has_departed for member in self)
 
     def latest_clock(self, mono: Mono) -> Wall:
         """Returns the latest time that a live member's wall clock shows."""

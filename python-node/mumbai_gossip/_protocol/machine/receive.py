@@ -101,6 +101,8 @@ def _reply(node: State, m: Message, source: str, udp_source: str, *, is_verified
 
 def _on_unverified(node: State, m: Message, source: str) -> None:
     """Ignores the contents of a message, and probes its sender (MGP1-LIV-005, MGP1-LIV-006)."""
+    if m.type == "MEMBERSHIP" and m.address == source:
+        node.members.set_departed(m)
     if m.heartbeats or m.entries:
         node.counters["sender.unknown"] += 1
         if node.members.is_misplaced(m, source):

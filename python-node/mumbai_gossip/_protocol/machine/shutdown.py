@@ -47,11 +47,12 @@ def end_handover_round(node: State) -> None:
 def has_unsent_entries(node: State) -> bool:
     """Returns whether waiting could still deliver an entry that the peers lack (MGP1-REC-002)."""
     is_queued = node.broadcast.due != NEVER
-    if (is_queued or node.pending_writes.is_unacknowledged) and not node.members.is_alone():
+    if (is_queued or node.pending_writes.is_unacknowledged) and node.members.has_staying_live_member():
         return True
-    if node.handover is not None and node.handover.is_running and not node.members.have_all_left():
+    if node.handover is not None and node.handover.is_running and node.members.may_hear_from_any():
         return True
-    return _is_joining(node) and (is_queued or node.broadcast.has_recent(node.now.mono))
+    has_recent = is_queued or node.broadcast.has_recent(node.now.mono)
+    return has_recent and _is_joining(node) and not node.members.have_all_departed()
 
 
 def _is_joining(node: State) -> bool:

@@ -1,0 +1,56 @@
+"""A clean stop (chapter 16), in virtual time."""
+
+from __future__ import annotations
+
+import unittest
+
+from virtual import Cluster, address
+
+from mumbai_gossip._protocol.machine import Machine
+
+
+def joined(size: int) -> Cluster:
+    cluster = Cluster(size)
+    cluster.run(4_000)
+    return cluster
+
+
+def stop(cluster: Cluster, number: int) -> int:
+    """Stops a node as the runtime does, and returns how long the node waited."""
+    cluster.do(number, Machine.end_registrations)
+    cluster.do(number, Machine.confirm_entries)
+    waited = cluster.run(5_000, until=lambda: not cluster[number].has_unsent_entries)
+    cluster.do(number, Machine.leave)
+    return waited
+
+
+class DepartedPeers(unittest.TestCase):
+    def test_the_last_node_does_not_wait_for_peers_that_have_left(self) -> None:
+        cluster = joined(3)
+        stop(cluster, 0)
+        stop(cluster, 1)
+        cluster.run(50)
+        cluster.write(2, "k")
+        self.assertEqual(stop(cluster, 2), 0)
+
+    def test_a_joining_node_does_not_wait_for_a_seed_that_has_left(self) -> None:
+        cluster = Cluster(2)
+        cluster.run(200)
+        stop(cluster, 0)
+        cluster.run(50)
+        cluster.write(1, "k")
+        self.assertEqual(stop(cluster, 1), 0)
+
+    def test_a_node_waits_for_a_peer_that_has_left_and_returned(self) -> None:
+        cluster = joined(2)
+        stop(cluster, 1)
+        cluster.run(50)
+        cluster.add(1)
+        cluster.run(3_000)
+        cluster.is_cut = lambda _source, to: to == address(1)
+        cluster.write(0, "k")
+        self.assertEqual(stop(cluster, 0), 5_000)
+
+
+if __name__ == "__main__":
+    unittest.main()
