@@ -52,5 +52,45 @@ class DepartedPeers(unittest.TestCase):
         self.assertEqual(stop(cluster, 0), 5_000)
 
 
+class UnacknowledgedWrites(unittest.TestCase):
+    def assert_warns_at_stop(self, cluster: Cluster, number: int, *, warns: bool) -> None:
+        cluster[number].take_warnings()
+        stop(cluster, number)
+        expected = ["recent writes may be lost: no peer acknowledged them before shutdown"] if warns else []
+        self.assertEqual(cluster[number].take_warnings(), expected)
+
+    def test_a_node_warns_if_it_has_already_removed_its_unreachable_peers(self) -> None:
+        cluster = Cluster(2, dead_retention=500)
+        cluster.run(4_000)
+        cluster.is_cut = lambda _source, _to: True
+        cluster.run(10_000)
+        cluster.write(1, "k")
+        self.assert_warns_at_stop(cluster, 1, warns=True)
+
+    def test_a_node_warns_if_its_peers_do_not_answer_in_time(self) -> None:
+        cluster = joined(2)
+        cluster.is_cut = lambda _source, _to: True
+        cluster.write(1, "k")
+        self.assert_warns_at_stop(cluster, 1, warns=True)
+
+    def test_a_node_warns_if_it_never_had_a_peer(self) -> None:
+        cluster = joined(1)
+        cluster.write(0, "k")
+        self.assert_warns_at_stop(cluster, 0, warns=True)
+
+    def test_a_node_is_quiet_if_a_peer_acknowledges_its_writes(self) -> None:
+        cluster = joined(2)
+        cluster.write(1, "k")
+        self.assert_warns_at_stop(cluster, 1, warns=False)
+
+    def test_the_last_node_is_quiet_about_deleting_its_own_registrations(self) -> None:
+        cluster = joined(2)
+        cluster.write(1, "service", registered=True)
+        cluster.run(2_000)
+        stop(cluster, 0)
+        cluster.run(50)
+        self.assert_warns_at_stop(cluster, 1, warns=False)
+
+
 if __name__ == "__main__":
     unittest.main()

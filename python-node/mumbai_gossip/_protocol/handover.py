@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
+from enum import Enum, auto
 
 from .._time import Millis, Mono
 from .._wire.entry import Entry
@@ -12,34 +13,47 @@ _MAX_WRITES = 1_000
 _WRITES_PER_PROBE = 10
 
 
+class Stakes(Enum):
+    """What it costs if a write never reaches a peer."""
+
+    # The application's data is lost.
+    DATA = auto()
+    # Nothing is lost: the write retracts a registration that peers hide anyway once this node is gone.
+    CLEANUP = auto()
+
+
 class PendingWrites:
     """This node's last writes, which its peers may lack (MGP1-REC-002)."""
 
     def __init__(self) -> None:
         # Oldest first.
         self.entries: deque[Entry] = deque(maxlen=_MAX_WRITES)
-        # The time of the last write, until a member answers a later GOSSIP.
-        self._unacknowledged_since: Mono | None = None
+        # The time of the last write of each kind, until a member answers a later GOSSIP.
+        self._unacknowledged: dict[Stakes, Mono] = {}
 
-    def record(self, entry: Entry, mono: Mono) -> None:
+    def record(self, entry: Entry, stakes: Stakes, mono: Mono) -> None:
         """Records a local write."""
         self.entries.append(entry)
-        self._unacknowledged_since = mono
+        self._unacknowledged[stakes] = mono
 
     def acknowledge(self, probe_sent: Mono) -> None:
         """Records that a member has merged the entries of a GOSSIP sent at `probe_sent`."""
-        if self._unacknowledged_since is not None and self._unacknowledged_since <= probe_sent:
-            self._unacknowledged_since = None
+        self._unacknowledged = {stakes: time for stakes, time in self._unacknowledged.items() if time > probe_sent}
 
     def clear(self) -> None:
         """Records that a member has the same digests as this node, and therefore all its writes."""
         self.entries.clear()
-        self._unacknowledged_since = None
+        self._unacknowledged.clear()
 
     @property
     def is_unacknowledged(self) -> bool:
         """Whether no member has answered a GOSSIP that was sent after the last write."""
-        return self._unacknowledged_since is not None
+        return bool(self._unacknowledged)
+
+    @property
+    def has_data_at_risk(self) -> bool:
+        """Whether any of the application's data is unacknowledged."""
+        return Stakes.DATA in self._unacknowledged
 
     @property
     def rounds_needed(self) -> int:

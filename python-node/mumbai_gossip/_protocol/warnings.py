@@ -33,6 +33,7 @@ class WarningKind(Enum):
         "the store is full with {limit} entries, so new keys are refused: delete some, "
         "or start all nodes with a larger --max-entries"
     )
+    UNACKNOWLEDGED_WRITES = "recent writes may be lost: no peer acknowledged them before shutdown"
 
 
 class Warnings:

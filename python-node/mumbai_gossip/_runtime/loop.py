@@ -94,9 +94,6 @@ class Runtime:
                 if not self.machine.has_unsent_entries:
                     break
             time.sleep(0.005)
-        else:
-            if self.is_running:
-                self._event_log.warn("other nodes may lack the last entries: there was no time to send them")
         with self._lock:
             if self.is_running:
                 self.call(lambda machine: machine.leave(read_clocks()))

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from ..._time import NEVER
 from ..broadcast import Source
-from ..handover import Handover
+from ..handover import Handover, Stakes
 from ..lifecycle import Accepted, HandingOver, Left, Running
+from ..warnings import WarningKind
 from . import send, write
 from .state import State
 
@@ -17,7 +18,7 @@ def end_registrations(node: State) -> None:
     for key in node.registrations.ending():
         held = node.store.get(key)
         if held is not None and held.registered:
-            write.write_at(node, held.timestamp, key, None, deleted=True)
+            write.write_at(node, held.timestamp, key, None, deleted=True, stakes=Stakes.CLEANUP)
 
 
 def confirm_entries(node: State) -> None:
@@ -66,7 +67,9 @@ def _is_joining(node: State) -> bool:
 
 
 def leave(node: State) -> None:
-    """Sends the leave message to all live members (MGP1-LIV-019)."""
+    """Sends the leave message to all live members (MGP1-LIV-019), and warns if writes may be lost."""
+    if has_unsent_entries(node) or node.pending_writes.has_data_at_risk:
+        node.warnings.warn(WarningKind.UNACKNOWLEDGED_WRITES, node.now.mono)
     for address in node.members.live():
         send.send(node, address, "MEMBERSHIP")
     node.shutdown = Left()

@@ -8,6 +8,7 @@ from ..._time import Wall
 from ..._wire.entry import local_entry
 from ...errors import Refused
 from ..broadcast import Source
+from ..handover import Stakes
 from ..leases import registration_time
 from .state import State
 
@@ -26,7 +27,16 @@ def delete(node: State, key: str) -> None:
     write_at(node, node.now.wall, key, None, deleted=True)
 
 
-def write_at(node: State, wall: Wall, key: str, value: Any, *, deleted: bool = False, registered: bool = False) -> None:
+def write_at(
+    node: State,
+    wall: Wall,
+    key: str,
+    value: Any,
+    *,
+    deleted: bool = False,
+    registered: bool = False,
+    stakes: Stakes = Stakes.DATA,
+) -> None:
     """Writes an entry dated `wall`, or just after the held entry if that is later (MGP1-STO-008)."""
     if registered:
         wall = registration_time(wall, node.run.updated, node.limits.max_future_skew)
@@ -40,7 +50,7 @@ def write_at(node: State, wall: Wall, key: str, value: Any, *, deleted: bool = F
     )
     node.store.put(entry)
     node.registrations.wrote(entry)
-    node.pending_writes.record(entry, node.now.mono)
+    node.pending_writes.record(entry, stakes, node.now.mono)
     node.broadcast.add(entry, node.now.mono, Source.GOSSIP)
 
 
@@ -63,4 +73,6 @@ def _retract_registration(node: State, key: str) -> None:
     """
     held = node.store.get(key)
     is_past = held is not None and not node.store.is_ahead(held, node.now.wall)
-    write_at(node, held.timestamp if held and is_past else node.now.wall, key, None, deleted=True)
+    write_at(
+        node, held.timestamp if held and is_past else node.now.wall, key, None, deleted=True, stakes=Stakes.CLEANUP
+    )
