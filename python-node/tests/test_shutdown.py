@@ -92,5 +92,15 @@ class UnacknowledgedWrites(unittest.TestCase):
         self.assert_warns_at_stop(cluster, 1, warns=False)
 
 
+class AfterLeaving(unittest.TestCase):
+    def test_a_write_is_kept_locally_with_a_warning(self) -> None:
+        cluster = joined(2)
+        stop(cluster, 1)
+        cluster.write(1, "k")
+        self.assertIsNotNone(cluster[1].read("k"))
+        warning = "a write will not be sent because this node has already left the cluster"
+        self.assertEqual(cluster[1].take_warnings(), [warning])
+
+
 if __name__ == "__main__":
     unittest.main()

@@ -34,6 +34,7 @@ class WarningKind(Enum):
         "or start all nodes with a larger --max-entries"
     )
     UNACKNOWLEDGED_WRITES = "recent writes may be lost: no peer acknowledged them before shutdown"
+    WRITE_AFTER_LEAVE = "a write will not be sent because this node has already left the cluster"
 
 
 class Warnings:

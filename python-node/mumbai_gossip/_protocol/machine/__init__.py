@@ -129,7 +129,10 @@ class Machine:
         return shutdown.has_unsent_entries(self._node)
 
     def leave(self, now: Now) -> None:
-        """Sends the leave message to all live members. The node sends nothing afterwards."""
+        """Sends the leave message to all live members. The node sends nothing afterwards.
+
+        It warns if no peer has acknowledged its last writes. Later writes only change the local store.
+        """
         shutdown.leave(self._begin_step(now))
 
     # Output

@@ -10,6 +10,8 @@ from ...errors import Refused
 from ..broadcast import Source
 from ..handover import Stakes
 from ..leases import registration_time
+from ..lifecycle import Left
+from ..warnings import WarningKind
 from .state import State
 
 
@@ -49,6 +51,8 @@ def write_at(
         registered=registered,
     )
     node.store.put(entry)
+    if isinstance(node.shutdown, Left):
+        node.warnings.warn(WarningKind.WRITE_AFTER_LEAVE, node.now.mono)
     node.registrations.wrote(entry)
     node.pending_writes.record(entry, stakes, node.now.mono)
     node.broadcast.add(entry, node.now.mono, Source.GOSSIP)
