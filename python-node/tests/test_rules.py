@@ -3,9 +3,14 @@
 from __future__ import annotations
 
 import unittest
+from random import Random
 
 from virtual import Cluster, address
 
+from mumbai_gossip import Parameters
+from mumbai_gossip._protocol.sync import Done, Partner, Sync
+from mumbai_gossip._time import Mono, Wall
+from mumbai_gossip._wire.message import Message
 from mumbai_gossip.events import EntryChanged
 
 
@@ -22,6 +27,33 @@ class Determinism(unittest.TestCase):
         received = [change.key for change in changes if not change.deleted]
         self.assertCountEqual(received, keys)
         self.assertEqual([change.key for change in changes if change.deleted], received)
+
+
+def response(sender: str) -> Message:
+    """The last response of an exchange."""
+    return Message("SYNC", sender, sender, Wall(0), Wall(0), prefix="", more="")
+
+
+class Exchanges(unittest.TestCase):
+    def setUp(self) -> None:
+        self.sync = Sync(Parameters(), Random(1))
+        self.sync.prefer("a", Mono(0))
+        self.assertEqual(self.tick(0), "a")
+
+    def tick(self, mono: int) -> str | None:
+        self.sync.tick(["a", "b", "c"], Mono(mono), Partner.PREFERRED_OR_RANDOM)
+        self.sync.requests(Mono(mono))
+        return self.sync.partner
+
+    def respond(self, mono: int, sender: str = "", *, skipped_future: bool = False) -> Done | None:
+        message = response(sender or self.sync.partner or "")
+        return self.sync.receive(message, Mono(mono), has_changes=False, skipped_future=skipped_future)
+
+    def test_a_preferred_member_that_was_silent_keeps_its_place_in_the_queue(self) -> None:
+        self.sync.prefer("a", Mono(3_600))
+        self.assertNotEqual(self.tick(3_750), "a")
+        self.respond(3_760)
+        self.assertEqual(self.tick(4_250), "a")
 
 
 if __name__ == "__main__":

@@ -114,7 +114,10 @@ class Sync:
         if choice is Partner.OLDEST:
             partner = eligible[0]
         else:
-            preferred = self._preferred.pop(0) if self._preferred else ""
+            # An avoided member keeps its place in the queue for the exchange after this one.
+            preferred = next((a for a in self._preferred if a != self._avoided or a in eligible), "")
+            if preferred:
+                self._preferred.remove(preferred)
             partner = preferred if preferred in eligible else self._random.choice(eligible)
             if self._preferred:
                 self._next_exchange = mono + self._limits.gossip_interval // 2
