@@ -55,6 +55,18 @@ class Exchanges(unittest.TestCase):
         self.respond(3_760)
         self.assertEqual(self.tick(4_250), "a")
 
+    def test_skipped_entries_count_against_their_own_exchange(self) -> None:
+        self.assertEqual(self.respond(10, skipped_future=True), Done(skipped_future=True))
+
+    def test_skipped_entries_of_an_abandoned_exchange_do_not_count_against_the_next(self) -> None:
+        self.sync.receive(response("a")._replace(more="1"), Mono(10), has_changes=False, skipped_future=True)
+        self.assertNotEqual(self.tick(4_000), "a")
+        self.assertEqual(self.respond(4_010), Done(skipped_future=False))
+
+    def test_skipped_entries_of_an_unrequested_response_do_not_count(self) -> None:
+        self.assertIsNone(self.respond(10, "b", skipped_future=True))
+        self.assertEqual(self.respond(20), Done(skipped_future=False))
+
 
 if __name__ == "__main__":
     unittest.main()

@@ -50,6 +50,7 @@ class _Exchange:
     # The prefixes without a response, and when each was last requested.
     sent: dict[str, Mono] = field(default_factory=dict)
     has_changes: bool = False
+    skipped_future: bool = False
 
 
 class Sync:
@@ -66,7 +67,6 @@ class Sync:
         self._preferred: list[str] = []
         # Until then, a request with different digests does not make its sender a preferred partner.
         self._ignore_differences_until = Mono(0)
-        self._skipped_future = False
 
     @property
     def partner(self) -> str | None:
@@ -139,12 +139,12 @@ class Sync:
     def receive(self, response: Message, mono: Mono, *, has_changes: bool, skipped_future: bool) -> Done | None:
         """Applies a response whose entries have been merged. Returns `Done` after the last response."""
         exchange, prefix, more = self._exchange, response.prefix or "", response.more or ""
-        self._skipped_future |= skipped_future
         if exchange is None or response.address != exchange.partner or exchange.sent.pop(prefix, None) is None:
             return None
         self._avoided = None
         exchange.last_response = mono
         exchange.has_changes |= has_changes
+        exchange.skipped_future |= skipped_future
         if more and has_changes:
             exchange.waiting.append(prefix)
         elif len(prefix) < 63:
@@ -154,8 +154,7 @@ class Sync:
         self._exchange = None
         if exchange.has_changes:
             self._next_exchange = min(self._next_exchange, mono + self._limits.gossip_interval)
-        done, self._skipped_future = Done(self._skipped_future), False
-        return done
+        return Done(exchange.skipped_future)
 
 
 def fill_response(
