@@ -7,7 +7,12 @@ import unittest
 from virtual import Cluster, address
 
 from mumbai_gossip import ConfigError
+from mumbai_gossip._protocol.config import Config
+from mumbai_gossip._protocol.leases import Leases
+from mumbai_gossip._protocol.lifecycle import Run
 from mumbai_gossip._protocol.machine import Machine
+from mumbai_gossip._time import Mono, Wall
+from mumbai_gossip._wire.message import Lease, Message
 
 LEASE = 15_000
 OBSERVER, AGENT, NEWCOMER = 0, 5, 9
@@ -91,6 +96,18 @@ class NewAddress(AgentTest):
     def test_the_lease_starts_when_another_node_takes_over_the_address(self) -> None:
         self.cluster.add(AGENT, node_id="other")
         self.assertAlmostEqual(self.time_until_hidden("web"), LEASE, delta=1_000)
+
+
+class SameRun(unittest.TestCase):
+    def test_a_dead_member_that_returns_without_a_restart_keeps_its_own_cutoff(self) -> None:
+        leases = Leases(Config("me", address(0)), Run(Wall(1), Mono(0)))
+        answer = Message("PONG", "agent", address(1), Wall(500), Wall(500), lease=LEASE)
+        leases.member_listed(answer, Mono(0))
+        leases.member_died(address(1), Mono(0))
+        leases.expire(Mono(LEASE))
+        leases.adopt({"agent": Lease(LEASE, Wall(100))}, Mono(LEASE))
+        leases.member_listed(answer, Mono(LEASE))
+        self.assertEqual(leases.visible_from()["agent"], 500)
 
 
 if __name__ == "__main__":

@@ -96,10 +96,10 @@ class Leases:
         """
         if answer.lease == 0:
             return ALL
-        earlier = [writer.visible_from for writer in self._live_writers(answer.sender_id) if writer.lease > 0]
         before = self._writers.get(answer.address)
         if before is not None and (before.id, before.updated) == (answer.sender_id, answer.updated):
-            earlier.append(before.visible_from)
+            return before.visible_from
+        earlier = [writer.visible_from for writer in self._live_writers(answer.sender_id) if writer.lease > 0]
         if answer.sender_id in self._remainders:
             earlier.append(self._remainders[answer.sender_id].visible_from)
         return min(earlier, default=answer.updated)
