@@ -19,6 +19,8 @@ from .leases import Leases
 ALIVE, SUSPECT, DEAD = "ALIVE", "SUSPECT", "DEAD"
 
 _REPORT_PAUSE_MS = 60_000
+# In a smaller cluster, each answer refreshes all heartbeats anyway.
+_EARLY_PROBE_MEMBERS = 64
 
 
 class Member:
@@ -202,6 +204,20 @@ class Members:
                     to_probe.append(member.address)
         self._lost = {a: since for a, since in self._lost.items() if mono - since <= limits.remembered_retention}
         return to_probe
+
+    def early_probe_target(self, mono: Mono) -> str | None:
+        """In a large cluster, picks a member that MGP1-LIV-012 would probe within a `gossipInterval`.
+
+        Heartbeats that arrived together also grow old together, so waiting for MGP1-LIV-012 causes
+        bursts of probes. The answer to one early probe refreshes many of those heartbeats at once.
+        """
+        live = self.live()
+        if len(live) < _EARLY_PROBE_MEMBERS:
+            return None
+        interval = self._me.parameters.gossip_interval
+        limit = self._me.parameters.suspect_timeout - interval // 2
+        targets = [address for address in live if limit - interval <= mono - self._members[address].heard < limit]
+        return self._random.choice(targets) if targets else None
 
     def postpone(self, pause: Millis, mono: Mono) -> None:
         """Discounts the time for which this node was paused from all silences (MGP1-LIV-013)."""

@@ -49,6 +49,9 @@ def _check(node: State) -> None:
     to_probe = node.members.check(mono)
     node.leases.expire(mono)
     send.probe_all(node, to_probe)
+    almost_silent = node.members.early_probe_target(mono)
+    if almost_silent is not None:
+        send.probe(node, almost_silent)
     if node.members.is_alone():
         node.broadcast.drop_oldest()
     if not node.has_joined:
