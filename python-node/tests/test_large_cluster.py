@@ -74,5 +74,43 @@ class EarlyProbe(unittest.TestCase):
         self.assertLessEqual(self.probes_just_before_members_become_silent(63), 1)
 
 
+class Readiness(unittest.TestCase):
+    def synchronized(self, members: int) -> Scripted:
+        cluster = Scripted()
+        cluster.introduce(members - 1)
+        cluster.run(600)
+        self.assertTrue(cluster.node.is_synchronized)
+        return cluster
+
+    def test_a_node_is_not_ready_while_it_keeps_finding_members(self) -> None:
+        cluster = self.synchronized(40)
+        for _ in range(8):
+            cluster.introduce(3)
+            cluster.run(600)
+            self.assertFalse(cluster.node.is_loaded)
+        cluster.run(700)
+        self.assertTrue(cluster.node.is_loaded)
+        cluster.introduce(3)
+        cluster.run(300)
+        self.assertTrue(cluster.node.is_loaded)
+
+    def test_members_that_start_later_do_not_delay_readiness(self) -> None:
+        cluster = self.synchronized(40)
+        for _ in range(4):
+            cluster.introduce(1, are_new=True)
+            cluster.run(600)
+        self.assertTrue(cluster.node.is_loaded)
+
+    def test_a_node_is_ready_after_30_intervals_at_the_latest(self) -> None:
+        cluster = self.synchronized(32)
+        for _ in range(34):
+            cluster.introduce(1)
+            cluster.run(900)
+        self.assertTrue(cluster.node.is_loaded)
+
+    def test_a_node_in_a_small_cluster_is_ready_as_soon_as_it_is_synchronized(self) -> None:
+        self.assertTrue(self.synchronized(5).node.is_loaded)
+
+
 if __name__ == "__main__":
     unittest.main()

@@ -1,6 +1,6 @@
 """The life cycle of a node: three independent state machines.
 
-    Bootstrap   Loading -> Synchronized
+    Bootstrap   Loading -> Discovering -> Ready
     Join        Probing -> Accepted or FirstNode; a new seed leads back to Probing
     Shutdown    Running -> HandingOver -> Left
 
@@ -12,7 +12,15 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from .._time import Mono, Wall
+from ..parameters import Parameters
 from .handover import Handover
+
+# Fewer heartbeats than this fit into one answer, even with IPv6 addresses.
+_SMALL_CLUSTER = 32
+# A discovering node waits one more `gossipInterval` for each multiple of this many members.
+_MEMBERS_PER_INTERVAL = 200
+# A node is ready at most this many `gossipInterval`s after its initial sync.
+_MAX_DISCOVERY_INTERVALS = 30
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,14 +42,38 @@ class Loading:
     alone_after: Mono
 
 
+@dataclass(slots=True)
+class Discovering:
+    """The node is synchronized, but it may still lack members, whose registrations it would hide."""
+
+    synchronized: Mono
+    # When the node last found a member that was running before it.
+    last_found: Mono
+
+    def is_done(self, limits: Parameters, mono: Mono, members: int, *, has_joined: bool, is_complete: bool) -> bool:
+        """Returns whether the node is unlikely to lack members.
+
+        In a small cluster, one answer names all members, so it is enough that nothing is known to be
+        missing (`is_complete`). In a large cluster, each answer names only a sample, so the node
+        waits until it has found no member for a time that grows with the cluster.
+        """
+        if mono - self.synchronized >= _MAX_DISCOVERY_INTERVALS * limits.gossip_interval:
+            return True
+        if members > 0 and not has_joined:
+            # No answer has named any members yet.
+            return False
+        quiet_period = limits.gossip_interval * (1 + members // _MEMBERS_PER_INTERVAL)
+        return mono - self.last_found >= quiet_period or (members < _SMALL_CLUSTER and is_complete)
+
+
 @dataclass(frozen=True, slots=True)
-class Synchronized:
-    """The node has finished its initial sync, or is the first node of its cluster."""
+class Ready:
+    """The node is ready to serve reads, and stays so."""
 
-    since: Mono
+    synchronized: Mono
 
 
-Bootstrap = Loading | Synchronized
+Bootstrap = Loading | Discovering | Ready
 
 
 class Probing:

@@ -270,6 +270,10 @@ class Members:
         """Returns the addresses of all live members."""
         return [address for _, address in self._indexed().ring]
 
+    def count_live(self) -> int:
+        """Counts the live members."""
+        return len(self._indexed().ring)
+
     def alive(self) -> list[str]:
         """Returns the addresses of all ALIVE members."""
         return [address for address in self.live() if self._members[address].state == ALIVE]
@@ -277,6 +281,10 @@ class Members:
     def longest_running(self) -> list[str]:
         """Returns the addresses of all ALIVE members, the oldest process first."""
         return sorted(self.alive(), key=lambda address: self._members[address].updated)
+
+    def has_run_since(self, address: str, mono: Mono) -> bool:
+        """Returns whether an address belongs to a member that started before `mono`."""
+        return address in self._members and self._members[address].started < mono
 
     def has_outlived_all(self, address: str, own_start: Mono) -> bool:
         """Returns whether a member started before this node and every other ALIVE member."""

@@ -15,17 +15,19 @@ class VisibleEntries:
         # Replaced as a whole and never modified, because other threads read it without a lock.
         self._visible_from = visible_from
         self._report = report
+        # How many registrations the store holds that readers do not see.
+        self.hidden_registrations = 0
 
     def includes(self, entry: Entry) -> bool:
         """Returns whether readers see an entry of the store."""
         return not entry.deleted and (not entry.registered or _is_shown(entry, self._visible_from))
 
-    def count_hidden_registrations(self, store: Store) -> int:
-        """Counts the registrations that the store holds but readers do not see."""
-        return sum(not self.includes(entry) for entry in store.registrations())
+    def _is_hidden_registration(self, entry: Entry | None) -> bool:
+        return entry is not None and entry.registered and not _is_shown(entry, self._visible_from)
 
     def entry_replaced(self, before: Entry | None, after: Entry | None) -> None:
         """Reports a change of the store, if readers can see the change."""
+        self.hidden_registrations += self._is_hidden_registration(after) - self._is_hidden_registration(before)
         self._report_change(*(entry if entry and self.includes(entry) else None for entry in (before, after)))
 
     def set_visible_from(self, visible_from: dict[str, Wall], store: Store) -> None:
@@ -36,6 +38,7 @@ class VisibleEntries:
         for entry in store.registrations():
             was_shown, is_shown = _is_shown(entry, before), _is_shown(entry, visible_from)
             if was_shown != is_shown:
+                self.hidden_registrations += was_shown - is_shown
                 self._report_change(entry if was_shown else None, entry if is_shown else None)
 
     def _report_change(self, before: Entry | None, after: Entry | None) -> None:

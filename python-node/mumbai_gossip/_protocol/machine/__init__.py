@@ -17,6 +17,7 @@ from ..._wire.message import Skip
 from ...errors import Rejected
 from ...events import Event
 from ..config import Config
+from ..lifecycle import Ready
 from . import receive, send, shutdown, tick, write
 from .state import State
 
@@ -72,6 +73,7 @@ class Machine:
         tick.run_timers(node)
         shutdown.end_handover_round(node)
         node.visible.set_visible_from(node.leases.visible_from(), node.store)
+        node.update_readiness()
 
     # Input
 
@@ -165,7 +167,7 @@ class Machine:
 
     def count_visible(self) -> int:
         """Counts the entries that readers see."""
-        return self.store.entry_count - self._node.visible.count_hidden_registrations(self.store)
+        return self.store.entry_count - self._node.visible.hidden_registrations
 
     @property
     def is_synchronized(self) -> bool:
@@ -174,15 +176,11 @@ class Machine:
 
     @property
     def is_loaded(self) -> bool:
-        """Whether the node is synchronized and the writers of registrations have had time to answer.
+        """Whether the node is synchronized and has had time to find all members. It then stays true.
 
-        Readers do not see a registration until its writer has answered.
+        Readers do not see a registration until its writer is a member.
         """
-        node = self._node
-        if node.has_settled:
-            return True
-        is_waiting = node.candidates.are_waiting or node.visible.count_hidden_registrations(node.store) > 0
-        return node.is_synchronized and not is_waiting
+        return isinstance(self._node.bootstrap, Ready)
 
     def snapshot(self) -> Snapshot:
         """Returns the state to keep for a restart. It is the same object until something changes."""

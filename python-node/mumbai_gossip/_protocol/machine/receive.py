@@ -66,6 +66,9 @@ def _on_answer(node: State, m: Message, probe_sent: Mono) -> None:
     node.candidates.discard(m.address)
     state_before = node.members.state(m.address)
     node.members.answered(m, probe_sent, node.now)
+    # Members that started later do not count, or constant churn would delay readiness.
+    if state_before is None and node.members.has_run_since(m.address, node.run.started):
+        node.found_members()
     if exchange.may_have_more_entries(node, m.address, state_before):
         node.sync.prefer(m.address, node.now.mono)
     _warn_if_refused(node, m.sender_id, m.address)
@@ -73,6 +76,7 @@ def _on_answer(node: State, m: Message, probe_sent: Mono) -> None:
     if m.heartbeats is not None:
         if not node.has_joined and node.members.has_address(m.address):
             node.join = Accepted(since=node.now.mono)
+            node.found_members()
         node.reachability.accepted(node.now.mono)
         node.pending_writes.acknowledge(probe_sent)
         if node.handover is not None:

@@ -15,7 +15,7 @@ from ..clock_repair import ClockRepair
 from ..config import Config
 from ..handover import Handover, PendingWrites
 from ..leases import Leases
-from ..lifecycle import Bootstrap, HandingOver, Join, Loading, Probing, Run, Running, Shutdown, Synchronized
+from ..lifecycle import Bootstrap, Discovering, HandingOver, Join, Loading, Probing, Ready, Run, Running, Shutdown
 from ..members import Members
 from ..outbox import Outbox
 from ..probes import Candidates, Probes
@@ -122,7 +122,9 @@ class State:
     def has_settled(self) -> bool:
         """Whether the node has been synchronized for a `gossipInterval`."""
         bootstrap = self.bootstrap
-        return not isinstance(bootstrap, Loading) and self.now.mono - bootstrap.since >= self.limits.gossip_interval
+        if isinstance(bootstrap, Loading):
+            return False
+        return self.now.mono - bootstrap.synchronized >= self.limits.gossip_interval
 
     @property
     def handover(self) -> Handover | None:
@@ -132,5 +134,21 @@ class State:
     def set_synchronized(self) -> None:
         """Ends the initial sync, and reports that once (MGP1-SYN-007)."""
         if isinstance(self.bootstrap, Loading):
-            self.bootstrap = Synchronized(since=self.now.mono)
+            self.bootstrap = Discovering(synchronized=self.now.mono, last_found=self.now.mono)
             self.events.append(events.Synchronized())
+
+    def found_members(self) -> None:
+        """Records a sign that the member list was incomplete until now."""
+        if isinstance(self.bootstrap, Discovering):
+            self.bootstrap.last_found = self.now.mono
+
+    def update_readiness(self) -> None:
+        """Makes a discovering node ready once it is unlikely to lack members."""
+        if isinstance(self.bootstrap, Discovering) and self.bootstrap.is_done(
+            self.limits,
+            self.now.mono,
+            self.members.count_live(),
+            has_joined=self.has_joined,
+            is_complete=not self.candidates.are_waiting and self.visible.hidden_registrations == 0,
+        ):
+            self.bootstrap = Ready(self.bootstrap.synchronized)

@@ -133,3 +133,4 @@ def _become_first_node(node: State) -> None:
     if not node.has_joined:
         node.join = FirstNode()
     node.set_synchronized()
+    node.update_readiness()
