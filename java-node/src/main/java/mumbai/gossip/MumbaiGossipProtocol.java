@@ -29,6 +29,7 @@ import java.util.TreeMap;
 import java.util.concurrent.ConcurrentSkipListMap;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.Flow;
+import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
 import java.util.function.Function;
 import java.util.function.Supplier;
@@ -140,6 +141,7 @@ public class MumbaiGossipProtocol implements AutoCloseable {
                     listen,
                     (port, now) -> {
                         Machine machine = new Machine(machineConfig(port, keyFile), now, earlier, seen);
+                        machine.inheritRegistrations(config.leaseMs);
                         waiting.forEach((key, write) -> write(machine, now, key, write));
                         return machine;
                     },
@@ -742,6 +744,7 @@ public class MumbaiGossipProtocol implements AutoCloseable {
         private final Path keyFile;
         private final Plain plain;
         private final Path stateDir;
+        private final long leaseMs;
 
         /** The defaults of the specification. */
         public GossipConfig() {
@@ -764,6 +767,7 @@ public class MumbaiGossipProtocol implements AutoCloseable {
             keyFile = builder.keyFile;
             plain = builder.plain == null ? Plain.REFUSE : builder.plain;
             stateDir = builder.stateDir;
+            leaseMs = Config.checkLease(builder.leaseMs);
             if (keyFile == null && builder.plain != null) {
                 throw new IllegalArgumentException(
                         "plain has no effect without a key file; name one or leave plain out");
@@ -805,6 +809,7 @@ public class MumbaiGossipProtocol implements AutoCloseable {
             private Path keyFile;
             private Plain plain;
             private Path stateDir;
+            private long leaseMs;
 
             private Builder() {}
 
@@ -891,6 +896,16 @@ public class MumbaiGossipProtocol implements AutoCloseable {
              */
             public Builder stateDir(Path directory) {
                 stateDir = directory;
+                return this;
+            }
+
+            /**
+             * Keeps this node's registrations visible for this long after it stops or crashes, so
+             * that they survive a restart. Use it for a node that registers services on behalf of
+             * other processes. The default is zero.
+             */
+            public Builder lease(Duration lease) {
+                leaseMs = TimeUnit.MILLISECONDS.convert(lease);
                 return this;
             }
 

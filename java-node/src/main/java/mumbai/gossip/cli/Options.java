@@ -61,6 +61,7 @@ final class Options {
         TABLE.put(
                 "state-dir",
                 new Option("DIR", "directory of this node alone, from which it continues after a restart"));
+        TABLE.put("lease-ms", new Option("N", "keep registrations visible for this long after the node is gone [0]"));
         TABLE.put("config", new Option("FILE", "TOML with these names, _ for -; flags win"));
         TABLE.put("log", new Option("LEVEL", "off, error, warn, info, debug or trace [info]"));
         TABLE.put("log-format", new Option("FORMAT", "text, or json for one object per line [text]"));

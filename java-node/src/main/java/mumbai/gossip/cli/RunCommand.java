@@ -7,6 +7,7 @@ import java.net.InetAddress;
 import java.net.UnknownHostException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.EnumMap;
 import java.util.List;
 import java.util.Locale;
@@ -117,6 +118,7 @@ final class RunCommand {
         GossipConfig.Builder config = GossipConfig.builder()
                 .cluster(options.text("cluster", ""))
                 .legacy(options.flag("legacy"))
+                .lease(Duration.ofMillis(options.number("lease-ms", 0)))
                 .metadata(metadata);
         parameters(options).forEach(config::set);
         if (options.has("key-file")) {

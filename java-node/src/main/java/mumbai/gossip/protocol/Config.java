@@ -95,6 +95,18 @@ public record Config(
         return all;
     }
 
+    /**
+     * Returns a lease in milliseconds unchanged.
+     *
+     * @throws IllegalArgumentException if a message cannot carry it
+     */
+    public static long checkLease(long lease) {
+        require(
+                lease >= 0 && lease <= Json.MAX_INTEGER,
+                "the lease must be 0 to " + Json.MAX_INTEGER + " milliseconds, not " + lease);
+        return lease;
+    }
+
     /** The value of a parameter. */
     public long get(Parameter parameter) {
         return parameters.get(parameter);

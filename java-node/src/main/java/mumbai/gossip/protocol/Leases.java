@@ -27,6 +27,10 @@ final class Leases {
     private final Map<String, Remainder> remainders = new HashMap<>();
     /** The cached result of {@link #visibleFrom}, or null after a change. */
     private Map<String, Wall> visibleFrom;
+    /** The {@code lease} in this node's answers. */
+    private long advertised;
+    /** Until then, this node keeps its previous run's registrations, so that they can be renewed. */
+    private Mono inheritedUntil = Mono.ALWAYS;
 
     /**
      * What the last answer from a member's address said about the member's registrations.
@@ -64,6 +68,22 @@ final class Leases {
             visibleFrom = visible;
         }
         return visibleFrom;
+    }
+
+    /** Returns how long this node's registrations outlive it. */
+    long advertised() {
+        return advertised;
+    }
+
+    /** Announces a lease, and keeps the previous run's registrations for that long. */
+    void inherit(long lease) {
+        advertised = lease;
+        inheritedUntil = run.started().plus(lease);
+    }
+
+    /** Returns whether this node still keeps its previous run's registrations (MGP1-STO-015). */
+    boolean isInheriting(Mono now) {
+        return now.isBefore(inheritedUntil);
     }
 
     private List<Writer> liveWriters() {
@@ -135,11 +155,16 @@ final class Leases {
 
     /** Extends all leases by the time for which this node was paused (MGP1-LIV-013). */
     void postpone(long pause) {
+        inheritedUntil = inheritedUntil.plus(pause);
         remainders.replaceAll((id, remainder) -> new Remainder(remainder.until().plus(pause), remainder.visibleFrom()));
     }
 
-    /** Builds the {@code leases} field of a message with these entries (MGP1-LEA-004). */
-    Map<String, Lease> describe(List<Entry> entries, Mono now) {
+    /**
+     * Builds the {@code leases} field of a message with these entries (MGP1-LEA-004). A node names
+     * itself only once it is synchronized, because until then its peers may still tell it that they
+     * hide its previous run's registrations.
+     */
+    Map<String, Lease> describe(List<Entry> entries, boolean isSynchronized, Mono now) {
         Set<String> ids = entries.stream()
                 .filter(Entry::registered)
                 .map(Entry::sourceNode)
@@ -151,6 +176,9 @@ final class Leases {
             liveWriters()
                     .forEach(it -> leases.put(
                             it.id(), new Lease(it.lease(), it.visibleFrom().millis())));
+            if (isSynchronized && isInheriting(now)) {
+                leases.put(config.nodeId(), new Lease(inheritedUntil.since(now), ALL.millis()));
+            }
             leases.entrySet()
                     .removeIf(item ->
                             !ids.contains(item.getKey()) || item.getValue().remaining() <= 0);
@@ -161,6 +189,13 @@ final class Leases {
     /** Makes a new node show the same registrations as the peer that it loads (MGP1-LEA-005). */
     void adopt(String id, Lease lease, Mono now) {
         Wall from = new Wall(lease.visibleFrom());
+        if (id.equals(config.nodeId())) {
+            if (from.equals(run.updated())) {
+                // Peers already hide the previous run's registrations, so stop keeping them.
+                inheritedUntil = Mono.ALWAYS;
+            }
+            return;
+        }
         visibleFrom = null;
         for (Map.Entry<String, Writer> item : writers.entrySet()) {
             if (item.getValue().isLive() && item.getValue().id().equals(id)) {

@@ -67,6 +67,16 @@ public final class Machine {
         setSeeds(now, config.seeds(), true);
     }
 
+    /**
+     * Makes this node's registrations outlive it by {@code lease} milliseconds, and keeps its
+     * previous run's registrations for that long (chapter 18). Call it right after the constructor.
+     *
+     * @throws IllegalArgumentException if the lease is out of range
+     */
+    public void inheritRegistrations(long lease) {
+        node.leases.inherit(Config.checkLease(lease));
+    }
+
     private void beginStep(Now now) {
         node.setClocks(Clocks.of(now));
     }

@@ -43,7 +43,12 @@ final class NodeState {
         this.random = new Randomness(config.randomSeed());
         this.leases = new Leases(config, run);
         this.members = new Members(config, run, random, events::add, leases);
-        this.outbox = new Outbox(config, updated, random.token(), entries -> leases.describe(entries, mono()));
+        this.outbox = new Outbox(
+                config,
+                updated,
+                random.token(),
+                leases::advertised,
+                entries -> leases.describe(entries, isSynchronized(), mono()));
         this.sender = new Sender(this);
         this.probes = new Probes(config, members, random, sender::sendProbe, events::add);
         this.reachability = new Reachability(config, start.mono());

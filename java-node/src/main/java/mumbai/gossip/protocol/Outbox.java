@@ -6,6 +6,7 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.function.Function;
+import java.util.function.LongSupplier;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.protocol.Effects.Outbound;
 import mumbai.gossip.wire.Codec;
@@ -19,6 +20,7 @@ final class Outbox {
     private final Config config;
     private final Wall updated;
     private final String run;
+    private final LongSupplier lease;
     private final Function<List<Entry>, Map<String, Message.Lease>> leases;
     private final DatagramFill heartbeatsFit = new DatagramFill();
     private final DatagramFill entriesFit = new DatagramFill();
@@ -26,10 +28,16 @@ final class Outbox {
     private Wall wall = Wall.EPOCH;
 
     /** {@code run} is the random token in every message (MGP1-NET-001). */
-    Outbox(Config config, Wall updated, String run, Function<List<Entry>, Map<String, Message.Lease>> leases) {
+    Outbox(
+            Config config,
+            Wall updated,
+            String run,
+            LongSupplier lease,
+            Function<List<Entry>, Map<String, Message.Lease>> leases) {
         this.config = config;
         this.updated = updated;
         this.run = run;
+        this.lease = lease;
         this.leases = leases;
     }
 
@@ -60,7 +68,7 @@ final class Outbox {
                 wall.millis(),
                 body,
                 run,
-                0,
+                type == Type.PONG ? lease.getAsLong() : 0,
                 named);
         long threshold = config.get(Parameter.COMPRESSION_THRESHOLD);
         return config.keyring() == null

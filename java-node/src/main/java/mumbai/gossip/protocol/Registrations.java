@@ -52,10 +52,15 @@ final class Registrations {
         return !foreign.isEmpty();
     }
 
-    /** Removes and returns the keys whose entries carry this node's id but are not from this run. */
-    List<String> takeForeign() {
-        List<String> keys = List.copyOf(foreign);
-        foreign.clear();
+    /**
+     * Removes and returns the keys whose entries carry this node's id but are not from this run.
+     * While the node is inheriting, only the keys that this run has registered are due.
+     */
+    List<String> takeForeign(boolean isInheriting) {
+        List<String> keys = foreign.stream()
+                .filter(key -> !isInheriting || own.containsKey(key))
+                .toList();
+        keys.forEach(foreign::remove);
         return keys;
     }
 }

@@ -42,9 +42,11 @@ final class Replica {
         node.broadcast.add(entry, Source.GOSSIP, node.mono());
     }
 
-    /** Deletes the registrations that end with this node. */
+    /** Deletes the registrations that end with this node. With a lease, they all outlive it. */
     void endRegistrations() {
-        node.registrations.takeEnding().forEach(this::retractRegistration);
+        if (node.leases.advertised() == 0) {
+            node.registrations.takeEnding().forEach(this::retractRegistration);
+        }
     }
 
     /** Renews this run's registrations and deletes a previous run's (MGP1-STO-015 to MGP1-STO-017). */
@@ -56,7 +58,7 @@ final class Replica {
             }
         }
         if (node.registrations.hasForeign() && node.members.holdsOwnId()) {
-            for (String key : node.registrations.takeForeign()) {
+            for (String key : node.registrations.takeForeign(node.leases.isInheriting(node.mono()))) {
                 Entry own = node.registrations.own(key);
                 if (own != null) {
                     renew(own);

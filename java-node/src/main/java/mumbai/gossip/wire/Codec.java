@@ -132,6 +132,9 @@ public final class Codec {
         if (!all && message.run() != null) {
             json.put("run", message.run());
         }
+        if (!all && message.lease() > 0) {
+            json.put("lease", message.lease());
+        }
         if (!all) {
             message.leases().forEach((id, lease) -> json.withObjectProperty("leases")
                     .putArray(id)

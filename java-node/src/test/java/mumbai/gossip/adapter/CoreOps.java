@@ -54,6 +54,7 @@ final class CoreOps {
     private ObjectNode create(Request request) throws AdapterException {
         Config config = request.object("config").config();
         Machine machine = new Machine(config, request.now());
+        machine.inheritRegistrations(request.object("config").lease());
         if (nodes.putIfAbsent(request.text("node"), new Node(machine, config.keyring())) != null) {
             throw AdapterException.badRequest("node " + request.text("node") + " exists already");
         }

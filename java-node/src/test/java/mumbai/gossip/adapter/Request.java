@@ -92,6 +92,14 @@ record Request(ObjectNode json) {
         return new Now(now.integer("wall"), now.integer("mono"));
     }
 
+    long lease() throws AdapterException {
+        try {
+            return json.hasNonNull("lease") ? Config.checkLease(integer("lease")) : 0;
+        } catch (IllegalArgumentException e) {
+            throw AdapterException.badRequest(e.getMessage());
+        }
+    }
+
     List<String> seeds() throws AdapterException {
         List<String> seeds = new ArrayList<>();
         for (JsonNode seed : json.path("seeds")) {

@@ -132,6 +132,17 @@ final class Simulation {
             up = false;
         }
 
+        /** Stops as the runtime does, and returns how long the node waited. */
+        long stop() {
+            long begin = now;
+            machine.endRegistrations(time());
+            machine.confirmEntries(time());
+            finish();
+            until(() -> !machine.hasUnsentEntries(), 5_000);
+            leave();
+            return now - begin;
+        }
+
         void leave() {
             machine.leave(time());
             finish();
