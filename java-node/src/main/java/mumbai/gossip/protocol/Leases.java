@@ -4,8 +4,8 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import java.util.TreeMap;
 import java.util.stream.Collectors;
+import java.util.stream.Stream;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.Message;
@@ -22,7 +22,7 @@ final class Leases {
     private final Config config;
     private final Run run;
     /** By address, because two members can share an id while a node moves to a new address. */
-    private final Map<String, Writer> writers = new TreeMap<>();
+    private final Map<String, Writer> writers = new HashMap<>();
     /** By node id. */
     private final Map<String, Remainder> remainders = new HashMap<>();
     /** The cached result of {@link #visibleFrom}, or null after a change. */
@@ -38,6 +38,10 @@ final class Leases {
      * @param visibleFrom the least timestamp of the writer's registrations that readers see
      */
     private record Writer(String id, Wall updated, long lease, Wall visibleFrom, boolean isLive) {
+        boolean isRunOf(Message message) {
+            return id.equals(message.senderId()) && updated.equals(Wall.updated(message));
+        }
+
         Writer dead() {
             return new Writer(id, updated, lease, visibleFrom, false);
         }
@@ -48,7 +52,11 @@ final class Leases {
     }
 
     /** The part of a lease that is left after its writer has gone. */
-    private record Remainder(Mono until, Wall visibleFrom) {}
+    private record Remainder(Mono until, Wall visibleFrom) {
+        Remainder merge(Remainder other) {
+            return new Remainder(until.max(other.until), visibleFrom.min(other.visibleFrom));
+        }
+    }
 
     Leases(Config config, Run run) {
         this.config = config;
@@ -56,8 +64,9 @@ final class Leases {
     }
 
     /**
-     * Maps each visible writer's id to the least timestamp that readers see (MGP1-STO-014). The
-     * result is the same object until something changes, and is never modified.
+     * Maps each visible writer's id to the least timestamp that readers see (MGP1-STO-014).
+     * Readers and the {@code leases} field both use this method, so they cannot disagree. The result
+     * is the same object until something changes, and is never modified.
      */
     Map<String, Wall> visibleFrom() {
         if (visibleFrom == null) {
@@ -86,34 +95,44 @@ final class Leases {
         return now.isBefore(inheritedUntil);
     }
 
-    private List<Writer> liveWriters() {
-        return writers.values().stream().filter(Writer::isLive).toList();
+    private Stream<Writer> liveWriters() {
+        return writers.values().stream().filter(Writer::isLive);
     }
 
     /** Records a member's answer. */
-    void memberListed(Message answer) {
-        Writer writer =
-                new Writer(answer.senderId(), Wall.updated(answer), answer.lease(), visibleFromAfter(answer), true);
-        if (remainders.remove(writer.id()) != null) {
-            visibleFrom = null;
+    void memberListed(Message answer, Mono now) {
+        Writer before = writers.get(answer.address());
+        Wall from;
+        if (before != null && before.isLive() && before.isRunOf(answer)) {
+            from = answer.lease() > 0 ? before.visibleFrom() : ALL;
+        } else {
+            from = carriedOver(answer, before);
+            if (before != null && before.isLive() && !before.id().equals(answer.senderId())) {
+                // Another node has taken over the address, so the previous writer is gone.
+                memberDied(answer.address(), now);
+            }
+            remainders.remove(answer.senderId());
         }
-        put(answer.address(), writer);
+        put(answer.address(), new Writer(answer.senderId(), Wall.updated(answer), answer.lease(), from, true));
     }
 
-    /** Keeps a previous run's registrations visible only while its lease lasts (MGP1-LEA-002). */
-    private Wall visibleFromAfter(Message answer) {
+    /**
+     * Returns the {@code visibleFrom} of a run that has just appeared or returned (MGP1-LEA-002). A
+     * previous run's registrations stay visible only if its lease has lasted until now, at whatever
+     * address it ran.
+     */
+    private Wall carriedOver(Message answer, Writer before) {
         if (answer.lease() == 0) {
             return ALL;
         }
-        Writer before = writers.get(answer.address());
-        if (before != null && before.id().equals(answer.senderId())) {
-            boolean isLeased = before.isLive() && before.lease() > 0;
-            if (before.updated().equals(Wall.updated(answer)) || isLeased) {
-                return before.visibleFrom();
-            }
+        if (before != null && before.isRunOf(answer)) {
+            return before.visibleFrom();
         }
-        Remainder remainder = remainders.get(answer.senderId());
-        return remainder == null ? Wall.updated(answer) : remainder.visibleFrom();
+        Stream<Wall> live = liveWriters()
+                .filter(writer -> writer.id().equals(answer.senderId()) && writer.lease() > 0)
+                .map(Writer::visibleFrom);
+        Stream<Wall> gone = Stream.ofNullable(remainders.get(answer.senderId())).map(Remainder::visibleFrom);
+        return Stream.concat(live, gone).reduce(Wall::min).orElse(Wall.updated(answer));
     }
 
     private void put(String address, Writer writer) {
@@ -126,8 +145,8 @@ final class Leases {
     void memberDied(String address, Mono now) {
         Writer writer = writers.get(address);
         put(address, writer.dead());
-        if (writer.lease() > 0 && hasRoom()) {
-            remainders.put(writer.id(), remainder(writer.lease(), writer.visibleFrom(), now));
+        if (writer.lease() > 0 && (remainders.containsKey(writer.id()) || hasRoom())) {
+            remainders.merge(writer.id(), remainder(writer.lease(), writer.visibleFrom(), now), Remainder::merge);
         }
     }
 
@@ -169,21 +188,21 @@ final class Leases {
                 .filter(Entry::registered)
                 .map(Entry::sourceNode)
                 .collect(Collectors.toSet());
-        Map<String, Lease> leases = new HashMap<>();
-        if (!ids.isEmpty()) {
-            remainders.forEach((id, it) -> leases.put(
-                    id, new Lease(it.until().since(now), it.visibleFrom().millis())));
-            liveWriters()
-                    .forEach(it -> leases.put(
-                            it.id(), new Lease(it.lease(), it.visibleFrom().millis())));
-            if (isSynchronized && isInheriting(now)) {
-                leases.put(config.nodeId(), new Lease(inheritedUntil.since(now), ALL.millis()));
-            }
-            leases.entrySet()
-                    .removeIf(item ->
-                            !ids.contains(item.getKey()) || item.getValue().remaining() <= 0);
+        if (ids.isEmpty()) {
+            return Map.of();
         }
-        return leases;
+        Map<String, Long> remaining = new HashMap<>();
+        remainders.forEach(
+                (id, remainder) -> remaining.put(id, remainder.until().since(now)));
+        liveWriters().forEach(writer -> remaining.merge(writer.id(), writer.lease(), Math::max));
+        if (isSynchronized && isInheriting(now)) {
+            remaining.merge(config.nodeId(), inheritedUntil.since(now), Math::max);
+        }
+        return ids.stream()
+                .filter(id -> remaining.getOrDefault(id, 0L) > 0)
+                .collect(Collectors.toMap(
+                        id -> id,
+                        id -> new Lease(remaining.get(id), visibleFrom().get(id).millis())));
     }
 
     /** Makes a new node show the same registrations as the peer that it loads (MGP1-LEA-005). */
@@ -197,13 +216,10 @@ final class Leases {
             return;
         }
         visibleFrom = null;
-        for (Map.Entry<String, Writer> item : writers.entrySet()) {
-            if (item.getValue().isLive() && item.getValue().id().equals(id)) {
-                item.setValue(item.getValue().alsoVisibleFrom(from));
-                return;
-            }
-        }
-        if (hasRoom()) {
+        if (liveWriters().anyMatch(writer -> writer.id().equals(id))) {
+            writers.replaceAll((address, writer) ->
+                    writer.isLive() && writer.id().equals(id) ? writer.alsoVisibleFrom(from) : writer);
+        } else if (hasRoom()) {
             remainders.putIfAbsent(id, remainder(lease.remaining(), from, now));
         }
     }

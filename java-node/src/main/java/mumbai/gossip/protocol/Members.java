@@ -123,7 +123,7 @@ final class Members {
         State before = member.state();
         String idBefore = member.id();
         member.answered(answer, probeSent.mono(), now.mono());
-        leases.memberListed(answer);
+        leases.memberListed(answer, now.mono());
         if (idBefore.equals(member.id())) {
             changed(member, before);
         } else {

@@ -76,4 +76,35 @@ class LeasesTest {
         network.run(2_000);
         assertNotNull(newcomer.read("db"));
     }
+
+    @Test
+    void registrationsSurviveARestartAtALowerAddress() {
+        agent.kill();
+        startAgent(AGENT - 1);
+        assertHiddenAfter(LEASE, observer, "web");
+    }
+
+    @Test
+    void registrationsSurviveARestartAtAHigherAddress() {
+        agent.kill();
+        startAgent(AGENT + 1);
+        assertHiddenAfter(LEASE, observer, "web");
+    }
+
+    @Test
+    void aNodeThatJoinsWhileOneIdHasTwoAddressesSeesTheRegistrations() {
+        agent.kill();
+        startAgent(AGENT + 1);
+        network.run(1_000);
+        Node newcomer = network.start("newcomer", Simulation.address(9), observer.address);
+        network.run(1_000);
+        assertHiddenAfter(LEASE - 2_000, newcomer, "web");
+    }
+
+    @Test
+    void theLeaseStartsWhenAnotherNodeTakesOverTheAddress() {
+        agent.kill();
+        network.start("other", agent.address, observer.address);
+        assertHiddenAfter(LEASE, observer, "web");
+    }
 }
