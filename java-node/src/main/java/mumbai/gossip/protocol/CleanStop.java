@@ -50,13 +50,17 @@ final class CleanStop {
         if (node.hasLeft()) {
             return false;
         }
-        if (ticker.isBroadcastScheduled() || (node.pendingWrites.isUnacknowledged() && !node.members.isAlone())) {
+        if ((ticker.isBroadcastScheduled() || node.pendingWrites.isUnacknowledged())
+                && node.members.hasStayingLiveMember()) {
             return true;
         }
-        if (node.handover().filter(Handover::isRunning).isPresent() && !node.members.haveAllLeft()) {
+        if (node.handover().filter(Handover::isRunning).isPresent() && node.members.mayHearFromAny()) {
             return true;
         }
-        return node.hasSeeds && node.probes.isJoining(node.mono()) && node.broadcast.hasRecent(node.mono());
+        return node.hasSeeds
+                && node.probes.isJoining(node.mono())
+                && node.broadcast.hasRecent(node.mono())
+                && !node.members.haveAllDeparted();
     }
 
     /** Sends the leave message to all live members (MGP1-LIV-019). */

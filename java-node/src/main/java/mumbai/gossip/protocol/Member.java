@@ -29,6 +29,8 @@ final class Member {
     private Mono heard;
     /** When the member left, restarted or changed. Null while it is verified. */
     private Mono unverifiedSince;
+    /** Whether the member has sent a leave message since its last answer. */
+    private boolean hasDeparted;
 
     private Mono deadSince = Mono.NEVER;
     private ClockOffset clock = new ClockOffset(new Mono(0), Wall.EPOCH);
@@ -57,6 +59,7 @@ final class Member {
         state = State.ALIVE;
         heard = now;
         unverifiedSince = null;
+        hasDeparted = false;
         clock = new ClockOffset(probeSent, Wall.timestamp(answer));
     }
 
@@ -116,6 +119,15 @@ final class Member {
         if (isLive() && !legacy && !isUnverified()) {
             unverifiedSince = now;
         }
+    }
+
+    /** Records an authentic leave message, unless it is from a different run of the member. */
+    void markDeparted(Message leave) {
+        hasDeparted |= !legacy && updated.equals(Wall.updated(leave));
+    }
+
+    boolean hasDeparted() {
+        return hasDeparted;
     }
 
     /**

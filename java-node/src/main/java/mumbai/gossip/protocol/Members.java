@@ -95,9 +95,19 @@ final class Members {
         return live().stream().map(member -> member.wall(now)).reduce(Wall::max).orElse(Wall.EPOCH);
     }
 
-    /** Returns whether no member can return. A DEAD member that has not left may be partitioned. */
-    boolean haveAllLeft() {
-        return members.values().stream().allMatch(member -> member.legacy || member.isUnverified());
+    /** Returns whether a live member has not announced its departure. */
+    boolean hasStayingLiveMember() {
+        return live().stream().anyMatch(member -> !member.hasDeparted());
+    }
+
+    /** Returns whether any member may answer again. A DEAD member may only be partitioned. */
+    boolean mayHearFromAny() {
+        return members.values().stream().anyMatch(member -> !member.legacy && !member.hasDeparted());
+    }
+
+    /** Returns whether there are members, and all of them have announced their departure. */
+    boolean haveAllDeparted() {
+        return !mayHearFromAny() && members.values().stream().anyMatch(Member::hasDeparted);
     }
 
     /** Returns whether a new member would find room, if necessary in place of a DEAD member. */

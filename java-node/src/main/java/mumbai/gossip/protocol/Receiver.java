@@ -138,6 +138,9 @@ final class Receiver {
         }
         if (named != null && origin != Origin.UNPROVEN) {
             named.markUnverified(node.mono());
+            if (message.type() == Type.MEMBERSHIP) {
+                named.markDeparted(message);
+            }
         }
         node.probes.probeV1(message.address(), node.now());
     }
