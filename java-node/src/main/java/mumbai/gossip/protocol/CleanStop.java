@@ -63,8 +63,11 @@ final class CleanStop {
                 && !node.members.haveAllDeparted();
     }
 
-    /** Sends the leave message to all live members (MGP1-LIV-019). */
+    /** Sends the leave message to all live members (MGP1-LIV-019), and warns if writes may be lost. */
     void leave() {
+        if (hasUnsentEntries() || node.pendingWrites.hasDataAtRisk()) {
+            node.warnings.warn(Warning.UNACKNOWLEDGED_WRITES, node.mono());
+        }
         byte[] message = node.outbox.encode(Type.MEMBERSHIP, Body.EMPTY);
         node.members.live().forEach(member -> node.outbox.send(member.address, message));
         node.shutdown = new Shutdown.Left();

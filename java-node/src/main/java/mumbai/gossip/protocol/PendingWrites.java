@@ -2,7 +2,9 @@ package mumbai.gossip.protocol;
 
 import java.util.ArrayDeque;
 import java.util.Deque;
+import java.util.EnumMap;
 import java.util.List;
+import java.util.Map;
 import mumbai.gossip.wire.Entry;
 
 /** This node's last writes, which its peers may lack (MGP1-REC-002). */
@@ -13,33 +15,44 @@ final class PendingWrites {
 
     /** Oldest first. */
     private final Deque<Entry> entries = new ArrayDeque<>();
-    /** The time of the last write, or null once a member has answered a later GOSSIP. */
-    private Mono unacknowledgedSince;
+    /** The time of the last write of each kind, until a member answers a later GOSSIP. */
+    private final Map<Stakes, Mono> unacknowledged = new EnumMap<>(Stakes.class);
 
-    void record(Entry entry, Mono now) {
+    /** What it costs if a write never reaches a peer. */
+    enum Stakes {
+        /** The application's data is lost. */
+        DATA,
+        /** Nothing is lost: the write retracts a registration that peers hide once this node is gone. */
+        CLEANUP
+    }
+
+    void record(Entry entry, Stakes stakes, Mono now) {
         entries.add(entry);
         if (entries.size() > CAPACITY) {
             entries.remove();
         }
-        unacknowledgedSince = now;
+        unacknowledged.put(stakes, now);
     }
 
     /** Records that a member has merged the entries of a GOSSIP sent at {@code probeSent}. */
     void acknowledge(Mono probeSent) {
-        if (unacknowledgedSince != null && probeSent.hasReached(unacknowledgedSince)) {
-            unacknowledgedSince = null;
-        }
+        unacknowledged.values().removeIf(probeSent::hasReached);
     }
 
     /** Records that a member has the same digests as this node, and therefore all its writes. */
     void clear() {
         entries.clear();
-        unacknowledgedSince = null;
+        unacknowledged.clear();
     }
 
     /** Returns whether no member has answered a GOSSIP that was sent after the last write. */
     boolean isUnacknowledged() {
-        return unacknowledgedSince != null;
+        return !unacknowledged.isEmpty();
+    }
+
+    /** Returns whether any of the application's data is unacknowledged. */
+    boolean hasDataAtRisk() {
+        return unacknowledged.containsKey(Stakes.DATA);
     }
 
     /** Returns how many rounds of a handover members must answer. */

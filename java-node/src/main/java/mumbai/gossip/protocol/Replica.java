@@ -3,6 +3,7 @@ package mumbai.gossip.protocol;
 import com.fasterxml.jackson.databind.JsonNode;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.protocol.Broadcast.Source;
+import mumbai.gossip.protocol.PendingWrites.Stakes;
 import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.Reason;
 import mumbai.gossip.wire.RefusedException;
@@ -17,28 +18,28 @@ final class Replica {
 
     void write(String key, JsonNode value, boolean registered) throws RefusedException {
         Wall time = registered ? node.leases.registrationTime(node.wall()) : node.wall();
-        written(node.store.write(key, value, registered, time));
+        written(node.store.write(key, value, registered, time), Stakes.DATA);
     }
 
     void delete(String key) throws RefusedException {
         if (!node.visible.byKey().containsKey(key)) {
             throw new RefusedException(Reason.ENTRY_UNKNOWN);
         }
-        written(node.store.delete(key, node.wall()));
+        written(node.store.delete(key, node.wall()), Stakes.DATA);
     }
 
     /** Writes a future-dated entry again, dated now. It stays as it is if this node's id does not fit. */
     void rewrite(Entry entry) {
         try {
-            written(node.store.writeAgain(entry, node.wall()));
+            written(node.store.writeAgain(entry, node.wall()), Stakes.DATA);
         } catch (RefusedException e) {
             node.counters.add(e.reason());
         }
     }
 
-    private void written(Entry entry) {
+    private void written(Entry entry, Stakes stakes) {
         node.registrations.wrote(entry);
-        node.pendingWrites.record(entry, node.mono());
+        node.pendingWrites.record(entry, stakes, node.mono());
         node.broadcast.add(entry, Source.GOSSIP, node.mono());
     }
 
@@ -87,7 +88,8 @@ final class Replica {
             return;
         }
         try {
-            written(node.store.delete(key, node.store.isAhead(held, node.wall()) ? node.wall() : Wall.timestamp(held)));
+            Wall time = node.store.isAhead(held, node.wall()) ? node.wall() : Wall.timestamp(held);
+            written(node.store.delete(key, time), Stakes.CLEANUP);
         } catch (RefusedException e) {
             node.counters.add(e.reason());
         }

@@ -10,7 +10,8 @@ enum Warning {
     MEMBER_LIST_FULL("the member list is full with %s members, so %s at %s was refused: "
             + "start all nodes with a larger --max-members"),
     STORE_FULL("the store is full with %s entries, so new keys are refused: "
-            + "delete some, or start all nodes with a larger --max-entries");
+            + "delete some, or start all nodes with a larger --max-entries"),
+    UNACKNOWLEDGED_WRITES("recent writes may be lost: no peer acknowledged them before shutdown");
 
     private final String template;
 

@@ -310,10 +310,6 @@ public final class UdpNode {
             boolean hasUnsentEntries = call((node, now) -> node.hasUnsentEntries());
             if (hasUnsentEntries && now().mono() < leavesBy) {
                 return false;
-            } else if (hasUnsentEntries) {
-                LOGGER.log(
-                        System.Logger.Level.WARNING,
-                        "other nodes may lack the last entries: there was no time to send them");
             }
             underLock(() -> machine.leave(now()));
         }

@@ -3,6 +3,7 @@ package mumbai.gossip.protocol;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import java.util.List;
+import mumbai.gossip.config.Parameter;
 import mumbai.gossip.protocol.Simulation.Node;
 import org.junit.jupiter.api.Test;
 
@@ -47,5 +48,61 @@ class CleanStopTest {
         network.cut = (from, to) -> to.equals(returned.address);
         nodes.get(0).write("k", 1);
         assertEquals(5_000, nodes.get(0).stop());
+    }
+
+    private static List<Event> warningsDuring(Runnable action, Node node) {
+        node.events.clear();
+        action.run();
+        return node.events.stream()
+                .filter(Event.NetworkWarning.class::isInstance)
+                .toList();
+    }
+
+    private static void assertWarnsAtStop(Node node) {
+        String text = "recent writes may be lost: no peer acknowledged them before shutdown";
+        assertEquals(List.of(new Event.NetworkWarning(text)), warningsDuring(node::stop, node));
+    }
+
+    @Test
+    void aNodeWarnsIfItHasAlreadyRemovedItsUnreachablePeers() {
+        network.parameters.put(Parameter.DEAD_RETENTION, 500L);
+        Node node = joined(2).get(1);
+        network.loss = 1;
+        network.run(10_000);
+        node.write("k", 1);
+        assertWarnsAtStop(node);
+    }
+
+    @Test
+    void aNodeWarnsIfItsPeersDoNotAnswerInTime() {
+        Node node = joined(2).get(1);
+        network.loss = 1;
+        node.write("k", 1);
+        assertWarnsAtStop(node);
+    }
+
+    @Test
+    void aNodeWarnsIfItNeverHadAPeer() {
+        Node node = joined(1).get(0);
+        node.write("k", 1);
+        assertWarnsAtStop(node);
+    }
+
+    @Test
+    void aNodeIsQuietIfAPeerAcknowledgesItsWrites() {
+        Node node = joined(2).get(1);
+        node.write("k", 1);
+        assertEquals(List.of(), warningsDuring(node::stop, node));
+    }
+
+    @Test
+    void theLastNodeIsQuietAboutDeletingItsOwnRegistrations() {
+        List<Node> nodes = joined(2);
+        Node last = nodes.get(1);
+        last.register("service", 1);
+        network.run(2_000);
+        nodes.get(0).stop();
+        network.run(50);
+        assertEquals(List.of(), warningsDuring(last::stop, last));
     }
 }
