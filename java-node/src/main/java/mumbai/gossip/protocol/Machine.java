@@ -146,7 +146,9 @@ public final class Machine {
         List<MemberStatus> named = node.members.statuses(node.now()).stream()
                 .filter(member -> member.id().equals(id))
                 .toList();
-        named.forEach(member -> node.probes.probe(member.address(), node.now()));
+        if (!node.hasLeft()) {
+            named.forEach(member -> node.probes.probe(member.address(), node.now()));
+        }
         return !named.isEmpty();
     }
 
@@ -159,7 +161,7 @@ public final class Machine {
      */
     public void setSeeds(Now now, List<String> addresses, boolean isComplete) {
         beginStep(now);
-        if (addresses != null) {
+        if (addresses != null && !node.hasLeft()) {
             ticker.setSeeds(addresses, !isComplete);
         }
     }
@@ -193,7 +195,10 @@ public final class Machine {
         return cleanStop.hasUnsentEntries();
     }
 
-    /** Sends the leave message to all live members. The node sends nothing afterwards. */
+    /**
+     * Sends the leave message to all live members, and warns if no peer has acknowledged the last
+     * writes. The node sends nothing afterwards, so later writes only change the local store.
+     */
     public void leave(Now now) {
         beginStep(now);
         if (!node.hasLeft()) {

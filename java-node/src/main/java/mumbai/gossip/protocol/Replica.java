@@ -38,6 +38,9 @@ final class Replica {
     }
 
     private void written(Entry entry, Stakes stakes) {
+        if (node.hasLeft()) {
+            node.warnings.warn(Warning.WRITE_AFTER_LEAVE, node.mono());
+        }
         node.registrations.wrote(entry);
         node.pendingWrites.record(entry, stakes, node.mono());
         node.broadcast.add(entry, Source.GOSSIP, node.mono());

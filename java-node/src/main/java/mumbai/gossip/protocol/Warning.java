@@ -11,7 +11,8 @@ enum Warning {
             + "start all nodes with a larger --max-members"),
     STORE_FULL("the store is full with %s entries, so new keys are refused: "
             + "delete some, or start all nodes with a larger --max-entries"),
-    UNACKNOWLEDGED_WRITES("recent writes may be lost: no peer acknowledged them before shutdown");
+    UNACKNOWLEDGED_WRITES("recent writes may be lost: no peer acknowledged them before shutdown"),
+    WRITE_AFTER_LEAVE("a write will not be sent because this node has already left the cluster");
 
     private final String template;
 

@@ -105,4 +105,21 @@ class CleanStopTest {
         network.run(50);
         assertEquals(List.of(), warningsDuring(last::stop, last));
     }
+
+    @Test
+    void aWriteAfterLeavingIsKeptLocallyWithAWarning() {
+        Node node = joined(2).get(1);
+        node.stop();
+        String text = "a write will not be sent because this node has already left the cluster";
+        assertEquals(List.of(new Event.NetworkWarning(text)), warningsDuring(() -> node.write("k", 1), node));
+        assertEquals(1, node.read("k"));
+    }
+
+    @Test
+    void aNodeThatHasLeftDoesNotProbeNewSeeds() {
+        Node node = joined(1).get(0);
+        node.stop();
+        node.setSeeds(List.of(Simulation.address(1)));
+        assertEquals(0, network.bytes);
+    }
 }
