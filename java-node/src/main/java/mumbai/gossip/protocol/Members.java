@@ -254,7 +254,8 @@ final class Members {
                 .allMatch(other -> other.started().isAfter(member.started()));
     }
 
-    private List<Member> alive(String avoid) {
+    /** Returns the ALIVE members. They include {@code avoid} only if there is no other. */
+    List<Member> alive(String avoid) {
         List<Member> alive =
                 live().stream().filter(member -> member.state() == State.ALIVE).toList();
         List<Member> others =

@@ -4,9 +4,12 @@ import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.Deque;
+import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
 import java.util.TreeMap;
 import java.util.stream.Collectors;
 import mumbai.gossip.config.Parameter;
@@ -152,14 +155,14 @@ final class Sync {
         }
     }
 
+    /** An avoided member keeps its place in the queue for the exchange after this one. */
     private Member preferredOrRandom(String avoid) {
-        if (!preferred.isEmpty()) {
-            Member member = members.get(preferred.remove());
-            if (member != null && member.state() == State.ALIVE && !member.address.equals(avoid)) {
-                return member;
-            }
-        }
-        return members.randomAlive(avoid);
+        Set<Member> eligible = new HashSet<>(members.alive(avoid));
+        Optional<String> next = preferred.stream()
+                .filter(address -> !address.equals(avoid) || eligible.contains(members.get(address)))
+                .findFirst();
+        next.ifPresent(preferred::remove);
+        return next.map(members::get).filter(eligible::contains).orElseGet(() -> members.randomAlive(avoid));
     }
 
     /** Applies a response whose entries have been merged, and sends the next requests. */

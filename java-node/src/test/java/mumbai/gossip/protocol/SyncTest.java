@@ -1,0 +1,68 @@
+package mumbai.gossip.protocol;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+
+import com.fasterxml.jackson.databind.node.JsonNodeFactory;
+import java.util.List;
+import java.util.Map;
+import mumbai.gossip.protocol.Sync.Partner;
+import mumbai.gossip.protocol.Sync.Progress;
+import mumbai.gossip.wire.Message;
+import mumbai.gossip.wire.Message.Body;
+import mumbai.gossip.wire.Message.Type;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+
+/** The choice of sync partners, and what counts against an exchange. */
+class SyncTest {
+
+    private static final String A = Simulation.address(1);
+    private static final String B = Simulation.address(2);
+
+    private final Config config = new Config(
+            "me",
+            Simulation.address(0),
+            "",
+            JsonNodeFactory.instance.objectNode(),
+            List.of(),
+            false,
+            null,
+            1,
+            Map.of());
+    private final NodeState node =
+            new NodeState(config, new Clocks(Wall.EPOCH, new Mono(0)), Wall.EPOCH, false, Map.of());
+
+    @BeforeEach
+    void startAnExchangeWithA() {
+        for (String address : List.of(A, B)) {
+            Body pong = Body.pong("p", config.metadata(), null, null);
+            node.members.answered(message(address, Type.PONG, pong), node.now(), node.now());
+        }
+        node.sync.prefer(A, new Mono(0));
+        assertEquals(A, tick(0));
+    }
+
+    private static Message message(String from, Type type, Body body) {
+        return new Message(null, "", type, from, from, 0, 0, body);
+    }
+
+    /** Returns the receiver of the first request that the tick sends, or null. */
+    private String tick(long now) {
+        node.outbox.take();
+        node.sync.tick(Partner.PREFERRED_OR_RANDOM, new Mono(now));
+        return node.outbox.take().stream().map(Effects.Outbound::to).findFirst().orElse(null);
+    }
+
+    private Progress respond(String from, String more, boolean skippedFuture, long now) {
+        Message response = message(from, Type.SYNC, Body.syncResponse("", List.of(), more));
+        return node.sync.receive(response, false, skippedFuture, new Mono(now));
+    }
+
+    @Test
+    void aPreferredMemberThatWasSilentKeepsItsPlaceInTheQueue() {
+        node.sync.prefer(A, new Mono(3_600));
+        assertEquals(B, tick(3_750));
+        respond(B, "", false, 3_760);
+        assertEquals(A, tick(4_250));
+    }
+}
