@@ -59,6 +59,7 @@ final class Sync {
 
         Mono lastResponse;
         boolean hasChanges;
+        boolean skippedFuture;
 
         Exchange(String partner, Mono now) {
             this.partner = partner;
@@ -82,8 +83,6 @@ final class Sync {
     private String avoided;
     /** Until then, a request with different digests does not make its sender a preferred partner. */
     private Mono ignoreDifferencesUntil = Mono.ALWAYS;
-
-    private boolean skippedFuture;
 
     Sync(Config config, Store store, Members members, Outbox outbox) {
         this.config = config;
@@ -166,10 +165,10 @@ final class Sync {
     }
 
     /** Applies a response whose entries have been merged, and sends the next requests. */
-    Progress receive(Message response, boolean hasChanges, boolean hasSkippedFuture, Mono now) {
+    Progress receive(Message response, boolean hasChanges, boolean skippedFuture, Mono now) {
         String prefix = response.body().prefix();
         String more = response.body().more();
-        skippedFuture |= hasSkippedFuture;
+
         if (exchange == null
                 || !response.address().equals(exchange.partner)
                 || exchange.requested.remove(prefix) == null) {
@@ -177,6 +176,7 @@ final class Sync {
         }
         exchange.lastResponse = now;
         exchange.hasChanges |= hasChanges;
+        exchange.skippedFuture |= skippedFuture;
         if (hasChanges && !more.isEmpty()) {
             exchange.waiting.push(prefix);
         } else if (prefix.length() < LONGEST_PREFIX) {
@@ -191,8 +191,7 @@ final class Sync {
         if (exchange.hasChanges) {
             nextExchange = nextExchange.min(now.plus(config.get(Parameter.GOSSIP_INTERVAL)));
         }
-        Progress done = new Progress.Done(skippedFuture);
-        skippedFuture = false;
+        Progress done = new Progress.Done(exchange.skippedFuture);
         exchange = null;
         avoided = null;
         return done;

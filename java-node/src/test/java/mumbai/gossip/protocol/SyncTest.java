@@ -65,4 +65,22 @@ class SyncTest {
         respond(B, "", false, 3_760);
         assertEquals(A, tick(4_250));
     }
+
+    @Test
+    void skippedEntriesCountAgainstTheirOwnExchange() {
+        assertEquals(new Progress.Done(true), respond(A, "", true, 10));
+    }
+
+    @Test
+    void skippedEntriesOfAnAbandonedExchangeDoNotCountAgainstTheNext() {
+        assertEquals(new Progress.Running(), respond(A, "1", true, 10));
+        assertEquals(B, tick(4_000));
+        assertEquals(new Progress.Done(false), respond(B, "", false, 4_010));
+    }
+
+    @Test
+    void skippedEntriesOfAnUnrequestedResponseDoNotCount() {
+        assertEquals(new Progress.Ignored(), respond(B, "", true, 10));
+        assertEquals(new Progress.Done(false), respond(A, "", false, 20));
+    }
 }
