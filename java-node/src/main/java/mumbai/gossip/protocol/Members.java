@@ -10,6 +10,7 @@ import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import java.util.function.Consumer;
 import mumbai.gossip.config.Parameter;
@@ -20,6 +21,9 @@ import mumbai.gossip.wire.Message;
 /** The members, and the addresses of removed members (chapters 1 and 5). */
 final class Members {
     private static final int NEIGHBORS_ON_EACH_SIDE = 2;
+    /** In a smaller cluster, each answer refreshes all heartbeats anyway. */
+    private static final int EARLY_PROBE_MEMBERS = 64;
+
     private static final Comparator<Member> RING =
             Comparator.comparing(Member::id).thenComparing(member -> member.address);
 
@@ -186,6 +190,23 @@ final class Members {
         }
         expired.forEach(member -> remove(member, now));
         remembered.values().removeIf(since -> now.since(since) >= config.get(Parameter.REMEMBERED_RETENTION));
+    }
+
+    /**
+     * In a large cluster, picks a member that MGP1-LIV-012 would probe within a gossip interval.
+     * Heartbeats that arrived together also grow old together, so waiting for MGP1-LIV-012 causes
+     * bursts of probes. The answer to one early probe refreshes many of those heartbeats at once.
+     */
+    Optional<Member> earlyProbeTarget(Mono now) {
+        if (live().size() < EARLY_PROBE_MEMBERS) {
+            return Optional.empty();
+        }
+        long limit = config.get(Parameter.SUSPECT_TIMEOUT) - config.halfInterval();
+        long least = limit - config.get(Parameter.GOSSIP_INTERVAL);
+        List<Member> targets = live().stream()
+                .filter(member -> member.silence(now) >= least && member.silence(now) < limit)
+                .toList();
+        return targets.isEmpty() ? Optional.empty() : Optional.of(targets.get(random.below(targets.size())));
     }
 
     /** Discounts the time for which this node was paused from all silences (MGP1-LIV-013). */

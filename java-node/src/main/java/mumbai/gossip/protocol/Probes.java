@@ -112,6 +112,7 @@ final class Probes {
                 probe(member.address, now);
             }
         }
+        members.earlyProbeTarget(now.mono()).ifPresent(member -> probe(member.address, now));
         if (join instanceof Join.Probing) {
             seeds.keySet().forEach(seed -> probe(seed, now));
         }

@@ -1,0 +1,94 @@
+package mumbai.gossip.protocol;
+
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import com.fasterxml.jackson.databind.node.JsonNodeFactory;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import mumbai.gossip.wire.Codec;
+import mumbai.gossip.wire.Message;
+import mumbai.gossip.wire.Message.Body;
+import mumbai.gossip.wire.Message.Type;
+import mumbai.gossip.wire.RefusedException;
+import org.junit.jupiter.api.Test;
+
+/** One node among many scripted peers that have empty stores, answer at once and name no members. */
+class LargeClusterTest {
+
+    private static final long WALL = 1_760_000_000_000L;
+    private static final long LONG_AGO = WALL - 60_000;
+    private static final String SEED = Simulation.address(1);
+
+    private final ObjectNode metadata = JsonNodeFactory.instance.objectNode();
+    private final Map<String, Long> started = new HashMap<>(Map.of(SEED, LONG_AGO));
+    private final Machine node = new Machine(
+            new Config("me", Simulation.address(0), "", metadata, List.of(SEED), false, null, 1, Map.of()),
+            new Now(WALL, 0));
+    private long mono;
+    private int probes;
+
+    private void send(String peer, Type type, Body body) {
+        Message message = new Message(null, "", type, peer, peer, started.get(peer), WALL + mono, body);
+        node.receive(new Now(WALL + mono, mono), peer, Codec.encode(message, 1_400, 1_400));
+    }
+
+    /** Makes more peers probe the node. */
+    private void introduce(int count, long startedAt) {
+        for (int i = 0; i < count; i++) {
+            String peer = Simulation.address(started.size() + 1);
+            started.put(peer, startedAt);
+            send(peer, Type.PING, Body.ping("p"));
+        }
+    }
+
+    private void run(long milliseconds) throws RefusedException {
+        long end = mono + milliseconds;
+        respond();
+        while (node.wake() <= end) {
+            mono = node.wake();
+            node.tick(new Now(WALL + mono, mono));
+            respond();
+        }
+        mono = end;
+    }
+
+    private void respond() throws RefusedException {
+        List<Effects.Outbound> sent = node.takeEffects().sent();
+        for (Effects.Outbound outbound : sent) {
+            Message message = new Codec("", false)
+                    .decode(outbound.datagram(), Simulation.address(0))
+                    .message();
+            if (message.type() == Type.SYNC) {
+                send(outbound.to(), Type.SYNC, Body.syncResponse(message.body().prefix(), List.of(), ""));
+            } else if (message.type() != Type.PONG && message.body().pingId() != null) {
+                probes++;
+                Map<String, Long> heartbeats = message.type() == Type.GOSSIP ? Map.of() : null;
+                send(outbound.to(), Type.PONG, Body.pong(message.body().pingId(), metadata, heartbeats, null));
+            }
+        }
+        if (!sent.isEmpty()) {
+            respond();
+        }
+    }
+
+    private int probesJustBeforeMembersBecomeSilent(int members) throws RefusedException {
+        introduce(members - 1, LONG_AGO);
+        run(1_999);
+        probes = 0;
+        run(900);
+        return probes;
+    }
+
+    @Test
+    void from64MembersEachTickProbesOneMemberThatIsAlmostSilent() throws RefusedException {
+        int count = probesJustBeforeMembersBecomeSilent(64);
+        assertTrue(count == 4 || count == 5, count + " probes");
+    }
+
+    @Test
+    void aSmallerClusterSendsOnlyItsGossipRound() throws RefusedException {
+        assertTrue(probesJustBeforeMembersBecomeSilent(63) <= 1);
+    }
+}
