@@ -1,5 +1,7 @@
 package mumbai.gossip.protocol;
 
+import java.util.function.BooleanSupplier;
+
 /** How far a node has come in loading the cluster's entries. */
 sealed interface Bootstrap {
     /**
@@ -12,5 +14,42 @@ sealed interface Bootstrap {
     record Loading(Mono seedsUntil, Mono aloneAfter) implements Bootstrap {}
 
     /** The node has finished its initial sync, or is the first node of its cluster. */
-    record Synchronized(Mono since) implements Bootstrap {}
+    sealed interface Synchronized extends Bootstrap {
+        Mono since();
+    }
+
+    /**
+     * The node may still lack members, whose registrations it would hide.
+     *
+     * @param lastFound when the node last found a member that was running before it
+     */
+    record Discovering(Mono since, Mono lastFound) implements Synchronized {
+        /** Fewer heartbeats than this fit into one answer, even with IPv6 addresses. */
+        private static final int SMALL_CLUSTER = 32;
+        /** The node waits one more gossip interval for each multiple of this many members. */
+        private static final int MEMBERS_PER_INTERVAL = 200;
+        /** The node is ready at most this many gossip intervals after its initial sync. */
+        private static final int MAX_INTERVALS = 30;
+
+        /**
+         * Returns whether the node is unlikely to lack members. In a small cluster, one answer names
+         * all members, so it is enough that nothing is known to be missing ({@code isComplete}). In a
+         * large cluster, each answer names only a sample, so the node waits until it has found no
+         * member for a time that grows with the cluster.
+         */
+        boolean isDone(long gossipInterval, int members, boolean hasJoined, BooleanSupplier isComplete, Mono now) {
+            if (now.since(since) >= MAX_INTERVALS * gossipInterval) {
+                return true;
+            }
+            if (members > 0 && !hasJoined) {
+                // No answer has named any members yet.
+                return false;
+            }
+            long quietPeriod = gossipInterval * (1 + members / MEMBERS_PER_INTERVAL);
+            return now.since(lastFound) >= quietPeriod || (members < SMALL_CLUSTER && isComplete.getAsBoolean());
+        }
+    }
+
+    /** The node is ready to serve reads, and stays so. */
+    record Ready(Mono since) implements Synchronized {}
 }

@@ -84,6 +84,7 @@ public final class Machine {
     /** Runs what follows each call that can change members or entries, in a fixed order. */
     private void finishStep() {
         node.visible.setVisibleFrom(node.leases.visibleFrom());
+        node.updateReadiness();
         if (!node.hasLeft()) {
             cleanStop.beginHandoverRound();
             ticker.broadcast();
@@ -259,12 +260,11 @@ public final class Machine {
     }
 
     /**
-     * Returns whether the node is synchronized and the writers of registrations have had time to
-     * answer. Readers do not see a registration until its writer has answered.
+     * Returns whether the node is synchronized and has had time to find all members. It then stays
+     * true. Readers do not see a registration until its writer is a member.
      */
     public boolean isLoaded() {
-        return node.hasSettled()
-                || (node.isSynchronized() && !node.probes.hasCandidates() && !node.visible.hasHiddenRegistrations());
+        return node.bootstrap instanceof Bootstrap.Ready;
     }
 
     /** Returns a copy of the state at the last call. */

@@ -264,10 +264,15 @@ final class Members {
         return alive(avoid).stream().min(Comparator.comparing(Member::updated)).orElse(null);
     }
 
+    /** Returns whether an address belongs to a member that started before this node. */
+    boolean startedEarlier(String address) {
+        return members.containsKey(address) && members.get(address).started().isBefore(run.started());
+    }
+
     /** Returns whether a member started before this node and every other ALIVE member. */
     boolean hasOutlivedAll(String address) {
         Member member = get(address);
-        if (member == null || !member.started().isBefore(run.started())) {
+        if (!startedEarlier(address)) {
             return false;
         }
         return live().stream()

@@ -100,9 +100,29 @@ final class NodeState {
     /** Ends the initial sync, and reports that once (MGP1-SYN-007). */
     void setSynchronized() {
         if (!isSynchronized()) {
-            bootstrap = new Bootstrap.Synchronized(mono());
+            bootstrap = new Bootstrap.Discovering(mono(), mono());
             events.add(new Event.Synchronized());
         }
+    }
+
+    /** Records a sign that the member list was incomplete until now. */
+    void foundMembers() {
+        if (bootstrap instanceof Bootstrap.Discovering discovering) {
+            bootstrap = new Bootstrap.Discovering(discovering.since(), mono());
+        }
+    }
+
+    /** Makes a discovering node ready once it is unlikely to lack members. */
+    void updateReadiness() {
+        if (bootstrap instanceof Bootstrap.Discovering discovering
+                && discovering.isDone(
+                        gossipInterval(), members.live().size(), probes.hasJoined(), this::isComplete, mono())) {
+            bootstrap = new Bootstrap.Ready(discovering.since());
+        }
+    }
+
+    private boolean isComplete() {
+        return !probes.hasCandidates() && !visible.hasHiddenRegistrations();
     }
 
     /** Returns the handover, while the node is shutting down. */

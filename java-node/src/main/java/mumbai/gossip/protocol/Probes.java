@@ -125,6 +125,11 @@ final class Probes {
         probeCandidates(now);
     }
 
+    /** Returns whether a peer has accepted this node as a member. */
+    boolean hasJoined() {
+        return join instanceof Join.Accepted;
+    }
+
     /** Whether a candidate has not answered yet. */
     boolean hasCandidates() {
         return !candidates.isEmpty();

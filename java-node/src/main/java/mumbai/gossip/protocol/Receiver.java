@@ -97,6 +97,11 @@ final class Receiver {
             node.sync.prefer(answer.address(), node.mono());
         }
         warnIfRefused(answer);
+        boolean isFirstAcceptance = !node.probes.hasJoined() && answer.body().heartbeats() != null;
+        // Members that started later do not count, or constant churn would delay readiness.
+        if (isFirstAcceptance || (before == null && node.members.startedEarlier(answer.address()))) {
+            node.foundMembers();
+        }
         node.probes.answered(answer, node.mono());
         // A peer sends heartbeats only to its members, and only after it has merged their entries.
         if (answer.body().heartbeats() != null) {

@@ -115,6 +115,7 @@ final class Ticker {
                 && !node.hasSeeds
                 && node.members.isAlone()) {
             node.setSynchronized();
+            node.updateReadiness();
         }
     }
 }

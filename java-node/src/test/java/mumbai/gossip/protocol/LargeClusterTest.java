@@ -1,5 +1,6 @@
 package mumbai.gossip.protocol;
 
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.fasterxml.jackson.databind.node.JsonNodeFactory;
@@ -90,5 +91,52 @@ class LargeClusterTest {
     @Test
     void aSmallerClusterSendsOnlyItsGossipRound() throws RefusedException {
         assertTrue(probesJustBeforeMembersBecomeSilent(63) <= 1);
+    }
+
+    private void synchronize(int members) throws RefusedException {
+        introduce(members - 1, LONG_AGO);
+        run(600);
+        assertTrue(node.status().isSynchronized());
+    }
+
+    @Test
+    void aNodeIsNotReadyWhileItKeepsFindingMembers() throws RefusedException {
+        synchronize(40);
+        for (int i = 0; i < 8; i++) {
+            introduce(3, LONG_AGO);
+            run(600);
+            assertFalse(node.isLoaded());
+        }
+        run(700);
+        assertTrue(node.isLoaded());
+        introduce(3, LONG_AGO);
+        run(300);
+        assertTrue(node.isLoaded());
+    }
+
+    @Test
+    void membersThatStartLaterDoNotDelayReadiness() throws RefusedException {
+        synchronize(40);
+        for (int i = 0; i < 4; i++) {
+            introduce(1, WALL + mono);
+            run(600);
+        }
+        assertTrue(node.isLoaded());
+    }
+
+    @Test
+    void aNodeIsReadyAfter30IntervalsAtTheLatest() throws RefusedException {
+        synchronize(32);
+        for (int i = 0; i < 34; i++) {
+            introduce(1, LONG_AGO);
+            run(900);
+        }
+        assertTrue(node.isLoaded());
+    }
+
+    @Test
+    void aNodeInASmallClusterIsReadyAsSoonAsItIsSynchronized() throws RefusedException {
+        synchronize(5);
+        assertTrue(node.isLoaded());
     }
 }
