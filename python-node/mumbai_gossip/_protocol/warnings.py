@@ -15,15 +15,16 @@ class WarningKind(Enum):
     """A problem, with the template of its message."""
 
     UNREACHABLE = (
-        "the other nodes ignore this one, because they cannot reach it at {address}: "
-        "check --advertise, port mappings and firewalls; if they can, update them or raise their --max-members"
+        "peers ignore this node because they cannot reach it at {address}: check --advertise, port mappings and "
+        "firewalls; if the address is reachable, upgrade the peers or raise their --max-members"
     )
     SYNC_STALLED = (
-        "the entries of the cluster do not arrive: the network may lose large datagrams; "
+        "the initial sync is not finishing: the network may be dropping large datagrams; "
         "start all nodes with --max-packet-size 1150"
     )
     WRONG_SOURCE = (
-        "ignored the entries of {id}, because they come from {source} and not from {address}: update that node"
+        "ignored entries from {id} because they came from {source} instead of {address}: "
+        "upgrade that node to a release that supports NAT"
     )
     MEMBER_LIST_FULL = (
         "the member list is full with {limit} members, so {id} at {address} was refused: "

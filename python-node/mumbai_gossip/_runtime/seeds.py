@@ -33,7 +33,7 @@ class Seeds:
                 found = find_addresses(host, port, self._family if self._family == socket.AF_INET else 0)
                 self._found[host, port] = found
             except OSError as why:
-                self._warn(f"the seed {host} has no address: {why.strerror or why}; trying again")
+                self._warn(f"cannot resolve seed {host}:{port}: {why.strerror or why}; retrying")
             known = [found for found in list(self._found.values()) if found is not None]
             addresses = dict.fromkeys(address for found in known for address in found)
             yield list(addresses), len(known) == len(self._found)

@@ -95,8 +95,8 @@ class Sockets:
         """What to do if it cannot send to an address."""
         own, host = self._main.getsockname()[0], socket_address(to)[0]
         if _is_loopback(own) and not _is_loopback(host):
-            return "this node listens only for this host: start it with --host"
-        return "check the addresses, routes and firewall of this host"
+            return "this node listens only on loopback: start it with --host"
+        return "check this host's addresses, routes and firewall"
 
     def close(self) -> None:
         """Frees the port."""

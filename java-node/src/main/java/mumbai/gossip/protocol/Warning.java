@@ -2,11 +2,13 @@ package mumbai.gossip.protocol;
 
 /** A problem that the operator should know about, with the template of its message. */
 enum Warning {
-    UNREACHABLE("the other nodes ignore this one, because they cannot reach it at %s: "
-            + "check --advertise, port mappings and firewalls; if they can, update them or raise their --max-members"),
-    SYNC_STALLED("the entries of the cluster do not arrive: the network may lose large datagrams; "
+    UNREACHABLE("peers ignore this node because they cannot reach it at %s: "
+            + "check --advertise, port mappings and firewalls; "
+            + "if the address is reachable, upgrade the peers or raise their --max-members"),
+    SYNC_STALLED("the initial sync is not finishing: the network may be dropping large datagrams; "
             + "start all nodes with --max-packet-size 1150"),
-    WRONG_SOURCE("ignored the entries of %s, because they come from %s and not from %s: update that node"),
+    WRONG_SOURCE("ignored entries from %s because they came from %s instead of %s: "
+            + "upgrade that node to a release that supports NAT"),
     MEMBER_LIST_FULL("the member list is full with %s members, so %s at %s was refused: "
             + "start all nodes with a larger --max-members"),
     STORE_FULL("the store is full with %s entries, so new keys are refused: "

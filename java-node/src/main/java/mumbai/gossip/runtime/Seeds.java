@@ -90,12 +90,13 @@ public final class Seeds {
                 }
             }
         } catch (UnknownHostException e) {
-            error = "the name service does not know it";
+            error = "unknown host";
         }
         if (found.isEmpty()) {
             String reason = error;
             RateLimitedLog log = warnings.computeIfAbsent(seed, any -> new RateLimitedLog(LOGGER, 60));
-            log.warn(() -> "cannot use the seed " + seed.getHostString() + ": " + reason + "; the node tries again");
+            log.warn(() -> "cannot resolve seed " + seed.getHostString() + ":" + seed.getPort() + ": " + reason
+                    + "; retrying");
             return before;
         }
         return found;

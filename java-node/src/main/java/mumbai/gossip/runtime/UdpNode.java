@@ -536,8 +536,8 @@ public final class UdpNode {
         boolean isForThisHost = local.getAddress().isLoopbackAddress()
                 && !Address.socket(to).getAddress().isLoopbackAddress();
         return isForThisHost
-                ? "this node listens only for this host: start it with --host"
-                : "check the addresses, routes and firewall of this host";
+                ? "this node listens only on loopback: start it with --host"
+                : "check this host's addresses, routes and firewall";
     }
 
     private static Sockets open(Selector selector, InetSocketAddress listen) throws IOException {

@@ -77,8 +77,8 @@ class SeedsTest {
         seeds.add(InetSocketAddress.createUnresolved("other.example", 9100));
         try (RecordedLog log = new RecordedLog(Seeds.class)) {
             assertEquals(List.of(), resolve());
-            assertTrue(log.contains("cannot use the seed gossip.example"));
-            assertTrue(log.contains("cannot use the seed other.example"));
+            assertTrue(log.contains("cannot resolve seed gossip.example"));
+            assertTrue(log.contains("cannot resolve seed other.example"));
         }
         try (RecordedLog log = new RecordedLog(Seeds.class)) {
             resolve();
