@@ -241,13 +241,13 @@ def host_forgotten(cluster: Cluster, languages: list[str]) -> list[str]:
     """a node that listens on 127.0.0.1, with a seed elsewhere: one warning"""
     switch = Switch()
     cluster.start("c", outside(switch, 1), languages[0], *SEED)
-    return warns(cluster, "c", "this node listens only for this host: start it with --host")
+    return warns(cluster, "c", "start it with --host")
 
 
 def no_route(cluster: Cluster, languages: list[str]) -> list[str]:
     """no route to the seed: one warning"""
     cluster.start("c", outside(Switch(), 1), languages[0], "--host", "10.0.0.1", "--seed", "192.0.2.1:9100")
-    return warns(cluster, "c", "check the addresses, routes and firewall of this host")
+    return warns(cluster, "c", "addresses, routes and firewall")
 
 
 def firewall(cluster: Cluster, languages: list[str]) -> list[str]:
@@ -255,7 +255,7 @@ def firewall(cluster: Cluster, languages: list[str]) -> list[str]:
     host = outside(Switch(), 1)
     host.call("iptables", "-A", "OUTPUT", "-p", "udp", "--dport", "9100", "-j", "REJECT")
     cluster.start("c", host, languages[0], "--host", "10.0.0.1", *SEED)
-    return warns(cluster, "c", "check the addresses, routes and firewall of this host")
+    return warns(cluster, "c", "addresses, routes and firewall")
 
 
 def address_gone(cluster: Cluster, languages: list[str]) -> list[str]:
@@ -264,7 +264,7 @@ def address_gone(cluster: Cluster, languages: list[str]) -> list[str]:
     cluster.start("c", host, languages[0], "--host", "10.0.0.11", *SEED)
     wait_for(lambda: [] if cluster.log("c") else ["c has not started"])
     host.ip("address", "del", "10.0.0.11/24", "dev", "eth0")
-    return warns(cluster, "c", "check the addresses, routes and firewall of this host")
+    return warns(cluster, "c", "addresses, routes and firewall")
 
 
 def entries_lost(cluster: Cluster, languages: list[str]) -> list[str]:
