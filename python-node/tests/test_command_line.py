@@ -58,10 +58,10 @@ class Usage(unittest.TestCase):
     def test_errors_that_can_end_by_themselves_are_status_1(self) -> None:
         for flag in ("--host", "--advertise"):
             self.expect_line(1, "`unknown.invalid` has no address", "--id", "a", flag, "unknown.invalid")
-        if Path("/dev/full").exists():
-            with tempfile.TemporaryDirectory() as folder:
-                (Path(folder) / "state.json.new").symlink_to("/dev/full")
-                self.expect_line(1, "No space left on device", "--id", "a", "--state-dir", folder)
+        with tempfile.TemporaryDirectory() as folder:
+            # The state file cannot be written, as on a full disk.
+            (Path(folder) / "state.json.new").mkdir()
+            self.expect_line(1, "cannot write", "--id", "a", "--state-dir", folder)
 
     def test_decode_writes_a_line_for_every_line(self) -> None:
         old = b'{"type":"PING","senderId":"a","timestamp":1,"data":{"pingId":"p"}}'.hex()

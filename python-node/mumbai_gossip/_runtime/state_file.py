@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 import errno
 import json
 import math
 import os
-import shutil
 import time
 from collections.abc import Callable, Iterable
 from typing import Any
@@ -77,6 +77,25 @@ def _entries(items: Iterable[tuple[str, Any]]) -> tuple[list[Entry], list[tuple[
     return list(valid.values()), skipped
 
 
+def _replace(path: str, temporary: str, data: bytes) -> None:
+    """Replaces a file atomically and durably. Raises OSError."""
+    # Unlink rather than open whatever has the temporary name, because it may be a link to another file.
+    with contextlib.suppress(OSError):
+        os.unlink(temporary)
+    with open(temporary, "xb") as file:
+        file.write(data)
+        file.flush()
+        os.fsync(file.fileno())
+    os.replace(temporary, path)
+    # Windows and some network file systems cannot flush a directory, and the file has been replaced either way.
+    with contextlib.suppress(OSError):
+        directory = os.open(os.path.dirname(path) or ".", os.O_RDONLY)
+        try:
+            os.fsync(directory)
+        finally:
+            os.close(directory)
+
+
 class StateFile:
     """`state.json` in a directory of this node. A crash leaves the last complete file."""
 
@@ -94,8 +113,10 @@ class StateFile:
             # The system releases the lock when the process ends. The time of the file says until
             # when a node ran.
             lock = os.path.join(directory, "lock")
+            if os.path.islink(lock):
+                os.unlink(lock)
             self._last_run = os.path.getmtime(lock) if os.path.exists(lock) else time.time()
-            self._lock = os.open(lock, os.O_CREAT | os.O_RDWR, 0o666)
+            self._lock = os.open(lock, os.O_CREAT | os.O_RDWR | getattr(os, "O_NOFOLLOW", 0), 0o666)
             os.utime(lock)
             self._touched = time.monotonic()
         except FileExistsError:
@@ -154,14 +175,14 @@ class StateFile:
         valid, skipped = _entries(entries.items())
         skipped += [(member, "envelope.address") for member in members if not is_address(member)]
         if skipped:
-            self._keep_copy(skipped)
+            self._keep_copy(data, skipped)
         return Snapshot(updated, [member for member in members if is_address(member)], valid)
 
-    def _keep_copy(self, skipped: list[tuple[Any, str]]) -> None:
+    def _keep_copy(self, data: bytes, skipped: list[tuple[Any, str]]) -> None:
         """Keeps what the next write loses."""
         copy = self._path + ".invalid"
         try:
-            shutil.copyfile(self._path, copy)
+            _replace(copy, self._path + ".new", data)
         except OSError as why:
             raise OSError(f"cannot write {copy}: {why.strerror}") from None
         name, reason = skipped[0]
@@ -188,13 +209,9 @@ class StateFile:
             return
         entries = ",".join([entry.text for entry in snapshot.entries])
         others = canonical({"members": snapshot.members, "updated": snapshot.updated, "version": _VERSION})
-        new = self._path + ".new"
+        text = f'{{"cluster":"{self._cluster}","entries":{{{entries}}},{others[1:]}\n'
         try:
-            with open(new, "wb") as file:
-                file.write(f'{{"cluster":"{self._cluster}","entries":{{{entries}}},{others[1:]}\n'.encode())
-                file.flush()
-                os.fsync(file.fileno())
-            os.replace(new, self._path)
+            _replace(self._path, self._path + ".new", text.encode())
         except OSError as why:
             raise OSError(f"cannot write {self._path}: {why.strerror}") from None
         self._written = snapshot

@@ -8,18 +8,20 @@ import java.io.BufferedReader;
 import java.io.BufferedWriter;
 import java.io.Closeable;
 import java.io.FileInputStream;
-import java.io.FileOutputStream;
 import java.io.IOException;
 import java.io.InputStreamReader;
 import java.io.OutputStreamWriter;
 import java.io.Reader;
 import java.io.Writer;
+import java.nio.channels.Channels;
 import java.nio.channels.FileChannel;
 import java.nio.channels.OverlappingFileLockException;
 import java.nio.charset.CharacterCodingException;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.FileAlreadyExistsException;
+import java.nio.file.FileSystemException;
 import java.nio.file.Files;
+import java.nio.file.LinkOption;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
 import java.nio.file.StandardOpenOption;
@@ -105,7 +107,12 @@ public final class StateFile implements Closeable {
     private static FileChannel lock(Path directory) throws IOException {
         FileChannel channel;
         try {
-            channel = FileChannel.open(directory.resolve("lock"), StandardOpenOption.CREATE, StandardOpenOption.WRITE);
+            Path file = directory.resolve("lock");
+            if (Files.isSymbolicLink(file)) {
+                Files.delete(file);
+            }
+            channel = FileChannel.open(
+                    file, StandardOpenOption.CREATE, StandardOpenOption.WRITE, LinkOption.NOFOLLOW_LINKS);
         } catch (IOException e) {
             throw new IOException("cannot write " + e.getMessage() + "; name a directory that this node can write", e);
         }
@@ -284,19 +291,46 @@ public final class StateFile implements Closeable {
         if (snapshot.equals(written)) {
             return;
         }
-        Path next = path.resolveSibling("state.json.new");
+        // An interrupted thread cannot use a channel, but it must still be able to save the final state.
+        boolean wasInterrupted = Thread.interrupted();
         try {
-            try (FileOutputStream file = new FileOutputStream(next.toFile());
-                    Writer out = new BufferedWriter(new OutputStreamWriter(file, StandardCharsets.UTF_8))) {
-                write(snapshot, out);
-                out.flush();
-                file.getFD().sync();
-            }
-            Files.move(next, path, StandardCopyOption.ATOMIC_MOVE);
+            replace(snapshot);
         } catch (IOException e) {
-            throw new IOException("cannot write " + path + ": " + e.getMessage(), e);
+            throw new IOException("cannot write " + path + ": " + describe(e), e);
+        } finally {
+            if (wasInterrupted) {
+                Thread.currentThread().interrupt();
+            }
         }
         written = snapshot;
+    }
+
+    /** The message of a {@link FileSystemException} can be just a path, so its type is needed too. */
+    private static String describe(IOException e) {
+        return e instanceof FileSystemException cause && cause.getReason() == null ? e.toString() : e.getMessage();
+    }
+
+    /** Replaces the file atomically and durably. */
+    private void replace(Snapshot snapshot) throws IOException {
+        Path next = path.resolveSibling("state.json.new");
+        // Unlink rather than open whatever has the temporary name, because it may be a link to another file.
+        if (!Files.isDirectory(next, LinkOption.NOFOLLOW_LINKS)) {
+            Files.deleteIfExists(next);
+        }
+        try (FileChannel file = FileChannel.open(next, StandardOpenOption.CREATE_NEW, StandardOpenOption.WRITE);
+                Writer out = new BufferedWriter(
+                        new OutputStreamWriter(Channels.newOutputStream(file), StandardCharsets.UTF_8))) {
+            write(snapshot, out);
+            out.flush();
+            file.force(true);
+        }
+        Files.move(next, path, StandardCopyOption.ATOMIC_MOVE);
+        try (FileChannel parent = FileChannel.open(directory, StandardOpenOption.READ)) {
+            parent.force(true);
+        } catch (IOException e) {
+            // Windows and some network file systems cannot flush a directory.
+            LOGGER.log(System.Logger.Level.DEBUG, "cannot flush the state directory", e);
+        }
     }
 
     /** Writes entry by entry, because the text of all is long. */

@@ -4,7 +4,6 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
-import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
 import com.fasterxml.jackson.databind.JsonNode;
 import java.io.ByteArrayInputStream;
@@ -94,14 +93,10 @@ class CommandLineTest {
     }
 
     @Test
-    void aFullDiskIsStatus1(@TempDir Path folder) throws IOException {
-        Path full = Path.of("/dev/full");
-        assumeTrue(Files.exists(full));
-        Files.createSymbolicLink(folder.resolve("state.json.new"), full);
+    void aStateFileThatCannotBeWrittenIsStatus1(@TempDir Path folder) throws IOException {
+        Files.createDirectory(folder.resolve("state.json.new"));
         assertEquals(1, run("", "run", "--id", "a", "--log", "off", "--state-dir", folder.toString()));
-        assertTrue(
-                err.toString(StandardCharsets.UTF_8).contains("No space left on device"),
-                err.toString(StandardCharsets.UTF_8));
+        assertTrue(err.toString(StandardCharsets.UTF_8).contains("cannot write"), err.toString(StandardCharsets.UTF_8));
     }
 
     /** Otherwise a supervisor would start the node again for ever. */

@@ -109,6 +109,16 @@ class StateFileTest {
     }
 
     @Test
+    void aLinkAtTheTemporaryNameIsNotWrittenThrough() throws Exception {
+        StateFile file = file("c");
+        Path other = Files.writeString(path.resolveSibling("other"), "precious");
+        Files.createSymbolicLink(path.resolveSibling("state.json.new"), other);
+        file.write(snapshot);
+        assertEquals("precious", Files.readString(other));
+        assertEquals(snapshot, file.read());
+    }
+
+    @Test
     void aFailedWriteLeavesTheLastFile() throws Exception {
         StateFile file = file("c");
         file.write(snapshot);

@@ -1,0 +1,166 @@
+//! The `follow` command.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::time::{Duration, Instant};
+
+use crate::agent::{Agent, List};
+use crate::process::{Process, program};
+use crate::until;
+
+#[test]
+fn a_template_with_a_misspelt_name_is_refused() {
+    for rest in ["", "listen 80 default_server;", "# set adresses", "{% set adresses_2 = 1 %}"] {
+        let list = List::of(&["{% for a in adresses %}{{ a }}{% endfor %}", rest].concat());
+        let line = list.follow(&Agent::new(), &[]).told("mumbai-gossip");
+        assert!(line.ends_with("`adresses` is not a variable; use addresses, entries, prefix"));
+        assert!(!list.path("list").exists());
+    }
+}
+
+#[tokio::test]
+async fn a_template_may_set_a_variable_in_a_branch() {
+    let list = List::of("{% if prefix %}{%- set  a=1 %}{% endif %}{{ a | default(2) }}");
+    let agent = Agent::new();
+    let _processes = (agent.start(&[]), list.follow(&agent, &[]));
+    list.becomes("1").await;
+}
+
+#[tokio::test]
+async fn a_list_is_written_when_its_node_loads_late() {
+    let (agent, seed, list, old) = (Agent::new(), Agent::new(), List::new(), List::new());
+    fs::write(old.path("list"), "[b:1]").unwrap();
+    let _node = agent.start(&["--seed", &seed.address()]);
+    let follow = [list.follow(&agent, &[]), old.follow(&agent, &[])];
+    follow[1].told("has not finished its initial sync");
+    // A proxy cannot start without its file.
+    list.becomes("[]").await;
+    old.becomes("[b:1]").await;
+    let _seed = seed.start(&["--set", "api/1=a:1"]);
+    list.becomes("[a:1]").await;
+    old.becomes("[a:1]").await;
+}
+
+#[tokio::test]
+async fn a_list_does_not_become_empty_because_a_node_is_away() {
+    let (agent, other, list) = (Agent::new(), Agent::new(), List::new());
+    let fast =
+        ["--gossip-interval-ms=200", "--suspect-timeout-ms=700", "--failure-timeout-ms=1200"];
+    let _node = agent.start(&fast);
+    // Without HTTP, it has no lease.
+    let away = ["run", "--id=away", "--register=api/1=a:1", "--seed", &agent.address()];
+    let away = Process::spawn(program(&[&away[..], &fast].concat()));
+    // Its command runs after each change, and the next one waits for that.
+    let command = format!("cat {0} >> {0}.all", list.path("list").display());
+    until("it is registered", async || agent.value() == "a:1").await;
+    let _follow = list.follow(&agent, &["--exec", &command]);
+    list.becomes("[a:1]").await;
+    drop(away);
+    until("the node hides it", async || agent.value().is_empty()).await;
+    let _node =
+        other.start(&[&["--set", "api/2=b:1", "--seed", &agent.address()], &fast[..]].concat());
+    let all = || fs::read_to_string(list.path("list.all")).unwrap_or_default();
+    until("another service comes", async || all().ends_with("[b:1]")).await;
+    assert_eq!(all(), "[a:1][b:1]");
+}
+
+#[tokio::test]
+async fn a_node_that_starts_while_an_agent_is_away_has_its_services_at_once() {
+    let [first, away, new] = [(); 3].map(|()| Agent::new());
+    let _first = first.start(&[]);
+    let agent = away.start(&["--seed", &first.address()]);
+    away.set("a:1");
+    until("it is registered", async || first.value() == "a:1").await;
+    drop(agent);
+    let _new = new.start(&["--seed", &first.address()]);
+    assert_eq!(new.value(), "a:1");
+}
+
+#[tokio::test]
+async fn the_list_of_an_earlier_run_stays_until_services_could_register_again() {
+    let (agent, list) = (Agent::new(), List::new());
+    fs::write(list.path("list"), "[a:1]").unwrap();
+    let started = Instant::now();
+    let _processes = (agent.start(&[]), list.follow(&agent, &[]));
+    list.becomes("[]").await;
+    // A slow machine only makes it later.
+    assert!(started.elapsed() >= Duration::from_secs(10));
+}
+
+#[tokio::test]
+async fn a_list_follows_the_next_node_when_one_hangs() {
+    let (first, second, list) = (Agent::new(), Agent::new(), List::new());
+    let hanging = first.start(&["--set", "api/1=a:1"]);
+    let follow = list.follow(&first, &["--http", &second.port]);
+    list.becomes("[a:1]").await;
+    let _node = second.start(&["--set", "api/1=b:1"]);
+    hanging.signal("STOP");
+    follow.told(&format!("{}: no data for 15 s; trying {}", first.port, second.address()));
+    list.becomes("[b:1]").await;
+}
+
+#[tokio::test]
+async fn a_link_to_a_list_stays_a_link() {
+    let (agent, list) = (Agent::new(), List::new());
+    std::os::unix::fs::symlink("real", list.path("list")).unwrap();
+    let _processes = (agent.start(&[]), list.follow(&agent, &[]));
+    list.becomes("[]").await;
+    agent.set("a:1");
+    list.becomes("[a:1]").await;
+    assert!(list.path("list").is_symlink());
+}
+
+#[tokio::test]
+async fn a_file_that_fails_validation_does_not_replace_the_old_one() {
+    let (agent, list) = (Agent::new(), List::new());
+    let _node = agent.start(&["--set", "api/1=good:1"]);
+    let follow =
+        list.follow(&agent, &["--validate", r#"! grep bad "$1""#, "--exec", "cat list >> all"]);
+    list.becomes("[good:1]").await;
+    agent.set("bad:1");
+    follow.told("not replacing list");
+    assert_eq!(list.read("list"), "[good:1]");
+    agent.set("better:1");
+    until("only valid files are loaded", async || list.read("all") == "[good:1][better:1]").await;
+    assert_eq!(fs::read_dir(list.path("")).unwrap().count(), 3, "no temporary file is left");
+}
+
+#[tokio::test]
+async fn once_writes_the_file_and_exits_with_the_outcome() {
+    let (agent, list) = (Agent::new(), List::new());
+    assert_eq!(list.follow(&agent, &["--once"]).status().await, Some(1), "no node is running");
+    let _node = agent.start(&["--set", "api/1=a:1"]);
+    assert_eq!(list.follow(&agent, &["--once", "--validate=false"]).status().await, Some(1));
+    assert!(!list.path("list").exists());
+    assert_eq!(list.follow(&agent, &["--once", "--exec=touch ran"]).status().await, Some(0));
+    assert_eq!((list.read("list").as_str(), list.path("ran").exists()), ("[a:1]", true));
+}
+
+#[tokio::test]
+async fn sighup_reloads_the_template_unless_it_is_invalid() {
+    let (agent, list) = (Agent::new(), List::new());
+    let _node = agent.start(&["--set", "api/1=a:1"]);
+    let follow = list.follow(&agent, &[]);
+    list.becomes("[a:1]").await;
+    fs::write(list.path("template"), "<{{ addresses[0] }}>").unwrap();
+    follow.process.signal("HUP");
+    list.becomes("<a:1>").await;
+    fs::write(list.path("template"), "{{ entries | map(attribute='adress') | join }}").unwrap();
+    follow.process.signal("HUP");
+    follow.told("`adress` is not an attribute");
+    agent.set("b:1");
+    list.becomes("<b:1>").await;
+}
+
+#[tokio::test]
+async fn the_file_keeps_its_mode_and_no_other_file_is_written() {
+    let (agent, list) = (Agent::new(), List::new());
+    fs::write(list.path("other"), "precious").unwrap();
+    fs::write(list.path("list"), "").unwrap();
+    fs::set_permissions(list.path("list"), fs::Permissions::from_mode(0o640)).unwrap();
+    std::os::unix::fs::symlink("other", list.path("list.new")).unwrap();
+    let _processes = (agent.start(&[]), list.follow(&agent, &[]));
+    list.becomes("[]").await;
+    assert_eq!(list.read("other"), "precious");
+    assert_eq!(list.path("list").metadata().unwrap().permissions().mode() & 0o777, 0o640);
+}
