@@ -20,10 +20,10 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// The minimum time between two warnings about the same error.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// A key file cannot be used.
+/// The reason why a key file cannot be used.
 #[derive(Debug, Error)]
 pub enum KeyFileError {
-    /// It cannot be read.
+    /// The file cannot be read.
     #[error("{}: {why}{}", path.display(), remedy(why))]
     Read {
         /// The file.
@@ -31,10 +31,12 @@ pub enum KeyFileError {
         /// The error of the operating system.
         why: io::Error,
     },
-    /// There is no such file, and its name is a key, which must not be shown.
-    #[error("the name of the key file is a key: write the key into a file, and name that file")]
+    /// The file does not exist, and its path looks like a key, so the error does not repeat it.
+    #[error(
+        "the key file's path looks like a key; save the key in a file, and pass that file's path"
+    )]
     KeyAsName,
-    /// Its text is invalid.
+    /// The file's contents are invalid.
     #[error("{}: {why}", path.display())]
     Invalid {
         /// The file.
@@ -48,7 +50,7 @@ fn remedy(why: &io::Error) -> &'static str {
     match why.kind() {
         // It names its own.
         io::ErrorKind::InvalidData => "",
-        _ => ": name a key file that this node can read",
+        _ => "; check that the key file exists and is readable",
     }
 }
 
@@ -68,7 +70,7 @@ fn read(path: &Path) -> Result<Vec<u8>, KeyFileError> {
         let mut text = Vec::new();
         file.take(MAX_FILE + 1).read_to_end(&mut text)?;
         match text.len() as u64 > MAX_FILE {
-            true => Err(io::Error::other("it has more than 64 kB, so it is another file")),
+            true => Err(io::Error::other("the file is larger than 64 KiB")),
             false => Ok(text),
         }
     });
@@ -86,7 +88,7 @@ fn parse(path: &Path, text: &[u8]) -> Result<Keyring, KeyFileError> {
     let has_mark = matches!(text, [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, ..] | [0xfe, 0xff, ..]);
     // PowerShell appends UTF-16 to any file.
     if has_mark || text.contains(&0) {
-        let why = "it has UTF-16, or begins with a byte-order mark; save it as plain UTF-8";
+        let why = "the file is UTF-16 or starts with a byte-order mark; save it as plain UTF-8";
         let why = io::Error::new(io::ErrorKind::InvalidData, why);
         return Err(KeyFileError::Read { path: path.to_owned(), why });
     }
@@ -106,7 +108,7 @@ pub(crate) fn follow(path: PathBuf, calls: &mpsc::WeakSender<Call>) {
         match changed {
             Ok(None) => {}
             Ok(Some(keyring)) => {
-                tracing::info!(file = %file.path.display(), keys = ?keyring, "uses keys");
+                tracing::info!(file = %file.path.display(), keys = ?keyring, "loaded encryption keys");
                 // It has keys, so this cannot fail.
                 call_blocking(calls, |machine, _| drop(machine.replace_keys(keyring)));
             }
@@ -116,7 +118,7 @@ pub(crate) fn follow(path: PathBuf, calls: &mpsc::WeakSender<Call>) {
                     *text != why || at.elapsed() >= WARNING_INTERVAL
                 };
                 if warned.as_ref().is_none_or(is_new) {
-                    tracing::warn!("{why}; the node keeps its keys");
+                    tracing::warn!("{why}; keeping the current keys");
                     warned = Some((why, Instant::now()));
                 }
             }
@@ -149,7 +151,7 @@ impl KeyFile {
         if self.becomes_shared(found) {
             let path = self.path.display();
             tracing::warn!(
-                "{path}: all users of this host can read or write the keys: run `chmod o= {path}`"
+                "{path}: every user on this host can read or write the encryption keys; run `chmod o= {path}`"
             );
         }
         if std::mem::replace(&mut self.last, found) != found || self.used == found {

@@ -120,6 +120,7 @@ extern crate self as mumbai_gossip;
 
 // The command line is in the library so that the conformance suite can embed the reference node.
 // It is not part of the supported API.
+mod atomic_file;
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub mod cli;

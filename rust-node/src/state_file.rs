@@ -11,6 +11,7 @@ use std::time::{Duration, Instant, SystemTime};
 use thiserror::Error;
 use tokio::sync::mpsc::WeakSender;
 
+use crate::atomic_file::Replacement;
 use crate::protocol::Snapshot;
 use crate::runtime::{Call, Interval, call_blocking};
 use crate::wire::json::{Json, parse_value, parts};
@@ -18,18 +19,18 @@ use crate::wire::{Entry, Reason, read_address};
 
 /// The minimum time between two writes.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// A large file is written less often: writing takes at most one part in so many of the time.
-const PARTS: u32 = 20;
+/// A large file is written less often: the pause is this many times as long as the last write.
+const PAUSE_FACTOR: u32 = 20;
 /// The most time between two writes, apart from the time that they take.
 const MAX_INTERVAL: Duration = Duration::from_secs(10);
 /// The version of the format.
 const VERSION: u64 = 1;
 
-/// A state directory cannot be used.
+/// The reason why a state directory cannot be used.
 #[derive(Debug, Error)]
 pub enum StateError {
-    /// The node cannot read or write a file in it.
-    #[error("{}: {why}: {}", path.display(), remedy(why))]
+    /// The node cannot read or write the directory or a file in it.
+    #[error("{}: {why}; {}", path.display(), remedy(why))]
     Access {
         /// The file or directory.
         path: PathBuf,
@@ -37,13 +38,13 @@ pub enum StateError {
         /// later version of the node wrote the file.
         why: io::Error,
     },
-    /// Another running node uses it.
-    #[error("{}: another node uses this state directory: name another one", .0.display())]
+    /// Another running node has locked the directory.
+    #[error("{}: state directory is locked by another node; give each node its own", .0.display())]
     InUse(PathBuf),
-    /// It belongs to a node of another cluster.
-    #[error("{}: it belongs to the cluster `{cluster}`: name another directory", path.display())]
+    /// The directory holds the state of a node from another cluster.
+    #[error("{}: the state belongs to cluster `{cluster}`; use another state directory", path.display())]
     Cluster {
-        /// The file that says so.
+        /// The state file.
         path: PathBuf,
         /// The name of the other cluster.
         cluster: String,
@@ -52,10 +53,8 @@ pub enum StateError {
 
 fn remedy(why: &io::Error) -> &'static str {
     match why.kind() {
-        io::ErrorKind::InvalidData => {
-            "start a newer version of the node, or name another state directory"
-        }
-        _ => "name a state directory that this node can write",
+        io::ErrorKind::InvalidData => "upgrade the node, or use another state directory",
+        _ => "check that the state directory is writable and the disk is not full",
     }
 }
 
@@ -78,7 +77,7 @@ impl StateFile {
         fs::create_dir_all(directory).map_err(access)?;
         let lock = directory.join("lock");
         let last_run = fs::metadata(&lock).and_then(|file| file.modified()).ok();
-        let lock = File::create(lock).map_err(access)?;
+        let lock = open_lock(&lock).map_err(access)?;
         match lock.try_lock() {
             Err(TryLockError::WouldBlock) => return Err(StateError::InUse(directory.to_owned())),
             // Some file systems have no locks.
@@ -86,7 +85,9 @@ impl StateFile {
             Ok(()) => {}
         }
         let path = directory.join("state.json");
-        Ok(Self { path, cluster: cluster.to_owned(), written: None, lock, last_run })
+        let file = Self { path, cluster: cluster.to_owned(), written: None, lock, last_run };
+        file.touch();
+        Ok(file)
     }
 
     fn access(&self, why: io::Error) -> StateError {
@@ -105,15 +106,16 @@ impl StateFile {
         if let Some(later) =
             file.as_ref().and_then(Fields::version).filter(|version| *version > VERSION)
         {
-            let why =
-                format!("it has version {later} of the format, and this node reads {VERSION}");
+            let why = format!(
+                "the file has format version {later}, but this node reads only version {VERSION}"
+            );
             return Err(self.access(io::Error::new(io::ErrorKind::InvalidData, why)));
         }
         let invalid = self.path.with_extension("json.invalid");
         let (path, kept) = (self.path.display(), invalid.display());
         let Some(content) = file.as_ref().and_then(Fields::content) else {
             fs::rename(&self.path, &invalid).map_err(|why| self.access(why))?;
-            tracing::warn!("{path} is invalid: it is now {kept}, and the node begins without it");
+            tracing::warn!("{path} is invalid; renamed it to {kept} and starting without it");
             return Ok(None);
         };
         let Content { cluster, snapshot, skipped } = content;
@@ -122,11 +124,11 @@ impl StateFile {
         }
         if let Some((name, reason)) = skipped.first() {
             // The next write loses them.
-            fs::copy(&self.path, &invalid).map_err(|why| self.access(why))?;
+            self.replace(&invalid, |file| file.write_all(&text)).map_err(|why| self.access(why))?;
             let count = skipped.len();
             tracing::warn!(
-                "{path} has invalid entries or members: the node skips {count}, the first is {name:.80} \
-                 ({reason}), and {kept} is a copy of the file"
+                "{path} has invalid entries or members: skipping {count}, starting with {name:.80} \
+                 ({reason}); saved a copy of the file as {kept}"
             );
         }
         Ok(Some(snapshot))
@@ -138,8 +140,8 @@ impl StateFile {
         let away = self.last_run.and_then(|time| time.elapsed().ok()).unwrap_or_default();
         if away > retention && !snapshot.entries.is_empty() {
             tracing::warn!(
-                "this node was away for {} hours: if other nodes ran, keys that were deleted \
-                 meanwhile are back on all nodes; delete them again, and empty {} before such a start",
+                "this node was down for {} hours, so it may bring back keys that were deleted in \
+                 the meantime; delete them again, and empty {} after a long downtime",
                 away.as_secs() / 3600,
                 self.path.with_file_name("").display()
             );
@@ -156,15 +158,28 @@ impl StateFile {
     /// Replaces the file if the state has changed.
     pub(crate) fn write(&mut self, snapshot: Snapshot) -> Result<(), StateError> {
         if self.written.as_ref() != Some(&snapshot) {
-            self.replace(&snapshot).map_err(|why| self.access(why))?;
+            self.replace(&self.path, |file| self.encode(&snapshot, file))
+                .map_err(|why| self.access(why))?;
             self.written = Some(snapshot);
         }
         Ok(())
     }
 
-    fn replace(&self, snapshot: &Snapshot) -> io::Result<()> {
-        let new = self.path.with_extension("json.new");
-        let mut file = BufWriter::new(File::create(&new)?);
+    /// Atomically replaces a file in the state directory.
+    fn replace(
+        &self,
+        target: &Path,
+        write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+    ) -> io::Result<()> {
+        // The directory is locked, so the name can be fixed, and crashes leave no files piling up.
+        let replacement = Replacement::create(self.path.with_extension("json.new"), 0o666)?;
+        let mut file = BufWriter::new(replacement.file());
+        write(&mut file)?;
+        file.into_inner()?;
+        replacement.commit(target)
+    }
+
+    fn encode(&self, snapshot: &Snapshot, file: &mut dyn Write) -> io::Result<()> {
         write!(file, r#"{{"cluster":"{}","entries":{{"#, self.cluster)?;
         let mut comma = "";
         for entry in &snapshot.entries {
@@ -174,9 +189,20 @@ impl StateFile {
         let members: Vec<_> =
             snapshot.members.iter().map(|address| format!("\"{address}\"")).collect();
         let (members, updated) = (members.join(","), snapshot.updated);
-        writeln!(file, r#"}},"members":[{members}],"updated":{updated},"version":{VERSION}}}"#)?;
-        file.into_inner()?.sync_all()?;
-        fs::rename(new, &self.path)
+        writeln!(file, r#"}},"members":[{members}],"updated":{updated},"version":{VERSION}}}"#)
+    }
+}
+
+/// Opens the lock file without creating or truncating any file through a link.
+fn open_lock(path: &Path) -> io::Result<File> {
+    if path.is_symlink() {
+        fs::remove_file(path)?;
+    }
+    match File::create_new(path) {
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+            File::options().write(true).open(path)
+        }
+        created => created,
     }
 }
 
@@ -266,11 +292,11 @@ pub(crate) fn follow(mut file: StateFile, calls: &WeakSender<Call>, last: &Recei
         if let Some(Err(why)) = snapshot.map(|snapshot| file.write(snapshot)) {
             seen = None;
             if is_last {
-                tracing::error!("{why}; the last changes are not saved");
+                tracing::error!("{why}; the latest changes were not saved");
             } else if warnings.begin() {
-                tracing::warn!("{why}; trying again");
+                tracing::warn!("{why}; retrying");
             }
         }
-        pause = (begin.elapsed() * PARTS).clamp(INTERVAL, MAX_INTERVAL);
+        pause = (begin.elapsed() * PAUSE_FACTOR).clamp(INTERVAL, MAX_INTERVAL);
     }
 }

@@ -104,7 +104,7 @@ fn a_node_that_missed_deletions_warns() {
             lock.set_modified(SystemTime::now() - away).unwrap();
         }
         let log = stop(start());
-        assert_eq!(log.contains("this node was away for 49 hours"), is_warned, "{log}");
+        assert_eq!(log.contains("this node was down for 49 hours"), is_warned, "{log}");
     }
 }
 
@@ -120,7 +120,10 @@ async fn an_error_says_what_to_do() {
     config.cluster = "other".to_owned();
     let other = Node::builder(config).state_dir(&directory).start().await;
     let error = other.unwrap_err().to_string();
-    assert!(error.ends_with("it belongs to the cluster ``: name another directory"), "{error}");
+    assert!(
+        error.ends_with("the state belongs to cluster ``; use another state directory"),
+        "{error}"
+    );
 
     let file = directory.join("state.json");
     let output = program(&["run", "--id", "a", "--state-dir", file.to_str().unwrap()]).output();
@@ -160,8 +163,8 @@ fn a_node_refuses_the_file_of_a_later_version_and_leaves_it() {
         assert_eq!((output.status.code(), error.lines().count()), (Some(2), 1), "{error}");
         let found = text.rsplit(':').next().unwrap().trim_end().trim_end_matches('}');
         let expected = format!(
-            "mumbai-gossip: {}: it has version {found} of the format, and this node reads 1: \
-             start a newer version of the node, or name another state directory\n",
+            "mumbai-gossip: {}: the file has format version {found}, but this node reads only \
+             version 1; upgrade the node, or use another state directory\n",
             file.display()
         );
         assert_eq!(error, expected);
@@ -218,6 +221,22 @@ async fn an_invalid_entry_or_member_costs_no_other() {
     }
 }
 
+#[cfg(unix)]
+#[tokio::test]
+async fn links_in_the_state_directory_are_not_written_through() {
+    let folder = tempfile::tempdir().unwrap();
+    let (directory, other) = (folder.path().join("a"), folder.path().join("other"));
+    fs::create_dir(&directory).unwrap();
+    fs::write(&other, "precious").unwrap();
+    fs::write(directory.join("state.json"), state_file("\"k\":5", "")).unwrap();
+    for name in ["lock", "state.json.new", "state.json.invalid"] {
+        std::os::unix::fs::symlink(&other, directory.join(name)).unwrap();
+    }
+    start(folder.path(), "a", &[]).await.stop().await;
+    assert_eq!(fs::read_to_string(&other).unwrap(), "precious");
+    assert!(!directory.join("state.json").is_symlink());
+}
+
 #[test]
 fn a_warning_names_the_first_of_the_invalid_entries() {
     let folder = tempfile::tempdir().unwrap();
@@ -232,8 +251,8 @@ fn a_warning_names_the_first_of_the_invalid_entries() {
     let warnings: Vec<_> = log.iter().filter(|line| line.contains("WARN")).collect();
     assert_eq!(warnings.len(), 1, "{warnings:?}");
     let expected = format!(
-        "{0} has invalid entries or members: the node skips 1, the first is \"k2500\" (entry.shape), \
-         and {0}.invalid is a copy of the file",
+        "{0} has invalid entries or members: skipping 1, starting with \"k2500\" (entry.shape); \
+         saved a copy of the file as {0}.invalid",
         file.display()
     );
     assert!(warnings[0].ends_with(&expected), "{warnings:?}");
