@@ -1,10 +1,11 @@
-//! Texts as people save and type them: files with other encodings, and values that are nearly JSON.
+//! Text as people save and type it: files in other encodings, and values that are nearly JSON.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::File;
 use std::io::Read;
 
+use crate::terminal::report;
 use mumbai_gossip::wire::{CanonicalJson, changed_integer};
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value};
@@ -19,7 +20,7 @@ pub(crate) fn read(path: &str) -> Result<String, String> {
     let file = File::open(path).map_err(|why| fault(&why))?;
     file.take(MAX_FILE + 1).read_to_end(&mut bytes).map_err(|why| fault(&why))?;
     if bytes.len() as u64 > MAX_FILE {
-        return Err(fault(&"it has more than 1 MB, so it is probably another file"));
+        return Err(fault(&"it is larger than 1 MiB; check the path"));
     }
     decode(&bytes).ok_or_else(|| fault(&"it is neither UTF-8 nor UTF-16; save it as UTF-8"))
 }
@@ -40,10 +41,14 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<String> {
     }
 }
 
-/// A value that somebody typed: JSON, or else text. A number that would change stays text, such as
-/// the version 1.0. Says so if it looks like JSON: some shells take the quotes out of it.
-/// JSON of which a part would be lost is an error.
+/// Parses a value from the command line as JSON, or else takes it as a string.
+///
+/// A number that would change, such as the version 1.0, stays a string. Text that only looks like
+/// JSON causes a warning, because some shells strip the quotes. JSON that would lose data is an
+/// error.
 pub(crate) fn json_or_text(typed: &str) -> Result<Value, String> {
+    // `"$(cat FILE)"` passes a file's byte-order mark on.
+    let typed = typed.strip_prefix('\u{feff}').unwrap_or(typed);
     let is_kept = |value: &Value| {
         CanonicalJson::from_value(value).is_ok_and(|kept| kept.as_str() == typed.trim())
     };
@@ -52,8 +57,8 @@ pub(crate) fn json_or_text(typed: &str) -> Result<Value, String> {
         Ok(_) => json(typed),
         Err(why) => {
             if typed.starts_with(['{', '[']) {
-                let text = crate::terminal::printable(&Value::from(typed).to_string());
-                eprintln!("mumbai-gossip: {text} is stored as text: it is not JSON: {why}");
+                let text = Value::from(typed);
+                report(&format!("storing {text} as a string, because it is not JSON: {why}"));
             }
             Ok(typed.into())
         }
@@ -66,7 +71,7 @@ pub(crate) fn json(text: &str) -> Result<Value, String> {
         if why.is_data() {
             format!("in the value, {why}; keep one of them")
         } else {
-            format!("the value is not JSON: {why}; a text needs quotes, as in \"text\"")
+            format!("the value is not JSON: {why}; a string needs quotes, as in \"text\"")
         }
     })?;
     check_integers(text).map(|()| value)
@@ -75,7 +80,7 @@ pub(crate) fn json(text: &str) -> Result<Value, String> {
 /// Names the first integer of a JSON text that nodes would change.
 pub(crate) fn check_integers(json: &str) -> Result<(), String> {
     changed_integer(json).map_or(Ok(()), |number| {
-        Err(format!("{number} has more digits than a JSON number keeps, so write it as text"))
+        Err(format!("{number} has more digits than a JSON number can hold; write it as a string"))
     })
 }
 
@@ -133,7 +138,7 @@ impl<'de> Visitor<'de> for ExactVisitor {
         let mut all = BTreeMap::new();
         while let Some((name, Exact(value))) = members.next_entry::<String, Exact>()? {
             if all.insert(name.clone(), value).is_some() {
-                return Err(A::Error::custom(format!("the name `{name}` is there twice")));
+                return Err(A::Error::custom(format!("the name `{name}` appears twice")));
             }
         }
         Ok(Value::Object(Map::from_iter(all)))
@@ -166,6 +171,7 @@ mod tests {
             ("-5", json!(-5)),
             ("0.5", json!(0.5)),
             ("1.10", json!("1.10")),
+            ("\u{feff}[5]", json!([5])),
             ("1.0", json!("1.0")),
             ("1234e56", json!("1234e56")),
             ("1234567890123456789", json!("1234567890123456789")),
@@ -178,8 +184,10 @@ mod tests {
 
     #[test]
     fn json_that_would_change_is_an_error() {
-        assert!(json_or_text(r#"{"a":1,"a":2}"#).unwrap_err().contains("`a` is there twice"));
-        assert!(json_or_text("[1234567890123456789]").unwrap_err().contains("write it as text"));
+        assert!(json_or_text(r#"{"a":1,"a":2}"#).unwrap_err().contains("`a` appears twice"));
+        assert!(
+            json_or_text("[1234567890123456789]").unwrap_err().contains("write it as a string")
+        );
         assert_eq!(json("1000000000000000000"), Ok(json!(1_000_000_000_000_000_000_u64)));
     }
 }

@@ -23,8 +23,8 @@ impl Token {
         let token = without_comment(&text);
         if token.len() < MIN_TOKEN || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(format!(
-                "{source}: a token must have at least {MIN_TOKEN} characters of ASCII; \
-                 `mumbai-gossip token` prints one"
+                "{source}: a token must have at least {MIN_TOKEN} printable ASCII characters; \
+                 generate one with `mumbai-gossip token`"
             ));
         }
         Ok(Some(Self(token.to_owned())))
@@ -41,7 +41,7 @@ impl fmt::Debug for Token {
     }
 }
 
-/// The first word. A line of `keygen` has a comment after it, and a file of an editor a mark before.
+/// Ignores a leading byte-order mark and the comment that `keygen` appends.
 pub(crate) fn without_comment(token: &str) -> &str {
     token.trim_start_matches('\u{feff}').split_whitespace().next().unwrap_or_default()
 }

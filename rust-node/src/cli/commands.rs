@@ -1,4 +1,4 @@
-//! The commands that use a running node.
+//! The commands that use a running node through its HTTP API.
 
 use std::io::{self, Write};
 use std::time::Duration;
@@ -7,73 +7,77 @@ use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use hyper::Method;
 use serde_json::Value;
 
+use super::arguments::host_and_port;
 use super::error::CliError;
-use super::settings::http_address;
 use super::{follow, register};
-use crate::client::{Client, ClientError, Lines, encoded, path};
+use crate::client::{Client, ClientError, encoded, path};
 use crate::terminal::printable;
 use crate::text::json_or_text;
 use crate::token::Token;
 
-/// Silence after which `watch` gives up: the node sends a comment every 10 seconds.
+/// The silence after which `watch` gives up. A node sends a keep-alive every 10 seconds.
 const SILENCE: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Lists the members of the cluster
+    /// List the members of the cluster
     Members {
-        /// Prints JSON
+        /// Print JSON instead of a table
         #[arg(long)]
         json: bool,
     },
-    /// Prints the value of a key, or all keys with their values
+    /// Print the value of a key, or all keys and their values
     Get {
+        /// Key to read; omit it to list keys
         key: Option<String>,
-        /// Only keys that begin with this text
+        /// List only keys that start with this prefix
         #[arg(long, value_name = "TEXT", default_value = "", conflicts_with = "key")]
         prefix: String,
-        /// Exit status for a missing key, without a message; otherwise 1, as for other errors
+        /// Exit silently with this status if the key does not exist
         #[arg(long, value_name = "STATUS", requires = "key")]
         missing_status: Option<u8>,
     },
-    /// Writes a value for all nodes; one that is not JSON is a string
+    /// Write a value to the cluster
     Set {
+        /// Key to write
         key: String,
+        /// JSON value; anything else is stored as a string
         #[arg(allow_negative_numbers = true)]
         value: String,
-        /// Readers see the value only while the node that you ask is a member
+        /// Keep the value visible only while the node is a live member
         #[arg(long)]
         register: bool,
-        /// Registers the value; the node deletes it unless this is repeated within that time
+        /// Register the value, and delete it unless it is set again within this time
         #[arg(long, value_name = "SECONDS")]
         ttl: Option<u32>,
     },
-    /// Deletes a key for all nodes
+    /// Delete a key from the cluster
     Delete {
+        /// Key to delete
         key: String,
-        /// Exit status for a missing key, without a message; otherwise 1, as for other errors
+        /// Exit silently with this status if the key does not exist
         #[arg(long, value_name = "STATUS")]
         missing_status: Option<u8>,
     },
-    /// Prints members and entries, and then each change, as lines of JSON
+    /// Print the members and entries, and then every change, as JSON lines
     Watch {
-        /// Only keys that begin with this text
+        /// Watch only keys that start with this prefix
         #[arg(default_value = "")]
         prefix: String,
     },
-    /// Runs a service, and registers a key while it runs and passes its check
+    /// Run a service, and keep it registered while it is healthy
     Register(register::Options),
-    /// Keeps a file current that a template makes of the keys, such as the configuration of a proxy
+    /// Render a template to a file whenever the keys change
     Follow(follow::Options),
 }
 
-// The node that a command uses. A documentation comment would replace the help of each command.
+// The node that a command uses. A documentation comment would replace each command's own help.
 #[derive(Debug, Args)]
 struct Server {
-    /// Port or HOST:PORT of `run --http`; may be repeated: the next one is used when one is away
-    #[arg(long, value_name = "ADDRESS", default_value = "7100")]
+    /// Port or HOST:PORT of the node's HTTP API; repeat the flag to fail over between nodes
+    #[arg(long, value_name = "ADDRESS", default_value = "7100", value_parser = host_and_port)]
     http: Vec<String>,
-    /// File with the token of the node [default: the one in MUMBAI_GOSSIP_HTTP_TOKEN]
+    /// File that contains the node's token [default: the value of MUMBAI_GOSSIP_HTTP_TOKEN]
     #[arg(long, value_name = "FILE")]
     http_token_file: Option<String>,
 }
@@ -83,86 +87,80 @@ pub(super) fn commands() -> Vec<Command> {
     all.get_subcommands().cloned().map(Server::augment_args).collect()
 }
 
-/// Carries out the command that `matches` names. The inner error is that of the output.
+/// Runs the command that `matches` names. The inner error is an error in writing to `output`.
 pub(super) fn run(matches: &ArgMatches, output: impl Write) -> Result<io::Result<()>, CliError> {
     let action = Action::from_arg_matches(matches).map_err(CliError::usage)?;
-    let server = matches.subcommand().map(|(_, arguments)| Server::from_arg_matches(arguments));
-    let server = server.transpose().map_err(CliError::usage)?;
-    let Some(server) = server else {
-        return Err(CliError::usage("a command is missing"));
-    };
-    let addresses = server.http.iter().map(|text| http_address(text)).collect::<Result<_, _>>()?;
-    let token = Token::find(server.http_token_file.as_deref()).map_err(CliError::usage)?;
-    let client = Client::new(addresses, token);
+    let (_, arguments) = matches.subcommand().ok_or_else(|| CliError::usage("missing command"))?;
+    let server = Server::from_arg_matches(arguments).map_err(CliError::usage)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(CliError::failure)?.block_on(carry_out(&client, action, output))
+    let runtime = runtime.map_err(CliError::failure)?;
+    #[cfg(unix)]
+    if super::init::is_pid_1() {
+        let status = runtime.block_on(super::init::supervise()).map_err(CliError::failure)?;
+        return CliError::exit_like(status).map(Ok);
+    }
+    let token = Token::find(server.http_token_file.as_deref()).map_err(CliError::usage)?;
+    let result = runtime.block_on(execute(Client::new(server.http, token), action, output));
+    // Do not wait for a name lookup that hangs.
+    runtime.shutdown_background();
+    result
 }
 
-async fn carry_out(
-    client: &Client,
+async fn execute(
+    mut client: Client,
     action: Action,
     mut output: impl Write,
 ) -> Result<io::Result<()>, CliError> {
     let text = match action {
         Action::Members { json: true } => client.get("/members").await?.to_string(),
         Action::Members { json: false } => table(&client.get("/members").await?),
-        Action::Get { key: Some(key), missing_status, .. } => client
-            .get(&path(&key))
-            .await
-            .map_err(|error| or_missing(error, missing_status))?
-            .to_string(),
+        Action::Get { key: Some(key), missing_status, .. } => {
+            or_missing(client.get(&path(&key)).await, missing_status)?.to_string()
+        }
         Action::Get { key: None, prefix, .. } => {
-            let entries = client.get(&format!("/keys?prefix={}", encoded(&prefix))).await?;
-            format!("{entries:#}")
+            format!("{:#}", client.get(&format!("/keys?prefix={}", encoded(&prefix))).await?)
         }
         Action::Set { key, value, register, ttl } => {
             let ttl = ttl.map(|ttl| format!("&ttl={ttl}")).unwrap_or_default();
             let path = format!("{}?register={register}{ttl}", path(&key));
             let json = json_or_text(&value).map_err(CliError::usage)?.to_string();
-            drop(client.request(Method::PUT, &path, json).await?);
+            client.request(Method::PUT, &path, &json).await?;
             return Ok(Ok(()));
         }
         Action::Delete { key, missing_status } => {
-            let deleted = client.request(Method::DELETE, &path(&key), String::new()).await;
-            drop(deleted.map_err(|error| or_missing(error, missing_status))?);
+            or_missing(client.request(Method::DELETE, &path(&key), "").await, missing_status)?;
             return Ok(Ok(()));
         }
         Action::Watch { prefix } => return watch(client, &prefix, output).await,
-        Action::Register(options) => {
-            drop(output);
-            return register::run(client, options).await.map(Ok);
-        }
+        Action::Register(options) => return register::run(client, options).await.map(Ok),
         Action::Follow(options) => return follow::run(client, options).await.map(Ok),
     };
     Ok(writeln!(output, "{}", printable(&text)).and_then(|()| output.flush()))
 }
 
+/// Applies `--missing-status`.
+fn or_missing<T>(result: Result<T, ClientError>, status: Option<u8>) -> Result<T, CliError> {
+    result.map_err(|error| match (error, status) {
+        (ClientError::UnknownKey(_), Some(status)) => CliError::silent(status),
+        (error, _) => error.into(),
+    })
+}
+
 async fn watch(
-    client: &Client,
+    mut client: Client,
     prefix: &str,
     mut output: impl Write,
 ) -> Result<io::Result<()>, CliError> {
-    let path = format!("/events?prefix={}", encoded(prefix));
-    let mut lines = Lines::new(client.request(Method::GET, &path, String::new()).await?, SILENCE);
-    while let Some(text) = lines.next().await.map_err(|why| client.failure(why))? {
-        for data in text.lines().filter_map(|line| line.strip_prefix("data: ")) {
-            if let Err(why) = writeln!(output, "{}", printable(data)) {
-                return Ok(Err(why));
-            }
-        }
-        if let Err(why) = output.flush() {
-            return Ok(Err(why));
+    let mut lines = client.stream(&format!("/events?prefix={}", encoded(prefix)), SILENCE).await?;
+    let lost = |error| CliError::failure(format!("lost the node at {}: {error}", client.agent()));
+    while let Some(text) = lines.next().await.map_err(lost)? {
+        let mut events = text.lines().filter_map(|line| line.strip_prefix("data: "));
+        let written = events.try_for_each(|data| writeln!(output, "{}", printable(data)));
+        if let Err(error) = written.and_then(|()| output.flush()) {
+            return Ok(Err(error));
         }
     }
     Err(CliError::failure("the node has stopped"))
-}
-
-/// Applies `--missing-status`.
-fn or_missing(error: ClientError, missing_status: Option<u8>) -> CliError {
-    match (error, missing_status) {
-        (ClientError::UnknownKey(_), Some(status)) => CliError { status, line: String::new() },
-        (error, _) => error.into(),
-    }
 }
 
 /// The members as aligned columns.

@@ -1,24 +1,41 @@
 //! The error that makes a command exit.
 
+use std::process::ExitStatus;
+
 use crate::client::ClientError;
 
-/// Why the program ends early.
 #[derive(Debug)]
 pub(super) struct CliError {
     pub(super) status: u8,
-    /// Empty if the status says everything.
+    /// Empty if the exit status says everything.
     pub(super) line: String,
 }
 
 impl CliError {
+    /// A mistake in the arguments or the configuration, which a retry would not fix.
     pub(super) fn usage(line: impl ToString) -> Self {
-        let line = line.to_string();
-        Self { status: 2, line }
+        Self { status: 2, line: line.to_string() }
     }
 
+    /// An error that may be temporary.
     pub(super) fn failure(line: impl ToString) -> Self {
-        let line = line.to_string();
-        Self { status: 1, line }
+        Self { status: 1, line: line.to_string() }
+    }
+
+    pub(super) fn silent(status: u8) -> Self {
+        Self { status, line: String::new() }
+    }
+
+    /// Exits with the status that a shell would report for a child process.
+    pub(super) fn exit_like(child: ExitStatus) -> Result<(), Self> {
+        #[cfg(unix)]
+        let signal = std::os::unix::process::ExitStatusExt::signal(&child).map(|it| 128 + it);
+        #[cfg(not(unix))]
+        let signal = None;
+        match u8::try_from(child.code().or(signal).unwrap_or(1)).unwrap_or(1) {
+            0 => Ok(()),
+            status => Err(Self::silent(status)),
+        }
     }
 }
 

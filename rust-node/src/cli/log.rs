@@ -101,7 +101,7 @@ fn write(waiting: &Receiver<Line>, missed: &AtomicU64) {
         let line = waiting.try_recv().or_else(|why| {
             let missed = missed.swap(0, Ordering::Relaxed);
             if missed > 0 {
-                tracing::warn!("{missed} lines are missing here, because the log was too slow");
+                tracing::warn!("dropped {missed} log lines because standard error was blocked");
             }
             if why == TryRecvError::Empty { waiting.recv().ok().ok_or(why) } else { Err(why) }
         });

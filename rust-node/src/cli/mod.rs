@@ -1,31 +1,37 @@
-//! The command line: `run`, `keygen`, `decode`, and the commands that use a running node.
+//! The command line.
 //!
-//! Exit status 0 for success, 2 for wrong usage, and 1 for errors that may pass, such as a taken
-//! port, a full disk or a name service that fails.
-//! Errors are one line on standard error. `--missing-status` chooses a status for a missing key.
+//! The exit status is 0 for success, 2 for a usage error, and 1 for an error that may be temporary,
+//! such as a port in use, a full disk or a failed name lookup. An error is one line on standard
+//! error.
 
+mod arguments;
 mod commands;
+mod decode;
 mod error;
 mod follow;
+#[cfg(unix)]
+mod init;
 mod log;
 mod register;
 mod run;
 mod settings;
+mod shell;
 mod signals;
 mod systemd;
 
 use std::ffi::OsString;
-use std::io::{self, BufRead, BufWriter, IsTerminal, Write};
+use std::io::{self, BufWriter, IsTerminal, Write};
 use std::process::ExitCode;
 
 use clap::{Arg, Command, FromArgMatches, value_parser};
-use serde_json::json;
+use clap_complete::Shell;
 
 use crate::terminal::report;
 use error::CliError;
 use mumbai_gossip::sealed::new_key;
-use mumbai_gossip::wire::{self, DecodeOptions};
 use settings::Settings;
+
+const NAME: &str = "mumbai-gossip";
 
 /// Runs the command line. The first argument is the name of the binary.
 pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
@@ -48,30 +54,33 @@ fn command() -> Command {
         .default_missing_value("true")
         .default_value("false")
         .value_parser(value_parser!(bool))
-        .help("Accepts version 0 messages too");
-    Command::new("mumbai-gossip")
+        .help("Also accept version 0 messages");
+    let shell = Arg::new("shell")
+        .value_name("SHELL")
+        .required(true)
+        .value_parser(value_parser!(Shell))
+        .help("Shell to generate the script for");
+    Command::new(NAME)
         .version(env!("CARGO_PKG_VERSION"))
         .about("A gossip node: membership, failure detection and a key/value store over UDP")
         .subcommand_required(true)
         .subcommand(
             Settings::arguments(Command::new("run"))
-                .about("Runs a node until SIGINT or SIGTERM, on which it leaves")
+                .about("Run a node; on SIGINT, SIGTERM or SIGHUP, leave the cluster and exit")
                 .long_about(None),
         )
         .subcommand(
             Command::new("keygen")
-                .about("Prints a new key, as a line for the file of `run --key-file`"),
+                .about("Print a new encryption key, as a line for `run --key-file`"),
         )
-        .subcommand(
-            Command::new("token")
-                .about("Prints a new token for the HTTP API, without a newline for files"),
-        )
+        .subcommand(Command::new("token").about("Print a new token for the HTTP API"))
         .subcommand(
             Command::new("decode")
-                .about("Reads datagrams, one per line in hexadecimal, and writes their meanings")
+                .about("Read one hexadecimal datagram per line, and print each as JSON")
                 .arg(legacy),
         )
         .subcommands(commands::commands())
+        .subcommand(Command::new("completions").about("Print a shell completion script").arg(shell))
 }
 
 fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Result<(), CliError> {
@@ -86,7 +95,7 @@ fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Result<(), CliErro
     let mut output = BufWriter::new(io::stdout().lock());
     let written = match matches.subcommand() {
         Some(("decode", arguments)) => {
-            decode(io::stdin().lock(), output, arguments.get_flag("legacy"))
+            decode::run(io::stdin().lock(), output, arguments.get_flag("legacy"))
         }
         Some(("keygen", _)) => writeln!(output, "{}", new_key()).and_then(|()| output.flush()),
         Some(("token", _)) => {
@@ -94,6 +103,14 @@ fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Result<(), CliErro
             let end = if io::stdout().is_terminal() { "\n" } else { "" };
             let token = hex::encode(rand::random::<[u8; 32]>());
             write!(output, "{token}{end}").and_then(|()| output.flush())
+        }
+        Some(("completions", arguments)) => {
+            // The generator panics if it cannot write, so it gets a buffer.
+            let mut script = Vec::new();
+            if let Some(shell) = arguments.get_one::<Shell>("shell") {
+                clap_complete::generate(*shell, &mut command(), NAME, &mut script);
+            }
+            output.write_all(&script).and_then(|()| output.flush())
         }
         Some(("run", arguments)) => {
             drop(output);
@@ -109,7 +126,7 @@ fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Result<(), CliErro
     }
 }
 
-/// The first paragraph of a longer message, without its label, and the first tip.
+/// Reduces one of clap's messages to its first paragraph and its first tip.
 fn one_line(message: &str) -> String {
     let lines = message.lines().map(str::trim);
     let tip = lines.clone().find_map(|line| line.strip_prefix("tip: "));
@@ -119,39 +136,21 @@ fn one_line(message: &str) -> String {
     format!("{}{tip}; see --help", line.trim_start_matches("error: "))
 }
 
-/// Answers each line of hexadecimal digits with one line (MGP1-ERR-005).
-fn decode(input: impl BufRead, mut output: impl Write, legacy: bool) -> io::Result<()> {
-    let accept = DecodeOptions { cluster: None, legacy };
-    for (number, line) in input.split(b'\n').enumerate() {
-        match hex::decode(line?.trim_ascii_end()) {
-            Ok(datagram) => {
-                writeln!(output, "{}", wire::outcome_json(&wire::decode(&datagram, accept)))?;
-            }
-            Err(why) => {
-                let error = format!("line {} is not hexadecimal: {why}", number + 1);
-                writeln!(output, "{}", json!({"error": error}))?;
-            }
-        }
-    }
-    output.flush()
-}
-
 #[cfg(test)]
 mod tests {
     #[test]
-    fn every_line_gets_one_answer() {
-        let mut out = Vec::new();
-        super::decode(&b"\nxyz\r\n7B\n20"[..], &mut out, false).unwrap();
-        let out = String::from_utf8(out).unwrap();
-        let lines: Vec<_> = out.lines().collect();
-        assert_eq!(lines[0], r#"{"reason":"size.empty","verdict":"rejected"}"#);
-        assert!(lines[1].contains("line 2 is not hexadecimal"), "{}", lines[1]);
-        assert_eq!(lines[2], r#"{"reason":"json.syntax","verdict":"rejected"}"#);
-        assert_eq!(lines[3], r#"{"reason":"frame.unknown","verdict":"rejected"}"#);
+    fn the_arguments_are_sound() {
+        super::command().debug_assert();
     }
 
     #[test]
-    fn the_arguments_are_sound() {
-        super::command().debug_assert();
+    fn every_command_and_argument_has_help_text() {
+        for command in super::command().get_subcommands() {
+            let name = command.get_name();
+            assert!(command.get_about().is_some(), "{name}");
+            for argument in command.get_arguments() {
+                assert!(argument.get_help().is_some(), "{name} {}", argument.get_id());
+            }
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! `run`: a node as a process.
+//! `run`: runs a node, and optionally its HTTP and DNS servers.
 
 use std::future::pending;
 use std::io::{self, Write};
@@ -11,129 +11,169 @@ use super::log::Log;
 use super::settings::{Settings, with_flags};
 use super::{signals, systemd};
 use crate::dns::Sockets;
-use crate::http::{Server, refusal};
+use crate::http::{Access, Server, refusal};
+use crate::services::{Directory, Timeouts};
 use mumbai_gossip::protocol::ConfigError;
 use mumbai_gossip::wire::Reason;
 use mumbai_gossip::{Config, Node, NodeError, StartError, StateError};
 
-/// Runs a node until a signal ends it (MGP1-LIV-020).
+/// Runs a node until a signal tells it to leave (MGP1-LIV-020).
 pub(super) fn run(settings: Settings) -> Result<(), CliError> {
     let (level, format) = (settings.log_level()?, settings.log_format()?);
     let (listen, config) = settings.node()?;
+    let runtime =
+        tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
+    let runtime = runtime.map_err(CliError::failure)?;
     let log = Log::start(level, format, &config.node_id);
-    let result = run_node(settings, listen, config);
+    let result = runtime.block_on(run_node(&settings, listen, config));
+    drop(runtime);
     log.flush();
     result
 }
 
-fn run_node(settings: Settings, listen: SocketAddr, config: Config) -> Result<(), CliError> {
-    // A taken port is reported before the node joins the cluster.
-    let http = settings.http()?.map(|(address, access)| {
-        let listener = TcpListener::bind(address)
-            .or_else(|why| match address {
-                // This host has no IPv6.
-                SocketAddr::V6(all)
-                    if all.ip().is_unspecified() && why.kind() != io::ErrorKind::AddrInUse =>
-                {
-                    TcpListener::bind((Ipv4Addr::UNSPECIFIED, all.port()))
-                }
-                _ => Err(why),
-            })
-            .map_err(|why| CliError::failure(format!("cannot serve HTTP at {address}: {why}")));
-        listener.map(|listener| (listener, access))
-    });
-    let http = http.transpose()?;
-    let dns = settings.dns()?;
-    let lease = settings.lease();
-    let mut runtime = tokio::runtime::Builder::new_multi_thread();
-    let runtime = runtime.worker_threads(2).enable_all().build();
-    runtime.map_err(CliError::failure)?.block_on(async {
-        let signal = signals::shutdown().map_err(CliError::failure)?;
-        let dns = match dns {
-            Some(address) => Some(Sockets::bind(address).await.map_err(|why| {
-                CliError::failure(format!("cannot answer DNS queries at {address}: {why}"))
-            })?),
-            None => None,
-        };
-        let id = config.node_id.clone();
-        let mut node = Node::builder(config).listen(listen).lease(lease);
-        for seed in &settings.seed {
-            node = node.seed(seed);
-        }
-        if let Some(directory) = &settings.state_dir {
-            node = node.state_dir(directory);
-        }
-        let node = node.start().await.map_err(|why| match why {
-            StartError::Config(ConfigError::Parameter(why)) => with_flags(&why),
-            StartError::Config(_) | StartError::State(StateError::Cluster { .. }) => {
-                CliError::usage(why)
-            }
-            // A later version wrote the state.
-            StartError::State(StateError::Access { why: ref error, .. })
-                if error.kind() == io::ErrorKind::InvalidData =>
-            {
-                CliError::usage(why)
-            }
-            StartError::Bind { .. } | StartError::State(_) => CliError::failure(why),
-        })?;
-        let drain = settings.http_drain();
-        if let Some(path) = &settings.key_file {
-            node.follow_key_file(path).map_err(CliError::usage)?;
-        }
-        if let Err(why) = write(&node, settings).await {
-            node.stop().await;
-            return Err(why);
-        }
-        let node = Arc::new(node);
-        let mut server = None;
-        if let Some((listener, access)) = http {
-            let started = Server::start(listener, Arc::clone(&node), access, lease).await;
-            server = Some(started.map_err(CliError::failure)?);
-        }
-        // The node also runs if standard output is closed.
-        let _ = writeln!(io::stdout(), "mumbai-gossip {id} listening on {}", node.local_addr());
-        if let Some(server) = &server {
-            let _ = writeln!(io::stdout(), "serving http://{}", server.address());
-        }
-        if let Some(sockets) = dns {
-            let address = sockets.address().map_err(CliError::failure)?;
-            let _ = writeln!(io::stdout(), "answering DNS queries at {address}");
-            tokio::spawn(sockets.serve(Arc::clone(&node)));
-        }
-        tokio::select! {
-            () = signal => {}
-            () = node.stopped() => return Err(CliError::failure("the node stopped after an error")),
-            () = async { systemd::report_start(&node).await; pending().await } => {}
-        }
-        systemd::report_stop();
-        if let Some(server) = &server {
-            server.drain();
-        }
-        if server.is_some() && !drain.is_zero() {
-            let second_signal = async {
-                // Some supervisors send the first one twice.
-                tokio::time::sleep(Duration::from_secs(1)).await;
-                match signals::shutdown() {
-                    Ok(signal) => signal.await,
-                    Err(_) => pending().await,
-                }
-            };
-            tokio::select! {
-                () = tokio::time::sleep(drain) => {}
-                () = node.stopped() => {}
-                () = second_signal => {}
-            }
-        }
-        // The other nodes learn it before any client does.
-        node.stop().await;
-        if let Some(server) = server {
-            server.stop().await;
-        }
-        Ok(())
-    })
+async fn run_node(settings: &Settings, listen: SocketAddr, config: Config) -> Result<(), CliError> {
+    // Bind first, so that a port in use is reported before the node joins the cluster.
+    let listeners = Listeners::bind(settings).await?;
+    let shutdown = signals::shutdown().map_err(CliError::failure)?;
+    let id = config.node_id.clone();
+    let timeouts = Timeouts::new(settings.isolation_timeout(), &config.parameters);
+    let node = Arc::new(start(settings, listen, config).await?);
+    let (server, addresses) = listeners.serve(&node, timeouts, settings.lease()).await?;
+    // The node keeps running if standard output is closed.
+    let _ =
+        write!(io::stdout(), "mumbai-gossip {id} listening on {}\n{addresses}", node.local_addr());
+    tokio::select! {
+        () = shutdown => {}
+        () = node.stopped() => return Err(CliError::failure("the node stopped after an error")),
+        () = async { systemd::report_start(&node).await; pending().await } => {}
+    }
+    systemd::report_stop();
+    if let Some(server) = &server {
+        server.drain();
+        drain(&node, settings.http_drain()).await;
+    }
+    // Peers learn of the shutdown before any client does.
+    node.stop().await;
+    if let Some(server) = server {
+        server.stop().await;
+    }
+    Ok(())
 }
 
-async fn write(node: &Node, settings: Settings) -> Result<(), CliError> {
+/// The sockets of the optional servers.
+struct Listeners {
+    http: Option<(TcpListener, Access)>,
+    dns: Option<Sockets>,
+}
+
+impl Listeners {
+    async fn bind(settings: &Settings) -> Result<Self, CliError> {
+        let mut listeners = Self { http: None, dns: None };
+        if let Some((address, access)) = settings.http()? {
+            let failure =
+                |error| CliError::failure(format!("cannot serve HTTP at {address}: {error}"));
+            listeners.http = Some((bind_tcp(address).map_err(failure)?, access));
+        }
+        if let Some(address) = settings.dns()? {
+            let failure =
+                |error| CliError::failure(format!("cannot serve DNS at {address}: {error}"));
+            listeners.dns = Some(Sockets::bind(address).await.map_err(failure)?);
+        }
+        Ok(listeners)
+    }
+
+    /// Starts the servers. Returns the HTTP server, and the lines that announce their addresses.
+    async fn serve(
+        self,
+        node: &Arc<Node>,
+        timeouts: Timeouts,
+        lease: Duration,
+    ) -> Result<(Option<Server>, String), CliError> {
+        let (mut server, mut lines) = (None, String::new());
+        if self.http.is_none() && self.dns.is_none() {
+            return Ok((server, lines));
+        }
+        let directory = Directory::start(Arc::clone(node), timeouts);
+        if let Some((listener, access)) = self.http {
+            let started =
+                Server::start(listener, Arc::clone(node), directory.clone(), access, lease);
+            let started = server.insert(started.await.map_err(CliError::failure)?);
+            lines += &format!("serving http://{}\n", started.address());
+        }
+        if let Some(sockets) = self.dns {
+            let address = sockets.address().map_err(CliError::failure)?;
+            lines += &format!("answering DNS queries at {address}\n");
+            tokio::spawn(sockets.serve(directory));
+        }
+        Ok((server, lines))
+    }
+}
+
+/// Binds `[::]` as `0.0.0.0` on a host without IPv6.
+fn bind_tcp(address: SocketAddr) -> io::Result<TcpListener> {
+    let is_any_ipv6 = address.is_ipv6() && address.ip().is_unspecified();
+    match TcpListener::bind(address) {
+        Err(error) if is_any_ipv6 && error.kind() != io::ErrorKind::AddrInUse => {
+            TcpListener::bind((Ipv4Addr::UNSPECIFIED, address.port()))
+        }
+        result => result,
+    }
+}
+
+async fn start(settings: &Settings, listen: SocketAddr, config: Config) -> Result<Node, CliError> {
+    let mut builder = Node::builder(config).listen(listen).lease(settings.lease());
+    for seed in &settings.seed {
+        builder = builder.seed(seed);
+    }
+    if let Some(directory) = &settings.state_dir {
+        builder = builder.state_dir(directory);
+    }
+    let node = builder.start().await.map_err(start_error)?;
+    if let Some(path) = &settings.key_file {
+        node.follow_key_file(path).map_err(CliError::usage)?;
+    }
+    if let Err(error) = write(&node, settings).await {
+        node.stop().await;
+        return Err(error);
+    }
+    Ok(node)
+}
+
+fn start_error(error: StartError) -> CliError {
+    match &error {
+        StartError::Config(ConfigError::Parameter(parameter)) => with_flags(parameter),
+        StartError::Config(_) | StartError::State(StateError::Cluster { .. }) => {
+            CliError::usage(error)
+        }
+        // A newer version wrote the state file.
+        StartError::State(StateError::Access { why, .. })
+            if why.kind() == io::ErrorKind::InvalidData =>
+        {
+            CliError::usage(error)
+        }
+        StartError::Bind { .. } | StartError::State(_) => CliError::failure(error),
+    }
+}
+
+/// Waits for load balancers to notice the shutdown, unless a second signal arrives.
+async fn drain(node: &Node, time: Duration) {
+    let second_signal = async {
+        // Some supervisors send the first signal twice.
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        match signals::shutdown() {
+            Ok(signal) => signal.await,
+            Err(_) => pending().await,
+        }
+    };
+    tokio::select! {
+        () = tokio::time::sleep(time) => {}
+        () = node.stopped() => {}
+        () = second_signal => {}
+    }
+}
+
+/// Writes the entries of `--set` and `--register`.
+async fn write(node: &Node, settings: &Settings) -> Result<(), CliError> {
     let error = |key: &str, why: NodeError| {
         let advice = match why {
             NodeError::Refused(reason) => format!(": {}", refusal(reason)),
@@ -141,18 +181,18 @@ async fn write(node: &Node, settings: Settings) -> Result<(), CliError> {
         };
         let line = format!("key `{key}`: {why}{advice}");
         match why {
-            // Somebody may delete keys, and the next start succeeds.
+            // A later start can succeed if keys are deleted in the meantime.
             NodeError::Stopped | NodeError::Refused(Reason::EntryCapacity) => {
                 CliError::failure(line)
             }
             NodeError::Refused(_) => CliError::usage(line),
         }
     };
-    for (key, value) in settings.set {
-        node.set(key.as_str(), value).await.map_err(|why| error(&key, why))?;
+    for (key, value) in &settings.set {
+        node.set(key.as_str(), value.clone()).await.map_err(|why| error(key, why))?;
     }
-    for (key, value) in settings.register {
-        node.register(key.as_str(), value).await.map_err(|why| error(&key, why))?;
+    for (key, value) in &settings.register {
+        node.register(key.as_str(), value.clone()).await.map_err(|why| error(key, why))?;
     }
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::time::Duration;
 
 use clap::{Arg, ArgMatches, Args, Command, value_parser};
@@ -10,6 +10,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 use tracing::level_filters::LevelFilter;
 
+use super::arguments::host_and_port;
 use super::error::CliError;
 use super::log::Format;
 use crate::http::Access;
@@ -27,53 +28,53 @@ const AGENT_LEASE: Duration = Duration::from_secs(15);
 #[derive(Debug, Default, Args, Deserialize)]
 #[serde(default)]
 pub(super) struct Settings {
-    /// Node id: 1 to 64 characters of A-Z a-z 0-9 . _ : - or @hostname for the name of this host
+    /// Node id: 1 to 64 characters from A-Z a-z 0-9 . _ : - or @hostname for this host's name
     #[arg(long, env = "MUMBAI_GOSSIP_ID", hide_env_values = true)]
     id: Option<String>,
     /// Address to listen on [default: 127.0.0.1]
     #[arg(long)]
     host: Option<String>,
-    /// UDP port to listen on, 0 for any free one [default: 0]
+    /// UDP port to listen on, or 0 for any free port [default: 0]
     #[arg(long)]
     port: Option<u16>,
-    /// Address at which others reach this node, if not the one it listens on; the port is optional
+    /// Address that peers use, if it differs from the listen address; the port is optional
     #[arg(long, value_name = "HOST:PORT", env = "MUMBAI_GOSSIP_ADVERTISE", hide_env_values = true)]
     advertise: Option<String>,
-    /// Host through which to join, with all addresses of its name; may be repeated
+    /// Seed node to join through; every address of a name is used; may be repeated
     #[arg(long, value_name = "HOST:PORT")]
     pub(super) seed: Vec<String>,
-    /// Name of the cluster
+    /// Cluster name; nodes ignore peers that have a different name
     #[arg(long, value_name = "NAME")]
     cluster: Option<String>,
-    /// Accepts version 0 messages too
+    /// Also accept version 0 messages
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     legacy: Option<bool>,
-    /// Metadata that members see; may be repeated
+    /// Metadata to publish to peers; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
     #[serde(deserialize_with = "table")]
     metadata: Vec<(String, Value)>,
-    /// Writes a value at the start; one that is not JSON is a string; may be repeated
+    /// Write a value at startup; anything but JSON is stored as a string; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
     #[serde(deserialize_with = "table")]
     pub(super) set: Vec<(String, Value)>,
-    /// Writes a value that readers see only while this node is a member; may be repeated
+    /// Write a value that is visible only while this node is a live member; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
     #[serde(deserialize_with = "table")]
     pub(super) register: Vec<(String, Value)>,
-    /// File with the keys of the cluster, see `keygen`; it may change while the node runs
+    /// File with the cluster's encryption keys (see `keygen`); reloaded when it changes
     #[arg(long, value_name = "FILE")]
     pub(super) key_file: Option<String>,
-    /// What a node with keys does with plain datagrams: send, accept or refuse [default: refuse]
+    /// Whether an encrypting node should send, accept or refuse plaintext [default: refuse]
     #[arg(long, value_name = "MODE")]
     plain: Option<String>,
-    /// Serves programs without a library by HTTP, at this port of 127.0.0.1 or at HOST:PORT
+    /// Serve the HTTP API on this port of 127.0.0.1, or on HOST:PORT
     #[arg(long, value_name = "ADDRESS")]
     http: Option<String>,
-    /// File with the token that HTTP clients must send, see `token`; needed for other addresses
-    /// than those of this host [default: the one in MUMBAI_GOSSIP_HTTP_TOKEN]
+    /// File with the token that HTTP clients must send (see `token`); required unless --http is a
+    /// loopback address [default: the value of MUMBAI_GOSSIP_HTTP_TOKEN]
     #[arg(long, value_name = "FILE")]
     http_token_file: Option<String>,
-    /// Serves HTTP for so long after SIGTERM, while `/ready` fails and load balancers notice it
+    /// Seconds to keep serving HTTP after SIGTERM, while `/ready` turns load balancers away
     /// [default: 0]
     #[arg(long, value_name = "SECONDS")]
     http_drain: Option<u16>,
@@ -81,19 +82,23 @@ pub(super) struct Settings {
     /// [default: 15000 with --http, otherwise 0]
     #[arg(long, value_name = "N")]
     lease_ms: Option<u64>,
-    /// Answers DNS queries of this host, for example for `api.gossip`, at this port
+    /// Serve DNS for names such as `api.gossip` on this port of 127.0.0.1
     #[arg(long, value_name = "PORT")]
     dns: Option<String>,
-    /// Directory of this node alone, from which it continues after a restart
+    /// Seconds to keep the last known services after losing all peers at once; 0 turns this off
+    /// [default: 3600]
+    #[arg(long, value_name = "SECONDS")]
+    isolation_timeout: Option<u16>,
+    /// Directory for state that survives restarts; each node needs its own
     #[arg(long, value_name = "DIR")]
     pub(super) state_dir: Option<String>,
-    /// off, error, warn, info, debug or trace [default: info]
+    /// Log level: off, error, warn, info, debug or trace [default: info]
     #[arg(long, value_name = "LEVEL")]
     log: Option<String>,
-    /// text, or json for one object per line [default: text]
+    /// Log format: text, or json for one object per line [default: text]
     #[arg(long, value_name = "FORMAT")]
     log_format: Option<String>,
-    /// TOML file with the same names in snake_case; flags override it
+    /// TOML file with these settings in snake_case; flags override the file
     #[arg(long, value_name = "FILE")]
     #[serde(skip)]
     config: Option<String>,
@@ -124,6 +129,14 @@ fn flag(parameter: &str) -> String {
     key(parameter).replace('_', "-")
 }
 
+/// Explains the one default that does not mean what it says (MGP1-NET-005).
+fn default_note(parameter: &str) -> &'static str {
+    match parameter {
+        "maxPacketSize" => ", which stands for 1232, the size that every IPv6 network carries",
+        _ => "",
+    }
+}
+
 /// An error about parameters, with their flags in place of their names.
 pub(super) fn with_flags(error: &ParameterError) -> CliError {
     let mut line = error.to_string();
@@ -141,7 +154,7 @@ impl Settings {
                 .long(flag(name))
                 .value_name("N")
                 .value_parser(value_parser!(u64))
-                .help(format!("{meaning} [default: {default}]"))
+                .help(format!("{meaning} [default: {default}{}]", default_note(name)))
                 .help_heading("Parameters")
         };
         Self::augment_args(command).args(Parameters::TABLE.iter().map(argument))
@@ -209,6 +222,7 @@ impl Settings {
             http_drain: self.http_drain.or(file.http_drain),
             lease_ms: self.lease_ms.or(file.lease_ms),
             dns: self.dns.or(file.dns),
+            isolation_timeout: self.isolation_timeout.or(file.isolation_timeout),
             state_dir: self.state_dir.or(file.state_dir),
             log: self.log.or(file.log),
             log_format: self.log_format.or(file.log_format),
@@ -231,10 +245,10 @@ impl Settings {
             return Ok(None);
         };
         let token = Token::find(self.http_token_file.as_deref()).map_err(CliError::usage)?;
-        let address = http_address(http)?;
+        let address = listen_address(http)?;
         if token.is_none() && !address.ip().is_loopback() {
             return Err(CliError::usage(format!(
-                "other hosts can connect to {address}: set a token with --http-token-file"
+                "other hosts can connect to {address}; set a token with --http-token-file"
             )));
         }
         Ok(Some((address, Access::new(token.as_ref()))))
@@ -244,6 +258,10 @@ impl Settings {
         Duration::from_secs(self.http_drain.unwrap_or(0).into())
     }
 
+    pub(super) fn isolation_timeout(&self) -> Duration {
+        Duration::from_secs(self.isolation_timeout.unwrap_or(3_600).into())
+    }
+
     pub(super) fn lease(&self) -> Duration {
         let default = if self.http.is_some() { AGENT_LEASE } else { Duration::ZERO };
         self.lease_ms.map_or(default, Duration::from_millis)
@@ -251,10 +269,10 @@ impl Settings {
 
     /// Where to answer DNS queries; `None` without `--dns`.
     pub(super) fn dns(&self) -> Result<Option<SocketAddr>, CliError> {
-        let address = self.dns.as_deref().map(http_address).transpose()?;
+        let address = self.dns.as_deref().map(listen_address).transpose()?;
         match address {
             Some(address) if !address.ip().is_loopback() => Err(CliError::usage(format!(
-                "DNS has no token, so other hosts must not reach {address}: use an address of this host only"
+                "--dns must be a loopback address, not {address}, because DNS queries are not authenticated"
             ))),
             _ => Ok(address),
         }
@@ -292,7 +310,7 @@ impl Settings {
         }
         if let Some(plain) = &self.plain {
             if self.key_file.is_none() {
-                return Err(CliError::usage("`plain` needs keys: add --key-file"));
+                return Err(CliError::usage("--plain requires encryption keys; add --key-file"));
             }
             config.plain = plain.parse().map_err(CliError::usage)?;
         }
@@ -361,7 +379,7 @@ fn other_kind(key: &str, value: &toml::Value) -> Option<&'static str> {
         return None;
     }
     let kinds = [
-        ("".into(), "text in quotes"),
+        ("".into(), "a quoted string"),
         (0.into(), "a number from 0 to 65535"),
         (true.into(), "true or false"),
         (toml::Table::new().into(), "a table such as {key = 1}"),
@@ -382,7 +400,7 @@ fn has_no_json(value: &toml::Value) -> bool {
 
 /// `KEY=VALUE`.
 fn pair(text: &str) -> Result<(String, Value), String> {
-    let (key, value) = text.split_once('=').ok_or("a `=` is missing")?;
+    let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE")?;
     // As in a configuration file.
     let (key, value) = match key.strip_suffix(' ') {
         Some(key) => (key.trim_end(), value.trim_start()),
@@ -395,13 +413,9 @@ fn table<'de, D: serde::Deserializer<'de>>(source: D) -> Result<Vec<(String, Val
     Map::deserialize(source).map(|table| table.into_iter().collect())
 }
 
-/// The address of an HTTP interface: a port of 127.0.0.1, HOST:PORT, or the URL that `run` prints.
-pub(super) fn http_address(text: &str) -> Result<SocketAddr, CliError> {
-    let address = text.strip_prefix("http://").unwrap_or(text).trim_end_matches('/');
-    match address.parse::<u16>() {
-        Ok(port) => Ok(SocketAddr::from((Ipv4Addr::LOCALHOST, port))),
-        Err(_) => resolve(address, text),
-    }
+/// The address for a server: a port of 127.0.0.1, or HOST:PORT.
+fn listen_address(text: &str) -> Result<SocketAddr, CliError> {
+    resolve(host_and_port(text).map_err(CliError::usage)?, text)
 }
 
 /// An address with or without a port. Kubernetes gives that of a pod as a bare IP address.
@@ -414,16 +428,16 @@ fn advertised(text: &str) -> Result<SocketAddr, CliError> {
     }
 }
 
-/// The address of a name or literal, IPv4 first. A name without one is not wrong usage: the name
-/// service may not work yet.
+/// The address of a name or literal, IPv4 first. A failed lookup is not a usage error, because
+/// DNS may not be available yet.
 fn resolve(address: impl ToSocketAddrs, text: &str) -> Result<SocketAddr, CliError> {
     let found = address.to_socket_addrs().map_err(|why| match why.kind() {
         ErrorKind::InvalidInput => {
             CliError::usage(format!("`{text}` is not a valid address: {why}"))
         }
-        _ => CliError::failure(format!("`{text}` has no address: {why}")),
+        _ => CliError::failure(format!("cannot resolve `{text}`: {why}")),
     })?;
-    let nothing = || CliError::failure(format!("`{text}` has no address"));
+    let nothing = || CliError::failure(format!("cannot resolve `{text}`"));
     found.min_by_key(SocketAddr::is_ipv6).ok_or_else(nothing)
 }
 
@@ -467,13 +481,13 @@ mod tests {
     #[test]
     fn an_error_in_a_file_says_where_and_what_to_write() {
         for (line, said) in [
-            ("http = 7100", "`http` must be text in quotes, not 7100"),
+            ("http = 7100", "`http` must be a quoted string, not 7100"),
             ("seed = 'x:1'", r#"`seed` must be a list such as ["HOST:PORT"]"#),
             ("port = '1'", "`port` must be a number from 0 to 65535"),
             ("legacy = 1", "`legacy` must be true or false"),
             ("set = ['a=1']", "`set` must be a table"),
             ("[set]\na = 1234567890123456789", "`a`: 1234567890123456789 has more digits"),
-            ("[metadata]\na = [1234567890123456789]", "write it as text"),
+            ("[metadata]\na = [1234567890123456789]", "write it as a string"),
             (r#"key_file = "C:\Users\a""#, "in single quotes"),
         ] {
             let error = Settings::from_toml(&format!("id = 'a'\n{line}")).unwrap_err();

@@ -1,45 +1,134 @@
-//! The signals that stop or control a command.
+//! Receiving signals, on Unix and on Windows.
 
-#[cfg(unix)]
-use std::future::pending;
 use std::io;
 
-/// Completes with the first signal that ends the process. Signals count from this call on.
-#[cfg(unix)]
+pub(super) use system::{Signal, Signals, stop_signal};
+
+/// Returns a future that completes when the process is asked to exit. Signals are caught from
+/// this call on.
 pub(super) fn shutdown() -> io::Result<impl Future<Output = ()>> {
-    use tokio::signal::unix::{SignalKind, signal};
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut terminate = signal(SignalKind::terminate())?;
-    let mut hangup = if ignores_hangup() { None } else { Some(signal(SignalKind::hangup())?) };
+    let mut signals = Signals::shutdown()?;
     Ok(async move {
-        let hangup = async {
-            match &mut hangup {
-                Some(hangup) => hangup.recv().await,
-                None => pending().await,
-            }
-        };
-        tokio::select! {
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
-            _ = hangup => {}
-        }
+        signals.next().await;
     })
 }
 
-/// Whether this process was started with `nohup`. Only Linux tells this without unsafe code.
 #[cfg(unix)]
-pub(super) fn ignores_hangup() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let ignored = ignored.and_then(|signals| u64::from_str_radix(signals.trim(), 16).ok());
-    // The lowest bit is that of signal 1, SIGHUP.
-    ignored.is_some_and(|signals| signals & 1 == 1)
+mod system {
+    use std::future::poll_fn;
+    use std::io;
+    use std::task::Poll;
+
+    pub(in crate::cli) use rustix::process::Signal;
+    use tokio::signal::unix;
+
+    /// The signals that servers use as a request to stop.
+    const STOP_SIGNALS: [(&str, Signal); 7] = [
+        ("TERM", Signal::TERM),
+        ("INT", Signal::INT),
+        ("QUIT", Signal::QUIT),
+        ("HUP", Signal::HUP),
+        ("USR1", Signal::USR1),
+        ("USR2", Signal::USR2),
+        ("WINCH", Signal::WINCH),
+    ];
+
+    /// A set of signals that this process catches.
+    pub(in crate::cli) struct Signals(Vec<(Signal, unix::Signal)>);
+
+    impl Signals {
+        pub(super) fn shutdown() -> io::Result<Self> {
+            Self::catch([Signal::INT, Signal::TERM].into_iter().chain(hangup()))
+        }
+
+        /// The signals that a supervisor passes on to its child.
+        pub(in crate::cli) fn forwarded() -> io::Result<Self> {
+            let stop = [Signal::INT, Signal::TERM, Signal::QUIT];
+            let control = [Signal::USR1, Signal::USR2, Signal::WINCH, Signal::TTIN, Signal::TTOU];
+            Self::catch(stop.into_iter().chain(control).chain(hangup()))
+        }
+
+        pub(in crate::cli) fn reload() -> io::Result<Self> {
+            Self::catch([Signal::HUP])
+        }
+
+        pub(in crate::cli) fn catch(signals: impl IntoIterator<Item = Signal>) -> io::Result<Self> {
+            let catch = |signal: Signal| Ok((signal, unix::signal(signal.as_raw().into())?));
+            signals.into_iter().map(catch).collect::<io::Result<_>>().map(Self)
+        }
+
+        pub(in crate::cli) async fn next(&mut self) -> Signal {
+            poll_fn(|context| {
+                for (signal, arrivals) in &mut self.0 {
+                    if arrivals.poll_recv(context).is_ready() {
+                        return Poll::Ready(*signal);
+                    }
+                }
+                Poll::Pending
+            })
+            .await
+        }
+    }
+
+    /// SIGHUP, unless the process runs under `nohup`. Catching it would undo `nohup`, for child
+    /// processes as well. Only Linux reveals an ignored signal without unsafe code.
+    fn hangup() -> Option<Signal> {
+        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+        let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+        let ignored = ignored.and_then(|signals| u64::from_str_radix(signals.trim(), 16).ok());
+        // The lowest bit stands for signal 1, which is SIGHUP.
+        ignored.is_none_or(|signals| signals & 1 == 0).then_some(Signal::HUP)
+    }
+
+    /// Parses a name such as `QUIT` or `SIGQUIT`.
+    pub(in crate::cli) fn stop_signal(text: &str) -> Result<Signal, String> {
+        let name = text.to_ascii_uppercase();
+        let name = name.strip_prefix("SIG").unwrap_or(&name);
+        let found = STOP_SIGNALS.iter().find(|(known, _)| *known == name);
+        let error = || format!("expected one of {}", STOP_SIGNALS.map(|(name, _)| name).join(", "));
+        found.map(|(_, signal)| *signal).ok_or_else(error)
+    }
 }
 
 #[cfg(not(unix))]
-pub(super) fn shutdown() -> io::Result<impl Future<Output = ()>> {
-    let mut interrupt = tokio::signal::windows::ctrl_c()?;
-    Ok(async move {
-        interrupt.recv().await;
-    })
+mod system {
+    use std::io;
+
+    use tokio::signal::windows::{CtrlC, ctrl_c};
+
+    #[allow(clippy::upper_case_acronyms, reason = "these are the names on Unix")]
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub(in crate::cli) enum Signal {
+        INT,
+        TERM,
+    }
+
+    /// Ctrl-C, or no signal at all.
+    pub(in crate::cli) struct Signals(Option<CtrlC>);
+
+    impl Signals {
+        pub(super) fn shutdown() -> io::Result<Self> {
+            ctrl_c().map(Some).map(Self)
+        }
+
+        pub(in crate::cli) fn forwarded() -> io::Result<Self> {
+            Self::shutdown()
+        }
+
+        pub(in crate::cli) fn reload() -> io::Result<Self> {
+            Ok(Self(None))
+        }
+
+        pub(in crate::cli) async fn next(&mut self) -> Signal {
+            match &mut self.0 {
+                Some(ctrl_c) => drop(ctrl_c.recv().await),
+                None => std::future::pending().await,
+            }
+            Signal::INT
+        }
+    }
+
+    pub(in crate::cli) fn stop_signal(text: &str) -> Result<Signal, String> {
+        (text == "TERM").then_some(Signal::TERM).ok_or_else(|| "Windows has no signals".to_owned())
+    }
 }

@@ -20,7 +20,7 @@ pub(super) async fn report_start(node: &Node) {
     };
     let mut loaded = std::pin::pin!(loaded);
     if tokio::time::timeout(LOADING, loaded.as_mut()).await.is_err() {
-        notify("READY=1\nSTATUS=running, but the entries of the cluster are not loaded yet");
+        notify("READY=1\nSTATUS=running, but the initial sync has not finished");
         loaded.await;
     }
     notify("READY=1\nSTATUS=running");

@@ -16,7 +16,7 @@ pub(crate) struct Lines {
 }
 
 impl Lines {
-    pub(crate) fn new(body: Incoming, silence: Duration) -> Self {
+    pub(super) fn new(body: Incoming, silence: Duration) -> Self {
         Self { body, silence, waiting: Vec::new() }
     }
 
@@ -24,7 +24,7 @@ impl Lines {
     pub(crate) async fn next(&mut self) -> Result<Option<String>, String> {
         loop {
             let frame = timeout(self.silence, self.body.frame()).await;
-            let frame = frame.map_err(|_| "it has fallen silent".to_owned())?;
+            let frame = frame.map_err(|_| format!("no data for {} s", self.silence.as_secs()))?;
             let Some(frame) = frame.transpose().map_err(|why| why.to_string())? else {
                 return Ok(None);
             };

@@ -1,211 +1,257 @@
-//! A client of the HTTP API.
+//! A client of the HTTP API that keeps its connection open and fails over between agents.
 
+mod connection;
 mod lines;
 
-use std::cell::Cell;
-use std::net::SocketAddr;
 use std::time::Duration;
 
-use axum::body::Body;
+use axum::body::{Body, Bytes};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
-use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper::{Method, Request, Response, StatusCode, header};
-use hyper_util::rt::TokioIo;
 use percent_encoding::{NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
 use serde_json::Value;
 use thiserror::Error;
-use tokio::io::AsyncReadExt;
-use tokio::net::{TcpStream, ToSocketAddrs};
 use tokio::time::timeout;
 
 use crate::token::Token;
 use mumbai_gossip::wire::Reason;
 
+pub(crate) use connection::Connection;
 pub(crate) use lines::Lines;
 
-/// Time in which a node accepts a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Time in which a node responds.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The same if another node can answer: a registration lasts for 15 seconds without one.
-const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(6);
+/// The response timeout when another agent can take over. It must leave time to renew a
+/// registration there before the 15-second lease expires.
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// Why a request failed.
-#[derive(Debug, Error)]
+/// Why a request failed. Each variant has a message for the user.
+#[derive(Debug, Clone, Error)]
 pub(crate) enum ClientError {
+    /// No agent responded.
+    #[error("{0}")]
+    Unreachable(String),
     #[error("{0}")]
     UnknownKey(String),
+    /// The request is malformed or too large, so retrying it is pointless.
+    #[error("{0}")]
+    Invalid(String),
     #[error("{0}")]
     Failed(String),
 }
 
-impl ClientError {
-    fn failed(message: impl ToString) -> Self {
-        Self::Failed(message.to_string())
-    }
+/// A connection to one agent.
+struct Session {
+    connection: Connection,
+    /// The agent has reported on this connection that it is ready.
+    is_ready: bool,
 }
 
-/// The nodes that a command can use.
 pub(crate) struct Client {
-    addresses: Vec<SocketAddr>,
-    /// The one that it uses now.
-    current: Cell<usize>,
+    /// The `HOST:PORT` of each agent, starting with the one in use. Never empty.
+    agents: Vec<String>,
     token: Option<Token>,
+    /// The idle connection to the agent in use.
+    session: Option<Session>,
 }
 
 impl Client {
-    pub(crate) fn new(addresses: Vec<SocketAddr>, token: Option<Token>) -> Self {
-        Self { addresses, current: Cell::new(0), token }
+    pub(crate) fn new(agents: Vec<String>, token: Option<Token>) -> Self {
+        Self { agents, token, session: None }
     }
 
-    pub(crate) async fn get(&self, path: &str) -> Result<Value, ClientError> {
-        self.json(self.request(Method::GET, path, String::new()).await?).await
+    /// The address of the agent in use.
+    pub(crate) fn agent(&self) -> &str {
+        self.agents.first().map_or("", String::as_str)
     }
 
-    /// The value of a key, if there is one.
-    pub(crate) async fn value(&self, key: &str) -> Result<Option<Value>, ClientError> {
-        let response = self.response(Method::GET, &path(key), String::new()).await?;
-        if response.status() == StatusCode::NOT_FOUND {
-            return Ok(None);
-        }
-        self.json(self.read(response).await?).await.map(Some)
+    pub(crate) fn can_fail_over(&self) -> bool {
+        self.agents.len() > 1
     }
 
-    async fn json(&self, body: Incoming) -> Result<Value, ClientError> {
-        let text = timeout(RESPONSE_TIMEOUT, body.collect()).await;
-        let text = text.map_err(|_| self.failure("the response did not end"))?;
-        let text = text.map_err(|why| self.failure(why))?.to_bytes();
-        serde_json::from_slice(&text).map_err(|why| self.failure(why))
+    /// Switches to the next agent.
+    pub(crate) fn fail_over(&mut self) {
+        self.agents.rotate_left(1);
+        self.session = None;
     }
 
-    pub(crate) fn address(&self) -> SocketAddr {
-        self.addresses[self.current.get()]
-    }
-
-    /// Uses the next node from now on.
-    pub(crate) fn turn(&self) {
-        self.current.set((self.current.get() + 1) % self.addresses.len());
-    }
-
-    /// Returns when the node refuses or ends an idle connection, as it does when it stops.
-    pub(crate) async fn disconnected(&self) {
-        if let Ok(mut stream) = TcpStream::connect(self.address()).await {
-            // A node sends nothing unasked.
-            let _ = stream.read_u8().await;
+    /// Waits until the agent closes the idle connection, as it does when it exits.
+    pub(crate) async fn disconnected(&mut self) {
+        if let Some(session) = &mut self.session {
+            session.connection.closed().await;
+            self.session = None;
         }
     }
 
-    /// Sends a request to the first node that answers. Returns the body of the response, unless it
-    /// is an error.
+    /// Succeeds if the agent has finished its initial sync. It is asked once per connection.
+    pub(crate) async fn check_ready(&mut self) -> Result<(), ClientError> {
+        if !self.session.as_ref().is_some_and(|session| session.is_ready) {
+            self.request(Method::GET, "/ready", "").await?;
+            self.session.iter_mut().for_each(|session| session.is_ready = true);
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn get(&mut self, path: &str) -> Result<Value, ClientError> {
+        let body = self.request(Method::GET, path, "").await?;
+        serde_json::from_slice(&body).map_err(|error| self.failure(error))
+    }
+
+    /// Sends a request and returns the body of a successful response.
     pub(crate) async fn request(
-        &self,
+        &mut self,
         method: Method,
         path: &str,
-        body: String,
-    ) -> Result<Incoming, ClientError> {
-        self.read(self.response(method, path, body).await?).await
+        body: &str,
+    ) -> Result<Bytes, ClientError> {
+        let (session, response) = self.send(&method, path, body).await?;
+        let result = self.read(response).await;
+        // Without a session, the next request looks for a ready agent again.
+        if session.is_ready || !self.can_fail_over() {
+            self.session = Some(session);
+        }
+        result
     }
 
-    /// The response of the first node that answers, whatever its status.
-    pub(crate) async fn response(
-        &self,
-        method: Method,
+    /// Opens a response that never ends. Reading it fails after `silence` without data.
+    pub(crate) async fn stream(
+        &mut self,
         path: &str,
-        body: String,
-    ) -> Result<Response<Incoming>, ClientError> {
-        let mut first_error = None;
-        for _ in 0..self.addresses.len() {
-            match self.send(&method, path, &body).await {
-                Ok(response) => return Ok(response),
-                Err(why) => {
-                    first_error.get_or_insert(why);
-                    self.turn();
-                }
+        silence: Duration,
+    ) -> Result<Lines, ClientError> {
+        let (_, response) = self.send(&Method::GET, path, "").await?;
+        if response.status().is_success() {
+            return Ok(Lines::new(response.into_body(), silence));
+        }
+        let status = response.status();
+        Err(self.read(response).await.err().unwrap_or_else(|| self.failure(status)))
+    }
+
+    async fn send(
+        &mut self,
+        method: &Method,
+        path: &str,
+        body: &str,
+    ) -> Result<(Session, Response<Incoming>), ClientError> {
+        // The agent may have closed the idle connection. Every request of the API is idempotent,
+        // so it is safe to send it again on a new connection.
+        if let Some(mut session) = self.session.take() {
+            match self.send_on(&mut session.connection, method, path, body).await {
+                Ok(response) => return Ok((session, response)),
+                Err(error) if error.kind() == std::io::ErrorKind::TimedOut => self.fail_over(),
+                Err(_) => {}
             }
         }
-        Err(first_error.unwrap_or_else(|| ClientError::failed("no node is named")))
+        let mut session = self.connect().await?;
+        match self.send_on(&mut session.connection, method, path, body).await {
+            Ok(response) => Ok((session, response)),
+            Err(error) => {
+                let error = self.failure(error);
+                self.fail_over();
+                Err(error)
+            }
+        }
     }
 
-    async fn connect(&self) -> Result<SendRequest<Body>, ClientError> {
-        let connected = timeout(CONNECT_TIMEOUT, connect(self.address())).await;
-        let timed_out = |_| std::io::Error::from(std::io::ErrorKind::TimedOut);
-        connected.map_err(timed_out).flatten().map_err(|why| {
-            ClientError::failed(format!(
-                "no node serves HTTP at {}: {why}; start one with `run --http`, or name its address \
-                 with --http",
-                self.address()
+    /// Connects to the first agent that is ready, or failing that, to the first that responds.
+    async fn connect(&mut self) -> Result<Session, ClientError> {
+        if self.can_fail_over() {
+            let (mut first_unready, mut first_error) = (None, None);
+            for position in 0..self.agents.len() {
+                match self.open_if_ready().await {
+                    Ok(connection) => return Ok(Session { connection, is_ready: true }),
+                    Err(error @ ClientError::Unreachable(_)) => {
+                        first_error = first_error.or(Some(error))
+                    }
+                    Err(_) => first_unready = first_unready.or(Some(position)),
+                }
+                self.fail_over();
+            }
+            match (first_unready, first_error) {
+                (None, Some(error)) => return Err(error),
+                (position, _) => self.agents.rotate_left(position.unwrap_or(0)),
+            }
+        }
+        Ok(Session { connection: self.open().await?, is_ready: false })
+    }
+
+    async fn open_if_ready(&self) -> Result<Connection, ClientError> {
+        let mut connection = self.open().await?;
+        let response = self.send_on(&mut connection, &Method::GET, "/ready", "").await;
+        self.read(response.map_err(|error| self.failure(error))?).await?;
+        Ok(connection)
+    }
+
+    async fn open(&self) -> Result<Connection, ClientError> {
+        let opened = timeout(CONNECT_TIMEOUT, Connection::open(self.agent())).await;
+        opened.map_err(std::io::Error::from).flatten().map_err(|error| {
+            ClientError::Unreachable(format!(
+                "cannot connect to a node at {}: {error}; start one with `run --http`, or pass \
+                 its address with --http",
+                self.agent()
             ))
         })
     }
 
-    async fn send(
+    async fn send_on(
         &self,
+        connection: &mut Connection,
         method: &Method,
         path: &str,
         body: &str,
-    ) -> Result<Response<Incoming>, ClientError> {
-        let mut sender = self.connect().await?;
-        let mut request = Request::builder().method(method).uri(path);
-        request = request.header(header::HOST, self.address().to_string());
+    ) -> std::io::Result<Response<Incoming>> {
+        // An agent without a token accepts only an IP address or `localhost` as the host.
+        let host = connection.peer().to_string();
+        let mut request = Request::builder().method(method).uri(path).header(header::HOST, host);
         if let Some(token) = &self.token {
-            let authorization = format!("Bearer {}", token.as_str());
-            request = request.header(header::AUTHORIZATION, authorization);
+            request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.as_str()));
         }
-        let request = request.body(Body::from(body.to_owned())).map_err(ClientError::failed)?;
-        let has_others = self.addresses.len() > 1;
-        let limit = if has_others { FIRST_RESPONSE_TIMEOUT } else { RESPONSE_TIMEOUT };
-        let response = timeout(limit, sender.send_request(request)).await;
-        let response = response.map_err(|_| self.failure("no response"))?;
-        response.map_err(|why| self.failure(why))
+        let request = request.body(Body::from(body.to_owned())).map_err(std::io::Error::other)?;
+        let limit = if self.can_fail_over() { FAILOVER_TIMEOUT } else { RESPONSE_TIMEOUT };
+        timeout(limit, connection.send(request)).await?
     }
 
-    pub(crate) async fn read(&self, response: Response<Incoming>) -> Result<Incoming, ClientError> {
-        let (status, body) = (response.status(), response.into_body());
+    /// Reads the whole body, and turns an error status into an error.
+    async fn read(&self, response: Response<Incoming>) -> Result<Bytes, ClientError> {
+        let status = response.status();
+        let body = timeout(RESPONSE_TIMEOUT, response.into_body().collect()).await;
+        let body = body.map_err(|_| self.failure("the response is incomplete"))?;
+        let body = body.map_err(|error| self.failure(error))?.to_bytes();
         if status.is_success() {
             return Ok(body);
         }
-        let text = body.collect().await.map_err(|why| self.failure(why))?.to_bytes();
-        let error: Value = serde_json::from_slice(&text).unwrap_or_default();
-        if status == StatusCode::UNAUTHORIZED {
-            return Err(ClientError::failed(match self.token {
-                Some(_) => "the node has another token: use the file of its --http-token-file",
-                None => "the node needs its token: add --http-token-file FILE",
-            }));
-        }
-        // Other servers also answer with status 404.
+        let error: Value = serde_json::from_slice(&body).unwrap_or_default();
         let message = error["error"].as_str().map_or_else(|| status.to_string(), str::to_owned);
-        if error["reason"] == Reason::EntryUnknown.code() {
-            return Err(ClientError::UnknownKey(message));
-        }
-        Err(ClientError::Failed(message))
+        Err(match status {
+            StatusCode::UNAUTHORIZED => ClientError::Failed(match self.token {
+                Some(_) => {
+                    "the node rejected the token; use the file from its --http-token-file".into()
+                }
+                None => "the node requires a token; add --http-token-file FILE".into(),
+            }),
+            StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE => {
+                ClientError::Invalid(message)
+            }
+            // The status is not enough, because any other HTTP server also responds with 404.
+            _ if error["reason"] == Reason::EntryUnknown.code() => ClientError::UnknownKey(message),
+            _ => ClientError::Failed(message),
+        })
     }
 
-    pub(crate) fn failure(&self, why: impl ToString) -> ClientError {
-        ClientError::failed(format!("the node at {} failed: {}", self.address(), why.to_string()))
+    fn failure(&self, reason: impl std::fmt::Display) -> ClientError {
+        ClientError::Unreachable(format!(
+            "no valid response from the node at {}: {reason}",
+            self.agent()
+        ))
     }
-}
-
-async fn connect(address: impl ToSocketAddrs) -> std::io::Result<SendRequest<Body>> {
-    let stream = TcpStream::connect(address).await?;
-    let (sender, connection) =
-        handshake(TokioIo::new(stream)).await.map_err(std::io::Error::other)?;
-    tokio::spawn(connection);
-    Ok(sender)
-}
-
-/// The status of a page of any server.
-pub(crate) async fn get(host: &str, path: &str) -> std::io::Result<StatusCode> {
-    let request = Request::builder().uri(path).header(header::HOST, host).body(Body::empty());
-    let request = request.map_err(std::io::Error::other)?;
-    let response = connect(host).await?.send_request(request).await;
-    Ok(response.map_err(std::io::Error::other)?.status())
 }
 
 pub(crate) fn encoded(text: &str) -> PercentEncode<'_> {
     utf8_percent_encode(text, NON_ALPHANUMERIC)
 }
 
+/// The path of a key in the HTTP API.
 pub(crate) fn path(key: &str) -> String {
     format!("/keys/{}", encoded(key))
 }

@@ -1,6 +1,7 @@
-//! The DNS interface of `run --dns`, for programs without any client of their own.
+//! The DNS server behind `run --dns`.
 
-mod answers;
+mod message;
+mod zone;
 
 use std::io;
 use std::net::SocketAddr;
@@ -12,10 +13,10 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use answers::Query;
-use mumbai_gossip::Node;
+use crate::services::Directory;
+use message::{MAX_QUERY_SIZE, Query};
 
-/// Connections served at once. Programs only connect for answers that no datagram holds.
+/// Connections served at once. Clients connect only after a truncated UDP response.
 const MAX_CONNECTIONS: usize = 64;
 /// Time for the next query of a connection.
 const IDLE: Duration = Duration::from_secs(5);
@@ -41,28 +42,27 @@ impl Sockets {
     }
 
     /// Answers queries until it is dropped.
-    pub(crate) async fn serve(self, node: Arc<Node>) {
-        tokio::join!(datagrams(self.udp, &node), connections(self.tcp, &node));
+    pub(crate) async fn serve(self, directory: Directory) {
+        tokio::join!(datagrams(self.udp, &directory), connections(self.tcp, &directory));
     }
 }
 
-async fn datagrams(socket: UdpSocket, node: &Node) {
-    let mut buffer = [0; 4096];
+async fn datagrams(socket: UdpSocket, directory: &Directory) {
+    let mut buffer = vec![0; MAX_QUERY_SIZE.into()];
     loop {
         let Ok((length, client)) = socket.recv_from(&mut buffer).await else {
             tokio::time::sleep(ERROR_PAUSE).await;
             continue;
         };
-        if let Some(query) = Query::read(&buffer[..length])
-            && let Some(answer) = answer(&query, node, query.most_bytes()).await
-        {
+        if let Some(query) = Query::parse(&buffer[..length]) {
+            let answer = respond(&query, directory, query.udp_size()).await;
             // The client asks again if this is lost.
             let _ = socket.send_to(&answer, client).await;
         }
     }
 }
 
-async fn connections(listener: TcpListener, node: &Arc<Node>) {
+async fn connections(listener: TcpListener, directory: &Directory) {
     let free = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     loop {
         let Ok(permit) = Arc::clone(&free).acquire_owned().await else { return };
@@ -70,35 +70,36 @@ async fn connections(listener: TcpListener, node: &Arc<Node>) {
             tokio::time::sleep(ERROR_PAUSE).await;
             continue;
         };
-        let node = Arc::clone(node);
+        let directory = directory.clone();
         tokio::spawn(async move {
             let _permit = permit;
             // A client that goes away needs no answer.
-            let _ = connection(stream, &node).await;
+            let _ = connection(stream, &directory).await;
         });
     }
 }
 
-/// Each message has its length in front.
-async fn connection(mut stream: TcpStream, node: &Node) -> io::Result<()> {
+/// Serves a TCP connection, on which each message is preceded by its length.
+async fn connection(mut stream: TcpStream, directory: &Directory) -> io::Result<()> {
     loop {
         let length = timeout(IDLE, stream.read_u16()).await??;
         let mut bytes = vec![0; length.into()];
         timeout(IDLE, stream.read_exact(&mut bytes)).await??;
-        let Some(query) = Query::read(&bytes) else { return Ok(()) };
-        let Some(answer) = answer(&query, node, u16::MAX).await else { return Ok(()) };
+        let Some(query) = Query::parse(&bytes) else { return Ok(()) };
+        let answer = respond(&query, directory, u16::MAX).await;
         let length = u16::try_from(answer.len()).unwrap_or(u16::MAX);
         let message = [&length.to_be_bytes(), &answer[..]].concat();
         timeout(IDLE, stream.write_all(&message)).await??;
     }
 }
 
-async fn answer(query: &Query<'_>, node: &Node, most_bytes: u16) -> Option<Vec<u8>> {
-    let entries = match query.path() {
-        // A node that still loads would hide services that run.
-        Some(_) if !node.is_loaded().await.ok()? => None,
-        Some(path) => Some(node.visible_entries(path).await.ok()?),
-        None => Some(Vec::new()),
+async fn respond(query: &Query, directory: &Directory, max_size: u16) -> Vec<u8> {
+    let entries = match zone::prefix(query) {
+        // Before its initial sync, the node would deny services that are running.
+        Some(prefix) if directory.is_loaded().await == Ok(true) => {
+            directory.entries(&prefix).await.ok()
+        }
+        _ => None,
     };
-    query.answer(entries.as_deref(), most_bytes)
+    query.respond(&zone::answer(query, entries.as_deref()), max_size)
 }

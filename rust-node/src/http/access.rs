@@ -45,7 +45,7 @@ impl Access {
                 if scheme.eq_ignore_ascii_case("bearer") && bool::from(given.ct_eq(expected)) {
                     return Ok(());
                 }
-                let error = "send the token of this node: `Authorization: Bearer TOKEN`";
+                let error = "missing or wrong token; send the node's token as `Authorization: Bearer TOKEN`";
                 Err(Failure::new(StatusCode::UNAUTHORIZED, error))
             }
             Self::Local if text(header::HOST).is_some_and(is_own_name) => Ok(()),

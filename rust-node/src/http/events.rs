@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
+use futures_util::future::OptionFuture;
 use futures_util::stream;
 use serde::Serialize;
 use serde_json::Value;
@@ -17,6 +18,7 @@ use super::entries::EntriesText;
 use super::json::text;
 use super::members;
 use super::shared::Shared;
+use crate::services::Directory;
 use mumbai_gossip::{KeyChange, MemberChange, Missed, NodeError, State, Subscription};
 
 /// Pause after which a client gets a comment: a connection without traffic may be dead.
@@ -32,6 +34,8 @@ type Parts = Box<dyn Iterator<Item = String> + Send>;
 struct Changes {
     shared: Arc<Shared>,
     prefix: String,
+    /// Set if the client asked for the registrations that an isolated agent retains.
+    directory: Option<Directory>,
     keys: Subscription<KeyChange>,
     members: Subscription<MemberChange>,
     /// Changes are missing, or none has been sent yet.
@@ -44,10 +48,16 @@ struct Changes {
 }
 
 /// The events of one client. They end when the node stops.
-pub(super) fn stream(shared: Arc<Shared>, prefix: String, place: OwnedSemaphorePermit) -> Body {
+pub(super) fn stream(
+    shared: Arc<Shared>,
+    prefix: String,
+    retains: bool,
+    place: OwnedSemaphorePermit,
+) -> Body {
     let changes = Changes {
         keys: shared.node.watch_keys(&prefix).limit(MAX_WAITING),
         members: shared.node.watch_members().limit(MAX_WAITING),
+        directory: retains.then(|| shared.directory.clone()),
         shared,
         prefix,
         is_incomplete: true,
@@ -69,17 +79,22 @@ impl Changes {
             }
             if self.is_incomplete {
                 self.was_loaded = self.shared.loaded().await.ok()?;
-                self.snapshot = snapshot(&self.shared, &self.prefix, self.was_loaded).await.ok()?;
+                self.snapshot = self.snapshot().await.ok()?;
                 self.is_incomplete = false;
                 continue;
             }
             let event = tokio::select! {
                 change = self.members.next() => change?.map(member),
                 change = self.keys.next() => match change? {
+                    Ok(change) if self.is_retained(&change).await => continue,
                     Ok(change) => Ok(key(&self.shared, change).await),
                     Err(missed) => Err(missed),
                 },
                 Ok(()) = self.shared.node.loaded(), if !self.was_loaded => {
+                    self.is_incomplete = true;
+                    continue;
+                }
+                Some(Ok(())) = OptionFuture::from(self.directory.as_mut().map(Directory::changed)) => {
                     self.is_incomplete = true;
                     continue;
                 }
@@ -91,19 +106,31 @@ impl Changes {
             }
         }
     }
-}
 
-/// The parts of a `state` event: all members and entries.
-async fn snapshot(shared: &Shared, prefix: &str, is_loaded: bool) -> Result<Parts, NodeError> {
-    let incomplete = if is_loaded { "" } else { "\"complete\":false," };
-    let members = text(&members::list(&shared.node, &shared.own).await?);
-    // A comment, because clients of the first release may refuse further fields.
-    let uptime = shared.serves_since.elapsed().as_secs();
-    let begin = format!(
-        ": uptime {uptime}\n\nevent: state\ndata: {{{incomplete}\"members\":{members},\"entries\":"
-    );
-    let entries = EntriesText::new(shared.node.visible_entries(prefix).await?);
-    Ok(Box::new(iter::once(begin).chain(entries).chain(iter::once("}\n\n".to_owned()))))
+    /// Whether a change removes a key that this client should keep.
+    async fn is_retained(&mut self, change: &KeyChange) -> bool {
+        let Some(directory) = self.directory.as_ref().filter(|_| change.after.is_none()) else {
+            return false;
+        };
+        directory.isolation().await.is_ok_and(|it| it.retained.contains_key(&change.key))
+    }
+
+    /// The parts of a `state` event, which has all members and entries.
+    async fn snapshot(&mut self) -> Result<Parts, NodeError> {
+        let shared = &self.shared;
+        let incomplete = if self.was_loaded { "" } else { "\"complete\":false," };
+        let members = text(&members::list(&shared.node, &shared.own).await?);
+        // The uptime is a comment, because clients of the first release may refuse new fields.
+        let uptime = shared.serves_since.elapsed().as_secs();
+        let begin = format!(
+            ": uptime {uptime}\n\nevent: state\ndata: {{{incomplete}\"members\":{members},\"entries\":"
+        );
+        let entries = EntriesText::new(match &self.directory {
+            Some(directory) => directory.entries(&self.prefix).await?,
+            None => shared.node.visible_entries(&self.prefix).await?,
+        });
+        Ok(Box::new(iter::once(begin).chain(entries).chain(iter::once("}\n\n".to_owned()))))
+    }
 }
 
 fn event(name: &str, data: &impl Serialize) -> String {

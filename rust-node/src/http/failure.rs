@@ -40,12 +40,12 @@ impl From<NodeError> for Failure {
 /// Why a node refuses a write, for whoever wrote.
 pub(crate) fn refusal(reason: Reason) -> &'static str {
     match reason {
-        Reason::EntryUnknown => "there is no such key",
-        Reason::EntryKey => "a key must have 1 to 256 bytes",
+        Reason::EntryUnknown => "no such key",
+        Reason::EntryKey => "a key must be 1 to 256 bytes long",
         Reason::EntryShape => "the value must be nested at most 28 levels deep",
         Reason::EntrySize => {
-            "key, value and the id of the node must fit into 585 bytes, or 567 in a registration; \
-             keep large data elsewhere, and write its address"
+            "the key, value and node id must fit into 585 bytes, or 567 for a registration; \
+             store large data elsewhere, and write a reference to it"
         }
         Reason::EntryCapacity => {
             "the store is full; delete keys, or raise --max-entries on all nodes"

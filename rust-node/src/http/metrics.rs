@@ -1,36 +1,38 @@
-//! Figures in the text format of Prometheus.
+//! Metrics in Prometheus's text format.
 
 use std::fmt::{Display, Write};
 
+use crate::services::Isolation;
 use mumbai_gossip::Statistics;
 
 /// The metrics of a node whose process started at `started`, in Unix seconds.
-pub(super) fn text(figures: &Statistics, started: u64) -> String {
+pub(super) fn text(statistics: &Statistics, isolation: &Isolation, started: u64) -> String {
     let mut text = Text(String::with_capacity(4_096));
     let version = [(env!("CARGO_PKG_VERSION"), 1)];
     text.labelled("build_info", "gauge", "The version of the node", "version", version);
-    let states = [("alive", figures.alive), ("suspect", figures.suspect), ("dead", figures.dead)];
-    text.labelled("members", "gauge", "Other members by state", "state", states);
-    text.gauge("entries", "Entries that readers see", figures.entries);
-    text.gauge("free_entries", "New keys that fit into the store", figures.free_entries);
-    let synchronized = u8::from(figures.synchronized);
-    text.gauge(
-        "synchronized",
-        "Whether the node has loaded the entries of the cluster",
-        synchronized,
-    );
-    text.counter("sent_datagrams", "Datagrams sent", figures.sent_datagrams);
-    text.counter("sent_bytes", "Bytes sent in datagrams", figures.sent_bytes);
-    text.counter("failed_sends", "Datagrams that could not be sent", figures.failed_sends);
-    text.counter("received_datagrams", "Datagrams received", figures.received_datagrams);
-    text.counter("received_bytes", "Bytes received in datagrams", figures.received_bytes);
-    let refused = figures.counters.iter();
-    let help = "Rejected datagrams and skipped parts by reason";
+    let states =
+        [("alive", statistics.alive), ("suspect", statistics.suspect), ("dead", statistics.dead)];
+    text.labelled("members", "gauge", "Peers by state", "state", states);
+    text.gauge("entries", "Visible entries", statistics.entries);
+    text.gauge("free_entries", "New keys that fit into the store", statistics.free_entries);
+    let synchronized = u8::from(statistics.synchronized);
+    text.gauge("synchronized", "Whether the node has finished its initial sync", synchronized);
+    let is_cut_off = u8::from(isolation.is_cut_off);
+    text.gauge("isolated", "Whether the node has lost all its peers at once", is_cut_off);
+    let help = "Registrations that are listed as services only because the node is isolated";
+    text.gauge("retained_registrations", help, isolation.retained.len());
+    text.counter("sent_datagrams", "Datagrams sent", statistics.sent_datagrams);
+    text.counter("sent_bytes", "Bytes sent in datagrams", statistics.sent_bytes);
+    text.counter("failed_sends", "Datagrams that could not be sent", statistics.failed_sends);
+    text.counter("received_datagrams", "Datagrams received", statistics.received_datagrams);
+    text.counter("received_bytes", "Bytes received in datagrams", statistics.received_bytes);
+    let refused = statistics.counters.iter();
+    let help = "Rejected datagrams and skipped items by reason";
     text.labelled("refused_total", "counter", help, "reason", refused);
-    let accepted = figures.counters.accepted_by_key();
+    let accepted = statistics.counters.accepted_by_key();
     let accepted =
         accepted.map(|(key, n)| (key.map_or("plain".to_owned(), |key| key.to_string()), n));
-    let help = "Accepted datagrams by the id of their key";
+    let help = "Accepted datagrams by encryption key id";
     text.labelled("accepted_total", "counter", help, "key", accepted);
     // The name that every client library uses.
     let help = "Start time of the process since the Unix epoch in seconds";

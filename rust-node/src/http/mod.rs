@@ -1,4 +1,4 @@
-//! The HTTP interface of `run --http`, for programs without a library.
+//! The HTTP server behind `run --http`.
 //!
 //! It has a thread of its own, so that no client delays the protocol.
 
@@ -35,6 +35,7 @@ use tokio::net::TcpStream;
 use tokio::sync::{oneshot, watch};
 use tokio_io_timeout::TimeoutStream;
 
+use crate::services::Directory;
 use connections::{Activity, Connections};
 use mumbai_gossip::Node;
 use shared::Shared;
@@ -70,10 +71,11 @@ impl Server {
     pub(crate) async fn start(
         listener: TcpListener,
         node: Arc<Node>,
+        directory: Directory,
         access: Access,
         lease: Duration,
     ) -> io::Result<Self> {
-        let shared = Arc::new(Shared::new(node, lease).await.map_err(io::Error::other)?);
+        let shared = Arc::new(Shared::new(node, directory, lease).await.map_err(io::Error::other)?);
         let router = routes::router(Arc::clone(&shared), access);
         let address = listener.local_addr()?;
         listener.set_nonblocking(true)?;
@@ -86,7 +88,7 @@ impl Server {
         let (ended, stopped) = oneshot::channel();
         thread::Builder::new().name("http".to_owned()).spawn(move || {
             if let Err(why) = runtime.block_on(serve(listener, router, stopping)) {
-                tracing::error!(%why, "the HTTP interface has stopped");
+                tracing::error!(%why, "the HTTP server has stopped");
             }
             // Ends the connections that are left.
             drop(runtime);

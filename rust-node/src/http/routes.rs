@@ -36,6 +36,8 @@ const MAX_BODY: usize = 1 << 16;
 /// The longest time between two renewals of a registration, in seconds.
 const MAX_TTL: u64 = 86_400;
 
+const NOT_SYNCED: &str = "the node has not finished its initial sync";
+
 pub(super) fn router(shared: Arc<Shared>, access: Access) -> Router {
     Router::new()
         .route("/health", get(health))
@@ -45,7 +47,7 @@ pub(super) fn router(shared: Arc<Shared>, access: Access) -> Router {
         .route("/keys/{*key}", get(read).put(write).delete(delete))
         .route("/events", get(follow))
         .route("/targets", get(list_targets))
-        .route("/metrics", get(figures))
+        .route("/metrics", get(export_metrics))
         .route("/openapi.json", get(description))
         .route("/", get(page))
         .fallback(unknown_path)
@@ -72,18 +74,18 @@ async fn add_headers(State(shared): State<Arc<Shared>>, mut response: Response) 
 }
 
 async fn unknown_path(uri: Uri) -> Failure {
-    let error = format!("there is nothing at {}; see /openapi.json", uri.path());
+    let error = format!("unknown path {}; see /openapi.json", uri.path());
     Failure::new(StatusCode::NOT_FOUND, error)
 }
 
 async fn unknown_method(method: Method, uri: Uri) -> Failure {
-    let error = format!("{} has no {method}; see /openapi.json", uri.path());
+    let error = format!("{} does not support {method}; see /openapi.json", uri.path());
     Failure::new(StatusCode::METHOD_NOT_ALLOWED, error)
 }
 
 async fn is_loaded(node: &Node) -> Result<bool, Failure> {
     let answer = timeout(HEALTH_TIMEOUT, node.is_loaded()).await;
-    let silent = |_| Failure::new(StatusCode::SERVICE_UNAVAILABLE, "the node does not answer");
+    let silent = |_| Failure::new(StatusCode::SERVICE_UNAVAILABLE, "the node is not responding");
     Ok(answer.map_err(silent)??)
 }
 
@@ -94,7 +96,7 @@ async fn health(State(shared): State<Arc<Shared>>) -> Result<Response, Failure> 
 
 async fn ready(State(shared): State<Arc<Shared>>) -> Result<Response, Failure> {
     if shared.is_draining.load(Ordering::Relaxed) {
-        return Err(Failure::new(StatusCode::SERVICE_UNAVAILABLE, "the node is about to stop"));
+        return Err(Failure::new(StatusCode::SERVICE_UNAVAILABLE, "the node is shutting down"));
     }
     if is_loaded(&shared.node).await? {
         return Ok(json(&"ready"));
@@ -102,7 +104,7 @@ async fn ready(State(shared): State<Arc<Shared>>) -> Result<Response, Failure> {
     let error = if shared.node.members().await?.is_empty() {
         "no seed has answered yet"
     } else {
-        "the node is loading the entries of the cluster"
+        NOT_SYNCED
     };
     Err(Failure::new(StatusCode::SERVICE_UNAVAILABLE, error))
 }
@@ -125,10 +127,10 @@ async fn list_targets(State(shared): State<Arc<Shared>>, uri: Uri) -> Result<Res
     let [prefix] = parameters(&uri, ["prefix"])?;
     if !shared.loaded().await? {
         // Prometheus keeps its list if it gets an error.
-        let error = "the node is loading the entries of the cluster";
+        let error = NOT_SYNCED;
         return Err(Failure::new(StatusCode::SERVICE_UNAVAILABLE, error));
     }
-    let entries = shared.node.visible_entries(prefix.unwrap_or_default()).await?;
+    let entries = shared.directory.entries(&prefix.unwrap_or_default()).await?;
     Ok(json(&targets::list(&entries)))
 }
 
@@ -146,14 +148,7 @@ async fn write(
 ) -> Result<StatusCode, Failure> {
     let key = key(&uri)?;
     let [register, ttl] = parameters(&uri, ["register", "ttl"])?;
-    let register = match register.as_deref() {
-        None | Some("false") => false,
-        Some("" | "true") => true,
-        Some(other) => {
-            let error = format!("`register` must be true or false, not `{other}`");
-            return Err(Failure::new(StatusCode::BAD_REQUEST, error));
-        }
-    };
+    let register = flag("register", register.as_deref())?;
     let ttl = ttl.as_deref().map(seconds).transpose()?;
     let value = value(body).await?;
     let before = shared.renewals.set(&key, ttl.map(|ttl| Instant::now() + ttl));
@@ -171,6 +166,17 @@ async fn write(
     Ok(StatusCode::NO_CONTENT)
 }
 
+fn flag(name: &str, value: Option<&str>) -> Result<bool, Failure> {
+    match value {
+        None | Some("false") => Ok(false),
+        Some("" | "true") => Ok(true),
+        Some(other) => {
+            let error = format!("`{name}` must be true or false, not `{other}`");
+            Err(Failure::new(StatusCode::BAD_REQUEST, error))
+        }
+    }
+}
+
 fn seconds(text: &str) -> Result<Duration, Failure> {
     let seconds = text.parse().ok().filter(|seconds| (1..=MAX_TTL).contains(seconds));
     seconds.map(Duration::from_secs).ok_or_else(|| {
@@ -180,25 +186,29 @@ fn seconds(text: &str) -> Result<Duration, Failure> {
 }
 
 async fn delete(State(shared): State<Arc<Shared>>, uri: Uri) -> Result<StatusCode, Failure> {
-    shared.node.delete(key(&uri)?).await?;
+    let key = key(&uri)?;
+    shared.loaded().await?;
+    shared.node.delete(key).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 async fn follow(State(shared): State<Arc<Shared>>, uri: Uri) -> Result<Response, Failure> {
-    let [prefix] = parameters(&uri, ["prefix"])?;
+    let [prefix, retain] = parameters(&uri, ["prefix", "retain"])?;
+    let retains = flag("retain", retain.as_deref())?;
     let place = Arc::clone(&shared.streams).try_acquire_owned().map_err(|_| {
-        let error = format!("{MAX_STREAMS} streams of events are open; close some of them");
+        let error = format!("{MAX_STREAMS} event streams are already open; close some of them");
         Failure::new(StatusCode::SERVICE_UNAVAILABLE, error)
     })?;
-    let events = events::stream(shared, prefix.unwrap_or_default(), place);
+    let events = events::stream(shared, prefix.unwrap_or_default(), retains, place);
     // nginx would keep the events until it has a whole buffer.
     let unbuffered = HeaderName::from_static("x-accel-buffering");
     let kind = (header::CONTENT_TYPE, "text/event-stream");
     Ok(([kind, (unbuffered, "no")], events).into_response())
 }
 
-async fn figures(State(shared): State<Arc<Shared>>) -> Result<Response, Failure> {
-    let text = metrics::text(&shared.node.statistics().await?, shared.started);
+async fn export_metrics(State(shared): State<Arc<Shared>>) -> Result<Response, Failure> {
+    let isolation = shared.directory.isolation().await?;
+    let text = metrics::text(&shared.node.statistics().await?, &isolation, shared.started);
     Ok(([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text).into_response())
 }
 
@@ -250,7 +260,7 @@ fn parameters<const N: usize>(uri: &Uri, names: [&str; N]) -> Result<[Option<Str
     let mut values = [const { None }; N];
     for (name, value) in form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes()) {
         let Some(at) = names.iter().position(|known| *known == name) else {
-            let error = format!("there is no parameter `{name}`, only `{}`", names.join("`, `"));
+            let error = format!("unknown parameter `{name}`; use `{}`", names.join("`, `"));
             return Err(Failure::new(StatusCode::BAD_REQUEST, error));
         };
         values[at] = Some(value.into_owned());

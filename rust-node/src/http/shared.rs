@@ -8,6 +8,7 @@ use tokio::sync::Semaphore;
 
 use super::members::Member;
 use super::renewals::Renewals;
+use crate::services::Directory;
 use mumbai_gossip::{Node, NodeError};
 
 /// Streams of events served at once. The other connections stay free for requests that end.
@@ -19,6 +20,7 @@ const LOADING: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) node: Arc<Node>,
+    pub(super) directory: Directory,
     pub(super) own: Member,
     /// When this process started, in Unix seconds.
     pub(super) started: u64,
@@ -32,13 +34,27 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    pub(super) async fn new(node: Arc<Node>, lease: Duration) -> Result<Self, NodeError> {
+    pub(super) async fn new(
+        node: Arc<Node>,
+        directory: Directory,
+        lease: Duration,
+    ) -> Result<Self, NodeError> {
         let started = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let streams = Arc::new(Semaphore::new(MAX_STREAMS));
         let own = Member::own(&node).await?;
         let (renewals, is_draining) = (Renewals::default(), AtomicBool::new(false));
         let serves_since = Instant::now();
-        Ok(Self { node, own, started, streams, renewals, lease, is_draining, serves_since })
+        Ok(Self {
+            node,
+            directory,
+            own,
+            started,
+            streams,
+            renewals,
+            lease,
+            is_draining,
+            serves_since,
+        })
     }
 
     /// Waits until the node has the entries of the cluster, but not for long. Returns whether it has.
@@ -63,7 +79,9 @@ mod tests {
         let config = Config::new("old", "127.0.0.1:0".parse().unwrap());
         let node = Arc::new(Node::start(config).await.unwrap());
         node.loaded().await.unwrap();
-        let mut shared = Shared::new(node, Duration::ZERO).await.unwrap();
+        let timeouts = crate::services::Timeouts::new(Duration::ZERO, &Default::default());
+        let directory = Directory::start(Arc::clone(&node), timeouts);
+        let mut shared = Shared::new(node, directory, Duration::ZERO).await.unwrap();
         shared.serves_since -= LOADING;
         for _ in 0..100 {
             assert!(shared.loaded().await.unwrap());

@@ -1,4 +1,4 @@
-//! The addresses of services, as Prometheus reads them.
+//! Services in the format of Prometheus's HTTP service discovery.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::services::address;
+use crate::services::Address;
 use mumbai_gossip::wire::Entry;
 
 /// One service, in the format of `http_sd`.
@@ -34,7 +34,7 @@ fn target(key: &str, value: &Value) -> Option<Target> {
         labels.insert(format!("__meta_mumbai_gossip_{name}"), text);
     }
     labels.insert("__meta_mumbai_gossip_key".to_owned(), key.to_owned());
-    Some(Target { targets: [address(value)?], labels })
+    Some(Target { targets: [Address::of(value)?.to_string()], labels })
 }
 
 #[cfg(test)]

@@ -1,51 +1,89 @@
 //! A service's address, as found in the value of its key.
 
+use std::fmt;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
 use serde_json::Value;
 
-/// The address in the value of a service: `"HOST:PORT"`, or an object with `address`, or with `host`
-/// and `port`. Anything else has none: the text goes into the configuration of other programs.
-pub(crate) fn address(value: &Value) -> Option<String> {
-    // A port from the environment is often text.
-    let port = value["port"].as_str().map_or_else(|| value["port"].to_string(), str::to_owned);
-    let text = match value {
-        Value::String(text) => text.clone(),
-        Value::Object(_) => match (&value["address"], value["host"].as_str()) {
-            (Value::String(address), _) => address.clone(),
-            (_, Some(host)) if host.contains(':') => format!("[{host}]:{port}"),
-            (_, Some(host)) => format!("{host}:{port}"),
-            _ => return None,
-        },
-        _ => return None,
-    };
-    let (host, port) = text.rsplit_once(':')?;
-    let v6 = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
-    let is_host = match v6 {
-        Some(v6) => v6.parse::<std::net::Ipv6Addr>().is_ok(),
-        None => is_name(host),
-    };
-    let is_port = port.bytes().all(|digit| digit.is_ascii_digit())
-        && port.parse::<u16>().is_ok_and(|port| port > 0);
-    (is_host && is_port).then_some(text)
+/// A valid `HOST:PORT`. Its text is safe to put into the configuration of another application.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Address {
+    /// A host name or an IP address, without brackets.
+    host: String,
+    port: u16,
 }
 
-/// Whether DNS can have this name, or it is an IPv4 address. Proxies refuse any other.
-fn is_name(host: &str) -> bool {
+impl Address {
+    /// Finds the address in a value: the string `HOST:PORT`, an object with `address`, or an
+    /// object with `host` and `port`.
+    pub(crate) fn of(value: &Value) -> Option<Self> {
+        if let Some(text) = value.as_str().or(value["address"].as_str()) {
+            return Self::parse(text);
+        }
+        // A port that came from an environment variable is often a string.
+        let port = value["port"].as_str().map_or_else(|| value["port"].to_string(), str::to_owned);
+        match value["host"].as_str()? {
+            host if host.contains(':') => Self::parse(&format!("[{host}]:{port}")),
+            host => Self::parse(&format!("{host}:{port}")),
+        }
+    }
+
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let (host, port) = text.rsplit_once(':')?;
+        let host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+            Some(v6) => v6.parse::<Ipv6Addr>().is_ok().then_some(v6)?,
+            None => is_name_or_ipv4(host).then_some(host)?,
+        };
+        let is_digits = port.bytes().all(|digit| digit.is_ascii_digit());
+        let port = port.parse().ok().filter(|port| is_digits && *port > 0)?;
+        Some(Self { host: host.to_owned(), port })
+    }
+
+    pub(crate) fn host(&self) -> &str {
+        &self.host
+    }
+
+    /// The IP address, unless the host is a name.
+    pub(crate) fn ip(&self) -> Option<IpAddr> {
+        self.host.parse().ok()
+    }
+
+    pub(crate) fn port(&self) -> u16 {
+        self.port
+    }
+}
+
+impl fmt::Display for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { host, port } = self;
+        if host.contains(':') { write!(f, "[{host}]:{port}") } else { write!(f, "{host}:{port}") }
+    }
+}
+
+fn is_name_or_ipv4(host: &str) -> bool {
+    if host.chars().all(|c| c.is_ascii_digit() || c == '.') {
+        return host.parse::<Ipv4Addr>().is_ok();
+    }
     let is_label = |label: &str| {
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
         (1..=63).contains(&label.len())
             && label.chars().all(is_allowed)
             && label.trim_matches('-') == label
     };
-    if host.chars().all(|c| c.is_ascii_digit() || c == '.') {
-        return host.parse::<std::net::Ipv4Addr>().is_ok();
-    }
-    host.len() <= 253 && host.strip_suffix('.').unwrap_or(host).split('.').all(is_label)
+    // nginx reads `unix:80` as the path of a socket.
+    !host.eq_ignore_ascii_case("unix")
+        && host.len() <= 253
+        && host.strip_suffix('.').unwrap_or(host).split('.').all(is_label)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use serde_json::json;
+
+    fn address(value: &Value) -> Option<String> {
+        Address::of(value).map(|address| address.to_string())
+    }
 
     #[test]
     fn an_address_is_one_whatever_the_form_of_the_value() {
@@ -65,6 +103,8 @@ mod tests {
             json!(80),
             json!("a"),
             json!("a:0"),
+            json!("unix:80"),
+            json!({"host": "UNIX", "port": 80}),
             json!("a:+80"),
             json!("a:80;"),
             json!("a b:80"),

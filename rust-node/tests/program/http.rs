@@ -212,6 +212,9 @@ fn programs_without_a_library_use_the_cluster() {
     assert!(metrics.contains(&format!("\nmumbai_gossip_entries {visible}\n")), "{metrics}");
 
     let schemas = &b.get("/openapi.json")["components"]["schemas"];
+    // Only a node that has not finished its initial sync sends this field.
+    let mut state = state.clone();
+    state["complete"] = false.into();
     for (name, object) in [
         ("Member", find("a")),
         ("Snapshot", &state),
@@ -277,7 +280,7 @@ fn the_description_is_complete() {
     }
     check(&free, "GET", "/keys/%ff", "", 400, "percent-encoded UTF-8");
     for path in ["/keys?prefx=a", "/events?prefx=a", "/targets?prefx=a"] {
-        check(&free, "GET", path, "", 400, "there is no parameter `prefx`, only `prefix`");
+        check(&free, "GET", path, "", 400, "unknown parameter `prefx`; use `prefix`");
     }
     check(&free, "PUT", "/keys/a", "hello", 400, "not JSON");
     check(&free, "PUT", "/keys/a?register=yes", "1", 400, "must be true or false");
@@ -355,7 +358,7 @@ fn other_hosts_need_a_token() {
     };
     let short = start("secret");
     assert_eq!(short.status.code(), Some(2));
-    assert!(line(&short).contains("at least 16 characters"), "{}", line(&short));
+    assert!(line(&short).contains("at least 16 printable"), "{}", line(&short));
     let mut command = program();
     let open = command.args(["run", "--id", "a", "--http", "0.0.0.0:0"]).output().unwrap();
     assert_eq!(open.status.code(), Some(2));
@@ -395,7 +398,7 @@ fn the_commands_use_a_running_node() {
     assert!(run(&["delete", "a/é?"]).0.status.success());
     let (missing, _) = run(&["get", "a/é?"]);
     assert_eq!(missing.status.code(), Some(1));
-    assert_eq!(line(&missing), "mumbai-gossip: there is no such key\n");
+    assert_eq!(line(&missing), "mumbai-gossip: no such key\n");
     for command in ["get", "delete"] {
         let (missing, text) = run(&[command, "a/é?", "--missing-status", "3"]);
         assert_eq!((missing.status.code(), text.as_str()), (Some(3), ""));
@@ -419,6 +422,18 @@ fn the_commands_use_a_running_node() {
     assert_eq!(nobody.status.code(), Some(1), "no node is not a missing key");
 }
 
+#[test]
+fn a_deletion_waits_for_the_initial_sync() {
+    let first = Node::start("a", &["--set", "k=1"]);
+    first.signal("-STOP");
+    let late = Node::join("b", &first);
+    let request = late.send("DELETE /keys/k", &[], "");
+    // The server has one thread, so it has seen the deletion once it answers a later request.
+    late.get("/health");
+    first.signal("-CONT");
+    assert_eq!(Response::read(request).status, 204);
+}
+
 /// Clients that send or read nothing lose their connection, and nobody waits for them.
 #[test]
 fn slow_clients_disturb_nobody() {
@@ -432,7 +447,7 @@ fn slow_clients_disturb_nobody() {
     let body = a.send("PUT /keys/a", &["content-length: 9"], "");
     let streams: Vec<_> = (0..128).map(|_| a.events("/events")).collect();
     let refused = a.request("GET /events", &[], "");
-    assert_eq!((refused.status, refused.body.contains("128 streams")), (503, true));
+    assert_eq!((refused.status, refused.body.contains("128 event streams")), (503, true));
     for value in 0..20 {
         a.put("/keys/x", &json!("x".repeat(300 + value)).to_string());
     }
@@ -568,7 +583,7 @@ fn a_node_serves_until_its_clients_have_left() {
     b.signal("-TERM");
     until("it is not ready", || {
         let response = b.request("GET /ready", &[], "");
-        response.status == 503 && response.body.contains("about to stop")
+        response.status == 503 && response.body.contains("shutting down")
     });
     b.put("/keys/late", "1");
     a.until("/keys/late", &json!(1));
@@ -632,6 +647,6 @@ fn systemd_learns_when_a_node_has_started_and_when_it_stops() {
     drop(node);
     // A host that boots first must not be restarted for ever.
     let alone = start("127.0.0.1:9");
-    assert!(message().starts_with("READY=1\nSTATUS=running, but the entries"));
+    assert!(message().starts_with("READY=1\nSTATUS=running, but the initial sync"));
     drop(alone);
 }

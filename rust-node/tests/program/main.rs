@@ -1,12 +1,18 @@
 //! The program `mumbai-gossip`, and nodes with files.
 
+#[cfg(unix)]
+mod agent;
+#[cfg(unix)]
+mod follow;
 mod http;
+#[cfg(unix)]
+mod isolation;
 mod key_file;
 mod operation;
 mod process;
-mod restart;
 #[cfg(unix)]
-mod services;
+mod register;
+mod restart;
 
 use std::time::{Duration, Instant};
 

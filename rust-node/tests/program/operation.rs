@@ -76,8 +76,8 @@ fn only_wrong_usage_ends_with_status_2() {
     fs::create_dir(folder.path().join("state.json.new")).unwrap();
     for (flags, status, expected) in [
         (["--state-dir", state], 1, "state.json"),
-        (["--advertise", "nowhere.invalid:9100"], 1, "`nowhere.invalid:9100` has no address"),
-        (["--host", "nowhere.invalid"], 1, "`nowhere.invalid` has no address"),
+        (["--advertise", "nowhere.invalid:9100"], 1, "cannot resolve `nowhere.invalid:9100`"),
+        (["--host", "nowhere.invalid"], 1, "cannot resolve `nowhere.invalid`"),
         (["--seeds", "127.0.0.1:9100"], 2, "a similar argument exists: '--seed'"),
         (["--advertise", "nowhere.invalid:x"], 2, "`nowhere.invalid:x` is not a valid address"),
         (
@@ -91,6 +91,22 @@ fn only_wrong_usage_ends_with_status_2() {
         assert_eq!((output.status.code(), error.lines().count()), (Some(status), 1), "{error}");
         assert!(error.contains(expected), "{error}");
     }
+}
+
+#[test]
+fn completion_scripts_know_the_commands_and_flags() {
+    for shell in ["bash", "zsh", "fish"] {
+        let output = program(&["completions", shell]).output().unwrap();
+        let script = String::from_utf8(output.stdout).unwrap();
+        assert!(script.contains("follow") && script.contains("check-tcp"), "{shell}");
+    }
+}
+
+#[test]
+fn an_error_cannot_control_the_terminal() {
+    let output = program(&["run", "--id", "a\u{1b}[2J\nb"]).output().unwrap();
+    let error = String::from_utf8(output.stderr).unwrap();
+    assert!(error.contains(r"a\u001b[2J\u000ab") && error.lines().count() == 1, "{error}");
 }
 
 #[cfg(target_os = "linux")]

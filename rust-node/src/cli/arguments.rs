@@ -1,0 +1,28 @@
+//! Parsers for values that several commands take.
+
+use std::time::Duration;
+
+/// The longest duration that a flag accepts: one day.
+const MAX_SECONDS: f64 = 86_400.0;
+
+/// Parses a number of seconds that may have a fraction.
+pub(super) fn seconds(text: &str) -> Result<Duration, String> {
+    let seconds = text.parse().ok().filter(|seconds| (0.0..=MAX_SECONDS).contains(seconds));
+    let error = || format!("expected a number of seconds from 0 to {MAX_SECONDS}, such as 0.5");
+    seconds.map(Duration::from_secs_f64).ok_or_else(error)
+}
+
+pub(super) fn positive_seconds(text: &str) -> Result<Duration, String> {
+    let time = seconds(text)?;
+    (!time.is_zero()).then_some(time).ok_or_else(|| "expected more than 0 seconds".to_owned())
+}
+
+/// Turns a port of 127.0.0.1, `HOST:PORT`, or the URL that `run` prints into `HOST:PORT`.
+pub(super) fn host_and_port(text: &str) -> Result<String, String> {
+    let address = text.strip_prefix("http://").unwrap_or(text).trim_end_matches('/');
+    let (host, port) = address.rsplit_once(':').unwrap_or(("127.0.0.1", address));
+    match port.parse::<u16>() {
+        Ok(port) => Ok(format!("{host}:{port}")),
+        Err(_) => Err(format!("`{text}` is not a valid address; write PORT or HOST:PORT")),
+    }
+}

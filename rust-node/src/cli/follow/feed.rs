@@ -1,0 +1,184 @@
+//! Keeps the view up to date from the event stream of whichever agent is available.
+
+use std::convert::Infallible;
+use std::path::Path;
+use std::time::Duration;
+
+use serde_json::Value;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::view::View;
+use crate::client::{Client, ClientError, Lines, encoded};
+use crate::terminal::Problem;
+
+/// The pause before reconnecting.
+const RETRY: Duration = Duration::from_millis(500);
+/// The time that services get to register again with an agent that has just started.
+const RENEWAL: Duration = Duration::from_secs(10);
+/// The silence after which an agent counts as hung. It sends a keep-alive every 10 seconds.
+const SILENCE: Duration = Duration::from_secs(15);
+
+pub(super) struct Feed<'a> {
+    pub(super) client: Client,
+    pub(super) prefix: &'a str,
+    pub(super) output: &'a Path,
+    pub(super) view: watch::Sender<View>,
+}
+
+/// One connection's stream of server-sent events.
+struct Stream {
+    lines: Lines,
+    event: String,
+    /// The comment before the current event.
+    comment: String,
+    /// Whether the agent has sent a complete `state` on this connection.
+    has_state: bool,
+    /// When to stop waiting for services to register again. The wait starts over on each
+    /// connection, because nothing can register while the agent is down.
+    settles_at: Option<Instant>,
+}
+
+/// What a part of the stream told.
+enum Progress {
+    Applied,
+    /// The agent has not finished its initial sync.
+    Loading,
+}
+
+impl Feed<'_> {
+    pub(super) async fn run(mut self) -> Infallible {
+        let mut problem = Problem::default();
+        loop {
+            match self.connect().await {
+                Ok(stream) => self.follow(stream, &mut problem).await,
+                Err(error) => {
+                    problem.report(format!("{error}; keeping the current file and retrying"))
+                }
+            }
+            sleep(RETRY).await;
+        }
+    }
+
+    /// Fills the view once, without retrying.
+    pub(super) async fn load_once(mut self) -> Result<(), String> {
+        let mut stream = self.connect().await.map_err(|error| error.to_string())?;
+        while !self.view.borrow().is_current() {
+            match self.advance(&mut stream).await {
+                Ok(Progress::Applied) => {}
+                Ok(Progress::Loading) => return Err(self.not_ready()),
+                Err(reason) => {
+                    return Err(format!("lost the node at {}: {reason}", self.client.agent()));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn connect(&mut self) -> Result<Stream, ClientError> {
+        let path = format!("/events?prefix={}", encoded(self.prefix));
+        let lines = match self.client.stream(&format!("{path}&retain"), SILENCE).await {
+            // Older agents refuse the parameter.
+            Err(ClientError::Invalid(_)) => self.client.stream(&path, SILENCE).await?,
+            lines => lines?,
+        };
+        let (event, comment) = Default::default();
+        Ok(Stream { lines, event, comment, has_state: false, settles_at: None })
+    }
+
+    /// Follows one stream until it is time to reconnect.
+    async fn follow(&mut self, mut stream: Stream, problem: &mut Problem) {
+        let reason = loop {
+            match self.advance(&mut stream).await {
+                Ok(Progress::Applied) if stream.has_state => problem.clear(),
+                Ok(Progress::Applied) => {}
+                Ok(Progress::Loading) => {
+                    problem.report(self.not_ready());
+                    // Another agent may become ready first.
+                    if self.client.can_fail_over() {
+                        return;
+                    }
+                }
+                Err(reason) => break reason,
+            }
+        };
+        let lost = self.client.agent().to_owned();
+        self.client.fail_over();
+        problem
+            .report(format!("lost the node at {lost}: {reason}; trying {}", self.client.agent()));
+    }
+
+    fn not_ready(&self) -> String {
+        format!(
+            "the node at {} has not finished its initial sync; check its seeds",
+            self.client.agent()
+        )
+    }
+
+    /// Waits for the next lines and applies them. The error says why the stream ended.
+    async fn advance(&self, stream: &mut Stream) -> Result<Progress, String> {
+        let settles_at = stream.settles_at;
+        let text = tokio::select! {
+            text = stream.lines.next() => text?.ok_or("it has stopped")?,
+            () = sleep_until(settles_at.unwrap_or_else(Instant::now)), if settles_at.is_some() => {
+                stream.settles_at = None;
+                self.view.send_modify(View::settle);
+                return Ok(Progress::Applied);
+            }
+        };
+        let mut progress = Progress::Applied;
+        for line in text.lines() {
+            if let Some(name) = line.strip_prefix("event: ") {
+                name.clone_into(&mut stream.event);
+            } else if let Some(comment) = line.strip_prefix(": ") {
+                comment.clone_into(&mut stream.comment);
+            } else if let Some(data) = line.strip_prefix("data: ") {
+                let data = serde_json::from_str(data).unwrap_or_default();
+                match stream.event.as_str() {
+                    "state" => progress = self.apply_state(stream, data),
+                    "key" => self.apply_key(&stream.comment, data),
+                    _ => {}
+                }
+                stream.comment.clear();
+            }
+        }
+        Ok(progress)
+    }
+
+    fn apply_state(&self, stream: &mut Stream, mut data: Value) -> Progress {
+        let entries = data.get_mut("entries").map(Value::take).unwrap_or_default();
+        let Ok(entries) = serde_json::from_value(entries) else { return Progress::Applied };
+        if data["complete"] == false {
+            // A partial list is better than none only because a proxy cannot start without a file.
+            if !self.output.exists() {
+                self.view.send_modify(|view| view.merge(entries));
+            }
+            return Progress::Loading;
+        }
+        let is_first = !std::mem::replace(&mut stream.has_state, true);
+        let has_old_file = self.output.metadata().is_ok_and(|file| file.len() > 0);
+        self.view.send_modify(|view| {
+            if !is_first && stream.settles_at.is_none() {
+                view.replace(entries);
+            } else if view.is_current() || !has_old_file {
+                view.merge(entries);
+                stream.settles_at.get_or_insert(Instant::now() + RENEWAL);
+            } else {
+                let uptime = stream.comment.strip_prefix("uptime ").and_then(|it| it.parse().ok());
+                let wait = RENEWAL.saturating_sub(Duration::from_secs(uptime.unwrap_or(0)));
+                view.replace_deferred(entries);
+                stream.settles_at = Some(Instant::now() + wait);
+            }
+        });
+        Progress::Applied
+    }
+
+    fn apply_key(&self, comment: &str, mut data: Value) {
+        let Some(key) = data["key"].as_str().map(str::to_owned) else { return };
+        self.view.send_modify(|view| match data.get_mut("after") {
+            Some(value) => view.set(key, value.take()),
+            None if comment == "hidden" => view.hide(&key, Instant::now()),
+            None => view.delete(&key),
+        });
+    }
+}

@@ -1,0 +1,135 @@
+//! The output file, which belongs to another application and must keep its owner and permissions.
+
+use std::fs::{self, File, Metadata};
+use std::io::{self, ErrorKind, Write};
+use std::path::{Path, PathBuf};
+
+use crate::atomic_file::Replacement;
+
+/// The longest chain of symbolic links that Linux follows.
+const MAX_LINKS: usize = 40;
+
+pub(super) fn has_contents(path: &Path, text: &str) -> bool {
+    path.is_file() && fs::read(path).is_ok_and(|contents| contents == text.as_bytes())
+}
+
+/// The new contents in a temporary file, which is removed unless it is installed.
+pub(super) struct Candidate<'a> {
+    text: &'a str,
+    path: PathBuf,
+    file: Replacement,
+    target: PathBuf,
+    method: Method,
+}
+
+enum Method {
+    Rename,
+    /// The target is a device or a pipe, or its directory is not writable.
+    Overwrite,
+}
+
+impl<'a> Candidate<'a> {
+    pub(super) fn write(output: &Path, text: &'a str) -> io::Result<Self> {
+        let candidate = match fs::metadata(output) {
+            Ok(old) if old.is_dir() => return Err(ErrorKind::IsADirectory.into()),
+            Ok(old) if !old.is_file() => Self::elsewhere(output, text)?,
+            Ok(old) => match Self::beside(output, text, 0o600) {
+                Ok(candidate) => {
+                    copy_access(output, &old, candidate.file.file())?;
+                    candidate
+                }
+                Err(error) if is_read_only(&error) => Self::elsewhere(output, text)?,
+                Err(error) => return Err(error),
+            },
+            Err(error) if error.kind() == ErrorKind::NotFound => Self::beside(output, text, 0o666)?,
+            Err(error) => return Err(error),
+        };
+        candidate.file.file().write_all(text.as_bytes())?;
+        Ok(candidate)
+    }
+
+    /// Creates the file next to the target. If `output` is a symbolic link, the link stays.
+    fn beside(output: &Path, text: &'a str, mode: u32) -> io::Result<Self> {
+        // `canonicalize` would fail for a link whose target does not exist yet.
+        let follow = |link: &PathBuf| Some(link.parent()?.join(link.read_link().ok()?));
+        let chain = std::iter::successors(Some(output.to_owned()), follow);
+        let target = chain.take(MAX_LINKS + 1).last().unwrap_or_default();
+        let path = std::path::absolute(target.with_file_name(temporary_name()))?;
+        let file = Replacement::create(path.clone(), mode)?;
+        Ok(Self { text, path, file, target, method: Method::Rename })
+    }
+
+    fn elsewhere(output: &Path, text: &'a str) -> io::Result<Self> {
+        let path = std::env::temp_dir().join(temporary_name());
+        let file = Replacement::create(path.clone(), 0o600)?;
+        Ok(Self { text, path, file, target: output.to_owned(), method: Method::Overwrite })
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    pub(super) fn install(self) -> io::Result<()> {
+        if let Method::Rename = self.method {
+            match self.file.commit(&self.target) {
+                // The target is a mount point, such as a single file mounted into a container.
+                Err(error) if error.kind() == ErrorKind::ResourceBusy => {}
+                result => return result,
+            }
+        }
+        // Truncating last means that a reader never finds the file empty.
+        let mut file = File::options().write(true).open(&self.target)?;
+        file.write_all(self.text.as_bytes())?;
+        if file.metadata()?.is_file() {
+            file.set_len(self.text.len() as u64)?;
+            file.sync_all()?;
+        }
+        Ok(())
+    }
+}
+
+/// A hidden name that no `include *.conf` matches and that nobody can predict.
+fn temporary_name() -> String {
+    format!(".mumbai-gossip-{:016x}.new", rand::random::<u64>())
+}
+
+fn is_read_only(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem)
+}
+
+/// Gives the new file the owner, group, mode and ACL of the old file at `path`.
+fn copy_access(path: &Path, old: &Metadata, new: &File) -> io::Result<()> {
+    #[cfg(unix)]
+    {
+        use std::os::unix::fs::{MetadataExt, fchown};
+        // Only root may change the owner, but any member of the group may set the group.
+        let _ = fchown(new, Some(old.uid()), Some(old.gid()))
+            .or_else(|_| fchown(new, None, Some(old.gid())));
+    }
+    copy_extended_attributes(path, new)?;
+    new.set_permissions(old.permissions())
+}
+
+#[cfg(target_os = "linux")]
+fn copy_extended_attributes(path: &Path, new: &File) -> io::Result<()> {
+    use rustix::fs::{XattrFlags, fremovexattr, fsetxattr, getxattr};
+    const ACL: &str = "system.posix_acl_access";
+    const MAX_SIZE: usize = 1 << 16;
+
+    let mut value = vec![0; MAX_SIZE];
+    match getxattr(path, ACL, &mut value[..]) {
+        Ok(length) => fsetxattr(new, ACL, &value[..length], XattrFlags::empty())?,
+        // The new file may have inherited an ACL from its directory.
+        Err(_) => drop(fremovexattr(new, ACL)),
+    }
+    if let Ok(length) = getxattr(path, "security.selinux", &mut value[..]) {
+        // The policy may forbid this, and then the directory's default label applies.
+        let _ = fsetxattr(new, "security.selinux", &value[..length], XattrFlags::empty());
+    }
+    Ok(())
+}
+
+#[cfg(not(target_os = "linux"))]
+fn copy_extended_attributes(_: &Path, _: &File) -> io::Result<()> {
+    Ok(())
+}

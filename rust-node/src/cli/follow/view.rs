@@ -1,0 +1,171 @@
+//! The entries that belong in the file. This module does no I/O.
+//!
+//! The view is more cautious than the agent: it keeps services that the agent lacks if they are
+//! probably still running. Applying a change does not touch the other entries.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::Value;
+use tokio::time::Instant;
+
+use super::injection;
+use crate::services::Address;
+
+/// Registrations that are hidden within this time of each other count as hidden together.
+const TOGETHER: Duration = Duration::from_secs(1);
+
+/// An entry, with everything that can be computed from it alone.
+#[derive(Debug)]
+pub(super) struct Item {
+    pub(super) key: String,
+    pub(super) value: Value,
+    pub(super) address: Option<String>,
+    /// The key or value has characters that must not reach the file unescaped.
+    pub(super) has_syntax: bool,
+}
+
+impl Item {
+    pub(super) fn new(key: String, value: Value) -> Arc<Self> {
+        let address = Address::of(&value).map(|address| address.to_string());
+        let has_syntax = injection::has_syntax(&key, &value, address.is_some());
+        Arc::new(Self { key, value, address, has_syntax })
+    }
+}
+
+#[derive(Debug, Default, Clone, Copy, PartialEq)]
+enum Stage {
+    /// No agent has sent its entries yet.
+    #[default]
+    Empty,
+    /// The file is from a previous run, and may list services that have yet to register again.
+    Deferred,
+    Current,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct View {
+    stage: Stage,
+    items: BTreeMap<String, Arc<Item>>,
+    /// Keys in `items` that the agent did not have when the connection was reestablished.
+    unconfirmed: BTreeSet<String>,
+    /// The registrations that were hidden last. They stand in for an otherwise empty list.
+    hidden: BTreeMap<String, Arc<Item>>,
+    hidden_at: Option<Instant>,
+}
+
+impl View {
+    /// The items to render, or `None` while the file must stay as it is.
+    pub(super) fn items(&self) -> Option<Vec<Arc<Item>>> {
+        let items = if self.items.is_empty() { &self.hidden } else { &self.items };
+        (self.stage == Stage::Current).then(|| items.values().cloned().collect())
+    }
+
+    pub(super) fn is_current(&self) -> bool {
+        self.stage == Stage::Current
+    }
+
+    /// Replaces all entries.
+    pub(super) fn replace(&mut self, entries: BTreeMap<String, Value>) {
+        let item = |(key, value): (String, Value)| (key.clone(), Item::new(key, value));
+        self.items = entries.into_iter().map(item).collect();
+        if !self.items.is_empty() {
+            self.hidden.clear();
+        }
+        if self.stage == Stage::Empty {
+            self.stage = Stage::Current;
+        }
+    }
+
+    /// Replaces all entries, but holds the file back until [`settle`](Self::settle).
+    pub(super) fn replace_deferred(&mut self, entries: BTreeMap<String, Value>) {
+        self.stage = Stage::Deferred;
+        self.replace(entries);
+    }
+
+    /// Replaces all entries, but keeps the missing ones until [`settle`](Self::settle).
+    pub(super) fn merge(&mut self, entries: BTreeMap<String, Value>) {
+        let mut missing = mem::take(&mut self.items);
+        missing.retain(|key, _| !entries.contains_key(key));
+        self.replace(entries);
+        self.unconfirmed = missing.keys().cloned().collect();
+        self.items.append(&mut missing);
+    }
+
+    /// Stops waiting for services to register again.
+    pub(super) fn settle(&mut self) {
+        for key in mem::take(&mut self.unconfirmed) {
+            self.items.remove(&key);
+        }
+        self.stage = Stage::Current;
+    }
+
+    pub(super) fn set(&mut self, key: String, value: Value) {
+        self.unconfirmed.remove(&key);
+        self.hidden.clear();
+        self.items.insert(key.clone(), Item::new(key, value));
+    }
+
+    pub(super) fn delete(&mut self, key: &str) {
+        self.items.remove(key);
+        self.hidden.clear();
+    }
+
+    /// Removes a registration whose node is unreachable. Its service may still be running.
+    pub(super) fn hide(&mut self, key: &str, now: Instant) {
+        if self.hidden_at.replace(now).is_some_and(|before| now - before > TOGETHER) {
+            self.hidden.clear();
+        }
+        self.hidden.extend(self.items.remove_entry(key));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn entries(keys: &str) -> BTreeMap<String, Value> {
+        keys.chars().map(|key| (key.to_string(), Value::Null)).collect()
+    }
+
+    fn keys(view: &View) -> Option<String> {
+        Some(view.items()?.iter().map(|item| item.key.as_str()).collect())
+    }
+
+    #[test]
+    fn missing_services_stay_until_they_have_had_time_to_register_again() {
+        let mut view = View::default();
+        view.replace(entries("abc"));
+        view.merge(entries("cd"));
+        assert_eq!(keys(&view).unwrap(), "abcd");
+        view.set("a".into(), Value::Null);
+        view.settle();
+        assert_eq!(keys(&view).unwrap(), "acd");
+    }
+
+    #[test]
+    fn the_file_of_a_previous_run_is_kept_until_the_view_settles() {
+        let mut view = View::default();
+        view.replace_deferred(entries("a"));
+        view.replace(entries("b"));
+        assert_eq!(keys(&view), None);
+        view.settle();
+        assert_eq!(keys(&view).unwrap(), "b");
+    }
+
+    #[test]
+    fn only_the_services_that_were_hidden_last_stand_in_for_an_empty_list() {
+        let (mut view, now) = (View::default(), Instant::now());
+        view.replace(entries("abc"));
+        view.hide("a", now);
+        assert_eq!(keys(&view).unwrap(), "bc");
+        view.hide("b", now + 5 * TOGETHER);
+        view.hide("c", now + 5 * TOGETHER);
+        assert_eq!(keys(&view).unwrap(), "bc");
+        view.set("d".into(), Value::Null);
+        view.delete("d");
+        assert_eq!(keys(&view).unwrap(), "");
+    }
+}

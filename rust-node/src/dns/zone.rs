@@ -1,0 +1,301 @@
+//! The `gossip` zone, in which `api.gossip` has the addresses of the services below `api/`.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use rand::seq::SliceRandom;
+
+use super::message::{Answer, Query, Record, Status, kind};
+use crate::services::Address;
+use mumbai_gossip::wire::Entry;
+
+const ZONE: &str = "gossip";
+/// The subdomain that gives every IP address a name, because the target of an SRV record is a name.
+const ADDRESSES: &str = "ip";
+
+/// What a name stands for.
+#[derive(Debug)]
+enum Subject {
+    Apex,
+    Address(IpAddr),
+    /// The entry with this key, and the entries below it.
+    Services(String),
+    /// A name outside the zone.
+    Foreign,
+}
+
+impl Subject {
+    /// Both `_api._tcp.gossip` and `api.gossip` stand for `api`, and `v2.api.gossip` for `api/v2`.
+    fn of(labels: &[String]) -> Self {
+        let labels = match labels {
+            [zone] if zone == ZONE => return Self::Apex,
+            [labels @ .., zone] if zone == ZONE => labels,
+            _ => return Self::Foreign,
+        };
+        if let [.., label, parent] = labels
+            && parent == ADDRESSES
+            && let Some(ip) = ip_of(label)
+        {
+            return Self::Address(ip);
+        }
+        let labels = labels.iter().filter(|label| !matches!(label.as_str(), "_tcp" | "_udp"));
+        let labels: Vec<_> = labels.map(|label| label.trim_start_matches('_')).rev().collect();
+        Self::Services(labels.join("/"))
+    }
+}
+
+/// The key prefix of the entries that are needed to answer a query, if it needs any.
+pub(super) fn prefix(query: &Query) -> Option<String> {
+    match Subject::of(&query.question().ok()?.labels) {
+        Subject::Services(path) => Some(path),
+        _ => None,
+    }
+}
+
+/// Answers a query from the entries with its [`prefix`]. `None` means that they are not known yet.
+pub(super) fn answer(query: &Query, entries: Option<&[Arc<Entry>]>) -> Answer {
+    let question = match query.question() {
+        Ok(question) => question,
+        Err(status) => return status.into(),
+    };
+    let mut status = Status::NoError;
+    let mut records = match (Subject::of(&question.labels), entries) {
+        (Subject::Foreign, _) => return Status::Refused.into(),
+        (Subject::Services(_), None) => return Status::ServerFailure.into(),
+        (Subject::Apex, _) => vec![Record::StartOfAuthority, Record::NameServer],
+        (Subject::Address(ip), _) => vec![Record::Address(ip)],
+        (Subject::Services(path), Some(entries)) => {
+            let records = service_records(&path, entries);
+            // NXDOMAIN for `_tcp.gossip` or `ip.gossip` would deny every name below it (RFC 8020).
+            if records.is_empty() && !path.is_empty() && path != ADDRESSES {
+                status = Status::NoSuchName;
+            }
+            records
+        }
+    };
+    records.retain(|record| question.kind == kind::ANY || question.kind == record.kind());
+    // Clients use the first record, and a truncated response has only the first few.
+    records.shuffle(&mut rand::rng());
+    Answer { status, records, zone: Some(ZONE) }
+}
+
+/// The address and SRV records of the services at `path` or below it.
+fn service_records(path: &str, entries: &[Arc<Entry>]) -> Vec<Record> {
+    let is_below = |key: &str| {
+        key.strip_prefix(path).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    };
+    let entries = entries.iter().filter(|entry| is_below(&entry.key));
+    let addresses: BTreeSet<_> =
+        entries.filter_map(|entry| Address::of(&entry.value.to_value())).collect();
+    let ips: BTreeSet<_> = addresses.iter().filter_map(Address::ip).collect();
+    let services = addresses.iter().map(|address| {
+        let (ip, port) = (address.ip(), address.port());
+        // HAProxy merges servers that have the same name, so the name includes the port.
+        let target = match ip {
+            Some(ip) => format!("{port}.{}.{ADDRESSES}.{ZONE}", label_of(ip)),
+            None => address.host().to_owned(),
+        };
+        Record::Service { port, target, ip }
+    });
+    ips.into_iter().map(Record::Address).chain(services).collect()
+}
+
+/// `10-0-0-1` for 10.0.0.1, and `fd00-0-0-0-0-0-0-1` for fd00::1. The short form of an IPv6 address
+/// could put a hyphen at either end of the label, which is not allowed in a host name.
+fn label_of(ip: IpAddr) -> String {
+    match ip {
+        IpAddr::V4(ip) => ip.to_string().replace('.', "-"),
+        IpAddr::V6(ip) => ip.segments().map(|segment| format!("{segment:x}")).join("-"),
+    }
+}
+
+fn ip_of(label: &str) -> Option<IpAddr> {
+    let v4 = label.replace('-', ".").parse().map(IpAddr::V4);
+    v4.or_else(|_| label.replace('-', ":").parse().map(IpAddr::V6)).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use mumbai_gossip::wire::CanonicalJson;
+    use serde_json::{Value, json};
+    use simple_dns::rdata::RData;
+    use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, ResourceRecord, TYPE};
+    use std::net::{Ipv4Addr, Ipv6Addr};
+
+    fn entry(key: &str, value: &Value) -> Arc<Entry> {
+        Arc::new(Entry {
+            key: key.to_owned(),
+            value: CanonicalJson::from_value(value).unwrap(),
+            timestamp: 1,
+            source_node: "a".to_owned(),
+            deleted: false,
+            registered: true,
+        })
+    }
+
+    fn entries() -> Vec<Arc<Entry>> {
+        vec![
+            entry("api/1", &json!("10.0.0.1:80")),
+            entry("api/2", &json!({"host": "fd00::1", "port": 81})),
+            entry("api/3", &json!("db.example:82")),
+            entry("api/note", &json!("closed on Sunday")),
+            entry("apis/1", &json!("10.0.0.9:80")),
+        ]
+    }
+
+    fn query(name: &str, kind: TYPE) -> Vec<u8> {
+        let mut packet = Packet::new_query(4);
+        let name = Name::new_unchecked(name);
+        packet.questions.push(Question::new(name, kind.into(), CLASS::IN.into(), false));
+        packet.build_bytes_vec().unwrap()
+    }
+
+    /// Adds an OPT record to a query.
+    fn with_edns(mut query: Vec<u8>, size: u16, version: u8) -> Vec<u8> {
+        query[11] += 1;
+        [&query[..], &[0, 0, 41], &size.to_be_bytes(), &[0, version, 0, 0, 0, 0]].concat()
+    }
+
+    fn udp_response(query: &[u8], entries: Option<&[Arc<Entry>]>) -> Vec<u8> {
+        let query = Query::parse(query).unwrap();
+        query.respond(&super::answer(&query, entries), query.udp_size())
+    }
+
+    fn instances(count: u32) -> Vec<Arc<Entry>> {
+        let address = |n| json!(format!("{}:80", Ipv4Addr::from((10 << 24) + n)));
+        (0..count).map(|n| entry(&format!("api/{n}"), &address(n))).collect()
+    }
+
+    /// The status and the records, as an independent parser reads them.
+    fn answer(name: &str, kind: TYPE, entries: Option<&[Arc<Entry>]>) -> (RCODE, Vec<String>) {
+        let bytes = udp_response(&query(name, kind), entries);
+        let reply = Packet::parse(&bytes).unwrap();
+        let text = |record: &ResourceRecord<'_>| match &record.rdata {
+            RData::A(a) => Ipv4Addr::from(a.address).to_string(),
+            RData::AAAA(a) => Ipv6Addr::from(a.address).to_string(),
+            RData::SRV(srv) => format!("{}:{}", srv.target, srv.port),
+            other => format!("{other:?}"),
+        };
+        let mut answers: Vec<_> = reply.answers.iter().map(text).collect();
+        answers.sort();
+        (reply.rcode(), answers)
+    }
+
+    #[test]
+    fn a_name_has_the_addresses_of_the_services_below_its_key() {
+        let found = |name, kind| answer(name, kind, Some(&entries()));
+        let v4 = (RCODE::NoError, vec!["10.0.0.1".to_owned()]);
+        assert_eq!(found("api.gossip", TYPE::A), v4);
+        assert_eq!(found("API.Gossip", TYPE::A), v4);
+        assert_eq!(found("1.api.gossip", TYPE::A), v4);
+        assert_eq!(found("api.gossip", TYPE::AAAA), (RCODE::NoError, vec!["fd00::1".to_owned()]));
+        assert_eq!(found("3.api.gossip", TYPE::A), (RCODE::NoError, vec![]));
+        assert_eq!(found("web.gossip", TYPE::A), (RCODE::NameError, vec![]));
+        assert_eq!(found("example.org", TYPE::A), (RCODE::Refused, vec![]));
+        let services =
+            ["80.10-0-0-1.ip.gossip:80", "81.fd00-0-0-0-0-0-0-1.ip.gossip:81", "db.example:82"];
+        let services = (RCODE::NoError, services.map(str::to_owned).to_vec());
+        assert_eq!(found("_api._tcp.gossip", TYPE::SRV), services);
+        assert_eq!(found("api.gossip", TYPE::SRV), services);
+    }
+
+    #[test]
+    fn the_names_in_srv_records_have_addresses() {
+        assert_eq!(answer("80.10-0-0-1.ip.gossip", TYPE::A, None).1, ["10.0.0.1"]);
+        for ip in ["::1", "fd00::", "::ffff:127.0.0.1", "2001:db8:1:2:3:4:5:6"] {
+            let name = format!("80.{}.ip.gossip", label_of(ip.parse().unwrap()));
+            assert_eq!(answer(&name, TYPE::AAAA, None).1, [ip], "{name}");
+            assert!(!name.contains(".-") && !name.contains("-."), "{name}");
+        }
+        assert_eq!(answer("80.fd00--1.ip.gossip", TYPE::AAAA, None).1, ["fd00::1"]);
+    }
+
+    #[test]
+    fn a_node_that_still_loads_hides_nothing() {
+        assert_eq!(answer("api.gossip", TYPE::A, None).0, RCODE::ServerFailure);
+    }
+
+    #[test]
+    fn truncated_answers_are_full_and_together_cover_every_instance() {
+        let (entries, mut seen) = (instances(200), BTreeSet::new());
+        for _ in 0..200 {
+            let bytes = udp_response(&query("api.gossip", TYPE::A), Some(&entries));
+            let reply = Packet::parse(&bytes).unwrap();
+            assert!(reply.has_flags(PacketFlag::TRUNCATION) && bytes.len() <= 512);
+            assert_eq!(reply.answers.len(), 30);
+            seen.extend(reply.answers.iter().map(|record| format!("{:?}", record.rdata)));
+        }
+        assert_eq!(seen.len(), 200);
+    }
+
+    #[test]
+    fn a_large_answer_has_the_address_of_each_target() {
+        let query = with_edns(query("_api._tcp.gossip", TYPE::SRV), u16::MAX, 0);
+        // Compression pointers reach only the first 16 KiB.
+        let bytes = udp_response(&query, Some(&instances(600)));
+        let reply = Packet::parse(&bytes).unwrap();
+        assert!(!reply.has_flags(PacketFlag::TRUNCATION));
+        assert_eq!((reply.answers.len(), reply.additional_records.len()), (600, 600));
+        for (service, address) in reply.answers.iter().zip(&reply.additional_records) {
+            assert!(matches!(&service.rdata, RData::SRV(srv) if srv.target == address.name));
+        }
+    }
+
+    #[test]
+    fn parents_of_names_exist_and_negative_answers_have_an_soa() {
+        for (name, status) in [
+            ("gossip", RCODE::NoError),
+            ("_tcp.gossip", RCODE::NoError),
+            ("ip.gossip", RCODE::NoError),
+            ("api.gossip", RCODE::NoError),
+            ("web.gossip", RCODE::NameError),
+        ] {
+            let bytes = udp_response(&query(name, TYPE::MX), Some(&entries()));
+            let reply = Packet::parse(&bytes).unwrap();
+            assert_eq!((reply.rcode(), reply.answers.len()), (status, 0), "{name}");
+            assert!(matches!(&reply.name_servers[0].rdata, RData::SOA(soa) if soa.minimum == 0));
+        }
+    }
+
+    #[test]
+    fn unusual_queries_get_the_status_that_the_rfcs_require() {
+        let plain = query("api.gossip", TYPE::A);
+        let changed = |at: usize, byte: u8| {
+            let mut query = plain.clone();
+            query[at] = byte;
+            query
+        };
+        for (what, query, status) in [
+            ("unknown type", changed(plain.len() - 4, 3), 0),
+            ("two questions", changed(5, 2), 1),
+            ("two OPT records", with_edns(with_edns(plain.clone(), 512, 0), 512, 0), 1),
+            ("opcode STATUS", changed(2, 2 << 3), 4),
+            ("class CH", changed(plain.len() - 1, 3), 5),
+            ("zone transfer", changed(plain.len() - 3, 252), 5),
+        ] {
+            let reply = udp_response(&query, Some(&entries()));
+            let (opcode, answers) = (reply[2] & 0x78, reply[7]);
+            assert_eq!((reply[3] & 0xf, opcode, answers), (status, query[2] & 0x78, 0), "{what}");
+        }
+        let reply = udp_response(&with_edns(plain.clone(), 512, 1), Some(&entries()));
+        assert_eq!(reply[reply.len() - 6..][..2], [1, 0], "BADVERS, in version 0");
+        assert!(Query::parse(&changed(2, 0x80)).is_none(), "a response gets no response");
+    }
+
+    #[test]
+    fn damaged_queries_get_an_answer_or_none() {
+        let whole = with_edns(query("_api._tcp.gossip", TYPE::SRV), 1_232, 0);
+        let entries = entries();
+        for at in 0..whole.len() {
+            for byte in 0..=255 {
+                let mut bytes = whole.clone();
+                bytes[at] = byte;
+                for bytes in [&bytes[..], &bytes[..at]] {
+                    Query::parse(bytes).map(|_| udp_response(bytes, Some(&entries)));
+                }
+            }
+        }
+    }
+}

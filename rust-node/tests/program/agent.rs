@@ -1,0 +1,137 @@
+//! Agents, and the `register` and `follow` commands that use them, as processes.
+
+use std::fs;
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream, UdpSocket};
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::sync::mpsc::Receiver;
+
+use tempfile::TempDir;
+
+use crate::process::{Process, program};
+use crate::{DEADLINE, until};
+
+/// A command in a process group of its own, as a shell starts it.
+pub struct Running {
+    pub process: Process,
+    pub log: Receiver<String>,
+}
+
+impl Running {
+    pub fn start(mut command: Command) -> Self {
+        // Services read their input, so they end with the test.
+        let child = command.process_group(0).stdin(Stdio::piped()).spawn().unwrap();
+        let mut process = Process(child, ([0; 4], 0).into());
+        Self { log: process.log_lines(), process }
+    }
+
+    /// Waits for a line with this text on standard error.
+    pub fn told(&self, about: &str) -> String {
+        std::iter::from_fn(|| self.log.recv_timeout(DEADLINE).ok())
+            .find(|line| line.contains(about))
+            .unwrap_or_else(|| panic!("it says nothing about {about:?}"))
+    }
+
+    pub async fn status(&mut self) -> Option<i32> {
+        until("it ends", async || self.process.0.try_wait().unwrap().is_some()).await;
+        self.process.0.wait().unwrap().code()
+    }
+}
+
+/// The port of an agent, which stays the same when that restarts.
+pub struct Agent {
+    pub port: String,
+    /// Keeps other tests from choosing the port.
+    _claim: UdpSocket,
+}
+
+impl Agent {
+    pub fn new() -> Self {
+        // Below the ports of clients, one of which could take it while the agent is away.
+        let free = (30_000..31_000).find_map(|port: u16| {
+            let _claim = UdpSocket::bind(("127.0.0.1", port + 1_000)).ok()?;
+            TcpListener::bind(("127.0.0.1", port)).ok()?;
+            UdpSocket::bind(("127.0.0.1", port)).ok()?;
+            Some(Self { port: port.to_string(), _claim })
+        });
+        free.expect("a free port")
+    }
+
+    pub fn address(&self) -> String {
+        format!("127.0.0.1:{}", self.port)
+    }
+
+    pub fn command(&self, name: &str, arguments: &[&str]) -> Command {
+        program(&[&[name, "--http", &self.port], arguments].concat())
+    }
+
+    pub fn start(&self, flags: &[&str]) -> Process {
+        let own = ["--id", &self.port, "--port", &self.port];
+        Process::spawn(self.command("run", &[&own, flags].concat()))
+    }
+
+    pub fn value(&self) -> String {
+        let output = self.command("get", &["api/1"]).output().unwrap();
+        serde_json::from_slice(&output.stdout).unwrap_or_default()
+    }
+
+    pub fn set(&self, value: &str) {
+        let set = self.command("set", &["api/1", value, "--ttl", "600"]).output().unwrap();
+        assert!(set.status.success());
+    }
+
+    pub fn register(&self, value: &str, script: &str) -> Running {
+        self.register_with(value, &[], script)
+    }
+
+    pub fn register_with(&self, value: &str, flags: &[&str], script: &str) -> Running {
+        let arguments = [&["api/1", value, "--ttl", "86400"], flags, &["--", "sh", "-c", script]];
+        Running::start(self.command("register", &arguments.concat()))
+    }
+
+    /// The whole response to a GET request.
+    pub fn get(&self, path: &str) -> String {
+        let (mut stream, mut response) =
+            (TcpStream::connect(self.address()).unwrap(), String::new());
+        write!(stream, "GET {path} HTTP/1.0\r\nhost: localhost\r\n\r\n").unwrap();
+        stream.read_to_string(&mut response).unwrap();
+        response
+    }
+}
+
+/// The folder of a template and its output.
+pub struct List(TempDir);
+
+impl List {
+    pub fn new() -> Self {
+        Self::of("[{{ addresses | join(' ') }}]")
+    }
+
+    pub fn of(template: &str) -> Self {
+        let list = Self(tempfile::tempdir().unwrap());
+        fs::write(list.path("template"), template).unwrap();
+        list
+    }
+
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    pub fn follow(&self, agent: &Agent, flags: &[&str]) -> Running {
+        let mut command =
+            agent.command("follow", &["api/", "--template=template", "--output=list"]);
+        command.args(flags).current_dir(&self.0);
+        Running::start(command)
+    }
+
+    pub fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.path(name)).unwrap_or_default()
+    }
+
+    pub async fn becomes(&self, text: &str) {
+        let path = self.path("list");
+        until(text, async || fs::read_to_string(&path).is_ok_and(|found| found == text)).await;
+    }
+}

@@ -1,0 +1,185 @@
+//! The `register` command.
+
+use std::fs;
+use std::io;
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::sync::mpsc::{TryRecvError, channel};
+use std::thread;
+
+use rustix::process::{Pid, Signal, kill_process_group};
+
+use crate::agent::{Agent, List};
+use crate::operation::ignores_hangup;
+use crate::until;
+
+#[test]
+fn a_check_that_can_never_pass_is_refused() {
+    for url in ["http://127.0.0.1:99999/", "http:///health"] {
+        let arguments = ["api/1", "a:1", "--check", url, "--", "true"];
+        let output = Agent::new().command("register", &arguments).output().unwrap();
+        assert_eq!(output.status.code(), Some(2), "{url}");
+    }
+}
+
+#[tokio::test]
+async fn a_node_that_restarts_gets_a_registration_again_whatever_its_ttl() {
+    let agent = Agent::new();
+    let node = agent.start(&[]);
+    let register = agent.register("a:1", "exec cat");
+    register.told("registered");
+    drop(node);
+    let _node = agent.start(&[]);
+    until("it is registered again", async || agent.value() == "a:1").await;
+}
+
+#[tokio::test]
+async fn a_key_belongs_to_the_later_program_while_that_has_it() {
+    let agent = Agent::new();
+    let _node = agent.start(&[]);
+    let mut old = agent.register("a:1", "exec cat");
+    // Repeated, because a renewal may be under way.
+    let is_replaced = async || {
+        agent.set("b:1");
+        let said = r#"another process has set api/1 to "b:1""#;
+        old.log.try_iter().any(|line| line.contains(said))
+    };
+    until("it sees its successor", &is_replaced).await;
+    agent.command("delete", &["api/1"]).output().unwrap();
+    until("it takes the free key", async || agent.value() == "a:1").await;
+    until("it sees its next successor", &is_replaced).await;
+    old.process.signal("TERM");
+    assert_eq!(old.status().await, Some(143));
+    assert_eq!(agent.value(), "b:1");
+}
+
+#[tokio::test]
+async fn a_service_gets_signals_and_ctrl_c_only_after_its_key_is_gone() {
+    let agent = Agent::new();
+    let _node = agent.start(&[]);
+    let script = format!(
+        r#"for name in HUP QUIT USR1 USR2 WINCH TTIN; do trap "echo got $name >&2" $name; done
+        trap 'exec "{}" get api/1 --http {} --missing-status 7' TERM
+        echo traps are registered >&2
+        while kill -0 $PPID; do sleep 0.1; done"#,
+        env!("CARGO_BIN_EXE_mumbai-gossip"),
+        agent.port
+    );
+    let mut register = agent.register("a:1", &script);
+    // The key and the traps, in any order.
+    register.told("registered");
+    register.told("registered");
+    let hangup = (!ignores_hangup("self")).then_some("HUP");
+    for name in hangup.into_iter().chain(["QUIT", "USR1", "USR2", "WINCH", "TTIN"]) {
+        register.process.signal(name);
+        register.told(&format!("got {name}"));
+        assert_eq!(agent.value(), "a:1");
+    }
+    // A terminal sends it to the whole group.
+    kill_process_group(Pid::from_child(&register.process.0), Signal::INT).unwrap();
+    assert_eq!(register.status().await, Some(7));
+}
+
+#[tokio::test]
+async fn a_value_that_no_node_takes_is_wrong_usage() {
+    let agent = Agent::new();
+    let _node = agent.start(&[]);
+    for (value, said) in [(&*"x".repeat(700), "must fit into"), (r#"{"a":1,"a":2}"#, "twice")] {
+        let mut register = agent.register(value, "exec cat");
+        register.told(said);
+        assert_eq!(register.status().await, Some(2));
+    }
+}
+
+#[tokio::test]
+async fn a_service_does_not_outlive_a_register_that_is_killed() {
+    let agent = Agent::new();
+    let register = agent.register("a:1", "exec cat");
+    register.told("cannot register");
+    register.process.signal("KILL");
+    // The service has the same standard error.
+    until("both end", async || register.log.try_recv() == Err(TryRecvError::Disconnected)).await;
+}
+
+#[tokio::test]
+async fn a_service_is_registered_only_while_its_port_is_open() {
+    let (agent, service) = (Agent::new(), Agent::new());
+    let _node = agent.start(&[]);
+    let listener = TcpListener::bind(service.address()).unwrap();
+    let flags = ["--check-tcp", &service.port, "--check-interval=0.2"];
+    let register = agent.register_with("a:1", &flags, "exec cat");
+    until("it is registered", async || agent.value() == "a:1").await;
+    drop(listener);
+    register.told("deregistering the service: the check of TCP port");
+    until("it is deregistered", async || agent.value().is_empty()).await;
+}
+
+#[tokio::test]
+async fn a_check_command_that_hangs_fails_and_the_service_can_recover() {
+    let (agent, directory) = (Agent::new(), tempfile::tempdir().unwrap());
+    let _node = agent.start(&[]);
+    let hang = directory.path().join("hang");
+    let command = format!("test ! -e {} || sleep 100", hang.display());
+    let flags = ["--check-command", &command, "--check-timeout=1.5", "--check-fall=1"];
+    let register = agent.register_with("a:1", &flags, "exec cat");
+    register.told("registered api/1");
+    fs::write(&hang, "").unwrap();
+    register.told("timed out after 1.5 s");
+    until("it is deregistered", async || agent.value().is_empty()).await;
+    fs::remove_file(&hang).unwrap();
+    until("it is registered again", async || agent.value() == "a:1").await;
+}
+
+#[tokio::test]
+async fn the_stop_signal_can_be_chosen() {
+    let script = "trap 'exit 7' QUIT; echo trapped >&2; while kill -0 $PPID; do sleep 0.1; done";
+    let mut register = Agent::new().register_with("a:1", &["--stop-signal=SIGQUIT"], script);
+    register.told("trapped");
+    register.process.signal("TERM");
+    assert_eq!(register.status().await, Some(7));
+}
+
+#[test]
+fn a_command_that_cannot_run_gives_the_status_that_a_shell_would() {
+    for (command, status) in [("/nonexistent", 127), ("/dev/null", 126)] {
+        let output = Agent::new().command("register", &["k", "a:1", "--", command]).output();
+        assert_eq!(output.unwrap().status.code(), Some(status), "{command}");
+    }
+}
+
+#[tokio::test]
+async fn renewals_reuse_one_connection() {
+    let (agent, relay) = (Agent::new(), Agent::new());
+    let _node = agent.start(&[]);
+    let (listener, address) = (TcpListener::bind(relay.address()).unwrap(), agent.address());
+    let (connected, connections) = channel();
+    thread::spawn(move || {
+        for client in listener.incoming().map(Result::unwrap) {
+            let server = TcpStream::connect(&address).unwrap();
+            let _ = connected.send(());
+            for (mut from, mut to) in
+                [(client.try_clone().unwrap(), server.try_clone().unwrap()), (server, client)]
+            {
+                thread::spawn(move || (io::copy(&mut from, &mut to), to.shutdown(Shutdown::Both)));
+            }
+        }
+    });
+    let _register = relay.register("a:1", "exec cat");
+    for _ in 0..3 {
+        until("it renews the key", async || agent.value() == "a:1").await;
+        agent.command("delete", &["api/1"]).output().unwrap();
+    }
+    assert_eq!(connections.try_iter().count(), 1);
+}
+
+#[tokio::test]
+async fn an_agent_that_is_never_ready_is_passed_over() {
+    let [unready, ready, absent] = [(); 3].map(|()| Agent::new());
+    let _unready = unready.start(&["--seed", &absent.address()]);
+    let list = List::new();
+    let register = unready.register_with("a:1", &["--http", &ready.port], "exec cat");
+    let _follow = list.follow(&unready, &["--http", &ready.port]);
+    register.told("is not ready (no seed has answered yet)");
+    let _ready = ready.start(&["--set", "api/2=b:1"]);
+    until("the second agent has the service", async || ready.value() == "a:1").await;
+    list.becomes("[a:1 b:1]").await;
+}
