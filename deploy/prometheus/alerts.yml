@@ -11,11 +11,17 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} sees only some of the members"
           action: Check the seeds, the network, and that all nodes have the same cluster name and keys.
+      - alert: GossipAgentIsolated
+        expr: mumbai_gossip_isolated == 1
+        for: 1m
+        annotations:
+          summary: "{{ $labels.instance }} lost all its peers at once, so its list of services may be stale"
+          action: Check the host's network and encryption keys before --isolation-timeout passes.
       - alert: GossipNotSynchronized
         expr: mumbai_gossip_synchronized == 0
         for: 2m
         annotations:
-          summary: "{{ $labels.instance }} has not loaded the entries of the cluster"
+          summary: "{{ $labels.instance }} has not finished its initial sync"
           action: Its log names the seeds that do not answer.
       - alert: GossipRefusesInput
         expr: rate(mumbai_gossip_refused_total{reason!~"sender.*|pong.unsolicited|seal.other-key|entry.unknown"}[5m]) > 0.1

@@ -19,6 +19,9 @@ tests:
       - {series: 'mumbai_gossip_members{job="complete", instance="h", state="alive"}', values: 2x4 1x5}
       - {series: 'mumbai_gossip_members{job="complete", instance="i", state="alive"}', values: 2x4 1x5}
       - {series: 'mumbai_gossip_members{job="complete", instance="j", state="alive"}', values: 2x4 stale}
+      # b recovers within a minute.
+      - {series: 'mumbai_gossip_isolated{instance="b"}', values: 0x8 1 0}
+      - {series: 'mumbai_gossip_isolated{instance="c"}', values: 0x4 1x5}
       - {series: 'mumbai_gossip_synchronized{instance="a"}', values: 1x10}
       - {series: 'mumbai_gossip_synchronized{instance="b"}', values: 0x10}
       # Answers to forgotten probes are usual.
@@ -38,6 +41,7 @@ tests:
           - {labels: 'ALERTS{alertname="GossipClusterSplit", alertstate="firing", job="halves", instance="e", state="alive"}', value: 1}
           - {labels: 'ALERTS{alertname="GossipClusterSplit", alertstate="firing", job="halves", instance="f", state="alive"}', value: 1}
           - {labels: 'ALERTS{alertname="GossipClusterSplit", alertstate="firing", job="halves", instance="g", state="alive"}', value: 1}
+          - {labels: 'ALERTS{alertname="GossipAgentIsolated", alertstate="firing", instance="c"}', value: 1}
           - {labels: 'ALERTS{alertname="GossipNotSynchronized", alertstate="firing", instance="b"}', value: 1}
           - {labels: 'ALERTS{alertname="GossipRefusesInput", alertstate="firing", instance="a", reason="seal.key"}', value: 1}
           - {labels: 'ALERTS{alertname="GossipStoreFull", alertstate="firing", instance="b"}', value: 1}
