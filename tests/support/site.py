@@ -29,6 +29,8 @@ class Site:
         self.directory = directory
         self.agents = [(free_port(), free_port()) for _ in range(3)]
         self.dns = [free_port() for _ in self.agents]
+        #: The agents that `follow` and the proxies use.
+        self.proxy_agents = [0, 1]
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
         self.commands: dict[str, list[str]] = {}
 
@@ -70,7 +72,7 @@ class Site:
         )  # fmt: skip
 
     def follow(self, name: str, template: str, output: str, reload: str) -> None:
-        agents = [f"--http={http}" for _, http in self.agents[:2]]
+        agents = [f"--http={self.agents[number][1]}" for number in self.proxy_agents]
         template = str(ROOT / "deploy/follow" / template)
         files = [f"--template={template}", f"--output={output}"]
         self.start(name, self.node, "follow", "api/", *agents, *files, f"--exec={reload}")
@@ -101,7 +103,7 @@ class Site:
         port = free_port()
         config = (ROOT / "deploy/follow/haproxy-dns.cfg").read_text()
         one = "    nameserver agent 127.0.0.1:5300\n"
-        both = "".join(f"    nameserver agent-{n} 127.0.0.1:{dns}\n" for n, dns in enumerate(self.dns[:2]))
+        both = "".join(f"    nameserver agent-{n} 127.0.0.1:{self.dns[n]}\n" for n in self.proxy_agents)
         (self.directory / "dns.cfg").write_text(HAPROXY.format(port=port) + config.replace(one, both))
         self.start("haproxy-dns", "haproxy", "-W", "-f", "dns.cfg")
         return f"http://127.0.0.1:{port}/"

@@ -12,8 +12,9 @@ from support.site import Site
 
 def write(site: Site, agent: int, method: str) -> None:
     """Registers an agent as a service, or deletes it."""
-    address = json.dumps(f"127.0.0.1:{site.agents[agent][1]}").encode()
-    body = address if method == "PUT" else None
+    # The other fields would redirect or break the scrape if they became labels under their own names.
+    value = {"address": f"127.0.0.1:{site.agents[agent][1]}", "__address__": "127.0.0.1:1", "job": "other", "2fa": "on"}
+    body = json.dumps(value).encode() if method == "PUT" else None
     request = urllib.request.Request(site.url(0, f"/keys/api/agent-{agent}"), body, method=method)
     urllib.request.urlopen(request, timeout=10).close()
 
@@ -55,7 +56,8 @@ def test_prometheus_discovers_agents_and_forgets_a_deleted_one(site: Site) -> No
     def read() -> set[tuple[str, str]]:
         """The agents that Prometheus reads, each with the job that found it."""
         targets = json.loads(get(f"http://127.0.0.1:{port}/api/v1/targets?state=active"))["data"]["activeTargets"]
-        return {(target["labels"]["job"], target["labels"]["key"]) for target in targets if target["health"] == "up"}
+        healthy = [target["labels"] for target in targets if target["health"] == "up"]
+        return {(labels["job"], labels.get("gossip_key") or labels["key"]) for labels in healthy}
 
     agents = ["api/agent-0", "api/agent-1"]
     expected = {(job, key) for job in ("asked", "written") for key in agents}

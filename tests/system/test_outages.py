@@ -1,0 +1,110 @@
+"""Calls services through nginx, HAProxy, DNS and `/targets` while an agent is isolated or changes its address.
+
+Agents 0 and 1 have two services each, and the proxies use only agent 2. No request may fail.
+"""
+
+from __future__ import annotations
+
+import json
+import signal
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+from support import free_port, get, require, wait_until
+from support.callers import RATE, Caller, DirectCaller
+from support.site import Site
+
+SERVICES = 4
+PROXY = 2
+
+
+class Traffic:
+    """Starts the services and proxies, sends requests, and notes every list that is incomplete."""
+
+    def __init__(self, site: Site) -> None:
+        require("nginx", "haproxy", "dig")
+        self.site = site
+        self.incomplete: set[str] = set()
+        site.proxy_agents = [PROXY]
+        for number in range(SERVICES):
+            site.start_service(number, f"s{number}", sys.executable, str(Path(__file__).parent / "services/service.py"))
+        wait_until("all services are registered", lambda: len(site.keys(PROXY)) == SERVICES)
+        self.callers = [*(Caller(name, url) for name, url in site.start_proxies().items()), DirectCaller(site, PROXY)]
+        for caller in self.callers:
+            wait_until(f"{caller.name} answers", caller.is_answered)
+            caller.start()
+
+    def listed(self) -> dict[str, int]:
+        """The number of services in each list."""
+        dig = ["dig", "@127.0.0.1", "-p", str(self.site.dns[PROXY]), "+short", "api.gossip", "SRV"]
+        return {
+            "DNS": subprocess.check_output(dig, text=True).count(".ip.gossip."),
+            "/targets": len(json.loads(get(self.site.url(PROXY, "/targets?prefix=api/")))),
+            "follow": (self.site.directory / "api.conf").read_text().count("max_fails"),
+        }
+
+    def until(self, what: str, condition: Callable[[], object]) -> None:
+        def check() -> object:
+            self.incomplete |= {f"{name} had {n} before {what}" for name, n in self.listed().items() if n != SERVICES}
+            return condition()
+
+        wait_until(what, check)
+
+    def run_for(self, seconds: int) -> None:
+        goals = [(caller, caller.sent() + seconds * RATE) for caller in self.callers]
+        self.until("the requests are sent", lambda: all(caller.sent() >= goal for caller, goal in goals))
+
+    def assert_undisturbed(self) -> None:
+        for caller in self.callers:
+            caller.end()
+        assert not self.incomplete
+        assert {caller.name: caller.failures for caller in self.callers if caller.failures} == {}
+
+
+def test_no_request_fails_while_the_proxies_agent_is_isolated(site: Site) -> None:
+    # A wrong encryption key cuts an agent off in both directions, and needs no privileges.
+    right, wrong = (subprocess.check_output([site.node, "keygen"]) for _ in range(2))
+    for number in range(3):
+        (site.directory / f"{number}.key").write_bytes(right)
+        site.start_agent(number, f"--key-file={number}.key", "--lease-ms=2000")
+    traffic = Traffic(site)
+
+    def has_metric(line: str) -> bool:
+        return f"\nmumbai_gossip_{line}\n" in get(site.url(PROXY, "/metrics"))
+
+    (site.directory / f"{PROXY}.key").write_bytes(wrong)
+    traffic.until("/keys hides every service", lambda: site.keys(PROXY) == {})
+    assert has_metric("isolated 1")
+    assert has_metric(f"retained_registrations {SERVICES}")
+    traffic.run_for(4)
+    (site.directory / f"{PROXY}.key").write_bytes(right)
+    traffic.until("the agent has rejoined", lambda: has_metric("isolated 0") and has_metric("retained_registrations 0"))
+    traffic.run_for(2)
+    traffic.assert_undisturbed()
+
+    site.stop("agent-1", signal.SIGKILL)
+    wait_until("a single crashed agent loses its services", lambda: set(traffic.listed().values()) == {SERVICES // 2})
+
+
+def test_no_request_fails_while_an_agent_returns_at_another_address(site: Site) -> None:
+    # Members are ordered by address, so the agent moves both up and down.
+    lowest, middle, highest = sorted(free_port() for _ in range(3))
+    http = site.agents[1][1]
+    site.agents[1] = (middle, http)
+    for number in range(3):
+        site.start_agent(number)
+    traffic = Traffic(site)
+
+    def live_members() -> int:
+        return sum(member["state"] != "DEAD" for member in json.loads(get(site.url(PROXY, "/members"))))
+
+    for port in (highest, lowest):
+        site.stop("agent-1", signal.SIGKILL)
+        site.agents[1] = (port, http)
+        site.start_agent(1)
+        traffic.run_for(3)
+        traffic.until("the old address is DEAD", lambda: live_members() == 3)
+        traffic.run_for(2)
+    traffic.assert_undisturbed()
