@@ -20,23 +20,31 @@ const IUT_PORT: u16 = 9000;
 /// The capture. `began_ms` is the Unix time of the start in milliseconds. The address of the
 /// implementation is the one in its messages. Datagrams that are too large for UDP are omitted.
 pub fn pcap(datagrams: &[LoggedDatagram], began_ms: u64) -> Vec<u8> {
-    let (datalink, endianness) = (DataLink::RAW, Endianness::Little);
-    let header = PcapHeader { datalink, endianness, ..PcapHeader::default() };
-    let mut file = PcapWriter::with_header(Vec::new(), header).expect("writing into memory");
     let iut = address_of_iut(datagrams);
-    for logged in datagrams {
+    pcap_of_packets(datagrams.iter().map(|logged| {
         let peer = logged.peer.unwrap_or(SUITE);
         let iut = same_family(iut, peer);
         let (from, to) = match logged.direction {
             Direction::Sent => (iut, peer),
             Direction::Received => (peer, iut),
         };
-        let Some(packet) = packet(from, to, &logged.bytes) else {
-            continue;
-        };
-        let at = Duration::from_millis(began_ms.saturating_add(logged.at_ms));
-        if let Ok(packet) = PcapPacket::new(at, packet.len() as u32, &packet) {
-            // It refuses only what is too long.
+        (Duration::from_millis(began_ms.saturating_add(logged.at_ms)), from, to, &*logged.bytes)
+    }))
+}
+
+/// Returns a capture of datagrams that are given as Unix time, source, destination and payload.
+/// Datagrams that are too large for UDP are omitted.
+pub fn pcap_of_packets<'a>(
+    datagrams: impl Iterator<Item = (Duration, SocketAddr, SocketAddr, &'a [u8])>,
+) -> Vec<u8> {
+    let (datalink, endianness) = (DataLink::RAW, Endianness::Little);
+    let header = PcapHeader { datalink, endianness, ..PcapHeader::default() };
+    let mut file = PcapWriter::with_header(Vec::new(), header).expect("writing into memory");
+    for (at, from, to, payload) in datagrams {
+        if let Some(packet) = packet(from, to, payload)
+            && let Ok(packet) = PcapPacket::new(at, packet.len() as u32, &packet)
+        {
+            // The writer refuses only packets that are too long.
             let _ = file.write_packet(&packet);
         }
     }
