@@ -5,6 +5,9 @@ branding:
   color: green
 
 inputs:
+  command:
+    description: "`run` to check the node against the specification, or `interop` to run it in clusters with the reference nodes"
+    default: run
   wire:
     description: Command that starts the node, with placeholders, such as `./my-node --id {id} --host {host} --port {port} --seed {seed}`
     default: ""
@@ -22,6 +25,9 @@ inputs:
     default: ""
   skip:
     description: Test cases to leave out, one id or pattern per line
+    default: ""
+  scenarios:
+    description: Scenarios to run with `interop`, one name per line; empty for all
     default: ""
   seed:
     description: Random seed for the test cases
@@ -50,12 +56,14 @@ runs:
       run: bash "$GITHUB_ACTION_PATH/.github/action/run.sh"
       # Inputs reach the script as environment variables, so the shell never interprets them.
       env:
+        COMMAND: ${{ inputs.command }}
         WIRE: ${{ inputs.wire }}
         ADAPTER: ${{ inputs.adapter }}
         IMPLEMENTATION: ${{ inputs.implementation }}
         PROFILES: ${{ inputs.profiles }}
         CASES: ${{ inputs.cases }}
         SKIP: ${{ inputs.skip }}
+        SCENARIOS: ${{ inputs.scenarios }}
         SEED: ${{ inputs.seed }}
         REPORTS: ${{ inputs.reports }}
     - name: Keep the reports

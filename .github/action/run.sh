@@ -2,6 +2,7 @@
 # Runs the suite with the action's inputs, adds its summary to the job page, and exits with the suite's exit status.
 set -u
 
+COMMAND=${COMMAND:-run}
 SEED=${SEED:-1}
 REPORTS=${REPORTS:-conformance-report}
 
@@ -13,9 +14,28 @@ leave() {
 
 # An earlier step may have used the same directory. If this step writes no reports, the old ones must not stand in.
 rm -f -- "$REPORTS"/{report.html,report.json,junit.xml,summary.md,badge.svg}
-rm -f -- "$REPORTS"/bundles/*/*/{bundle.json,datagrams.ndjson,datagrams.pcap,node.log}
+rm -f -- "$REPORTS"/bundles/*/*/{bundle.json,datagrams.ndjson,datagrams.pcap,node.log,capture.pcap,failure.txt,keys}
 
-arguments=(run --seed "$SEED")
+arguments=("$COMMAND" --seed "$SEED")
+case $COMMAND in
+  run)
+    arguments+=(--badge "$REPORTS/badge.svg")
+    if [[ -n ${SCENARIOS:-} ]]; then
+      echo "::error::'scenarios' needs 'command: interop'; to select test cases, use 'cases'"
+      leave 2
+    fi
+    ;;
+  interop)
+    if [[ -n ${ADAPTER:-}${CASES:-}${SKIP:-} ]]; then
+      echo "::error::'adapter', 'cases' and 'skip' do not apply to 'command: interop'; to select scenarios, use 'scenarios'"
+      leave 2
+    fi
+    ;;
+  *)
+    echo "::error::'command' must be 'run' or 'interop'"
+    leave 2
+    ;;
+esac
 if [[ -n ${IMPLEMENTATION:-} ]]; then
   if [[ -n ${WIRE:-}${ADAPTER:-}${PROFILES:-} ]]; then
     echo "::error::'implementation' cannot be combined with 'wire', 'adapter' or 'profiles'; put those settings in the file"
@@ -35,10 +55,13 @@ done <<<"${CASES:-}"
 while IFS= read -r pattern; do
   [[ -n $pattern ]] && arguments+=(--skip "$pattern")
 done <<<"${SKIP:-}"
+while IFS= read -r name; do
+  [[ -n $name ]] && arguments+=(--scenario "$name")
+done <<<"${SCENARIOS:-}"
 
 arguments+=(
   --html "$REPORTS/report.html" --json "$REPORTS/report.json" --junit "$REPORTS/junit.xml"
-  --markdown "$REPORTS/summary.md" --badge "$REPORTS/badge.svg" --bundle "$REPORTS/bundles"
+  --markdown "$REPORTS/summary.md" --bundle "$REPORTS/bundles"
 )
 
 mumbai-conformance "${arguments[@]}"

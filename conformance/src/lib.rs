@@ -11,6 +11,7 @@
 //! | [`cluster`] | clusters of state machines in virtual time, and what must hold in them |
 //! | [`search`] | random schedules of faults for such clusters |
 //! | [`run`] | runs cases on implementations |
+//! | [`interop`] | real processes of different implementations in one cluster |
 //! | [`observe`] | checks recorded traffic of a running cluster |
 //! | [`report`] | shows verdicts, and writes what is needed to repeat a case |
 //! | [`audit`] | runs the suite on deliberately broken nodes |
@@ -36,6 +37,7 @@ pub mod cli;
 pub mod cluster;
 mod files;
 pub mod implementation;
+pub mod interop;
 pub mod observe;
 pub mod report;
 pub mod run;

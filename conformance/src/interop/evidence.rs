@@ -1,0 +1,88 @@
+//! Collects the logs and the traffic of a failed scenario, and looks for the node at fault.
+
+use std::net::SocketAddr;
+use std::time::UNIX_EPOCH;
+
+use super::cluster::Cluster;
+use super::outcome::{Evidence, Failure, Finding};
+use super::relay::{Record, Role};
+use crate::observe::capture::Capture;
+use crate::observe::observe;
+use crate::oracle::{Keyring, Plain, sealed};
+use crate::report::bundle::pcap_of_packets;
+use crate::spec::parameters;
+use crate::spec::requirements::reason_not_to_judge;
+
+/// Adds the nodes' logs, the capture and the findings of `observe` to a failure.
+pub fn collect(cluster: &Cluster<'_>, failure: Failure) -> Evidence {
+    let pcap = capture(cluster);
+    let mut findings = failure.findings;
+    for finding in check_traffic(cluster, &pcap) {
+        let is_same = |known: &Finding| {
+            known.node == finding.node && known.requirement == finding.requirement
+        };
+        if !findings.iter().any(is_same) {
+            findings.push(finding);
+        }
+    }
+    Evidence {
+        differences: failure.differences,
+        findings,
+        logs: cluster.nodes.iter().map(super::cluster::Node::log).collect(),
+        pcap,
+        capture: None,
+    }
+}
+
+/// Returns the delivered traffic in pcap format, with the addresses that the nodes advertise.
+///
+/// Dropped datagrams are left out, because `observe` would expect their receivers to react.
+fn capture(cluster: &Cluster<'_>) -> Vec<u8> {
+    let address = |role: Role| -> SocketAddr {
+        match role {
+            Role::Node(number) => cluster.nodes[number].address,
+            Role::Observer(number) => cluster.nodes[number].observer.address,
+        }
+    };
+    let mut records = cluster.relay.records(|record| record.is_delivered);
+    records.retain(|record| !is_polling(record));
+    pcap_of_packets(records.iter().map(|record| {
+        let at = record.at.duration_since(UNIX_EPOCH).unwrap_or_default();
+        (at, address(record.from), address(record.to), &*record.payload)
+    }))
+}
+
+/// Whether a datagram is a valid message without entries between a node and its observer. An
+/// observer polls much faster than a node gossips, which would mislead the checks of `observe`.
+fn is_polling(record: &Record) -> bool {
+    let has_no_entries = |message: serde_json::Value| {
+        message["data"]["localData"].as_object().is_none_or(serde_json::Map::is_empty)
+    };
+    !matches!((record.from, record.to), (Role::Node(_), Role::Node(_)))
+        && record.message().is_some_and(has_no_entries)
+}
+
+/// Runs the checks of `observe`, and keeps the findings that a busy machine cannot explain.
+fn check_traffic(cluster: &Cluster<'_>, pcap: &[u8]) -> Vec<Finding> {
+    let Ok(mut capture) = Capture::read(pcap, &[]) else { return Vec::new() };
+    let keys = Keyring { keys: sealed::own_keys(), plain: Plain::Accept, window: u64::MAX };
+    capture.unseal(Some(&keys));
+    let max_packet_size = usize::try_from(parameters::default("maxPacketSize"));
+    let observation = observe(&capture, max_packet_size.unwrap_or(usize::MAX));
+    let attribute = |finding: crate::observe::Finding| {
+        let node = cluster.nodes.iter().find(|node| {
+            finding.node.split_whitespace().next_back() == Some(&node.address.to_string())
+        })?;
+        let requirement = finding.violation.requirement.as_str();
+        let profiles = &node.participant.implementation.profiles;
+        // Without the traffic between nodes, the first node that is seen with an altered value may
+        // only have passed it on.
+        let is_hearsay = !cluster.is_relayed && requirement == "MGP1-JSN-014";
+        let is_proven = finding.violation.is_certain()
+            && !is_hearsay
+            && reason_not_to_judge(requirement, profiles).is_none();
+        is_proven
+            .then(|| Finding { packet: Some(finding.number), ..node.finding(finding.violation) })
+    };
+    observation.findings.into_iter().filter_map(attribute).collect()
+}

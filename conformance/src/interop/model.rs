@@ -1,0 +1,214 @@
+//! The entries that a cluster should hold, according to the oracle's merge rule.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::cluster::{Cluster, Node, ScenarioError, Step};
+use super::observer::Store;
+use super::outcome::Failure;
+use crate::oracle::json_equal;
+use crate::oracle::pattern::short;
+use crate::oracle::store::Entry;
+use crate::spec::message::wall_ms;
+use crate::udp::Timeout;
+use crate::verdict::Violation;
+
+/// How many gossip rounds [`Model::spread`] waits for a broadcast before it writes again.
+const REWRITE_ROUNDS: u32 = 10;
+
+/// A write that an observer makes at its node.
+#[derive(Debug, Clone)]
+pub struct Write {
+    /// The number of the node that receives the write.
+    pub node: usize,
+    /// The key to write.
+    pub key: String,
+    /// The new value, or `None` to delete the key.
+    pub value: Option<Value>,
+    /// Whether the write is dated one millisecond before the other writes of its batch.
+    pub is_earlier: bool,
+}
+
+impl Write {
+    /// Sets a key at a node.
+    pub fn set(node: usize, key: impl Into<String>, value: Value) -> Self {
+        Self { node, key: key.into(), value: Some(value), is_earlier: false }
+    }
+
+    /// Deletes a key at a node.
+    pub fn delete(node: usize, key: impl Into<String>) -> Self {
+        Self { node, key: key.into(), value: None, is_earlier: false }
+    }
+
+    /// Dates the write before the other writes of its batch, so that it loses a conflict.
+    #[must_use]
+    pub fn earlier(self) -> Self {
+        Self { is_earlier: true, ..self }
+    }
+}
+
+struct Expected {
+    entry: Entry,
+    /// Whether only anti-entropy is certain to deliver the entry. A node broadcasts what it writes
+    /// at startup before its peers have verified it, and they may ignore that broadcast.
+    needs_sync: bool,
+}
+
+/// The expected store of a cluster. Nodes may hold additional keys of their own.
+#[derive(Default)]
+pub struct Model {
+    entries: BTreeMap<String, Expected>,
+    /// The timestamp of the latest batch of writes.
+    clock: u64,
+}
+
+impl Model {
+    /// Makes writes at the same time, and waits until each has reached the node that it is for.
+    /// A node receives at most one write per key.
+    pub fn write(&mut self, cluster: &mut Cluster<'_>, writes: &[Write]) -> Step {
+        self.clock = wall_ms().max(self.clock + 2);
+        let mut pending = vec![Store::new(); cluster.nodes.len()];
+        for write in writes {
+            let entry = Entry {
+                value: write.value.clone().unwrap_or_default(),
+                timestamp: self.clock - u64::from(write.is_earlier),
+                source_node: cluster.nodes[write.node].observer.id.clone(),
+                deleted: write.value.is_none(),
+                registered: false,
+            };
+            pending[write.node].insert(write.key.clone(), entry.clone());
+            let held = self.entries.get(&write.key);
+            if held.is_none_or(|held| entry.order(&held.entry, &write.key) == Ordering::Greater) {
+                self.entries.insert(write.key.clone(), Expected { entry, needs_sync: false });
+            }
+        }
+        let summary = "a node did not store the entries that its observer sent";
+        cluster.wait(cluster.deadline(), summary, |cluster| {
+            for (node, entries) in cluster.nodes.iter().zip(&pending) {
+                node.observer.send(entries);
+            }
+            let mut nodes = cluster.nodes.iter().zip(&mut pending);
+            nodes.try_for_each(|(node, entries)| confirm(node, entries))
+        })
+    }
+
+    /// Makes writes, and waits until the stores converge.
+    ///
+    /// A node without anti-entropy never recovers a lost broadcast, and that is no bug. If the
+    /// cluster has such a node, the writes are repeated with new timestamps until they arrive.
+    pub fn spread(&mut self, cluster: &mut Cluster<'_>, writes: &[Write], limit: Duration) -> Step {
+        let all_sync = cluster.running().all(|(_, node)| node.participant.claims("anti-entropy"));
+        let timeout = Timeout::after(limit);
+        loop {
+            self.write(cluster, writes)?;
+            if all_sync || timeout.is_over() {
+                let limit = if all_sync { limit } else { REWRITE_ROUNDS * cluster.round };
+                return self.expect_converged(cluster, limit, "the stores did not converge");
+            }
+            match self.expect_converged(cluster, REWRITE_ROUNDS * cluster.round, "") {
+                Err(ScenarioError::Failed(failure)) if !failure.differences.is_empty() => {}
+                result => return result,
+            }
+        }
+    }
+
+    /// Waits until a node holds entries that it writes itself, and adds them to the model. The node
+    /// chooses the timestamps, so the timestamps in `entries` are ignored.
+    pub fn adopt(&mut self, cluster: &mut Cluster<'_>, number: usize, entries: &Store) -> Step {
+        let summary = format!("{} did not write its own entries", cluster.nodes[number].id);
+        let written = cluster.wait(cluster.deadline(), &summary, |cluster| {
+            let node = &cluster.nodes[number];
+            let store = node.observer.store().map_err(|reason| node.unreadable(reason))?;
+            let mut written = entries.clone();
+            for (key, entry) in &mut written {
+                entry.timestamp = store.get(key).map_or(0, |held| held.timestamp);
+            }
+            Failure::unless_empty(differences(node, &store, written.iter()))?;
+            Ok(written)
+        })?;
+        for (key, entry) in written {
+            self.entries.insert(key, Expected { entry, needs_sync: true });
+        }
+        Ok(())
+    }
+
+    /// Waits until every running node holds the expected entries.
+    pub fn expect_converged(
+        &self,
+        cluster: &mut Cluster<'_>,
+        limit: Duration,
+        summary: &str,
+    ) -> Step {
+        cluster.wait(limit, summary, |cluster| {
+            let mut all = Vec::new();
+            for (_, node) in cluster.running() {
+                let store = node.observer.store().map_err(|reason| node.unreadable(reason))?;
+                let syncs = node.participant.claims("anti-entropy");
+                let due = self.entries.iter().filter(|(_, expected)| syncs || !expected.needs_sync);
+                all.extend(differences(node, &store, due.map(|(key, it)| (key, &it.entry))));
+            }
+            Failure::unless_empty(all)
+        })
+    }
+}
+
+/// Removes the entries that the node has merged from `pending`, and fails if any remain.
+fn confirm(node: &Node<'_>, pending: &mut Store) -> Result<(), Failure> {
+    if pending.is_empty() {
+        return Ok(());
+    }
+    let store = node.observer.store().map_err(|reason| node.unreadable(reason))?;
+    pending.retain(|key, sent| {
+        // An altered copy of the write counts as merged. The convergence check reports it.
+        let is_merged = |held: &Entry| {
+            (held.timestamp, &held.source_node) == (sent.timestamp, &sent.source_node)
+                || held.order(sent, key) == Ordering::Greater
+        };
+        !store.get(key).is_some_and(is_merged)
+    });
+    let Some((key, sent)) = pending.first_key_value() else { return Ok(()) };
+    let violation = Violation::new(
+        "MGP1-STO-006",
+        format!("{key:?} = {}, which a verified member sent repeatedly", describe(sent)),
+        store.get(key).map_or_else(|| "no entry".to_owned(), describe),
+    );
+    let failure = Failure::with_differences(differences(node, &store, pending.iter()));
+    Err(failure.blaming(node.finding(violation)))
+}
+
+/// Describes how a node's store differs from the expected entries, in a few lines.
+fn differences<'a>(
+    node: &Node<'_>,
+    store: &Store,
+    expected: impl Iterator<Item = (&'a String, &'a Entry)>,
+) -> Vec<String> {
+    const SHOWN: usize = 5;
+    let is_equal = |a: &Entry, b: &Entry| a == b || json_equal(&a.to_value(), &b.to_value());
+    let wrong: Vec<_> = expected
+        .filter(|(key, entry)| !store.get(*key).is_some_and(|held| is_equal(held, entry)))
+        .collect();
+    let id = &node.id;
+    let mut lines: Vec<String> = wrong
+        .iter()
+        .take(SHOWN)
+        .map(|(key, entry)| match store.get(*key) {
+            Some(held) => {
+                format!("{id} has {key:?} = {}; expected {}", describe(held), describe(entry))
+            }
+            None => format!("{id} lacks {key:?} = {}", describe(entry)),
+        })
+        .collect();
+    if wrong.len() > SHOWN {
+        lines.push(format!("{id} differs in {} more entries", wrong.len() - SHOWN));
+    }
+    lines
+}
+
+fn describe(entry: &Entry) -> String {
+    let value = if entry.deleted { "a tombstone".to_owned() } else { short(&entry.value) };
+    let verb = if entry.registered { "registered" } else { "written" };
+    format!("{value} ({verb} by {} at {})", entry.source_node, entry.timestamp)
+}

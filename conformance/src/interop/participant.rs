@@ -1,0 +1,56 @@
+//! An implementation that is ready to take part in clusters.
+
+use crate::implementation::command::{quote, show};
+use crate::implementation::{Implementation, Launcher, NodeSettings};
+
+/// An implementation together with the launcher that starts its nodes.
+pub struct Participant {
+    /// The implementation's name, profiles and command.
+    pub implementation: Implementation,
+    /// Starts its nodes.
+    pub launcher: Box<dyn Launcher>,
+}
+
+impl Participant {
+    /// Builds an implementation, and checks that its node starts.
+    ///
+    /// # Errors
+    /// A missing toolchain, a failed build, or the output of a node that did not start.
+    pub fn prepare(implementation: Implementation) -> Result<Self, String> {
+        implementation.prepare()?;
+        let launcher = implementation.launcher()?;
+        launcher.launch(&NodeSettings::default()).map_err(|error| error.to_string())?;
+        Ok(Self { implementation, launcher })
+    }
+
+    /// Returns the implementation's name.
+    pub fn name(&self) -> &str {
+        &self.implementation.name
+    }
+
+    /// Whether the node's command has this placeholder.
+    pub fn has_placeholder(&self, name: &str) -> bool {
+        self.implementation.wire_command.as_ref().is_some_and(|command| command.has(name))
+    }
+
+    /// Whether the implementation claims this profile.
+    pub fn claims(&self, profile: &str) -> bool {
+        self.implementation.profiles.iter().any(|claimed| claimed == profile)
+    }
+
+    /// Returns the options that select this implementation again, quoted for a shell. A command
+    /// is passed with `--wire`, because a command line has room for only one `--`.
+    pub fn arguments(&self) -> String {
+        let implementation = &self.implementation;
+        match &implementation.wire_command {
+            Some(command) if !implementation.arguments.starts_with("--impl ") => {
+                let mut arguments = format!("--name {}", quote(self.name()));
+                if implementation.has_given_profiles {
+                    arguments += &format!(" --profile {}", implementation.profiles.join(","));
+                }
+                format!("{arguments} --wire {}", quote(&show(command.words())))
+            }
+            _ => implementation.arguments.clone(),
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! Scenarios about the store on a network without faults.
+
+use std::time::SystemTime;
+
+use serde_json::{Value, json};
+
+use super::values::{awkward, hard_to_canonicalize, own_entry};
+use crate::interop::cluster::{Cluster, Node, Step};
+use crate::interop::model::{Model, Write};
+use crate::interop::observer::Store;
+use crate::interop::outcome::Failure;
+use crate::oracle::json_equal;
+use crate::oracle::pattern::short;
+use crate::oracle::store::prefix_digest;
+use crate::verdict::Violation;
+
+/// Enough entries for an exchange that descends two levels of the hash tree.
+const LATE_JOIN_ENTRIES: usize = 2_000;
+/// A node that breaks ties incorrectly picks the right winner of half of them by chance.
+const TIES: usize = 16;
+
+pub fn values(cluster: &mut Cluster<'_>) -> Step {
+    cluster.form(0)?;
+    let mut writes = Vec::new();
+    for (number, node) in cluster.running() {
+        let values = awkward(&node.id, &node.observer.id);
+        writes.extend(values.into_iter().map(|(key, value)| Write::set(number, key, value)));
+        writes.push(Write::set(number, format!("{}/कुंजी 🔑\"\\", node.id), json!(number)));
+    }
+    Model::default().spread(cluster, &writes, cluster.deadline())
+}
+
+pub fn own_writes(cluster: &mut Cluster<'_>) -> Step {
+    for node in &mut cluster.nodes {
+        node.settings.set = awkward(&node.id, &node.id);
+    }
+    cluster.form(0)?;
+    let mut model = Model::default();
+    for number in cluster.numbers() {
+        let node = &cluster.nodes[number];
+        let written = node.settings.set.iter().cloned();
+        let written: Store =
+            written.map(|(key, value)| (key, own_entry(&node.id, value))).collect();
+        model.adopt(cluster, number, &written)?;
+    }
+    model.expect_converged(cluster, cluster.deadline(), "the stores did not converge")
+}
+
+pub fn digests(cluster: &mut Cluster<'_>) -> Step {
+    cluster.form(0)?;
+    let mut writes = Vec::new();
+    for (number, node) in cluster.running() {
+        let key = |name: &str| format!("{}/{name}", node.id);
+        let values = hard_to_canonicalize();
+        writes.extend(values.map(|(name, value)| Write::set(number, key(name), value)));
+        writes.push(Write::delete(number, key("deleted")));
+    }
+    Model::default().spread(cluster, &writes, cluster.deadline())?;
+
+    let converged = SystemTime::now();
+    cluster.wait(cluster.deadline(), "equal stores did not get equal digests", |cluster| {
+        for (number, node) in cluster.running() {
+            let store = node.observer.store().map_err(|reason| node.unreadable(reason))?;
+            let digests = root_digests(&store);
+            check_response(node, &digests)?;
+            // Without the relay, only the requests that happen to go to the observer are visible.
+            if cluster.is_relayed && node.participant.claims("anti-entropy") {
+                check_requests(node, &cluster.messages(number, converged, |_| true), &digests)?;
+            }
+        }
+        Ok(())
+    })
+}
+
+/// Returns the digests that a request for the empty prefix must carry for this store.
+fn root_digests(store: &Store) -> Value {
+    let digest = |digit: char| {
+        let entries = store.iter().map(|(key, entry)| (key.as_str(), entry));
+        Some((digit.to_string(), json!(prefix_digest(&digit.to_string(), entries)?)))
+    };
+    Value::Object("0123456789abcdef".chars().filter_map(digest).collect())
+}
+
+/// Checks that a node finds nothing to send to a peer whose store equals its own.
+fn check_response(node: &Node<'_>, digests: &Value) -> Result<(), Failure> {
+    let response = node.observer.sync("", digests).map_err(|reason| node.unreadable(reason))?;
+    let entries = response.get("data/localData").as_object().into_iter().flatten();
+    let keys: Vec<&String> = entries.map(|(key, _)| key).collect();
+    let more = response.get("data/more").as_str().unwrap_or_default();
+    if keys.is_empty() && more.is_empty() {
+        return Ok(());
+    }
+    let actual = format!("the entries {} and `more` = {more:?}", short(&json!(keys)));
+    let difference = format!("{} responds to the digests of its own store with {actual}", node.id);
+    let expected = "an empty response to a request with the digests of the node's own store";
+    let violation = Violation::new("MGP1-SYN-003", expected, actual);
+    Err(Failure::with_differences([difference]).blaming(node.finding(violation)))
+}
+
+/// Checks that the latest exchange that a node started has the right digests.
+fn check_requests(node: &Node<'_>, sent: &[Value], digests: &Value) -> Result<(), Failure> {
+    let bodies = sent.iter().filter(|message| message["type"] == "SYNC").map(|it| &it["data"]);
+    let mut requests = bodies.filter(|data| data["prefix"] == "" && data["digests"].is_object());
+    let difference = match requests.next_back().map(|data| &data["digests"]) {
+        Some(actual) if json_equal(actual, digests) => return Ok(()),
+        Some(actual) => format!("{} sends the digests {actual}; expected {digests}", node.id),
+        None => format!("{} starts no anti-entropy exchange", node.id),
+    };
+    Err(Failure::with_differences([difference]))
+}
+
+pub fn conflict(cluster: &mut Cluster<'_>) -> Step {
+    cluster.form(0)?;
+    let mut writes = Vec::new();
+    for (number, node) in cluster.running() {
+        let value = json!(node.id);
+        writes.extend((0..TIES).map(|tie| Write::set(number, format!("tie/{tie}"), value.clone())));
+        for (winner, winning_node) in cluster.running() {
+            let key = |name: &str| format!("{name}-by/{}", winning_node.id);
+            let set = |name: &str| Write::set(number, key(name), value.clone());
+            let delete = |name: &str| Write::delete(number, key(name));
+            writes.extend(if number == winner {
+                [set("overwritten"), delete("deleted"), set("recreated")]
+            } else {
+                [set("overwritten"), set("deleted"), delete("recreated")].map(Write::earlier)
+            });
+        }
+    }
+    Model::default().spread(cluster, &writes, cluster.deadline())
+}
+
+pub fn late_join(cluster: &mut Cluster<'_>) -> Step {
+    cluster.add(0)?;
+    let write = |index: usize| Write::set(0, format!("key-{index}"), json!(index));
+    let mut model = Model::default();
+    model.write(cluster, &(0..LATE_JOIN_ENTRIES).map(write).collect::<Vec<_>>())?;
+    // The first node has the last turn, for which it restarts with an empty store.
+    for newcomer in cluster.numbers().skip(1).chain([0]) {
+        cluster.kill(newcomer);
+        cluster.add(newcomer)?;
+        let summary = format!("{} did not load the store", cluster.nodes[newcomer].id);
+        model.expect_converged(cluster, 2 * cluster.deadline(), &summary)?;
+    }
+    Ok(())
+}
