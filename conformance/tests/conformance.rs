@@ -1,19 +1,21 @@
 //! Every case on every implementation as a test with a name: `cargo test -p conformance --
-//! java::framing`.
+//! java::framing`. The interop scenarios of Rust with Java are `interop::rust+java::SCENARIO`.
 //!
 //! `-- --skip java --skip mixed` leaves out what needs Java. `CONFORMANCE_SEED` sets the seed.
 
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use conformance::cases::{self, Case, Needs, Procedure};
+use conformance::implementation::jdk::Jdk;
 use conformance::implementation::{Adapter, Implementation, built_in};
+use conformance::interop::{self, Participant, Runner, SCENARIOS, Status};
 use conformance::report::console;
 use conformance::run::{Outcome, reason_to_skip, run_case, run_udp_case};
 use conformance::spec::groups;
 use conformance::udp::Nodes;
 use conformance::verdict::Verdict;
-use libtest_mimic::{Arguments, Failed, Trial};
+use libtest_mimic::{Arguments, Completion, Failed, Trial};
 
 /// Wire cases mostly wait; with as many threads as processors the tests would wait one after the
 /// other.
@@ -45,7 +47,44 @@ fn main() -> ExitCode {
             trials.push(trial(&implementation, case, seed));
         }
     }
+    trials.extend(interop_trials(seed));
     libtest_mimic::run(&arguments, trials).exit_code()
+}
+
+/// Returns one test for each interop scenario, in a cluster of the Rust and the Java node.
+fn interop_trials(seed: u64) -> impl Iterator<Item = Trial> {
+    static PAIR: OnceLock<Result<(Vec<Participant>, Runner), String>> = OnceLock::new();
+    let prepare = move || {
+        let pair = built_in().into_iter().filter(|it| ["rust", "java"].contains(&it.name.as_str()));
+        Ok((pair.map(Participant::prepare).collect::<Result<_, String>>()?, Runner::new(seed)))
+    };
+    SCENARIOS.iter().map(move |scenario| {
+        Trial::ignorable_test(format!("interop::rust+java::{}", scenario.name), move || {
+            let (pair, runner) = match PAIR.get_or_init(prepare) {
+                Ok(prepared) => prepared,
+                Err(error) if has_java_toolchain() => return Err(error.into()),
+                Err(_) => return Ok(Completion::ignored_with("needs a JDK and Maven")),
+            };
+            let [rust, java] = &pair[..] else {
+                return Ok(Completion::ignored_with("this checkout has no Java node"));
+            };
+            let cell = runner.run(&[rust, java], scenario);
+            if cell.status != Status::Pass {
+                return Err(interop::report::text::problem(&cell).into());
+            }
+            if let Some(reason) = &cell.first_attempt {
+                println!("interop {} passed only with slower nodes: {reason}", scenario.name);
+            }
+            Ok(Completion::Completed)
+        })
+    })
+}
+
+/// Tells a missing toolchain from a Java node that does not compile or start.
+fn has_java_toolchain() -> bool {
+    let maven = if cfg!(windows) { "mvn.cmd" } else { "mvn" };
+    Jdk::find().is_ok_and(|jdk| jdk.check_compiler().is_ok())
+        && Command::new(maven).arg("--version").output().is_ok_and(|it| it.status.success())
 }
 
 /// An implementation whose node program is built when the first wire case wants it.
