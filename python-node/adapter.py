@@ -15,8 +15,9 @@ from typing import TYPE_CHECKING, Any, BinaryIO
 from mumbai_gossip import __version__
 from mumbai_gossip._cli.decode import describe, verdict
 from mumbai_gossip._protocol.config import Config
-from mumbai_gossip._protocol.machine import Machine
+from mumbai_gossip._protocol.machine import Machine, Snapshot
 from mumbai_gossip._time import Now
+from mumbai_gossip._wire.entry import Entry
 from mumbai_gossip._wire.identifiers import address_of, is_address, is_integer
 from mumbai_gossip._wire.json_text import NOT_JSON, Object, canonical, parse
 from mumbai_gossip._wire.message import Skip, encode, read
@@ -99,7 +100,9 @@ class Adapter:
             keyring=_keyring(config),
             parameters=Parameters(**{_FIELD[name]: config[name] for name in config if name in _FIELD}),
         )
-        machine = self._machines[handle] = Machine(options, now, Random(_member(config, "randomSeed", int)))
+        machine = self._machines[handle] = Machine(
+            options, now, Random(_member(config, "randomSeed", int)), _restore(config)
+        )
         return _effects(machine)
 
     def destroy(self, request: Object) -> Object:
@@ -126,7 +129,7 @@ class Adapter:
 
 def _hello(_adapter: Adapter, _request: Object) -> Object:
     me = {"adapter": 1, "name": "mumbai-gossip", "language": "Python", "version": __version__}
-    return {**me, "profiles": PROFILES, "capabilities": ["codec", "core", "lease"]}
+    return {**me, "profiles": PROFILES, "capabilities": ["codec", "core", "lease", "save"]}
 
 
 def _decode(_adapter: Adapter, request: Object) -> Object:
@@ -172,6 +175,20 @@ def _replace_keys(machine: Machine, request: Object) -> None:
     machine.config.keyring.replace(_member(request, "keys", str))
 
 
+def _save(snapshot: Snapshot) -> Object:
+    entries = {entry.key: entry.meaning() for entry in snapshot.entries}
+    return {"updated": snapshot.updated, "members": snapshot.members, "entries": entries}
+
+
+def _restore(config: Object) -> Snapshot | None:
+    """Reads the result of `_save` from the `config` of a restarting node."""
+    if config.get("saved") is None:
+        return None
+    saved = _member(config, "saved", dict)
+    entries = [Entry(key, item) for key, item in _member(saved, "entries", dict).items()]
+    return Snapshot(_member(saved, "updated", int), _member(saved, "members", list), entries)
+
+
 def _digest(machine: Machine, request: Object) -> str | None:
     return machine.store.digest(_member(request, "prefix", str))
 
@@ -190,6 +207,7 @@ _OPERATIONS: dict[str, Callable[[Adapter, Object], Object]] = {
     "stop": lambda adapter, request: adapter.call(request, _stop),
     "leave": lambda adapter, request: adapter.call(request, Machine.leave),
     "state": lambda adapter, request: _state(adapter.machine(request)),
+    "save": lambda adapter, request: {"saved": _save(adapter.machine(request).snapshot())},
     "digest": lambda adapter, request: {"digest": _digest(adapter.machine(request), request)},
     "destroy": Adapter.destroy,
 }

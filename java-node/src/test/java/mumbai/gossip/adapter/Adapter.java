@@ -88,7 +88,7 @@ public final class Adapter {
                 .add("recovery")
                 .add("networks")
                 .add("leases");
-        hello.putArray("capabilities").add("codec").add("core").add("lease");
+        hello.putArray("capabilities").add("codec").add("core").add("lease").add("save");
         return hello;
     }
 

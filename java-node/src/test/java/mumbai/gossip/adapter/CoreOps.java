@@ -41,7 +41,7 @@ final class CoreOps {
                     yield replaceKeys(node, request);
                 }
             }
-            case "datagram", "tick", "set", "delete", "get", "stop", "leave", "state", "digest" -> {
+            case "datagram", "tick", "set", "delete", "get", "stop", "leave", "state", "digest", "save" -> {
                 Machine machine = node(request).machine();
                 synchronized (machine) {
                     yield call(op, machine, request);
@@ -53,7 +53,8 @@ final class CoreOps {
 
     private ObjectNode create(Request request) throws AdapterException {
         Config config = request.object("config").config();
-        Machine machine = new Machine(config, request.now());
+        Machine machine =
+                new Machine(config, request.now(), request.object("config").saved(), Map.of());
         machine.inheritRegistrations(request.object("config").lease());
         if (nodes.putIfAbsent(request.text("node"), new Node(machine, config.keyring())) != null) {
             throw AdapterException.badRequest("node " + request.text("node") + " exists already");
@@ -101,6 +102,9 @@ final class CoreOps {
                 case "get" -> {
                     Entry entry = machine.visibleEntries().get(request.text("key"));
                     return result.set("entry", entry == null ? null : entry.json(true));
+                }
+                case "save" -> {
+                    return result.set("saved", ToJson.of(machine.snapshot()));
                 }
                 case "digest" -> {
                     if (!Names.isHex(request.text("prefix"), 0, 64)) {

@@ -18,7 +18,10 @@ import mumbai.gossip.config.Parameter;
 import mumbai.gossip.config.Plain;
 import mumbai.gossip.protocol.Config;
 import mumbai.gossip.protocol.Now;
+import mumbai.gossip.protocol.Snapshot;
+import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.Keyring;
+import mumbai.gossip.wire.RefusedException;
 
 /** A JSON object of the adapter protocol, whose members are read strictly. */
 record Request(ObjectNode json) {
@@ -98,6 +101,33 @@ record Request(ObjectNode json) {
         } catch (IllegalArgumentException e) {
             throw AdapterException.badRequest(e.getMessage());
         }
+    }
+
+    /** The result of {@code save} in the configuration of a restarting node, or null. */
+    Snapshot saved() throws AdapterException {
+        if (!json.hasNonNull("saved")) {
+            return null;
+        }
+        Request saved = object("saved");
+        List<String> members = new ArrayList<>();
+        saved.any("members").forEach(member -> members.add(member.asText()));
+        List<Entry> entries = new ArrayList<>();
+        for (Map.Entry<String, JsonNode> item : saved.object("entries").json().properties()) {
+            Request entry = saved.object("entries").object(item.getKey());
+            try {
+                entries.add(Entry.of(
+                        item.getKey(),
+                        item.getValue().get("value"),
+                        entry.integer("timestamp"),
+                        entry.text("sourceNode"),
+                        entry.flag("deleted"),
+                        false));
+            } catch (RefusedException e) {
+                throw AdapterException.badRequest("the saved entry " + item.getKey() + " is invalid: "
+                        + e.reason().code());
+            }
+        }
+        return new Snapshot(saved.integer("updated"), members, entries);
     }
 
     List<String> seeds() throws AdapterException {

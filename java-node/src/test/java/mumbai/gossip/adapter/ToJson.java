@@ -4,6 +4,7 @@ import com.fasterxml.jackson.databind.node.JsonNodeFactory;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.util.List;
 import mumbai.gossip.protocol.Event;
+import mumbai.gossip.protocol.Snapshot;
 import mumbai.gossip.protocol.State;
 import mumbai.gossip.protocol.Status;
 import mumbai.gossip.protocol.Status.MemberStatus;
@@ -53,5 +54,13 @@ final class ToJson {
 
     private static String name(State state) {
         return state == null ? null : state.name();
+    }
+
+    static ObjectNode of(Snapshot snapshot) {
+        ObjectNode json = JsonNodeFactory.instance.objectNode().put("updated", snapshot.updated());
+        snapshot.members().forEach(json.putArray("members")::add);
+        ObjectNode entries = json.putObject("entries");
+        snapshot.entries().forEach(entry -> entries.set(entry.key(), entry.json(true)));
+        return json;
     }
 }
