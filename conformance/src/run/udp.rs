@@ -101,7 +101,7 @@ fn start(implementation: &Implementation, slowdown: u64) -> Result<Nodes, String
     let nodes = nodes.of_profiles(&implementation.profiles);
     let nodes = if implementation.is_sealed { nodes.with_keys() } else { nodes };
     let started = UdpHarness::new("", &nodes).shared_node();
-    started.map(|_| nodes).map_err(|error| describe(&error.into()))
+    started.map(|_| nodes).map_err(|error| error.to_string())
 }
 
 /// Says how the suite reaches the node, and which placeholders would make the cases faster.
