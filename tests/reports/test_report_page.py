@@ -103,6 +103,21 @@ def check_problems(page, checks, label):
     checks.that("--case " in page.locator("#problems .replay code").first.inner_text(), f"{label}: a failure names the command")
 
 
+def check_verdicts(page, checks, label):
+    """The verdicts, a retry, the node's log and untested requirements are shown, and datagrams keep their text."""
+    verdicts = page.locator(".profiles .mark").all_inner_texts()
+    checks.that(verdicts == ["failed", "not tested"], f"{label}: each claimed profile has its verdict: {verdicts}")
+    summary = page.inner_text("#summary")
+    checks.that("Passed after a retry" in summary, f"{label}: a retry is marked")
+    checks.that("`" not in summary and "Java" not in summary, f"{label}: no raw backticks and no Java version")
+    checks.that("listening" in page.inner_text("#problems .log"), f"{label}: a failure shows the node's log")
+    datagram = page.locator("#problems .datagrams pre").first.inner_text()
+    checks.that('"n": 9007199254740993' in datagram, f"{label}: a datagram is shown as it was sent")
+    page.evaluate("location.hash = ''")
+    for requirement, mark in (("MGP1-LIV-001", "not tested"), ("MGP1-SEA-001", "not claimed")):
+        checks.that(mark in page.inner_text(f"#{requirement} .marks"), f"{label}: {requirement} is marked {mark}")
+
+
 def check_hostile(page, checks, label):
     """Output of the implementation is shown as text: it creates no element and runs no script."""
     page.fill("#q", "hostile")
@@ -146,5 +161,6 @@ def test_the_report_can_be_read_filtered_and_opened(browser, screenshots, name, 
             check_looks(page, checks, f"{label}, failures open")
             if screenshots:
                 page.locator("#problems [data-outcome]").first.screenshot(path=screenshots / f"{label}-problem.png")
+            check_verdicts(page, checks, label)
             check_hostile(page, checks, label)
     assert not checks.broken

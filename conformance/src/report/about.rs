@@ -13,22 +13,22 @@ use crate::implementation::jdk::Jdk;
 pub struct About {
     /// Version of the suite.
     pub suite_version: String,
-    /// When the run began, RFC 3339 in UTC.
+    /// When the run started, as an RFC 3339 time in UTC.
     pub started: String,
-    /// The seed of all that the suite drew at random.
+    /// The random seed of the test cases.
     pub seed: u64,
     /// The command line, without the program.
     pub arguments: Vec<String>,
-    /// Operating system and processor, `linux x86_64`.
+    /// The operating system and CPU architecture, such as `linux x86_64`.
     pub platform: String,
-    /// Processors that the run could use.
+    /// The number of CPUs that the run could use.
     pub processors: usize,
-    /// The Java that was used for what needed one, where there is one.
+    /// The version of the JDK on this machine, if there is one.
     pub jdk: Option<String>,
 }
 
 impl About {
-    /// The circumstances of this process's run.
+    /// Describes the run of the current process.
     pub fn this_process(seed: u64, started: SystemTime, arguments: Vec<String>) -> Self {
         About {
             suite_version: env!("CARGO_PKG_VERSION").to_owned(),

@@ -7,7 +7,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
-use conformance::cases::{self, Level};
+use conformance::cases::{self, Level, Needs};
 use serde_json::Value;
 use tempfile::{TempDir, tempdir};
 
@@ -231,6 +231,32 @@ fn a_failure_of_a_python_node_has_its_log_and_replays_from_the_bundle_directory(
     assert!(replayed.contains("the same verdict as in the bundle"), "{replayed}");
     expect(job.ping(&["--bundle", "b"]).args(SCRIPTED).env("MODE", "answer"), 0);
     assert!(expect(&mut job.suite(&["replay", "b"]), 2).contains("has no bundle"));
+}
+
+#[test]
+fn a_failure_through_a_python_adapter_has_what_the_adapter_logged() {
+    const NOISY: &str = r#"
+import json, subprocess, sys, time
+adapter = subprocess.Popen([sys.executable, sys.argv[1]], text=True,
+                           stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+for line in sys.stdin:
+    request = json.loads(line)
+    if request["op"] == "create":
+        print("out of nodes", file=sys.stderr, flush=True)
+        time.sleep(1)
+        response = json.dumps({"id": request["id"], "error": {"code": "internal", "message": "no"}})
+    else:
+        print(line, end="", file=adapter.stdin, flush=True)
+        response = adapter.stdout.readline().strip()
+    print(response, flush=True)
+"#;
+    let job = Job::new();
+    job.script("noisy.py", NOISY);
+    let adapter = concat!(env!("CARGO_MANIFEST_DIR"), "/../python-node/adapter.py");
+    let case = cases::quick(1).into_iter().find(|case| case.needs == Needs::Core).unwrap();
+    let mut command = job.suite(&["run", "--case", &case.id, "--adapter"]);
+    let text = expect(command.arg(format!("python3 noisy.py '{adapter}'")), 3);
+    assert!(text.contains("node log  out of nodes"), "{text}");
 }
 
 #[test]

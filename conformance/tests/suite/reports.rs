@@ -14,7 +14,7 @@ use conformance::report::bundle::{self, Bundle};
 use conformance::report::{console, html, json, junit, summary};
 use conformance::run::{Conformance, NotRun, Outcome, Part, ProfileVerdict, Results, Retry};
 use conformance::spec::message;
-use conformance::verdict::{Direction, Gap, LoggedDatagram, Verdict};
+use conformance::verdict::{Direction, Gap, LoggedDatagram, Verdict, Violation};
 use serde_json::json;
 
 const HOSTILE: &str = "</script><img src=x onerror=\"document.title='owned'\">";
@@ -28,6 +28,8 @@ fn outcome(case: &str, needs: Needs, verdict: Verdict) -> Outcome {
         1,
         json!({"a": HOSTILE}),
     );
+    // Parsing and serializing this text in a browser would round the number.
+    let gossip = gossip.to_string().replace(r#""a":"#, r#""n":9007199254740993,"a":"#);
     let logged = |at_ms, direction, bytes: Vec<u8>| LoggedDatagram {
         at_ms,
         direction,
@@ -38,7 +40,7 @@ fn outcome(case: &str, needs: Needs, verdict: Verdict) -> Outcome {
         case: case.to_owned(),
         requirements: vec![case.split('/').next().unwrap_or(case).to_owned()],
         transcript: vec![
-            logged(0, Direction::Sent, gossip.to_string().into_bytes()),
+            logged(0, Direction::Sent, gossip.into_bytes()),
             logged(5, Direction::Received, vec![1, 2, 3]),
         ],
         ..Outcome::empty("broken", needs, verdict, Duration::from_millis(3))
@@ -149,6 +151,24 @@ fn datagrams_are_shown_as_they_were_sent() {
         conformance::oracle::frame::deflate(sent.as_bytes(), 6);
     assert!(console::render(&results, 1, false).contains(sent));
     assert_eq!(json::report(&results, &about(), &[])["outcomes"][0]["datagrams"][0]["text"], sent);
+}
+
+#[test]
+fn the_steps_of_a_cluster_failure_replace_its_last_datagrams() {
+    let mut violation = Violation::new("MGP1-STO-006", "x", "y");
+    violation.steps = vec!["1.0 s node 0 writes k".to_owned()];
+    let outcomes = vec![outcome("MGP1-STO-006/a", Needs::Cluster, Verdict::Fail(violation.into()))];
+    let results = Results { outcomes, ..Results::default() };
+    let terminal = console::render(&results, 1, false);
+    assert!(!terminal.contains("sent to"), "{terminal}");
+    for text in [
+        terminal,
+        json::report(&results, &about(), &[]).to_string(),
+        junit::report(&results, &about()).unwrap(),
+        html::page(&results, &about(), &[]),
+    ] {
+        assert!(text.contains("node 0 writes k"));
+    }
 }
 
 #[test]

@@ -396,6 +396,7 @@
       const profiles = profilesOf(name);
       const profile = profiles.find(claimed => claimed.profile === requirement.profile);
       if (profiles.length && !profile) return el('span', { class: 'mark soft' }, `${name} not claimed`);
+      if (requirement.untested?.kind === 'untestable') return el('span', { class: 'mark soft' }, `${name} not testable`);
       const hasRun = Object.keys(counts).some(verdict => verdict !== 'skipped');
       if (hasRun) return el('span', { class: `mark is-${tone(counts)}` }, `${name} ${short(counts)}`);
       // A filter can hide the outcomes of a requirement that was tested.
