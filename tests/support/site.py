@@ -66,8 +66,9 @@ class Site:
         port = free_port()
         # Each knows only its own agent, so its registration has to outlive that.
         agent = self.agents[number % 2][1]
+        # The drain must outlast a proxy's reload, and HAProxy needs seconds for that on a busy machine.
         self.start(
-            name, self.node, "register", f"api/{name}", f"127.0.0.1:{port}", f"--http={agent}",
+            name, self.node, "register", f"api/{name}", f"127.0.0.1:{port}", f"--http={agent}", "--drain=4",
             f"--check=http://127.0.0.1:{port}/", "--", *command, str(port),
         )  # fmt: skip
 
