@@ -344,7 +344,8 @@ def check_suite():
     with promise("suite: list, with --requirements, --case and --skip"):
         contains(suite("list").stdout, "\nMGP1-JSN-004/datagrams ", "\nMGP1-LIV-001/plain-ping ")
         contains(suite("list", "--requirements").stdout, "\nMGP1-FRM-004 core         MUST ")
-        expect(len(suite("list", "--case", "MGP1-LIV-001/*", "--skip", "MGP1-JSN-004.datagrams", "--seed", "2").stdout.splitlines()) > 0, True)
+        result = suite("list", "--case", "MGP1-LIV-001/plain-ping", *case, "--skip", "MGP1-JSN-*", "--seed", "2")
+        expect((result.returncode, [line.split()[0] for line in result.stdout.splitlines()]), (0, ["case", "MGP1-LIV-001/plain-ping"]))
 
     with promise("suite: spec and explain"):
         expect([suite("spec", *text).returncode for text in ([], ["MGP1-FRM-004"], ["5"], ["adapter"], ["scenarios"])], [0] * 5)
