@@ -1,13 +1,14 @@
-//! Every case on every implementation as a test with a name: `cargo test -p conformance --
-//! java::framing`. The interop scenarios of Rust with Java are `interop::rust+java::SCENARIO`.
+//! Runs every test case on every reference node as a named test, so that `cargo test -p conformance
+//! -- java::framing` selects a group. The interop scenarios are `interop::rust+java::SCENARIO`.
 //!
-//! `-- --skip java --skip mixed` leaves out what needs Java. `CONFORMANCE_SEED` sets the seed.
+//! If a node's toolchain is missing, its `set-up` test fails with the reason and its other tests
+//! are ignored. `CONFORMANCE_SEED` sets the random seed.
 
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 use std::sync::{Arc, Mutex, OnceLock};
 
 use conformance::cases::{self, Case, Needs, Procedure};
-use conformance::implementation::jdk::Jdk;
+use conformance::implementation::adapter::preflight;
 use conformance::implementation::{Adapter, Implementation, built_in};
 use conformance::interop::{self, Participant, Runner, SCENARIOS, Status};
 use conformance::report::console;
@@ -17,58 +18,154 @@ use conformance::udp::Nodes;
 use conformance::verdict::Verdict;
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 
-/// Wire cases mostly wait; with as many threads as processors the tests would wait one after the
-/// other.
+/// Test cases over UDP mostly wait, so one thread for each CPU would be too few.
 const THREADS: usize = 8;
 
 fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();
-    if arguments.test_threads.is_none() {
-        arguments.test_threads = Some(THREADS);
-    }
+    arguments.test_threads.get_or_insert(THREADS);
     let seed = match std::env::var("CONFORMANCE_SEED").map(|text| text.parse::<u64>()) {
         Ok(Ok(seed)) => seed,
         Ok(Err(_)) => {
-            eprintln!("CONFORMANCE_SEED must be an integer from 0");
+            eprintln!("CONFORMANCE_SEED must be a non-negative integer");
             return ExitCode::from(2);
         }
         Err(_) => 1,
     };
     let cases: Vec<Arc<Case>> = cases::all(seed).into_iter().map(Arc::new).collect();
+    let subjects: Vec<Arc<Subject>> = built_in().into_iter().map(Subject::new).collect();
     let mut trials = Vec::new();
-    for implementation in built_in() {
-        let implementation = Arc::new(Reached {
-            implementation,
-            nodes: OnceLock::new(),
-            adapters: Mutex::default(),
-        });
-        trials.push(qualification(&implementation));
-        for case in cases.iter().filter(|case| implementation.implementation.offers(case.needs)) {
-            trials.push(trial(&implementation, case, seed));
+    for subject in &subjects {
+        let mut own = vec![set_up_trial(subject), preflight_trial(subject)];
+        let offered = cases.iter().filter(|case| subject.implementation.offers(case.needs));
+        own.extend(offered.map(|case| case_trial(subject, case, seed)));
+        if subject.implementation.name == "java" {
+            own.extend(interop_trials(subject, seed));
         }
+        // Build now, because a compiler would disturb the timing-sensitive cases.
+        if !arguments.list && own.iter().any(|trial| !arguments.is_filtered_out(trial)) {
+            subject.prepared();
+        }
+        trials.extend(own);
     }
-    trials.extend(interop_trials(seed));
     libtest_mimic::run(&arguments, trials).exit_code()
 }
 
+/// An implementation under test, with the processes that its tests share.
+struct Subject {
+    implementation: Implementation,
+    prepared: OnceLock<Result<(), String>>,
+    nodes: OnceLock<Result<Nodes, String>>,
+    /// Starting an adapter for each of thousands of cases would take longer than the cases.
+    idle_adapters: Mutex<Vec<Box<dyn Adapter>>>,
+}
+
+impl Subject {
+    fn new(implementation: Implementation) -> Arc<Self> {
+        Arc::new(Self {
+            implementation,
+            prepared: OnceLock::new(),
+            nodes: OnceLock::new(),
+            idle_adapters: Mutex::default(),
+        })
+    }
+
+    fn prepared(&self) -> &Result<(), String> {
+        self.prepared.get_or_init(|| {
+            let prepared = self.implementation.prepare();
+            if let Err(problem) = &prepared {
+                // A filter may leave out the `set-up` test, so the reason is printed here.
+                eprintln!("{}: {problem}", self.implementation.name);
+            } else if let Some(unavailable) = self.implementation.unavailable_profile() {
+                eprintln!("{}", unavailable.advice);
+            }
+            prepared
+        })
+    }
+
+    /// Returns a test that is ignored if the implementation could not be set up.
+    fn trial(
+        self: &Arc<Self>,
+        name: String,
+        test: impl FnOnce(&Self) -> Result<Completion, Failed> + Send + 'static,
+    ) -> Trial {
+        let subject = Arc::clone(self);
+        Trial::ignorable_test(name, move || match subject.prepared() {
+            Ok(()) => test(&subject),
+            Err(_) => Ok(Completion::ignored_with("the node could not be set up")),
+        })
+    }
+
+    fn run(&self, case: &Case) -> Result<Outcome, String> {
+        if case.needs == Needs::Wire {
+            let start = || Ok(Nodes::new(self.implementation.launcher()?.into()));
+            let nodes = self.nodes.get_or_init(start).as_ref().map_err(Clone::clone)?;
+            return Ok(run_udp_case(&self.implementation, case, nodes));
+        }
+        let idle = self.idle_adapters.lock().map_err(|error| error.to_string())?.pop();
+        let mut adapter = idle.map_or_else(|| self.implementation.adapter(), Ok)?;
+        let outcome = run_case(&self.implementation, case, || match &case.procedure {
+            Procedure::Adapter(procedure) => procedure(adapter.as_mut()),
+            Procedure::Wire(_) => Verdict::Error("this case needs a node process".to_owned()),
+        });
+        self.idle_adapters.lock().map_err(|error| error.to_string())?.push(adapter);
+        Ok(outcome)
+    }
+}
+
+fn set_up_trial(subject: &Arc<Subject>) -> Trial {
+    let subject = Arc::clone(subject);
+    Trial::test(format!("{}::set-up", subject.implementation.name), move || {
+        let advice = "this node was not tested; the reason is printed above the list of tests";
+        subject.prepared().as_ref().copied().map_err(|_| advice.into())
+    })
+}
+
+fn preflight_trial(subject: &Arc<Subject>) -> Trial {
+    subject.trial(format!("{}::adapter-is-sane", subject.implementation.name), |subject| {
+        let mut adapter = subject.implementation.adapter()?;
+        let claimed = preflight::check(adapter.as_mut())?.profiles;
+        let expected = &subject.implementation.profiles;
+        if claimed != *expected {
+            return Err(format!("the adapter claims {claimed:?} instead of {expected:?}").into());
+        }
+        Ok(Completion::Completed)
+    })
+}
+
+fn case_trial(subject: &Arc<Subject>, case: &Arc<Case>, seed: u64) -> Trial {
+    let name = format!("{}::{}::{}", subject.implementation.name, groups::of(&case.id), case.id);
+    let (kind, case) = (case.needs.name(), Arc::clone(case));
+    let trial = subject.trial(name, move |subject| {
+        if let Some(reason) = reason_to_skip(&subject.implementation, &case) {
+            return Ok(Completion::ignored_with(reason));
+        }
+        let outcome = subject.run(&case)?;
+        if let Some(retry) = &outcome.retry {
+            let Outcome { implementation, case, .. } = &outcome;
+            let before = &retry.first_failure;
+            println!("passed after a retry: {implementation} {case}; before: {before}");
+        }
+        if let Verdict::Skipped(reason) = &outcome.verdict {
+            return Ok(Completion::ignored_with(reason));
+        }
+        // The reference nodes must also follow every SHOULD, so a warning fails the test.
+        console::problem(&outcome, seed).map_or(Ok(Completion::Completed), |it| Err(it.into()))
+    });
+    trial.with_kind(kind)
+}
+
 /// Returns one test for each interop scenario, in a cluster of the Rust and the Java node.
-fn interop_trials(seed: u64) -> impl Iterator<Item = Trial> {
+fn interop_trials(java: &Arc<Subject>, seed: u64) -> impl Iterator<Item = Trial> {
     static PAIR: OnceLock<Result<(Vec<Participant>, Runner), String>> = OnceLock::new();
     let prepare = move || {
         let pair = built_in().into_iter().filter(|it| ["rust", "java"].contains(&it.name.as_str()));
         Ok((pair.map(Participant::prepare).collect::<Result<_, String>>()?, Runner::new(seed)))
     };
     SCENARIOS.iter().map(move |scenario| {
-        Trial::ignorable_test(format!("interop::rust+java::{}", scenario.name), move || {
-            let (pair, runner) = match PAIR.get_or_init(prepare) {
-                Ok(prepared) => prepared,
-                Err(error) if has_java_toolchain() => return Err(error.into()),
-                Err(_) => return Ok(Completion::ignored_with("needs a JDK and Maven")),
-            };
-            let [rust, java] = &pair[..] else {
-                return Ok(Completion::ignored_with("this checkout has no Java node"));
-            };
-            let cell = runner.run(&[rust, java], scenario);
+        java.trial(format!("interop::rust+java::{}", scenario.name), move |_| {
+            let (pair, runner) = PAIR.get_or_init(prepare).as_ref()?;
+            let cell = runner.run(&pair.iter().collect::<Vec<_>>(), scenario);
             if cell.status != Status::Pass {
                 return Err(interop::report::text::problem(&cell).into());
             }
@@ -78,89 +175,4 @@ fn interop_trials(seed: u64) -> impl Iterator<Item = Trial> {
             Ok(Completion::Completed)
         })
     })
-}
-
-/// Tells a missing toolchain from a Java node that does not compile or start.
-fn has_java_toolchain() -> bool {
-    let maven = if cfg!(windows) { "mvn.cmd" } else { "mvn" };
-    Jdk::find().is_ok_and(|jdk| jdk.check_compiler().is_ok())
-        && Command::new(maven).arg("--version").output().is_ok_and(|it| it.status.success())
-}
-
-/// An implementation whose node program is built when the first wire case wants it.
-struct Reached {
-    implementation: Implementation,
-    nodes: OnceLock<Result<Nodes, String>>,
-    /// Adapters that nobody asks at the moment: a process for each of some thousand cases would
-    /// take longer than the cases.
-    adapters: Mutex<Vec<Box<dyn Adapter>>>,
-}
-
-impl Reached {
-    fn take_adapter(&self) -> Result<Box<dyn Adapter>, String> {
-        let idle = self.adapters.lock().map_err(|e| e.to_string())?.pop();
-        idle.map_or_else(|| self.implementation.adapter(), Ok)
-    }
-
-    fn give_back(&self, adapter: Box<dyn Adapter>) {
-        if let Ok(mut adapters) = self.adapters.lock() {
-            adapters.push(adapter);
-        }
-    }
-}
-
-fn qualification(reached: &Arc<Reached>) -> Trial {
-    let reached = Arc::clone(reached);
-    Trial::test(format!("{}::adapter-is-sane", reached.implementation.name), move || {
-        let mut adapter = reached.implementation.adapter()?;
-        let qualified = conformance::implementation::adapter::preflight::check(adapter.as_mut())?;
-        let claimed = qualified.profiles;
-        if claimed != reached.implementation.profiles {
-            return Err(Failed::from(format!(
-                "it claims {claimed:?}, the suite expects {:?}",
-                reached.implementation.profiles
-            )));
-        }
-        Ok(())
-    })
-}
-
-fn trial(reached: &Arc<Reached>, case: &Arc<Case>, seed: u64) -> Trial {
-    let name = format!("{}::{}::{}", reached.implementation.name, groups::of(&case.id), case.id);
-    let is_skipped = reason_to_skip(&reached.implementation, case).is_some();
-    let kind = case.needs.name();
-    let (reached, case) = (Arc::clone(reached), Arc::clone(case));
-    Trial::test(name, move || {
-        let outcome = match case.needs {
-            Needs::Wire => {
-                let nodes = reached
-                    .nodes
-                    .get_or_init(|| Ok(Nodes::new(reached.implementation.launcher()?.into())));
-                let nodes = nodes.as_ref().map_err(Clone::clone)?;
-                run_udp_case(&reached.implementation, &case, nodes)
-            }
-            Needs::Codec | Needs::Core | Needs::Cluster => {
-                let mut adapter = reached.take_adapter()?;
-                let outcome = run_case(&reached.implementation, &case, || match &case.procedure {
-                    Procedure::Adapter(procedure) => procedure(adapter.as_mut()),
-                    Procedure::Wire(_) => {
-                        Verdict::Error("a wire procedure was put to an adapter".to_owned())
-                    }
-                });
-                reached.give_back(adapter);
-                outcome
-            }
-        };
-        if let Some(retry) = &outcome.retry {
-            let Outcome { implementation, case, .. } = &outcome;
-            println!(
-                "passed after a retry: {implementation} {case}; before: {}",
-                retry.first_failure
-            );
-        }
-        // The nodes of this repository also follow every SHOULD.
-        console::problem(&outcome, seed).map_or(Ok(()), |problem| Err(Failed::from(problem)))
-    })
-    .with_kind(kind)
-    .with_ignored_flag(is_skipped)
 }
