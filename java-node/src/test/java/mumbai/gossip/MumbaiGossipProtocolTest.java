@@ -352,11 +352,15 @@ class MumbaiGossipProtocolTest {
 
     @Test
     void aNewNodeLoads65536KeysAndSaysWhenItIsReady() throws Exception {
-        MumbaiGossipProtocol a = started("a");
+        // With short timeouts, a busy host retries SYNC requests faster than it can respond to them.
+        MumbaiGossipProtocol a = node("a", 0, GossipConfig.builder());
+        a.start();
         for (int i = 0; i < 65_536; i++) {
             a.setLocalData("key-" + i, i);
         }
-        MumbaiGossipProtocol b = started("b");
+        int seed = a.getLocalAddress().getPort();
+        MumbaiGossipProtocol b = node("b", 0, GossipConfig.builder().seed("localhost", seed));
+        b.start();
         await(b::isSynchronized);
         assertEquals(65_536, b.getAll("").size());
         IllegalArgumentException full =
