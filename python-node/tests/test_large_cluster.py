@@ -86,9 +86,9 @@ class Readiness(unittest.TestCase):
         cluster = self.synchronized(40)
         for _ in range(8):
             cluster.introduce(3)
-            cluster.run(600)
+            cluster.run(1_500)
             self.assertFalse(cluster.node.is_loaded)
-        cluster.run(700)
+        cluster.run(1_800)
         self.assertTrue(cluster.node.is_loaded)
         cluster.introduce(3)
         cluster.run(300)
@@ -96,7 +96,7 @@ class Readiness(unittest.TestCase):
 
     def test_members_that_start_later_do_not_delay_readiness(self) -> None:
         cluster = self.synchronized(40)
-        for _ in range(4):
+        for _ in range(8):
             cluster.introduce(1, are_new=True)
             cluster.run(600)
         self.assertTrue(cluster.node.is_loaded)

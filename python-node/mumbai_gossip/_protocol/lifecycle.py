@@ -19,6 +19,8 @@ from .handover import Handover
 _SMALL_CLUSTER = 32
 # A discovering node waits one more `gossipInterval` for each multiple of this many members.
 _MEMBERS_PER_INTERVAL = 200
+# In a large cluster, more than one `gossipInterval` can pass between two finds.
+_MIN_QUIET_INTERVALS = 3
 # A node is ready at most this many `gossipInterval`s after its initial sync.
 _MAX_DISCOVERY_INTERVALS = 30
 
@@ -62,8 +64,10 @@ class Discovering:
         if members > 0 and not has_joined:
             # No answer has named any members yet.
             return False
-        quiet_period = limits.gossip_interval * (1 + members // _MEMBERS_PER_INTERVAL)
-        return mono - self.last_found >= quiet_period or (members < _SMALL_CLUSTER and is_complete)
+        quiet_intervals = (mono - self.last_found) // limits.gossip_interval
+        if members < _SMALL_CLUSTER:
+            return is_complete or quiet_intervals >= 1
+        return quiet_intervals >= max(_MIN_QUIET_INTERVALS, 1 + members // _MEMBERS_PER_INTERVAL)
 
 
 @dataclass(frozen=True, slots=True)

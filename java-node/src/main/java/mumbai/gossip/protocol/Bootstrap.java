@@ -28,6 +28,8 @@ sealed interface Bootstrap {
         private static final int SMALL_CLUSTER = 32;
         /** The node waits one more gossip interval for each multiple of this many members. */
         private static final int MEMBERS_PER_INTERVAL = 200;
+        /** In a large cluster, more than one gossip interval can pass between two finds. */
+        private static final int MIN_QUIET_INTERVALS = 3;
         /** The node is ready at most this many gossip intervals after its initial sync. */
         private static final int MAX_INTERVALS = 30;
 
@@ -45,8 +47,11 @@ sealed interface Bootstrap {
                 // No answer has named any members yet.
                 return false;
             }
-            long quietPeriod = gossipInterval * (1 + members / MEMBERS_PER_INTERVAL);
-            return now.since(lastFound) >= quietPeriod || (members < SMALL_CLUSTER && isComplete.getAsBoolean());
+            long quietIntervals = now.since(lastFound) / gossipInterval;
+            if (members < SMALL_CLUSTER) {
+                return quietIntervals >= 1 || isComplete.getAsBoolean();
+            }
+            return quietIntervals >= Math.max(MIN_QUIET_INTERVALS, 1 + members / MEMBERS_PER_INTERVAL);
         }
     }
 

@@ -104,10 +104,10 @@ class LargeClusterTest {
         synchronize(40);
         for (int i = 0; i < 8; i++) {
             introduce(3, LONG_AGO);
-            run(600);
+            run(1_500);
             assertFalse(node.isLoaded());
         }
-        run(700);
+        run(1_800);
         assertTrue(node.isLoaded());
         introduce(3, LONG_AGO);
         run(300);
@@ -117,7 +117,7 @@ class LargeClusterTest {
     @Test
     void membersThatStartLaterDoNotDelayReadiness() throws RefusedException {
         synchronize(40);
-        for (int i = 0; i < 4; i++) {
+        for (int i = 0; i < 8; i++) {
             introduce(1, WALL + mono);
             run(600);
         }
