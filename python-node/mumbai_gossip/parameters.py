@@ -10,25 +10,25 @@ _SAFE_SIZE = 1_232
 
 # Name -> least value, or the parameter that has it; greatest value; meaning.
 RANGES: dict[str, tuple[int | str, int, str]] = {
-    "gossip_interval": (20, _MOST, "time between rounds"),
+    "gossip_interval": (20, _MOST, "time between two rounds of gossip"),
     "suspect_timeout": (0, _MOST, "silence after which a member is SUSPECT"),
     "failure_timeout": (0, _MOST, "silence after which a member is DEAD"),
-    "verify_timeout": ("gossip_interval", _MOST, "time to answer for a member that left, restarted or changed"),
+    "verify_timeout": ("gossip_interval", _MOST, "time for a member to answer after it leaves or restarts"),
     "reconnect_interval": ("gossip_interval", _MOST, "time between probes of lost members"),
     "dead_retention": (0, _MOST, "how long a DEAD member stays listed"),
     "remembered_retention": (0, _MOST, "how long the address of a removed member is still probed"),
-    "sync_interval": ("gossip_interval", _MOST, "time between SYNC exchanges"),
+    "sync_interval": ("gossip_interval", _MOST, "time between anti-entropy exchanges"),
     "broadcast_interval": (1, _MOST, "minimum time between two broadcasts"),
-    "fanout": (1, 32, "random members that get a broadcast"),
-    "max_packet_size": (1_150, 65_507, "largest datagram sent, in bytes"),
+    "fanout": (1, 32, "number of random members that receive a broadcast"),
+    "max_packet_size": (1_150, 65_507, "largest datagram sent, in bytes; 1400 stands for 1232"),
     "compression_threshold": (0, 16_384, "longest text sent without trying to compress it, in bytes"),
-    "max_members": (1, _MOST, "members listed"),
-    "max_entries": (1, _MOST, "entries after which local writes of new keys are refused"),
-    "max_tombstones": (1, _MOST, "tombstones kept"),
+    "max_members": (1, _MOST, "maximum number of members"),
+    "max_entries": (1, _MOST, "number of entries at which writes of new keys are refused"),
+    "max_tombstones": (1, _MOST, "maximum number of tombstones"),
     "max_future_skew": (0, _MOST, "how far ahead an entry may be dated"),
     "tombstone_retention": (0, _MOST, "how long deletions and registrations are kept"),
-    "seal_window": (0, _MOST, "clock difference at which sealed datagrams are rejected"),
-    "clock_warning": (0, _MOST, "clock difference that is reported"),
+    "seal_window": (0, _MOST, "clock skew at which encrypted datagrams are rejected"),
+    "clock_warning": (0, _MOST, "clock skew that causes a warning"),
 }
 
 

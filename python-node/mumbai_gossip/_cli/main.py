@@ -63,18 +63,18 @@ def main(arguments: Sequence[str] | None = None) -> int:
 def _parser() -> argparse.ArgumentParser:
     top = _Parser(
         prog="mumbai-gossip-python",
-        description="A gossip node: members, failure detection and a shared key/value store over UDP",
+        description="A gossip node: membership, failure detection and a key/value store over UDP",
     )
     top.add_argument("--version", action="version", version=f"mumbai-gossip {__version__} (Python)")
     commands = top.add_subparsers(dest="command", required=True, metavar="COMMAND", parser_class=_Parser)
-    about = "runs a node until SIGINT, SIGTERM or SIGHUP, on which it leaves"
+    about = "run a node; on SIGINT, SIGTERM or SIGHUP, leave the cluster and exit"
     run = commands.add_parser("run", help=about, description=about)
-    run.add_argument("--config", metavar="FILE", help="TOML file with the flags in snake_case; flags win")
+    run.add_argument("--config", metavar="FILE", help="TOML file with these settings in snake_case; flags override it")
     for name, option in OPTIONS.items():
         option.add_to(run, name)
-    commands.add_parser("keygen", help="prints a new key for the file of `run --key-file`")
-    decode = commands.add_parser("decode", help="decodes datagrams, one per line in hexadecimal")
+    commands.add_parser("keygen", help="print a new encryption key, as a line for `run --key-file`")
+    decode = commands.add_parser("decode", help="read one hexadecimal datagram per line, and print each as JSON")
     OPTIONS["legacy"].add_to(decode, "legacy")
-    demo = commands.add_parser("demo", help="five suburbs of Mumbai in one process")
-    demo.add_argument("--first-port", type=int, default=0, metavar="PORT", help="port of the first node, 0 for any")
+    demo = commands.add_parser("demo", help="run a demo cluster of five nodes in one process")
+    demo.add_argument("--first-port", type=int, default=0, metavar="PORT", help="first node's port, or 0 for any")
     return top

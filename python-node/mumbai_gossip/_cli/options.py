@@ -72,30 +72,32 @@ def _flag_name(parameter: str) -> str:
 
 
 _PARAMETERS = {_flag_name(name): name for name in RANGES}
-_VALUE = "JSON or else text; may be repeated"
+_VALUE = "anything but JSON is a string; may be repeated"
 OPTIONS = {
     "id": Option(
-        str, "ID", "node id: 1 to 64 characters of A-Z a-z 0-9 . _ : - or @hostname [environment: MUMBAI_GOSSIP_ID]"
+        str, "ID", "node id: 1 to 64 characters from A-Z a-z 0-9 . _ : - or @hostname [environment: MUMBAI_GOSSIP_ID]"
     ),
     "host": Option(str, "HOST", "address to listen on [default: 127.0.0.1]"),
-    "port": Option(int, "PORT", "UDP port to listen on, 0 for any free one [default: 0]", _number),
+    "port": Option(int, "PORT", "UDP port to listen on, or 0 for any free port [default: 0]", _number),
     "advertise": Option(
-        str, "HOST[:PORT]", "address at which others reach this node [environment: MUMBAI_GOSSIP_ADVERTISE]"
+        str, "HOST[:PORT]", "address that peers use to reach this node [environment: MUMBAI_GOSSIP_ADVERTISE]"
     ),
-    "seed": Option(list, "HOST:PORT", "host to join by, with all addresses of its name; may be repeated"),
-    "cluster": Option(str, "NAME", "name of the cluster"),
-    "metadata": Option(dict, "KEY=VALUE", f"metadata of this node, {_VALUE}", _json_or_text),
-    "set": Option(dict, "KEY=VALUE", f"writes a value at start, {_VALUE}", _json_or_text),
-    "register": Option(dict, "KEY=VALUE", f"registers a value at start, {_VALUE}", _json_or_text),
-    "legacy": Option(bool, "BOOL", "also accepts version 0 messages"),
-    "key_file": Option(str, "FILE", "file with the keys of the cluster, see `keygen`; may change at any time"),
-    "plain": Option(str, "MODE", "with keys: send, accept or refuse plain datagrams [default: refuse]"),
-    "state_dir": Option(str, "DIR", "directory of this node alone, from which it continues after a restart"),
+    "seed": Option(list, "HOST:PORT", "seed node to join through; every address of a name is used; may be repeated"),
+    "cluster": Option(str, "NAME", "cluster name; nodes ignore peers that have a different name"),
+    "metadata": Option(dict, "KEY=VALUE", f"metadata to publish to peers; {_VALUE}", _json_or_text),
+    "set": Option(dict, "KEY=VALUE", f"write a value at startup; {_VALUE}", _json_or_text),
+    "register": Option(
+        dict, "KEY=VALUE", f"write a value that is visible only while this node is alive; {_VALUE}", _json_or_text
+    ),
+    "legacy": Option(bool, "BOOL", "also accept version 0 messages"),
+    "key_file": Option(str, "FILE", "file with the encryption keys (see `keygen`); reloaded when it changes"),
+    "plain": Option(str, "MODE", "with --key-file, whether to send, accept or refuse plaintext [default: refuse]"),
+    "state_dir": Option(str, "DIR", "directory for state that survives restarts; each node needs its own"),
     "lease_ms": Option(
         int, "N", "keep registrations visible for this long after the node is gone [default: 0]", _number
     ),
-    "log": Option(str, "LEVEL", "off, error, warn, info, debug or trace [default: info]"),
-    "log_format": Option(str, "FORMAT", "text, or json for one object per line [default: text]"),
+    "log": Option(str, "LEVEL", "log level: off, error, warn, info, debug or trace [default: info]"),
+    "log_format": Option(str, "FORMAT", "log format: text, or json for one object per line [default: text]"),
     **{
         flag: Option(int, "N", f"{RANGES[name][2]} [default: {Parameters._field_defaults[name]}]", _number)
         for flag, name in _PARAMETERS.items()

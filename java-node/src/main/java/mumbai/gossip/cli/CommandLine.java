@@ -25,15 +25,15 @@ public final class CommandLine {
 
             usage: java -jar mumbai-gossip.jar COMMAND
 
-              run        run a node until SIGINT or SIGTERM
-              keygen     print a new key for the file of run --key-file
-              decode     print the meaning of each datagram, one in hexadecimal per line;
-                         --legacy adds the two formats of version 0
-              demo       run five offices on loopback
+              run        run a node; on SIGINT, SIGTERM or SIGHUP, leave the cluster and exit
+              keygen     print a new encryption key, as a line for run --key-file
+              decode     read one hexadecimal datagram per line, and print each as JSON;
+                         with --legacy, also accept version 0 messages
+              demo       run a demo cluster of five nodes in one process
               --version  print the version
-              --help     print this
+              --help     print this help
 
-            Flags of run:
+            Flags of run, with defaults in brackets:
 
             """;
 

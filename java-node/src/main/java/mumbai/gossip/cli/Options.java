@@ -37,34 +37,23 @@ final class Options {
     private record Option(String value, String help) {}
 
     static {
-        TABLE.put("id", new Option("ID", "node id: 1 to 64 of A-Z a-z 0-9 . _ : - or @hostname [$MUMBAI_GOSSIP_ID]"));
-        TABLE.put("host", new Option("HOST", "where to listen [127.0.0.1]"));
-        TABLE.put("port", new Option("PORT", "UDP port; 0 selects a free one [0]"));
-        TABLE.put(
-                "advertise",
-                new Option(
-                        "HOST[:PORT]",
-                        "where others reach this node, if not where it listens [$MUMBAI_GOSSIP_ADVERTISE]"));
-        TABLE.put(
-                "seed",
-                new Option(
-                        "HOST:PORT", "node to join by, an address or a name with any number of them; can be repeated"));
-        TABLE.put("cluster", new Option("NAME", "name of the cluster"));
-        TABLE.put("legacy", new Option("[BOOL]", "also receive the two formats of version 0 [false]"));
-        TABLE.put("key-file", new Option("FILE", "keys that seal all datagrams, see keygen; the node follows changes"));
-        TABLE.put("plain", new Option("MODE", "plain datagrams with --key-file: send, accept or refuse [refuse]"));
-        TABLE.put("metadata", new Option("KEY=VALUE", "metadata of the node, JSON or text; can be repeated"));
-        TABLE.put("set", new Option("KEY=VALUE", "entry to write at the start, JSON or text; can be repeated"));
-        TABLE.put(
-                "register",
-                new Option("KEY=VALUE", "like --set, but visible only while this node runs; can be repeated"));
-        TABLE.put(
-                "state-dir",
-                new Option("DIR", "directory of this node alone, from which it continues after a restart"));
+        TABLE.put("id", new Option("ID", "node id of 1 to 64 characters, or @hostname [$MUMBAI_GOSSIP_ID]"));
+        TABLE.put("host", new Option("HOST", "address to listen on [127.0.0.1]"));
+        TABLE.put("port", new Option("PORT", "UDP port to listen on, or 0 for any free port [0]"));
+        TABLE.put("advertise", new Option("HOST[:PORT]", "address that peers use [$MUMBAI_GOSSIP_ADVERTISE]"));
+        TABLE.put("seed", new Option("HOST:PORT", "seed node to join through; may be repeated"));
+        TABLE.put("cluster", new Option("NAME", "cluster name; nodes ignore peers that have a different name"));
+        TABLE.put("legacy", new Option("[BOOL]", "also accept version 0 messages [false]"));
+        TABLE.put("key-file", new Option("FILE", "file with the encryption keys (see keygen); reloaded on change"));
+        TABLE.put("plain", new Option("MODE", "with --key-file, whether to send, accept or refuse plaintext [refuse]"));
+        TABLE.put("metadata", new Option("KEY=VALUE", "metadata to publish to peers; may be repeated"));
+        TABLE.put("set", new Option("KEY=VALUE", "write a JSON value or a string at startup; may be repeated"));
+        TABLE.put("register", new Option("KEY=VALUE", "like --set, but visible only while this node is alive"));
+        TABLE.put("state-dir", new Option("DIR", "directory for state that survives restarts; one for each node"));
         TABLE.put("lease-ms", new Option("N", "keep registrations visible for this long after the node is gone [0]"));
-        TABLE.put("config", new Option("FILE", "TOML with these names, _ for -; flags win"));
-        TABLE.put("log", new Option("LEVEL", "off, error, warn, info, debug or trace [info]"));
-        TABLE.put("log-format", new Option("FORMAT", "text, or json for one object per line [text]"));
+        TABLE.put("config", new Option("FILE", "TOML file with these settings in snake_case; flags override it"));
+        TABLE.put("log", new Option("LEVEL", "log level: off, error, warn, info, debug or trace [info]"));
+        TABLE.put("log-format", new Option("FORMAT", "log format: text, or json for one object per line [text]"));
         for (Parameter parameter : Parameter.values()) {
             TABLE.put(parameter.flag(), new Option("N", parameter.meaning() + " [" + parameter.defaultValue() + "]"));
         }

@@ -4,25 +4,25 @@ import java.util.Locale;
 
 /** The parameters of chapter 11. */
 public enum Parameter {
-    GOSSIP_INTERVAL(Unit.MILLISECONDS, 1_000, 20, "time between rounds"),
+    GOSSIP_INTERVAL(Unit.MILLISECONDS, 1_000, 20, "time between two rounds of gossip"),
     SUSPECT_TIMEOUT(Unit.MILLISECONDS, 3_500, 0, "silence after which a member is SUSPECT"),
     FAILURE_TIMEOUT(Unit.MILLISECONDS, 6_000, 0, "silence after which a member is DEAD"),
-    VERIFY_TIMEOUT(Unit.MILLISECONDS, 2_000, 0, "time to answer for a member that left, restarted or changed"),
+    VERIFY_TIMEOUT(Unit.MILLISECONDS, 2_000, 0, "time for a member to answer after it leaves or restarts"),
     RECONNECT_INTERVAL(Unit.MILLISECONDS, 10_000, 0, "time between probes of lost members"),
     DEAD_RETENTION(Unit.MILLISECONDS, 60_000, 0, "how long a DEAD member stays listed"),
     REMEMBERED_RETENTION(Unit.MILLISECONDS, 86_400_000, 0, "how long the address of a removed member is still probed"),
-    SYNC_INTERVAL(Unit.MILLISECONDS, 10_000, 0, "time between SYNC exchanges"),
+    SYNC_INTERVAL(Unit.MILLISECONDS, 10_000, 0, "time between anti-entropy exchanges"),
     BROADCAST_INTERVAL(Unit.MILLISECONDS, 10, 1, "minimum time between two broadcasts"),
-    FANOUT(Unit.NONE, 3, 1, 32, "random members that get a broadcast"),
-    MAX_PACKET_SIZE(Unit.NONE, 1_400, 1_150, 65_507, "largest datagram sent, in bytes"),
+    FANOUT(Unit.NONE, 3, 1, 32, "number of random members that receive a broadcast"),
+    MAX_PACKET_SIZE(Unit.NONE, 1_400, 1_150, 65_507, "largest datagram sent, in bytes; 1400 stands for 1232"),
     COMPRESSION_THRESHOLD(Unit.NONE, 200, 0, 16_384, "longest text sent without trying to compress it, in bytes"),
-    MAX_MEMBERS(Unit.NONE, 1_024, 1, "members listed"),
-    MAX_ENTRIES(Unit.NONE, 65_536, 1, "entries after which local writes of new keys are refused"),
-    MAX_TOMBSTONES(Unit.NONE, 1_048_576, 1, "tombstones kept"),
+    MAX_MEMBERS(Unit.NONE, 1_024, 1, "maximum number of members"),
+    MAX_ENTRIES(Unit.NONE, 65_536, 1, "number of entries at which writes of new keys are refused"),
+    MAX_TOMBSTONES(Unit.NONE, 1_048_576, 1, "maximum number of tombstones"),
     MAX_FUTURE_SKEW(Unit.MILLISECONDS, 86_400_000, 0, "how far ahead an entry may be dated"),
     TOMBSTONE_RETENTION(Unit.MILLISECONDS, 86_400_000, 0, "how long deletions and registrations are kept"),
-    SEAL_WINDOW(Unit.MILLISECONDS, 300_000, 0, "clock difference at which sealed datagrams are rejected"),
-    CLOCK_WARNING(Unit.MILLISECONDS, 5_000, 0, "clock difference that is reported");
+    SEAL_WINDOW(Unit.MILLISECONDS, 300_000, 0, "clock skew at which encrypted datagrams are rejected"),
+    CLOCK_WARNING(Unit.MILLISECONDS, 5_000, 0, "clock skew that causes a warning");
 
     private enum Unit {
         MILLISECONDS,
