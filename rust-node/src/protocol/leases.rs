@@ -146,12 +146,15 @@ impl Leases {
         if claim.lease == Millis::ZERO {
             return Wall::MIN;
         }
-        let is_same_run =
-            |writer: &&Writer| writer.id == claim.id && writer.updated == claim.updated;
-        let same_run = self.writers.get(&claim.address).filter(is_same_run);
+        if let Some(writer) = self.writers.get(&claim.address)
+            && writer.id == claim.id
+            && writer.updated == claim.updated
+        {
+            return writer.visible_from;
+        }
         let leased = self.live_writers(claim.id).filter(|writer| writer.lease > Millis::ZERO);
         let remainder = self.remainders.get(claim.id).map(|remainder| remainder.visible_from);
-        let earlier = leased.chain(same_run).map(|writer| writer.visible_from).chain(remainder);
+        let earlier = leased.map(|writer| writer.visible_from).chain(remainder);
         earlier.min().unwrap_or(claim.updated)
     }
 
