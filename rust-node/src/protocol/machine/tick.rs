@@ -129,6 +129,9 @@ impl Machine {
         for address in in_doubt {
             self.probe(address);
         }
+        if let Some(address) = self.members.early_probe_target(now, &mut self.random) {
+            self.probe(address);
+        }
         // A death can shorten the reconnect interval after its timer was set.
         let latest = now + self.reconnect_interval();
         self.timers.0.entry(Timer::Reconnect).and_modify(|due| *due = latest.min(*due));
