@@ -435,6 +435,26 @@ fn a_newcomer_is_loaded_once_readers_see_all_registrations() {
 }
 
 #[test]
+fn a_restarted_node_is_not_ready_while_it_lacks_members() {
+    // Random IPv6 addresses compress badly, so an answer names only a part of even this cluster.
+    let mut net = Network::new(1);
+    let random_host = |_| SocketAddr::from((net.random.random::<[u8; 16]>(), 9100));
+    let hosts: Vec<_> = (0..90).map(random_host).collect();
+    let config = |n: usize| {
+        let mut config = Config::new(format!("node-{n}"), hosts[n]);
+        config.seeds = vec![hosts[0]];
+        config
+    };
+    (0..hosts.len()).for_each(|n| net.start(config(n), 0));
+    net.run(5_000);
+    net.until(10_000, |net| net.all_alive());
+    net.kill(hosts[7]);
+    net.start(config(7), 0);
+    net.until(10_000, |net| net.machine(hosts[7]).is_loaded());
+    assert_eq!(net.machine(hosts[7]).members().count(), hosts.len() - 1);
+}
+
+#[test]
 fn a_founder_that_returns_has_its_cluster_s_entries_when_it_is_synchronized() {
     let mut net = Network::cluster(2, 17, plain);
     net.run(3_000);

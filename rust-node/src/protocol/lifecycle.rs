@@ -3,13 +3,23 @@
 //!
 //! ```text
 //! Join       Probing <-> Accepted
-//! Bootstrap  Loading --> Synchronized
+//! Bootstrap  Loading --> Discovering --> Ready
 //! Shutdown   Running --> HandingOver --> Left
 //! ```
 
 use super::Parameters;
 use super::handover::Handover;
 use super::time::{Clocks, Millis, Mono, Wall};
+
+/// Fewer heartbeats than this fit into one answer, even with IPv6 addresses.
+const SMALL_CLUSTER: usize = 32;
+/// A discovering node waits one more `gossipInterval` for each multiple of this many members.
+const MEMBERS_PER_INTERVAL: usize = 200;
+/// The shortest quiet period of a larger cluster, in `gossipInterval`s. A node may get only one
+/// answer per interval, and that answer can happen to name no new member.
+const MIN_QUIET_INTERVALS: u64 = 3;
+/// A node is ready at most this many `gossipInterval`s after its initial sync.
+const MAX_DISCOVERY_INTERVALS: u64 = 30;
 
 /// When the current run of this node began.
 #[derive(Debug, Clone, Copy)]
@@ -44,10 +54,13 @@ pub(super) enum Join {
 }
 
 impl Join {
-    pub(super) fn accept(&mut self, now: Mono) {
-        if *self == Self::Probing {
+    /// Records an answer with heartbeats. Returns false if the node was already accepted.
+    pub(super) fn accept(&mut self, now: Mono) -> bool {
+        let was_probing = *self == Self::Probing;
+        if was_probing {
             *self = Self::Accepted { since: now };
         }
+        was_probing
     }
 
     /// Whether the node was accepted at least `duration` ago.
@@ -56,7 +69,7 @@ impl Join {
     }
 }
 
-/// How far this node is with its initial sync.
+/// How far this node is with loading the entries and the member list of its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Bootstrap {
     /// No exchange has been completed yet.
@@ -68,14 +81,21 @@ pub(super) enum Bootstrap {
         /// then, it looks for the members of its previous run.
         alone_after: Mono,
     },
-    /// An exchange was completed, or this node is the first of its cluster (MGP1-SYN-007).
-    Synchronized { since: Mono },
+    /// The node is synchronized (MGP1-SYN-007), but it may still lack members, whose registrations
+    /// it would hide.
+    Discovering {
+        synchronized: Mono,
+        /// When the node last found a member that was running before it.
+        last_found: Mono,
+    },
+    /// The node is ready to serve reads, and stays so.
+    Ready { synchronized: Mono },
 }
 
 impl Bootstrap {
     pub(super) fn new(p: &Parameters, has_seeds: bool, remembers_members: bool, now: Mono) -> Self {
         if !has_seeds && !remembers_members {
-            return Self::Synchronized { since: now };
+            return Self::Ready { synchronized: now };
         }
         let patience = if remembers_members { p.failure_timeout() } else { Millis::ZERO };
         Self::Loading { seeds_until: now + p.half_interval(), alone_after: now + patience }
@@ -85,7 +105,7 @@ impl Bootstrap {
     pub(super) fn synchronize(&mut self, now: Mono) -> bool {
         let was_loading = !self.is_synchronized();
         if was_loading {
-            *self = Self::Synchronized { since: now };
+            *self = Self::Discovering { synchronized: now, last_found: now };
         }
         was_loading
     }
@@ -96,7 +116,49 @@ impl Bootstrap {
 
     /// Whether the initial sync finished at least `duration` ago.
     pub(super) fn is_synchronized_for(self, duration: Millis, now: Mono) -> bool {
-        matches!(self, Self::Synchronized { since } if now.since(since) >= duration)
+        match self {
+            Self::Loading { .. } => false,
+            Self::Discovering { synchronized, .. } | Self::Ready { synchronized } => {
+                now.since(synchronized) >= duration
+            }
+        }
+    }
+
+    /// Records a sign that the member list was incomplete until now.
+    pub(super) fn found_members(&mut self, now: Mono) {
+        if let Self::Discovering { last_found, .. } = self {
+            *last_found = now;
+        }
+    }
+
+    /// Makes a discovering node ready once it is unlikely to lack members.
+    ///
+    /// In a small cluster, one answer names all members, so the node is ready as soon as
+    /// `is_complete` finds nothing missing. In a large cluster, each answer names only a sample, so
+    /// the node waits until it has found no member for a time that grows with the cluster.
+    pub(super) fn update_readiness(
+        &mut self,
+        p: &Parameters,
+        join: Join,
+        members: usize,
+        is_complete: impl FnOnce() -> bool,
+        now: Mono,
+    ) {
+        let Self::Discovering { synchronized, last_found } = *self else {
+            return;
+        };
+        let has_seen_heartbeats = members == 0 || join != Join::Probing;
+        let has_found_all = has_seen_heartbeats
+            && (now.since(last_found) >= quiet_period(p, members)
+                || (members < SMALL_CLUSTER && is_complete()));
+        let is_overdue = now.since(synchronized) >= p.gossip_interval() * MAX_DISCOVERY_INTERVALS;
+        if has_found_all || is_overdue {
+            *self = Self::Ready { synchronized };
+        }
+    }
+
+    pub(super) fn is_ready(self) -> bool {
+        matches!(self, Self::Ready { .. })
     }
 
     /// Whether the first exchange still waits for seeds that have not answered.
@@ -108,6 +170,14 @@ impl Bootstrap {
     pub(super) fn may_start_alone(self, now: Mono) -> bool {
         matches!(self, Self::Loading { alone_after, .. } if now >= alone_after)
     }
+}
+
+/// How long a discovering node must find no member before it assumes that it has found them all.
+fn quiet_period(p: &Parameters, members: usize) -> Millis {
+    if members < SMALL_CLUSTER {
+        return p.gossip_interval();
+    }
+    p.gossip_interval() * MIN_QUIET_INTERVALS.max(1 + (members / MEMBERS_PER_INTERVAL) as u64)
 }
 
 /// How far this node is with leaving the cluster.
@@ -209,5 +279,30 @@ mod tests {
         shutdown.leave();
         assert_eq!(shutdown.next_round(), None);
         assert!(shutdown.has_left() && shutdown.has_unfinished_handover());
+    }
+
+    /// When a node that synchronized at the time 0 and sees nothing missing becomes ready.
+    fn ready_at(join: Join, members: usize, last_found: u64) -> u64 {
+        let mut bootstrap = Bootstrap::Discovering { synchronized: Mono(0), last_found: Mono(0) };
+        let is_ready = |now: &u64| {
+            bootstrap.found_members(Mono(last_found.min(*now)));
+            bootstrap.update_readiness(&Parameters::default(), join, members, || true, Mono(*now));
+            bootstrap.is_ready()
+        };
+        (0..).step_by(250).find(is_ready).unwrap()
+    }
+
+    #[test]
+    fn a_larger_cluster_must_stop_revealing_members_for_longer() {
+        let join = Join::Accepted { since: Mono(0) };
+        let times = [31, 32, 300, 1_000].map(|members| ready_at(join, members, 500));
+        assert_eq!(times, [0, 3_500, 3_500, 6_500]);
+    }
+
+    #[test]
+    fn discovery_waits_for_heartbeats_but_not_forever() {
+        assert_eq!(ready_at(Join::Probing, 1, 0), 30_000);
+        assert_eq!(ready_at(Join::Accepted { since: Mono(0) }, 100, u64::MAX), 30_000);
+        assert_eq!(ready_at(Join::Probing, 0, 0), 0, "a node without members has nobody to ask");
     }
 }

@@ -250,6 +250,7 @@ impl Machine {
         self.run_timers();
         self.end_handover_round();
         self.update_visibility();
+        self.update_readiness();
         result
     }
 
@@ -259,6 +260,13 @@ impl Machine {
             self.member_revision += 1;
             self.store.visible.set_visible_from(&id, visible_from, &mut self.events);
         }
+    }
+
+    fn update_readiness(&mut self) {
+        let is_complete =
+            || !self.candidates.are_waiting() && !self.store.visible.has_hidden_registrations();
+        let (p, members) = (&self.config.parameters, self.members.live().len());
+        self.bootstrap.update_readiness(p, self.join, members, is_complete, self.now.mono);
     }
 
     fn finish_initial_sync(&mut self) {
@@ -403,14 +411,7 @@ impl Machine {
     /// Returns whether this node is ready to serve reads.
     /// See [synchronized and ready](crate#synchronized-and-ready).
     pub fn is_loaded(&self) -> bool {
-        let is_complete =
-            || !self.candidates.are_waiting() && !self.store.visible.has_hidden_registrations();
-        !self.is_newcomer() || (self.is_synchronized() && is_complete())
-    }
-
-    /// Whether this node has been synchronized for less than a `gossipInterval`, or not at all.
-    fn is_newcomer(&self) -> bool {
-        !self.bootstrap.is_synchronized_for(self.config.parameters.gossip_interval(), self.now.mono)
+        self.bootstrap.is_ready()
     }
 
     /// Returns the state that [`restart`](Self::restart) needs to continue this node.

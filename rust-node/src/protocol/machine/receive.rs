@@ -146,12 +146,18 @@ impl Machine {
         }
         self.warn_if_refused(id, address);
         self.candidates.remove(address);
+        // Members that started later do not count, or constant churn would delay readiness.
+        if before.is_none() && self.members.has_run_since(address, self.run.started) {
+            self.bootstrap.found_members(now);
+        }
         if self.may_have_more_entries(address, before) {
             self.sync.prefer(address, now);
         }
         // Peers send heartbeats only to their members, and only after merging the probe's entries.
         if m.data.heartbeats.is_some() {
-            self.join.accept(now);
+            if self.join.accept(now) {
+                self.bootstrap.found_members(now);
+            }
             self.reachability.accepted(now);
             self.on_writes_acknowledged(probed.mono);
         }
@@ -239,7 +245,8 @@ impl Machine {
 
     /// Takes over a peer's view of leases while this node is new to the cluster (MGP1-LEA-005).
     fn adopt_leases(&mut self, leases: BTreeMap<String, Lease>) {
-        if self.is_newcomer() {
+        let interval = self.config.parameters.gossip_interval();
+        if !self.bootstrap.is_synchronized_for(interval, self.now.mono) {
             for (id, lease) in leases {
                 self.leases.adopt(id, lease, self.now.mono);
             }
