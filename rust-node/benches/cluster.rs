@@ -1,4 +1,4 @@
-//! What clusters cost, in virtual time: `cargo bench -p mumbai-gossip`.
+//! What the codec and anti-entropy cost: `cargo bench -p mumbai-gossip --bench cluster`.
 
 #[path = "../tests/cluster/network.rs"]
 #[allow(dead_code, reason = "the tests use more of it")]
@@ -6,7 +6,6 @@ mod network;
 
 use std::time::Duration;
 
-use mumbai_gossip::protocol::Config;
 use mumbai_gossip::wire::{self, Data, DecodeOptions, Type};
 
 use network::{Network, encoded, host};
@@ -22,10 +21,6 @@ fn main() {
     codec();
     for differences in [1, 10, 100, 1_000, 10_000] {
         sync(differences);
-    }
-    let most = std::env::args().filter_map(|n| n.parse().ok()).next().unwrap_or(1_000);
-    for nodes in [30, 200, 500, 1_000].into_iter().filter(|n| *n <= most) {
-        cluster(nodes);
     }
 }
 
@@ -71,27 +66,4 @@ fn sync(differences: usize) {
     net.bytes = 0;
     let time = net.until(100_000, |net| net.stores() == 1);
     println!("{differences} differences in 10,000 keys: {} bytes, {time} ms", net.bytes);
-}
-
-/// Processor time and traffic of a cold start and of idle nodes.
-fn cluster(nodes: usize) {
-    let long_timeouts = |config: &mut Config| {
-        if nodes > 100 {
-            config.parameters.suspect_timeout = if nodes > 200 { 20_000 } else { 6_000 };
-            config.parameters.failure_timeout = 2 * config.parameters.suspect_timeout;
-        }
-    };
-    let clock = processor();
-    let mut net = Network::cluster(nodes, 1, long_timeouts);
-    let wrong = net.wrong(&[mumbai_gossip::protocol::State::Alive]);
-    let start = processor() - clock;
-    net.run(10_000);
-    net.bytes = 0;
-    let clock = processor();
-    net.run(10_000);
-    let idle = (processor() - clock) / 10;
-    let bytes = net.bytes / nodes / 10;
-    println!(
-        "{nodes} nodes: {start:?} for the first 10 s ({wrong} pairs not ALIVE then), {idle:?} for an idle second, {bytes} bytes/s per idle node"
-    );
 }

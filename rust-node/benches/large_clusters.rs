@@ -1,0 +1,161 @@
+//! How clusters of 30 to 1,000 nodes behave with the default parameters, in virtual time:
+//! `cargo bench -p mumbai-gossip --bench large_clusters [-- NODES...]`.
+
+#[path = "../tests/cluster/network.rs"]
+#[allow(dead_code, reason = "the tests use more of it")]
+mod network;
+
+use mumbai_gossip::protocol::{Event, MemberChange, State};
+
+use network::{Network, host};
+
+/// The time between two looks at the cluster, in milliseconds.
+const STEP: u64 = 50;
+/// The benchmark fails if something takes longer than this.
+const LIMIT: u64 = 60_000;
+/// How long the idle traffic is measured.
+const IDLE: u64 = 5_000;
+const CRASHED: usize = 1;
+const RESTARTED: [usize; 5] = [5, 10, 15, 20, 25];
+
+fn main() {
+    let mut sizes: Vec<usize> = std::env::args().filter_map(|n| n.parse().ok()).collect();
+    if sizes.is_empty() {
+        sizes = vec![30, 100, 300, 1_000];
+    }
+    println!(
+        "| Nodes | Cold start | Idle traffic per node | Write reaches all | Crash detected by all \
+         | Restart: has all members | Restart: ready | Members missing when ready | False DEAD |"
+    );
+    println!("|---|---|---|---|---|---|---|---|---|");
+    for nodes in sizes {
+        assert!(nodes >= 30, "the benchmark needs at least 30 nodes");
+        measure(nodes);
+    }
+}
+
+fn measure(nodes: usize) {
+    let mut cluster = Cluster { net: Network::new(1), nodes, false_deaths: 0 };
+    let cold_start = seconds(cluster.start());
+    // Let the heartbeats from the start grow old before measuring.
+    cluster.run(4_000);
+    cluster.net.bytes = 0;
+    cluster.run(IDLE);
+    let idle = cluster.net.bytes as f64 / nodes as f64 / IDLE as f64;
+    let write = cluster.write();
+    // Let the entry stop being recent.
+    cluster.run(3_000);
+    let Recovery { detected, complete, ready, missing } = cluster.crash_and_restart();
+    let [detected, complete, ready] = [detected, complete, ready].map(seconds);
+    println!(
+        "| {nodes} | {cold_start} | {idle:.1} kB/s | {write} ms | {detected} | {complete} \
+         | {ready} | {missing} | {} |",
+        cluster.false_deaths
+    );
+}
+
+fn seconds(milliseconds: u64) -> String {
+    format!("{:.1} s", milliseconds as f64 / 1_000.0)
+}
+
+struct Cluster {
+    net: Network,
+    nodes: usize,
+    /// How often a node marked a running member DEAD.
+    false_deaths: usize,
+}
+
+/// The times are those of the slowest node.
+#[derive(Default)]
+struct Recovery {
+    /// Until every node that lists the crashed node has marked it DEAD.
+    detected: u64,
+    /// Until the restarted nodes list all running nodes.
+    complete: u64,
+    /// Until the restarted nodes are ready.
+    ready: u64,
+    /// The most running nodes that a restarted node lacked while it was ready.
+    missing: usize,
+}
+
+impl Cluster {
+    fn run(&mut self, duration: u64) {
+        self.net.run(duration);
+        let is_false_death = |event: &&Event| {
+            matches!(event, Event::Member(MemberChange { address, after: Some(State::Dead), .. })
+                if *address != host(CRASHED))
+        };
+        for address in self.net.addresses() {
+            self.false_deaths += self.net.events(address).iter().filter(is_false_death).count();
+        }
+    }
+
+    fn join(&mut self, n: usize) {
+        self.net.join(n, &format!("node-{n}"));
+    }
+
+    /// Starts all nodes within a second. Returns the time until every node lists all others.
+    fn start(&mut self) -> u64 {
+        for n in 0..self.nodes {
+            self.join(n);
+            self.net.run((1_000 / self.nodes) as u64);
+        }
+        let lacks_members = |cluster: &Self, n| {
+            cluster.net.machine(host(n)).member_count(State::Alive) < cluster.nodes - 1
+        };
+        while (0..self.nodes).any(|n| lacks_members(self, n)) {
+            assert!(self.net.now < LIMIT, "the member lists did not fill up");
+            self.run(STEP);
+        }
+        self.net.now
+    }
+
+    /// Writes a key. Returns the time until all nodes have it.
+    fn write(&mut self) -> u64 {
+        let start = self.net.now;
+        self.net.set(host(0), "key", 1);
+        while (0..self.nodes).any(|n| self.net.machine(host(n)).get("key").is_none()) {
+            assert!(self.net.now - start < LIMIT, "the write did not reach all nodes");
+            self.run(1);
+        }
+        self.net.now - start
+    }
+
+    /// Crashes one node, and at the same moment restarts five others without their state.
+    fn crash_and_restart(&mut self) -> Recovery {
+        self.net.kill(host(CRASHED));
+        for n in RESTARTED {
+            self.net.kill(host(n));
+            self.join(n);
+        }
+        let (start, running) = (self.net.now, self.net.addresses());
+        let mut recovery = Recovery::default();
+        loop {
+            // Whatever is unfinished now takes at least until the next look.
+            let next = self.net.now - start + STEP;
+            assert!(next < LIMIT, "the cluster did not recover");
+            let is_undetected = |at: &_| {
+                self.net.state(*at, host(CRASHED)).is_some_and(|state| state != State::Dead)
+            };
+            if running.iter().any(is_undetected) {
+                recovery.detected = next;
+            }
+            for node in RESTARTED.map(|n| self.net.machine(host(n))) {
+                let listed = running.iter().filter(|peer| node.member_state(**peer).is_some());
+                let missing = running.len() - 1 - listed.count();
+                if missing > 0 {
+                    recovery.complete = next;
+                }
+                if node.is_loaded() {
+                    recovery.missing = recovery.missing.max(missing);
+                } else {
+                    recovery.ready = next;
+                }
+            }
+            if ![recovery.detected, recovery.complete, recovery.ready].contains(&next) {
+                return recovery;
+            }
+            self.run(STEP);
+        }
+    }
+}
