@@ -91,7 +91,7 @@ async fn three_nodes_join_share_entries_and_leave() {
     assert_eq!(b.delete("load").await, refused);
     b.set("exact", json!(10_u64.pow(18))).await.unwrap();
     let refused = b.set("id", json!([1_234_567_890_123_456_789_u64])).await.unwrap_err();
-    assert!(refused.to_string().ends_with("write that as text"), "{refused}");
+    assert!(refused.to_string().ends_with("write it as a string"), "{refused}");
 
     let (b_address, c_address) = (b.local_addr(), c.local_addr());
     b.stop().await;

@@ -63,18 +63,18 @@ impl fmt::Display for Warning<'_> {
         match self {
             Self::Unreachable { address } => write!(
                 f,
-                "the other nodes ignore this one, because they cannot reach it at {address}: \
-                 check --advertise, port mappings and firewalls; if they can, update them or \
-                 raise their --max-members"
+                "peers ignore this node because they cannot reach it at {address}: check \
+                 --advertise, port mappings and firewalls; if the address is reachable, upgrade \
+                 the peers or raise their --max-members"
             ),
             Self::SyncStalled => f.write_str(
-                "the entries of the cluster do not arrive: the network may lose large \
-                 datagrams; start all nodes with --max-packet-size 1150",
+                "the initial sync is not finishing: the network may be dropping large datagrams; \
+                 start all nodes with --max-packet-size 1150",
             ),
             Self::WrongSource { id, address, from } => write!(
                 f,
-                "ignored the entries of {id}, because they come from {from} and not from \
-                 {address}: update that node"
+                "ignored entries from {id} because they came from {from} instead of {address}: \
+                 upgrade that node to a release that supports NAT"
             ),
             Self::MemberListFull { id, address, max } => write!(
                 f,

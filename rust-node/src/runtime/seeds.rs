@@ -1,4 +1,4 @@
-//! The seeds with host names, whose addresses can change at any time.
+//! Resolves seed nodes that are given by host name, because their addresses can change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -17,7 +17,7 @@ use crate::wire::{canonical_address, is_usable};
 
 /// The time between two look-ups while the node has a live member.
 const INTERVAL: Duration = Duration::from_secs(60);
-/// The same while it has none.
+/// The time between two look-ups while the node has no live member.
 const INTERVAL_ALONE: Duration = Duration::from_secs(2);
 
 /// The address of a seed, or its host name and port.
@@ -75,7 +75,7 @@ impl Seeds {
         !self.names.is_empty()
     }
 
-    /// Looks up a name. One without an address now keeps those that it had.
+    /// Resolves a name. If that fails, the name keeps its previous addresses.
     fn look_up(&mut self, name: &(String, u16)) {
         let found = (self.resolver)(&name.0, name.1).map(|found| {
             let found = found.into_iter().map(canonical_address);
@@ -94,11 +94,11 @@ impl Seeds {
         let warnings = self.warnings.entry(name.clone());
         if warnings.or_insert_with(|| Interval::new(60)).begin() {
             let (host, port) = name;
-            tracing::warn!("the seed {host}:{port} has no address: {why}; trying again");
+            tracing::warn!("cannot resolve seed {host}:{port}: {why}; retrying");
         }
     }
 
-    /// All known addresses, and whether there are names without one.
+    /// All known addresses, and whether any name has never been resolved.
     fn known(&self) -> (Vec<SocketAddr>, bool) {
         let found = self.names.values().flatten().flatten();
         let all: BTreeSet<_> = self.fixed.iter().chain(found).copied().collect();
@@ -106,13 +106,13 @@ impl Seeds {
     }
 }
 
-/// Looks up the names of seeds again and again, until the node stops. Blocks.
+/// Resolves the seed names periodically. Blocks until the node stops.
 pub(super) fn follow(mut seeds: Seeds, calls: &mpsc::WeakSender<Call>) {
     let names: Vec<_> = seeds.names.keys().cloned().collect();
     loop {
         for name in &names {
             seeds.look_up(name);
-            // Another name can take long.
+            // Pass on each result at once, because the next name may be slow to resolve.
             let (known, awaits_more) = seeds.known();
             let set = call_blocking(calls, move |machine, now| {
                 machine.set_seeds(now, known, awaits_more);

@@ -29,7 +29,9 @@ pub struct KeyChange {
 
 /// This many items are missing here, because the subscriber was too slow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("{0} changes are missing here, because their subscriber was too slow")]
+#[error(
+    "{0} changes were dropped because the subscriber was too slow; read the current state again"
+)]
 pub struct Missed(pub u64);
 
 /// Changes or events from the moment of the subscription on. It ends with the node.
