@@ -1,8 +1,9 @@
-//! A node of the Mumbai Gossip Protocol, version 1: members, failure detection and a shared
-//! key/value store over UDP.
+//! A node of the Mumbai Gossip Protocol, version 1. It provides cluster membership, failure
+//! detection and an eventually consistent key/value store over UDP.
 //!
-//! [`Node`] is a running node with its own socket. [`protocol::Machine`] is the same node without
-//! I/O, clocks and threads, and [`wire`] reads and writes its datagrams.
+//! Most applications need only [`Node`], which runs on Tokio and has its own socket.
+//! [`protocol::Machine`] is the same node without I/O, clocks or threads, and [`wire`] encodes and
+//! decodes its datagrams.
 //!
 //! # Join a cluster
 //!
@@ -28,7 +29,7 @@
 //!
 //! # Register a service
 //!
-//! A registration disappears when its writer leaves or fails:
+//! A registration disappears when its writer leaves or crashes:
 //!
 //! ```
 //! # use mumbai_gossip::{Config, Node};
@@ -69,7 +70,7 @@
 //!             Some(worker) => drop(workers.insert(change.key, worker)),
 //!             None => drop(workers.remove(&change.key)),
 //!         },
-//!         // This subscriber was too slow.
+//!         // Changes were dropped because this loop was too slow, so read everything again.
 //!         Err(_) => workers = node.entries("worker/").await?,
 //!     }
 //! }
@@ -97,10 +98,10 @@
 //! # }
 //! ```
 //!
-//! # Encrypt
+//! # Encrypt the traffic
 //!
-//! Nodes with shared keys encrypt their datagrams. [`Config::keyring`](protocol::Config::keyring)
-//! takes the keys, and [`Node::follow_key_file`] replaces them while the node runs:
+//! Nodes with shared keys encrypt their datagrams. Set [`Config::keyring`], and call
+//! [`Node::follow_key_file`] to rotate keys while the node is running:
 //!
 //! ```no_run
 //! # use mumbai_gossip::{Config, Node, sealed::Keyring};
@@ -111,6 +112,25 @@
 //! # Ok(())
 //! # }
 //! ```
+//!
+//! # Synchronized and ready
+//!
+//! A node that joins a cluster starts with an incomplete view, and catches up in two steps.
+//!
+//! 1. It is *synchronized* ([`Node::is_synchronized`]) once it has finished its initial sync with
+//!    one peer. It then holds that peer's entries, but it still hides the registrations of members
+//!    that it has not found yet.
+//! 2. It is *ready*, or *loaded* ([`Node::loaded`]), once it has stopped finding members. That
+//!    takes about a second in a small cluster and longer in a large one, but no more than 30
+//!    gossip intervals.
+//!
+//! Wait until the node is ready before you treat a missing key as absent. A node without seeds or
+//! saved members is ready at once, because it starts a new cluster.
+//!
+//! # Specification
+//!
+//! Chapter numbers and requirement ids such as MGP1-REC-002 refer to the specification in the
+//! repository's `spec/v1` directory. `mumbai-conformance spec MGP1-REC-002` prints a requirement.
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 

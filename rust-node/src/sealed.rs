@@ -1,4 +1,5 @@
-//! Datagrams that are encrypted and authenticated with shared keys (chapter 15).
+//! Encrypts and authenticates datagrams with shared keys. [Chapter 15](crate#specification) calls
+//! such datagrams *sealed*.
 //!
 //! ```
 //! use mumbai_gossip::sealed::{self, Keyring};
@@ -27,7 +28,8 @@ const TAG: usize = 16;
 /// Most keys in a file (MGP1-SEA-012).
 const MAX_KEYS: usize = 8;
 
-/// The first bytes of a hash of a key. It names the key in datagrams, logs and key files.
+/// Identifies an encryption key in datagrams, logs and key files. It is a truncated hash, so it is
+/// not secret.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KeyId([u8; 4]);
 
@@ -75,10 +77,11 @@ impl Key {
     }
 }
 
-/// The keys of a cluster. The first key seals datagrams, and each of them opens datagrams.
+/// A cluster's encryption keys. The first key encrypts datagrams, and any of the keys can decrypt
+/// them.
 ///
-/// It is parsed from the text of a key file: one key of 64 hex digits per line, with comments
-/// after `#`. Its `Debug` text has only the ids of the keys.
+/// Parse a keyring from the contents of a key file, which has one key of 64 hex digits per line and
+/// allows comments after `#`. The `Debug` output shows only the key ids.
 #[derive(Clone)]
 pub struct Keyring(Vec<Key>);
 
@@ -88,10 +91,10 @@ impl fmt::Debug for Keyring {
     }
 }
 
-/// The text of a key file is invalid. The message has no part of the text.
+/// A key file is invalid. The error message never quotes the file, so it is safe to log.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum KeyringError {
-    /// This line is neither a key nor empty.
+    /// The line with this number is not a key, a comment or empty.
     #[error("line {0} is not a key: use the 64 hex digits that `mumbai-gossip keygen` prints")]
     Line(usize),
     /// Two keys have the same id.
@@ -99,13 +102,13 @@ pub enum KeyringError {
     SameId {
         /// The line of the second key.
         line: usize,
-        /// Their id.
+        /// The id that both keys have.
         id: KeyId,
     },
-    /// There are too many keys.
+    /// The line with this number has a ninth key, but only eight are allowed.
     #[error("line {0} has one key more than the 8 allowed: remove old keys")]
     TooMany(usize),
-    /// There is no key.
+    /// The file contains no key.
     #[error("there is no key: add one with `mumbai-gossip keygen`")]
     Empty,
 }
@@ -138,21 +141,21 @@ impl FromStr for Keyring {
 }
 
 impl Keyring {
-    /// The ids of the keys, in their order.
+    /// Returns the key ids, in the order of the key file.
     pub fn ids(&self) -> impl Iterator<Item = KeyId> {
         self.0.iter().map(|key| key.id)
     }
 
-    /// The id of the key that seals datagrams.
+    /// Returns the id of the key that encrypts datagrams.
     pub fn first(&self) -> KeyId {
         self.0[0].id
     }
 
-    /// Encrypts a frame, which is a plain datagram, with the first key. `wall` is the time of the
-    /// sender in milliseconds.
+    /// Encrypts a frame, which is a plaintext datagram, with the first key. `wall` is the sender's
+    /// clock in Unix milliseconds.
     ///
     /// # Panics
-    /// If the frame is longer than 64 GB.
+    /// Panics if the frame is longer than 64 GB.
     pub fn seal(&self, frame: &[u8], wall: u64) -> Vec<u8> {
         let key = &self.0[0];
         let time = &wall.to_be_bytes()[2..];
@@ -171,11 +174,12 @@ impl Keyring {
         datagram
     }
 
-    /// Decrypts a datagram. Returns its frame and the id of its key. `wall` is the time of the
-    /// receiver, which may differ from that of the sender by `window` milliseconds.
+    /// Decrypts a datagram, and returns its frame and the id of its key. `wall` is the receiver's
+    /// clock, which may differ from the sender's by up to `window` milliseconds.
     ///
     /// # Errors
-    /// `size.empty`, or the reason of chapter 15 that applies: `seal.missing` for a plain datagram.
+    /// Returns the reason to reject the datagram, such as [`Reason::SealMissing`] for plaintext or
+    /// [`Reason::SealKey`] for an unknown key.
     pub fn open(
         &self,
         datagram: &[u8],
@@ -219,16 +223,17 @@ pub(crate) fn sent_at(datagram: &[u8]) -> u64 {
     bytes.iter().fold(0, |time, byte| time << 8 | u64::from(*byte))
 }
 
-/// The frame of a message in a cluster with keys, with room for the seal. Entries are not
-/// compressed: the size of the datagram would show whether two of them are alike.
+/// Encodes a message as a frame for [`Keyring::seal`], leaving room for the encryption overhead.
+/// Messages with entries are not compressed, because their size would reveal whether two values are
+/// similar.
 ///
 /// # Errors
-/// [`TooLarge`], if the sealed datagram or the text would be longer than allowed.
+/// Returns [`TooLarge`] if the encrypted datagram or the JSON text would exceed its limit.
 pub fn encode(message: &Message, sizes: SizeLimits) -> Result<Vec<u8>, TooLarge> {
     encode_extended(message, &Extensions::default(), sizes)
 }
 
-/// The same, with the fields of later profiles.
+/// Encodes a frame for encryption, including the envelope fields of later profiles.
 pub(crate) fn encode_extended(
     message: &Message,
     extensions: &Extensions,
@@ -241,15 +246,15 @@ pub(crate) fn encode_extended(
     wire::encode_extended(message, extensions, sizes)
 }
 
-/// What a node with keys does with plain datagrams. To protect a running cluster, restart all nodes
-/// with each of these in turn.
+/// How a node with keys treats plaintext datagrams. To encrypt a running cluster, do one rolling
+/// restart with each variant, in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Plain {
-    /// It sends plain datagrams, and accepts both kinds.
+    /// Send plaintext, and accept both plaintext and encrypted datagrams.
     Send,
-    /// It sends sealed datagrams, and accepts both kinds.
+    /// Send encrypted datagrams, and accept both kinds.
     Accept,
-    /// It sends and accepts only sealed datagrams.
+    /// Send and accept only encrypted datagrams.
     #[default]
     Refuse,
 }
@@ -267,7 +272,7 @@ impl FromStr for Plain {
     }
 }
 
-/// A line for a key file: a new random key and, as a comment, its id.
+/// Generates a random key, and returns it as a line for a key file, with its id as a comment.
 pub fn new_key() -> String {
     let bytes = rand::random();
     format!("{} # {}", hex::encode(bytes), Key::new(&bytes).id)

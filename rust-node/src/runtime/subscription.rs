@@ -16,14 +16,14 @@ use crate::wire::Entry;
 /// Events that can wait for one subscriber, unless it sets another limit.
 const CAPACITY: usize = 10_000;
 
-/// Readers of a key see another value.
+/// A key's visible value changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyChange {
     /// The key.
     pub key: String,
-    /// The value before; `None` if there was none.
+    /// The previous value, or `None` if the key did not exist.
     pub before: Option<Value>,
-    /// The value now; `None` if there is none.
+    /// The new value, or `None` if the key no longer exists.
     pub after: Option<Value>,
 }
 
@@ -32,12 +32,14 @@ pub struct KeyChange {
 #[error(
     "{0} changes were dropped because the subscriber was too slow; read the current state again"
 )]
+/// The subscriber was too slow, so this many items were dropped at this point in the stream.
 pub struct Missed(pub u64);
 
-/// Changes or events from the moment of the subscription on. It ends with the node.
+/// A stream of the changes or events that happen after it was created. It ends when the node stops.
 ///
-/// When 10,000 items wait, the oldest are dropped, and the subscriber gets [`Missed`] instead.
-/// [`limit`](Self::limit) sets another number.
+/// A slow subscriber never blocks the node. Once 10,000 items are queued, the oldest are dropped,
+/// and the subscriber receives [`Missed`] in their place. Use [`limit`](Self::limit) to change that
+/// number.
 #[derive(Debug)]
 #[must_use = "a subscription is a stream: call `next`"]
 pub struct Subscription<T> {
@@ -46,14 +48,14 @@ pub struct Subscription<T> {
 }
 
 impl<T> Subscription<T> {
-    /// Lets at most this many items wait, at least one.
+    /// Sets the maximum number of queued items. A limit of 0 is treated as 1.
     pub fn limit(self, most: usize) -> Self {
         self.queue.lock().limit = most.max(1);
         self
     }
 
-    /// The next item; `None` when the node has stopped and nothing is left. Nothing gets lost if
-    /// the returned future is dropped.
+    /// Returns the next item, or `None` once the node has stopped and the queue is empty. This
+    /// method is cancel safe: dropping its future loses no item.
     pub async fn next(&mut self) -> Option<Result<T, Missed>> {
         poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
     }

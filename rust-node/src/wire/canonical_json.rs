@@ -7,19 +7,19 @@ use super::jcs::{changed_integer, write_json};
 use super::json::{self, Json};
 use super::reason::Reason;
 
-/// A JSON value held as its canonical text.
+/// A JSON value, stored as its canonical text (RFC 8785).
 ///
-/// Two values are the same under JSON equality exactly when these strings are.
+/// Two values are equal as JSON exactly when their canonical texts are equal.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CanonicalJson(Box<str>);
 
 impl CanonicalJson {
-    /// The value `null`.
+    /// Returns the value `null`.
     pub fn null() -> Self {
         Self("null".into())
     }
 
-    /// The value `{}`.
+    /// Returns the value `{}`.
     pub fn empty_object() -> Self {
         Self("{}".into())
     }
@@ -36,11 +36,12 @@ impl CanonicalJson {
         }
     }
 
-    /// Takes a value that is nested at most 28 levels deep: a message adds four.
+    /// Converts a value to its canonical text.
     ///
     /// # Errors
-    /// `json.depth`, where it is deeper, and `json.number` for an integer with more digits than a
-    /// double keeps: readers would see another one.
+    /// Returns [`Reason::JsonDepth`] if the value is nested more than 28 levels deep, and
+    /// [`Reason::JsonNumber`] if it has an integer whose digits would change when stored as a
+    /// double.
     pub fn from_value(value: &serde_json::Value) -> Result<Self, Reason> {
         let text = value.to_string();
         if changed_integer(&text).is_some() {
@@ -50,22 +51,22 @@ impl CanonicalJson {
         Ok(Self::from_json(&value))
     }
 
-    /// The canonical text.
+    /// Returns the canonical text.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// The value as a tree.
+    /// Parses the text into a [`serde_json::Value`].
     pub fn to_value(&self) -> serde_json::Value {
         serde_json::from_str(&self.0).unwrap_or_default()
     }
 
-    /// True for `null`.
+    /// Returns whether the value is `null`.
     pub fn is_null(&self) -> bool {
         &*self.0 == "null"
     }
 
-    /// True for `{}`.
+    /// Returns whether the value is `{}`.
     pub fn is_empty_object(&self) -> bool {
         &*self.0 == "{}"
     }

@@ -9,20 +9,22 @@ use super::json::{Json, member, optional, parse_value};
 use super::names::is_node_id;
 use super::reason::Reason;
 
-/// A key with its value. It never changes: a write replaces it by a new one.
+/// A key with its value. Entries are immutable: a write replaces the whole entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// The key.
+    /// The key: 1 to 256 bytes of UTF-8.
     pub key: String,
-    /// The value; `null` for a tombstone.
+    /// The value, which is `null` for a tombstone.
     pub value: CanonicalJson,
-    /// The writer's wall clock at the write, Unix milliseconds.
+    /// When the entry was written, in Unix milliseconds by the writer's clock. The highest
+    /// timestamp wins.
     pub timestamp: u64,
-    /// Node id of the writer.
+    /// The writer's node id.
     pub source_node: String,
-    /// True for a tombstone: the key was deleted.
+    /// Whether this is a tombstone, which records that the key was deleted.
     pub deleted: bool,
-    /// True for a registration: the entry belongs to its writer.
+    /// Whether this is a registration, which is visible only while its writer is a live member or
+    /// has a running lease.
     pub registered: bool,
 }
 
@@ -65,10 +67,10 @@ impl Entry {
         Ok(entry)
     }
 
-    /// Checks whether other nodes accept this entry.
+    /// Checks that peers would accept this entry.
     ///
     /// # Errors
-    /// The first reason of chapter 6 for which they would skip it.
+    /// Returns the first reason for which peers would skip the entry.
     pub fn check(&self) -> Result<(), Reason> {
         if !(1..=MAX_KEY).contains(&self.key.len()) {
             Err(Reason::EntryKey)
@@ -83,13 +85,13 @@ impl Entry {
         }
     }
 
-    /// The first 8 bytes of the SHA-256 of the canonical form.
+    /// Returns the first 8 bytes of the SHA-256 hash of the [canonical form](Self::canonical).
     pub fn digest(&self) -> u64 {
         let hash = Sha256::digest(self.canonical());
         hash.iter().take(8).fold(0, |digest, byte| digest << 8 | u64::from(*byte))
     }
 
-    /// The canonical form, `"key":{…}`.
+    /// Returns the entry as `"key":{…}` in the canonical JSON of RFC 8785.
     pub fn canonical(&self) -> String {
         let mut out = String::with_capacity(160);
         self.write(&mut out, false);

@@ -60,8 +60,8 @@ pub(super) fn write_double(out: &mut String, value: f64) {
 /// Integers up to here are doubles without loss, and print alike either way.
 const EXACT: u64 = 1 << 53;
 
-/// The first integer in a JSON text that readers would see with other digits, because JSON numbers
-/// are doubles (MGP1-JSN-014).
+/// Returns the first integer in a JSON text whose digits would change on the way to a reader,
+/// because the protocol treats all JSON numbers as doubles (MGP1-JSN-014).
 pub fn changed_integer(json: &str) -> Option<&str> {
     let mut rest = json;
     while let Some(start) = rest.find(|c: char| c == '"' || c == '-' || c.is_ascii_digit()) {
