@@ -83,7 +83,8 @@ impl AdapterNode {
             address: address.ok(),
             cluster: text("cluster"),
             metadata: Some(config.get("metadata").cloned().unwrap_or_else(|| json!({}))),
-            updated: Some(now.wall),
+            // With saved state, a node starts later than its previous run whatever its clock says.
+            updated: config.get("saved").is_none().then_some(now.wall),
             max_packet_size: bytes("maxPacketSize"),
             compression_threshold: bytes("compressionThreshold"),
             keyring: keyring(config),

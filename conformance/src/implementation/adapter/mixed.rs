@@ -22,8 +22,8 @@ impl Mixed {
 }
 
 impl Adapter for Mixed {
-    /// The answer to `hello` also has `mix`, the names. Requests without a node go to the first
-    /// adapter.
+    /// The answer to `hello` also has `mix`, the names, and `hellos`, each adapter's own answer.
+    /// Other requests without a node go to the first adapter.
     fn request(&mut self, body: Value) -> Result<Value, AdapterError> {
         let handle = body["node"].as_str().unwrap_or_default().to_owned();
         let (is_hello, is_last) = (body["op"] == "hello", body["op"] == "destroy");
@@ -36,6 +36,11 @@ impl Adapter for Mixed {
         let place = self.nodes.get(&handle).copied().unwrap_or_default();
         let mut answer = self.adapters[place].1.request(body)?;
         if is_hello {
+            let mut hellos = vec![answer.clone()];
+            for (_, adapter) in &mut self.adapters[1..] {
+                hellos.push(adapter.request(json!({"op": "hello", "adapter": 1}))?);
+            }
+            answer["hellos"] = hellos.into();
             let names: Vec<&str> = self.adapters.iter().map(|(name, _)| name.as_str()).collect();
             answer["name"] = json!(names.join(", "));
             answer["language"] = json!("several languages");
