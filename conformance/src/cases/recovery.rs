@@ -11,6 +11,7 @@ use crate::cluster::{Cluster, Scenario, Setup};
 use crate::implementation::Adapter;
 use crate::oracle::store::path;
 use crate::spec::fixtures::{PeerSpec, one_peer};
+use crate::spec::requirements::RequirementId;
 use crate::verdict::CaseError;
 use crate::virtual_time::{TimelineRunner, WALL, run_timeline};
 
@@ -64,6 +65,12 @@ pub(super) fn cases() -> Vec<Case> {
             "keeps entries to itself that it wrote while its clock was fast",
             "fast-clock",
             "fast-clock-restart"
+        ),
+        case(
+            "MGP1-REC-007/values",
+            &[],
+            "drops an entry or a tombstone that it wrote while its clock was fast",
+            own_writes_arrive,
         ),
         scenarios!(
             "MGP1-REC-012/two-fast-clocks",
@@ -286,6 +293,40 @@ fn peers(count: u16) -> Vec<PeerSpec> {
     (1..=count).map(peer).collect()
 }
 
+/// One node writes and deletes while its clock is fast. Its peers skip both until it is corrected.
+fn own_writes_arrive(adapter: &mut dyn Adapter) -> Result<(), CaseError> {
+    let mut cluster = Cluster::joined(adapter, Setup::new(3, 1))?;
+    cluster.run(Micros::seconds(2))?;
+    for writer in 0..3 {
+        let (written, deleted) = (format!("written-{writer}"), format!("deleted-{writer}"));
+        cluster.step_clock(writer, TWO_DAYS);
+        cluster.set(writer, &written, "new")?;
+        cluster.set(writer, &deleted, "old")?;
+        cluster.delete(writer, &deleted)?;
+        cluster.run(Micros::seconds(2))?;
+        cluster.step_clock(writer, -TWO_DAYS);
+        cluster.agree_within(Micros::seconds(30), "MGP1-REC-007", &written, json!("new"))?;
+        // Readers cannot tell a tombstone from a missing key, so look into the stores.
+        let mut lacking = Vec::new();
+        for _ in 0..30 {
+            lacking.clear();
+            for node in cluster.up() {
+                if cluster.state(node)?["entries"][&deleted]["deleted"] != true {
+                    lacking.push(cluster.nodes()[node].id.clone());
+                }
+            }
+            if lacking.is_empty() {
+                break;
+            }
+            cluster.run(Micros::seconds(1))?;
+        }
+        let expected = format!("a tombstone for {deleted:?} at all nodes within 30 s");
+        let actual = format!("none at {}", lacking.join(", "));
+        cluster.must(lacking.is_empty(), "MGP1-REC-007", &expected, &actual)?;
+    }
+    Ok(())
+}
+
 /// Something goes wrong with the clocks of four nodes. The last write of node 3 is `new`.
 fn newest_value_stays(
     adapter: &mut dyn Adapter,
@@ -294,12 +335,7 @@ fn newest_value_stays(
     let mut cluster = Cluster::new(adapter, Setup::new(4, 1))?;
     cluster.run(Micros::seconds(3))?;
     wrong(&mut cluster)?;
-    let is_new = |cluster: &mut Cluster<'_>| cluster.all_have("key", &json!("new"));
-    if cluster.until(Micros::seconds(40), is_new)?.is_some() {
-        return Ok(());
-    }
-    let actual = cluster.get(1, "key")?.to_string();
-    Err(CaseError::violated("MGP1-REC-012", "the last value, \"new\", on all nodes", actual))
+    cluster.agree_within(Micros::seconds(40), "MGP1-REC-012", "key", json!("new"))
 }
 
 fn step_clocks(
@@ -347,22 +383,21 @@ fn oldest_is_fast(adapter: &mut dyn Adapter) -> Result<(), CaseError> {
     let oldest = usize::from(cluster.nodes()[1].updated < cluster.nodes()[0].updated);
     cluster.step_clock(oldest, TWO_DAYS);
     let new = cluster.join(None, 0)?;
-    match cluster.until(Micros::seconds(25), |cluster| Ok(cluster.nodes()[new].is_synchronized))? {
-        Some(_) => Ok(()),
-        None => {
-            Err(CaseError::violated("MGP1-REC-013", "a new node is synchronized", "not after 25 s"))
-        }
-    }
+    let done =
+        cluster.until(Micros::seconds(25), |cluster| Ok(cluster.nodes()[new].is_synchronized))?;
+    cluster.must(done.is_some(), "MGP1-REC-013", "a new node is synchronized", "not after 25 s")
 }
 
-/// Runs a scenario. It must break no promise.
+/// Runs a scenario, which must violate no invariant.
 fn replay(adapter: &mut dyn Adapter, case: &str, file: &str) -> Result<(), CaseError> {
-    let requirement = case.split('/').next().unwrap_or(case);
     let scenario: Scenario =
-        toml::from_str(file).map_err(|why| CaseError::Invalid(why.to_string()))?;
-    let result = scenario.run(adapter)?;
-    let Some(broken) = result.broken.first() else { return Ok(()) };
-    let (_, expected) = broken.promise.text();
-    let actual = format!("at {}: {}", broken.at, broken.what);
-    Err(CaseError::violated(requirement, expected, actual))
+        toml::from_str(file).map_err(|error| CaseError::Invalid(error.to_string()))?;
+    let Some(mut violation) = scenario.run(adapter)?.violation() else { return Ok(()) };
+    // The checker blames MGP1-REC-002 for any write that a stopping node takes with it. The case
+    // knows which other SHOULD would have saved the write. A MUST is never replaced.
+    let own = RequirementId::new(case.split('/').next().unwrap_or(case));
+    if violation.requirement == "MGP1-REC-002" && !own.requirement().keyword.is_absolute() {
+        violation.requirement = own;
+    }
+    Err(violation.into())
 }

@@ -1,40 +1,51 @@
-//! `search`: random schedules of faults, until one breaks a promise.
+//! `search`: runs random fault schedules until one violates an invariant.
 
-use std::path::PathBuf;
-use std::time::Duration;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
 
 use clap::Args;
 use simulation::time::Micros;
 
 use super::print;
+use super::simulate::describe;
 use crate::cluster::{adapters, repository_nodes};
-use crate::implementation::command::CommandLine;
-use crate::search::{Finding, Found, Search};
+use crate::implementation::command::{CommandLine, quote, show};
+use crate::lock;
+use crate::search::{Counterexample, Search, SearchProgress, SearchResult};
 
 pub(super) const EXIT_STATUS: &str = "\
-Exit status: 0 if no schedule broke a promise, 1 if one did, 2 for wrong options or an adapter that fails";
+Exit status: 0 if no schedule violated an invariant, 1 if one did, 2 for invalid options or a failing adapter";
+
+/// The time between two progress lines.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+/// A 99th percentile needs at least this many samples.
+const MIN_SAMPLES: usize = 100;
+/// More threads than this would only exhaust memory.
+const MAX_JOBS: u64 = 1_024;
 
 #[derive(Debug, Args)]
 pub(super) struct SearchOptions {
-    /// The adapter of the nodes (`spec adapter`) [default: the nodes of this repository]
+    /// Search with your own nodes, through the adapter that this command starts (see `spec adapter`)
     #[arg(long, value_name = "COMMAND", conflicts_with = "mix", value_parser = CommandLine::parse)]
     adapter: Option<CommandLine>,
-    /// The nodes, in turn, for example rust,java,python [default: all that this program finds]
+    /// Assign these reference nodes in turn, for example rust,java,python [default: all that are available]
     #[arg(long, value_delimiter = ',')]
     mix: Vec<String>,
-    /// Ends the search
+    /// Stop searching after this long, for example 5m
     #[arg(long, default_value = "1m", value_parser = |text: &str| Micros::try_from(text.to_owned()))]
     time: Micros,
-    /// Ends the search after so many schedules
+    /// Stop searching after this many schedules
     #[arg(long, value_name = "N", default_value_t = u64::MAX, hide_default_value = true)]
     schedules: u64,
-    /// Seed of all schedules
+    /// Generate the schedules from this random seed
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Schedules that run at the same time [default: one per processor]
-    #[arg(long, value_name = "N")]
+    /// Run this many schedules at the same time [default: one per CPU]
+    #[arg(long, value_name = "N", value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(..=MAX_JOBS))]
     jobs: Option<usize>,
-    /// Folder for the scenario file of a finding
+    /// Write the scenario file of a failing schedule to this directory
     #[arg(long, value_name = "DIR", default_value = ".")]
     output: PathBuf,
 }
@@ -54,43 +65,111 @@ pub(super) fn main(options: &SearchOptions) -> Result<u8, String> {
         jobs: options.jobs.unwrap_or(processors),
         shrinking: Duration::from_secs(60),
     };
-    let found = search.run(|| Ok(Box::new(adapters(&mix, options.adapter.as_ref())?)))?;
-    print(&summary(&found, &mix, options.seed));
-    let Some(finding) = &found.finding else { return Ok(0) };
-    print(&format!("{}\n", finding.what));
-    let file = options.output.join(format!("found-{}-{}.toml", options.seed, finding.number));
-    write(finding, &file).map_err(|why| format!("{}: {why}", file.display()))?;
-    let adapter = options.adapter.as_ref().map(|_| "--adapter '…' ").unwrap_or_default();
+    let result = search
+        .run(|| Ok(Box::new(adapters(&mix, options.adapter.as_ref())?)), progress_printer())?;
+    if result.schedules == 0 {
+        return Err("no schedule ran; raise --time or --schedules".to_owned());
+    }
+    print(&summary(&result, &mix, options.seed));
+    let Some(found) = &result.counterexample else { return Ok(0) };
+    print(&format!("\n{}{}\n", describe(&found.violation), found.violation.steps.join("\n")));
+    let file = options.output.join(format!("found-{}-{}.toml", options.seed, found.number));
+    save(found, &file).map_err(|error| format!("cannot write {}: {error}", file.display()))?;
     print(&format!(
-        "The smallest schedule is in {0}. To see what happens:\n  mumbai-conformance simulate replay --steps {adapter}{0}\n",
-        file.display()
+        "\nThe minimized schedule is in {}. To replay it:\n  {}\n",
+        file.display(),
+        replay_command(options.adapter.as_ref(), &file),
     ));
     Ok(1)
 }
 
-fn summary(found: &Found, mix: &[String], seed: u64) -> String {
-    let share = |percent: usize| {
-        let place = found.agreed.len().saturating_sub(1) * percent / 100;
-        found.agreed.get(place).copied().unwrap_or_default()
-    };
-    let result = match &found.finding {
-        None => "none broke a promise".to_owned(),
-        Some(finding) => format!("number {} broke a promise", finding.number),
-    };
-    format!(
-        "{} schedules ({}), seed {seed}: {result}\nAfter the end of their schedule, 99 % of the clusters agreed within {}, all within {}\n",
-        found.schedules,
-        mix.join(", "),
-        share(99),
-        share(100),
-    )
+/// Prints whole lines to standard error, so that progress also shows in a pipe or a CI log.
+fn progress_printer() -> impl Fn(SearchProgress) + Sync {
+    let began = Instant::now();
+    let next = Mutex::new(PROGRESS_INTERVAL);
+    move |progress| {
+        let (elapsed, mut next) = (began.elapsed(), lock(&next));
+        let text = match progress {
+            SearchProgress::Ran(_) if elapsed < *next => return,
+            SearchProgress::Ran(count) => format!("{count} schedules in {} s", elapsed.as_secs()),
+            SearchProgress::Minimizing(number) => {
+                format!("schedule {number} failed; minimizing it for up to a minute")
+            }
+        };
+        *next = elapsed + PROGRESS_INTERVAL;
+        // The search continues even if nobody reads its progress.
+        let _ = writeln!(std::io::stderr(), "search: {text}");
+    }
 }
 
-fn write(finding: &Finding, file: &std::path::Path) -> Result<(), String> {
-    let comment = finding.what.lines().map(|line| format!("# {line}\n")).collect::<String>();
-    let scenario = toml::to_string(&finding.scenario).map_err(|error| error.to_string())?;
+fn replay_command(adapter: Option<&CommandLine>, file: &Path) -> String {
+    let adapter = adapter.map(|command| format!("--adapter {} ", quote(&show(command.words()))));
+    let file = quote(&file.display().to_string());
+    format!("mumbai-conformance simulate replay --steps {}{file}", adapter.unwrap_or_default())
+}
+
+fn summary(result: &SearchResult, mix: &[String], seed: u64) -> String {
+    let verdict = match &result.counterexample {
+        None => "no invariant was violated".to_owned(),
+        Some(found) => {
+            format!("schedule {} violated {}", found.number, found.violation.requirement)
+        }
+    };
+    let mix = mix.join(", ");
+    let mut text = format!("{} schedules ({mix}), seed {seed}: {verdict}\n", result.schedules);
+    let times = &result.converged;
+    if let Some(longest) = times.last() {
+        text +=
+            &format!("{} clusters converged within {longest} of their schedule's end", times.len());
+        if times.len() >= MIN_SAMPLES {
+            text +=
+                &format!(", 99% of them within {}", times[(times.len() * 99).div_ceil(100) - 1]);
+        }
+        text += "\n";
+    }
+    let features = result.features;
+    for (is_used, name, need) in [
+        (features.leases, "leases", "the profile `leases` and the adapter capability `lease`"),
+        (features.state_dirs, "state directories", "the adapter capability `save`"),
+        (features.encryption, "encryption keys", "the profile `sealed`"),
+    ] {
+        if !is_used {
+            text += &format!("Not exercised: {name}, which need {need}\n");
+        }
+    }
+    format!("{text}\n{}", result.coverage)
+}
+
+fn save(found: &Counterexample, file: &Path) -> Result<(), String> {
+    let comment: String =
+        describe(&found.violation).lines().map(|line| format!("# {line}\n")).collect();
+    let scenario = toml::to_string(&found.scenario).map_err(|error| error.to_string())?;
     if let Some(folder) = file.parent() {
         std::fs::create_dir_all(folder).map_err(|error| error.to_string())?;
     }
     std::fs::write(file, comment + &scenario).map_err(|error| error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::implementation::command::template::split;
+
+    #[test]
+    fn the_suggested_command_repeats_the_adapter_and_survives_a_shell() {
+        let adapter = CommandLine::parse("python3 'my adapter.py'").unwrap();
+        let words = split(&replay_command(Some(&adapter), Path::new("a b/found.toml"))).unwrap();
+        assert_eq!(split(&words[5]).unwrap(), ["python3", "my adapter.py"]);
+        assert_eq!(words[6], "a b/found.toml");
+    }
+
+    #[test]
+    fn a_percentile_is_reported_only_for_enough_schedules() {
+        let text = |schedules| {
+            let converged = (1..=schedules).map(Micros::seconds).collect();
+            summary(&SearchResult { schedules, converged, ..SearchResult::default() }, &[], 1)
+        };
+        assert!(text(4).contains("4 clusters converged within 4s") && !text(4).contains('%'));
+        assert!(text(200).contains("99% of them within 198s"));
+    }
 }

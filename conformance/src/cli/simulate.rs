@@ -1,5 +1,6 @@
 //! `simulate`: clusters in virtual time.
 
+use std::io::Write as _;
 use std::path::PathBuf;
 use std::time::Instant;
 
@@ -15,12 +16,13 @@ use crate::verdict::{CaseError, Violation};
 #[derive(Debug, Subcommand)]
 pub(super) enum Simulate {
     /// Run a cluster with a few writes
-    Cluster(Cluster),
+    Cluster(ClusterOptions),
     /// Run a scenario file (`spec scenarios` describes it)
     Replay {
         /// A TOML or JSON file
         file: PathBuf,
-        /// The command of the adapter whose nodes have the name `adapter` in the file
+        /// Run the nodes through the adapter that this command starts; if the file's `mix` names
+        /// `adapter`, only those nodes
         #[arg(long, value_name = "COMMAND", value_parser = CommandLine::parse)]
         adapter: Option<CommandLine>,
         /// Print each step before the result
@@ -30,41 +32,42 @@ pub(super) enum Simulate {
 }
 
 #[derive(Debug, Args)]
-pub(super) struct Cluster {
-    /// Number of nodes
+pub(super) struct ClusterOptions {
+    /// Simulate this many nodes
     #[arg(long, default_value_t = 20)]
     nodes: usize,
-    /// Implementations of the nodes, in turn: rust; in a checkout also java and python (slower)
+    /// Assign these implementations in turn: rust, or in a checkout also java and python (slower)
     #[arg(long, value_delimiter = ',', default_value = "rust")]
     mix: Vec<String>,
-    /// Share of lost datagrams, from 0 to below 1
+    /// Drop this share of the datagrams, from 0 to below 1
     #[arg(long, default_value_t = 0.0)]
     loss: f64,
-    /// Seed of the random numbers
+    /// Use this random seed
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Virtual time, such as 30s or 2m
+    /// Run for this much virtual time, such as 30s or 2m
     #[arg(long, default_value = "30s", value_parser = |text: &str| Micros::try_from(text.to_owned()))]
     duration: Micros,
-    /// Number of writes, in the second half of the time
+    /// Make this many writes in the second half of the run
     #[arg(long, default_value_t = 5)]
     writes: usize,
-    /// A parameter of chapter 11 for all nodes, such as fanout=4 (repeatable)
+    /// Set a parameter of chapter 11 for all nodes, such as fanout=4 (repeatable)
     #[arg(long = "parameter", value_name = "NAME=NUMBER", value_parser = parameter)]
     parameters: Vec<(String, u64)>,
 }
 
 fn parameter(text: &str) -> Result<(String, u64), String> {
     let pair = text.split_once('=').and_then(|(name, value)| Some((name, value.parse().ok()?)));
-    let (name, value) = pair.ok_or("a name of chapter 11 and a number, such as fanout=4")?;
+    let (name, value) =
+        pair.ok_or("expected the name of a parameter and a number, such as fanout=4")?;
     Ok((name.to_owned(), value))
 }
 
-impl Cluster {
+impl ClusterOptions {
     fn scenario(&self) -> Scenario {
-        let Micros(half) = self.duration;
+        let half = Micros(self.duration.0 / 2);
         let write = |number: usize| ScenarioEvent {
-            at: Micros(half / 2 + half / 2 * number as u64 / self.writes as u64),
+            at: half + Micros(half.0 / self.writes as u64 * number as u64),
             write: Some(Write {
                 node: number * self.nodes / self.writes,
                 key: format!("key-{number}"),
@@ -89,35 +92,62 @@ impl Cluster {
     }
 }
 
-/// The exit status is 1 if the nodes broke a requirement or disagree, and 3 if an adapter failed.
+/// The exit status is 1 if the nodes violated a requirement, and 3 if an adapter failed.
 pub(super) fn main(simulate: &Simulate) -> Result<u8, String> {
-    let (scenario, command, has_steps) = match simulate {
-        Simulate::Cluster(cluster) => (cluster.scenario(), None, false),
+    let (mut scenario, command, has_steps) = match simulate {
+        Simulate::Cluster(options) => {
+            Scenario::check_size(options.nodes, options.writes)?;
+            (options.scenario(), None, false)
+        }
         Simulate::Replay { file, adapter, steps } => {
             (Scenario::read(file)?, adapter.as_ref(), *steps)
         }
     };
     scenario.check()?;
+    if command.is_some() && !scenario.mix.iter().any(|name| name == "adapter") {
+        note(&format!(
+            "running all nodes through --adapter instead of {}",
+            scenario.mix.join(", ")
+        ));
+        scenario.mix = vec!["adapter".to_owned()];
+    }
     let mut adapter = adapters(&scenario.mix, command)?;
-    let began = Instant::now();
-    match scenario.run(&mut adapter) {
-        Ok(findings) => {
-            if has_steps {
-                print(&format!("{}\n", findings.steps().join("\n")));
+    let (began, mut steps) = (Instant::now(), Vec::new());
+    let result = scenario.run_with(&mut adapter, true, has_steps.then_some(&mut steps));
+    if !steps.is_empty() {
+        print(&format!("{}\n", steps.join("\n")));
+    }
+    match result {
+        Ok(result) => {
+            print(&result.to_string());
+            if let Some(violation) = result.violation().filter(|_| !has_steps) {
+                print(&format!(
+                    "\nSteps before the first violation:\n{}\n",
+                    violation.steps.join("\n")
+                ));
             }
-            print(&findings.to_string());
-            eprintln!("took {:.1} s", began.elapsed().as_secs_f64());
-            Ok(u8::from(!findings.holds()))
+            note(&format!("took {:.1} s", began.elapsed().as_secs_f64()));
+            Ok(u8::from(!result.holds()))
         }
-        Err(CaseError::Violated(Violation { requirement, expected, actual, .. })) => {
-            print(&format!("{requirement} broken\n  expected {expected}\n  actual   {actual}\n"));
+        Err(CaseError::Violated(violation)) => {
+            print(&describe(&violation));
             Ok(1)
         }
         Err(CaseError::Adapter(error)) => {
-            eprintln!("mumbai-conformance: {error}");
+            note(&format!("mumbai-conformance: {error}"));
             Ok(BROKEN)
         }
-        Err(CaseError::Invalid(why)) => Err(why),
-        Err(other) => Err(format!("{other:?}")),
+        Err(CaseError::Invalid(error)) => Err(error),
+        Err(error) => Err(error.to_string()),
     }
+}
+
+/// Describes a violation in three lines.
+pub(super) fn describe(Violation { requirement, expected, actual, .. }: &Violation) -> String {
+    format!("{requirement} violated\n  expected {expected}\n  actual   {actual}\n")
+}
+
+/// Prints a line to standard error, without panicking if the reader has gone.
+fn note(text: &str) {
+    let _ = writeln!(std::io::stderr(), "{text}");
 }

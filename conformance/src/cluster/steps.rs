@@ -1,65 +1,96 @@
-//! What happens in a scenario, step by step.
+//! Tells what happened in a cluster, step by step.
 
 use simulation::time::Micros;
 
-use super::{Report, ScenarioEvent};
+use super::{Cluster, Report};
 
-/// The events of a scenario and what the nodes with these ids reported, one line for each.
-pub(super) fn steps(events: &[ScenarioEvent], reports: &[Report], ids: &[String]) -> Vec<String> {
-    let mut steps: Vec<(Micros, String)> = Vec::new();
-    let names = |nodes: &[usize]| {
-        nodes.iter().map(|node| ids[*node].as_str()).collect::<Vec<_>>().join(", ")
-    };
-    for event in events {
-        let mut add = |what: String, end: &str| {
-            steps.push((event.at, what.clone()));
-            steps.extend(
-                event
-                    .until
-                    .filter(|_| !end.is_empty())
-                    .map(|until| (until, format!("{what}: {end}"))),
-            );
-        };
-        for (nodes, what, end) in [
-            (&event.cut, "separated", "it ends"),
-            (&event.pause, "paused", "it ends"),
-            (&event.kill, "killed", "it starts again"),
-            (&event.leave, "told to stop", "it starts again"),
-        ] {
-            if !nodes.is_empty() {
-                add(format!("{} {what}", names(nodes)), end);
-            }
-        }
-        if let Some(clock) = event.clock {
-            add(format!("the clock of {} jumps by {} ms", ids[clock.node], clock.by_ms), "");
-        }
-        if let Some(write) = &event.write {
-            let verb = match (&write.value, write.registered) {
-                (None, _) => "deletes",
-                (Some(_), true) => "registers",
-                (Some(_), false) => "writes",
-            };
-            let keys = write
-                .keys
-                .map_or(String::new(), |count| format!("-0 to -{}", count.saturating_sub(1)));
-            add(format!("{} {verb} {}{keys}", ids[write.node], write.key), "");
+/// The explanation of a failure shows at most this many actions and this many reports.
+const EXCERPT_LENGTH: usize = 20;
+
+/// Something that a case or scenario did to the cluster.
+#[derive(Debug, Clone)]
+pub(super) struct Action {
+    at: Micros,
+    text: String,
+    /// For a write, its subject and verb. Writes that share them and the time form one action.
+    write: Option<String>,
+    further_keys: usize,
+}
+
+impl Action {
+    fn line(&self) -> (Micros, String) {
+        match self.further_keys {
+            0 => (self.at, self.text.clone()),
+            1 => (self.at, format!("{} and 1 more key", self.text)),
+            count => (self.at, format!("{} and {count} more keys", self.text)),
         }
     }
-    for Report { at, node, event } in reports {
-        let id = &ids[*node];
-        let text = match (event["event"].as_str(), event["to"].as_str()) {
-            (Some("member"), Some(to)) => {
-                format!("  {id}: {} is {to}", event["id"].as_str().unwrap_or_default())
-            }
-            (Some("entry"), _) => {
-                let what = if event["deleted"] == true { "deletion" } else { "new value" };
-                format!("  {id}: {what} of {}", event["key"].as_str().unwrap_or_default())
-            }
-            (Some("synchronized"), _) => format!("  {id}: synchronized"),
-            _ => continue,
-        };
-        steps.push((*at, text));
+}
+
+impl Cluster<'_> {
+    /// Records an action on a node, such as "is paused".
+    pub(super) fn log(&mut self, node: usize, what: &str) {
+        self.log_text(format!("{} {what}", self.nodes[node].id));
     }
+
+    pub(super) fn log_text(&mut self, text: String) {
+        self.actions.push(Action { at: self.now, text, write: None, further_keys: 0 });
+    }
+
+    pub(super) fn log_write(&mut self, node: usize, verb: &str, key: &str) {
+        let (at, write) = (self.now, format!("{} {verb}", self.nodes[node].id));
+        match self.actions.last_mut() {
+            Some(last) if last.at == at && last.write.as_ref() == Some(&write) => {
+                last.further_keys += 1;
+            }
+            _ => {
+                let text = format!("{write} {}", key.escape_debug());
+                self.actions.push(Action { at, text, write: Some(write), further_keys: 0 });
+            }
+        }
+    }
+
+    /// Every action and every report so far, one line each.
+    pub fn steps(&self) -> Vec<String> {
+        let reports = self.reports.iter().filter_map(|report| self.report_line(report));
+        in_order(self.actions.iter().map(Action::line).chain(reports))
+    }
+
+    /// The last steps up to the time of a failure. Reports about entries appear only for `key`.
+    pub(super) fn steps_before(&self, at: Micros, key: Option<&str>) -> Vec<String> {
+        let is_relevant = |report: &&Report| {
+            report.at <= at
+                && (report.event["event"] != "entry" || report.event["key"].as_str() == key)
+        };
+        let reports = self.reports.iter().filter(is_relevant);
+        let reports: Vec<_> = reports.filter_map(|report| self.report_line(report)).collect();
+        let actions: Vec<_> =
+            self.actions.iter().filter(|it| it.at <= at).map(Action::line).collect();
+        let omitted = [&actions, &reports].map(|all| all.len().saturating_sub(EXCERPT_LENGTH));
+        let mut lines = in_order(
+            actions.into_iter().skip(omitted[0]).chain(reports.into_iter().skip(omitted[1])),
+        );
+        if omitted != [0, 0] {
+            lines.insert(0, format!("({} earlier steps are not shown)", omitted[0] + omitted[1]));
+        }
+        lines
+    }
+
+    fn report_line(&self, Report { at, node, event }: &Report) -> Option<(Micros, String)> {
+        let text = |name: &str| event[name].as_str().unwrap_or_default().escape_debug();
+        let what = match event["event"].as_str()? {
+            "member" => format!("{} is {}", text("id"), event["to"].as_str()?),
+            "entry" if event["deleted"] == true => format!("{} disappears", text("key")),
+            "entry" => format!("new value of {}", text("key")),
+            "synchronized" => "synchronized".to_owned(),
+            _ => return None,
+        };
+        Some((*at, format!("  {}: {what}", self.nodes[*node].id)))
+    }
+}
+
+fn in_order(steps: impl Iterator<Item = (Micros, String)>) -> Vec<String> {
+    let mut steps: Vec<_> = steps.collect();
     steps.sort_by_key(|(at, _)| *at);
     steps.into_iter().map(|(at, what)| format!("{:>9.3} s  {what}", at.as_seconds())).collect()
 }

@@ -1,5 +1,6 @@
-//! Searches random schedules of faults for one that breaks a promise to operators.
+//! Searches random fault schedules for one that violates an invariant.
 
+mod minimize;
 mod schedules;
 
 use std::sync::Mutex;
@@ -10,184 +11,158 @@ use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use simulation::time::Micros;
 
-use crate::cluster::{Promise, Scenario, ScenarioResult};
-use crate::implementation::{Adapter, AdapterError};
+pub use schedules::Features;
+
+use crate::cluster::{Coverage, Invariant, Scenario, ScenarioResult, Support};
+use crate::implementation::Adapter;
+use crate::lock;
 use crate::verdict::{CaseError, Violation};
 
-/// A smaller schedule may need other random numbers to fail.
-const SEEDS: u64 = 4;
-/// The oracle checks the datagrams of every tenth schedule: that takes as long as the rest.
+/// The oracle checks the datagrams of one schedule in this many, because that doubles the time.
 const CHECKED: u64 = 10;
 
 /// What to search, and for how long.
 #[derive(Debug, Clone)]
 pub struct Search {
-    /// Implementations of the nodes, in turn.
+    /// The implementations, which are assigned to the nodes in turn.
     pub mix: Vec<String>,
-    /// Seed of all schedules.
+    /// The random seed of all schedules.
     pub seed: u64,
-    /// Ends the search.
+    /// The search stops after this time.
     pub time: Duration,
-    /// Ends the search, too.
+    /// The search stops after this many schedules.
     pub schedules: u64,
-    /// Schedules that run at the same time.
+    /// How many schedules run at the same time.
     pub jobs: usize,
-    /// How long the schedule of a finding is made smaller.
+    /// How long to spend on minimizing a failing schedule.
     pub shrinking: Duration,
 }
 
-/// Why a schedule is a finding.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Fault {
-    /// A promise was broken.
-    Promise(Promise),
-    /// A node broke this requirement, as the oracle saw in its datagrams.
-    Requirement(String),
+/// What a running search is doing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SearchProgress {
+    /// This many schedules have run.
+    Ran(u64),
+    /// The schedule with this number has failed and is being minimized.
+    Minimizing(u64),
 }
 
-/// The first schedule that broke something.
+/// A schedule that violates a requirement.
 #[derive(Debug)]
-pub struct Finding {
-    /// Its number, from 1.
+pub struct Counterexample {
+    /// The number of the original schedule, from 1.
     pub number: u64,
-    /// What it broke.
-    pub fault: Fault,
-    /// The smallest schedule that still does, or the first one if there was no time.
+    /// The violated invariant, or `None` if the oracle rejected a datagram.
+    pub invariant: Option<Invariant>,
+    /// The violation in `scenario`.
+    pub violation: Violation,
+    /// The smallest schedule found that fails in the same way.
     pub scenario: Scenario,
-    /// What happened in it.
-    pub what: String,
 }
 
 /// The result of a search.
 #[derive(Debug, Default)]
-pub struct Found {
-    /// Schedules that ran.
+pub struct SearchResult {
+    /// How many schedules ran.
     pub schedules: u64,
-    /// How long after the last fault each cluster agreed, sorted.
-    pub agreed: Vec<Micros>,
-    /// The first finding.
-    pub finding: Option<Finding>,
+    /// How long after the end of its schedule each cluster converged, sorted.
+    pub converged: Vec<Micros>,
+    /// How many checks ran, and how many were exempted.
+    pub coverage: Coverage,
+    /// The optional features that the schedules used.
+    pub features: Features,
+    /// The first failing schedule.
+    pub counterexample: Option<Counterexample>,
 }
 
-/// What a schedule broke, with the details.
-fn first_fault(
-    result: Result<&ScenarioResult, &CaseError>,
-) -> Result<Option<(Fault, String)>, AdapterError> {
+/// Returns the first violation in the result of a schedule, with its invariant if it has one.
+fn first_violation(
+    result: &Result<ScenarioResult, CaseError>,
+) -> Result<Option<(Option<Invariant>, Violation)>, String> {
     match result {
-        Ok(result) => Ok(result
-            .broken
-            .first()
-            .map(|broken| (Fault::Promise(broken.promise), broken.to_string()))),
-        Err(CaseError::Violated(Violation { requirement, expected, actual, .. })) => {
-            let what = format!("{requirement}: expected {expected}\n  got {actual}");
-            Ok(Some((Fault::Requirement(requirement.to_string()), what)))
+        Ok(result) => {
+            let invariant = result.failed.first().map(|check| check.invariant);
+            Ok(result.violation().map(|violation| (invariant, violation)))
         }
-        Err(CaseError::Adapter(error)) => Err(error.clone()),
-        // The generator makes only valid scenarios.
-        Err(error) => Ok(Some((Fault::Requirement("the search".to_owned()), format!("{error:?}")))),
+        Err(CaseError::Violated(violation)) => Ok(Some((None, violation.clone()))),
+        Err(error) => Err(error.to_string()),
     }
 }
 
 impl Search {
-    /// Searches until a schedule breaks something or the time is over. Each job has an adapter.
+    /// Searches until a schedule fails or a limit is reached. Each job creates its own adapter.
     ///
     /// # Errors
     /// Why an adapter failed.
     pub fn run(
         &self,
         adapter: impl Fn() -> Result<Box<dyn Adapter>, String> + Sync,
-    ) -> Result<Found, String> {
+        progress: impl Fn(SearchProgress) + Sync,
+    ) -> Result<SearchResult, String> {
         let began = Instant::now();
         let (next, is_over) = (AtomicU64::new(0), AtomicBool::new(false));
-        let found = Mutex::new(Found::default());
-        let lock = || crate::lock(&found);
+        let total = Mutex::new(SearchResult::default());
         let work = || -> Result<(), String> {
             let mut adapter = adapter()?;
+            let support = Support::of(&mut *adapter).map_err(|error| error.to_string())?;
+            let features = Features::of(&support);
+            lock(&total).features = features;
             while began.elapsed() < self.time && !is_over.load(Ordering::Relaxed) {
-                let number = next.fetch_add(1, Ordering::Relaxed);
-                if number >= self.schedules {
+                let index = next.fetch_add(1, Ordering::Relaxed);
+                if index >= self.schedules {
                     break;
                 }
-                let mut tree = self.schedule(number)?;
-                let scenario = tree.current();
-                scenario.check().map_err(|why| format!("schedule {}: {why}", number + 1))?;
-                let is_checked = number.is_multiple_of(CHECKED);
-                let result = scenario.run_with(&mut *adapter, is_checked);
-                let fault = first_fault(result.as_ref()).map_err(|error| error.to_string())?;
-                let mut all = lock();
-                all.schedules += 1;
-                all.agreed.extend(result.ok().and_then(|result| result.agreed()));
-                let Some((fault, what)) = fault else { continue };
-                if is_over.swap(true, Ordering::Relaxed) {
-                    break;
+                let (number, scenario) = (index + 1, self.schedule(index, features)?);
+                let in_schedule = |error| format!("schedule {number}: {error}");
+                scenario.check().map_err(in_schedule)?;
+                let result = scenario.run_with(&mut *adapter, index.is_multiple_of(CHECKED), None);
+                let failure = first_violation(&result).map_err(in_schedule)?;
+                let count = lock(&total).add(result.ok());
+                progress(SearchProgress::Ran(count));
+                let Some((invariant, violation)) = failure else { continue };
+                if !is_over.swap(true, Ordering::Relaxed) {
+                    progress(SearchProgress::Minimizing(number));
+                    let mut found = Counterexample { number, invariant, violation, scenario };
+                    found.minimize(&mut *adapter, self.shrinking);
+                    lock(&total).counterexample = Some(found);
                 }
-                drop(all);
-                let (scenario, what) =
-                    shrink(&mut *adapter, &mut tree, &fault, what, self.shrinking);
-                lock().finding = Some(Finding { number: number + 1, fault, scenario, what });
             }
             Ok(())
         };
+        // If one job fails, the others must not search on until the time is over.
+        let work = || work().inspect_err(|_| is_over.store(true, Ordering::Relaxed));
         std::thread::scope(|scope| {
             let jobs: Vec<_> = (0..self.jobs.max(1)).map(|_| scope.spawn(work)).collect();
             jobs.into_iter().try_for_each(|job| {
                 job.join().unwrap_or_else(|_| Err("a schedule made the suite panic".to_owned()))
             })
         })?;
-        let mut found = found.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
-        found.agreed.sort_unstable();
-        Ok(found)
+        let mut total = std::mem::take(&mut *lock(&total));
+        total.converged.sort_unstable();
+        Ok(total)
     }
 
-    /// The schedule with that number. The same seed gives the same schedules.
-    fn schedule(&self, number: u64) -> Result<impl ValueTree<Value = Scenario> + use<>, String> {
+    /// Generates one schedule. The same seed, index and features give the same schedule.
+    fn schedule(&self, index: u64, features: Features) -> Result<Scenario, String> {
         let mut seed = [0; 32];
         seed[..8].copy_from_slice(&self.seed.to_le_bytes());
-        seed[8..16].copy_from_slice(&number.to_le_bytes());
+        seed[8..16].copy_from_slice(&index.to_le_bytes());
         let random = TestRng::from_seed(RngAlgorithm::ChaCha, &seed);
         let mut runner = TestRunner::new_with_rng(Config::default(), random);
-        let schedules = schedules::schedules(number, self.mix.clone());
-        schedules.new_tree(&mut runner).map_err(|why| why.to_string())
+        let schedules = schedules::schedules(index, self.mix.clone(), features);
+        let tree = schedules.new_tree(&mut runner).map_err(|error| error.to_string())?;
+        Ok(tree.current())
     }
 }
 
-/// The smallest schedule that breaks the same.
-fn shrink(
-    adapter: &mut dyn Adapter,
-    tree: &mut impl ValueTree<Value = Scenario>,
-    fault: &Fault,
-    what: String,
-    time: Duration,
-) -> (Scenario, String) {
-    let began = Instant::now();
-    let mut fails = |scenario: &Scenario| {
-        let found = first_fault(scenario.run(adapter).as_ref()).ok().flatten();
-        found.filter(|(found, _)| found == fault).map(|(_, what)| what)
-    };
-    let (mut best, mut why) = (tree.current(), what);
-    let mut is_simpler = tree.simplify();
-    while is_simpler && began.elapsed() < time / 2 {
-        is_simpler = match fails(&tree.current()) {
-            Some(what) => {
-                (best, why) = (tree.current(), what);
-                tree.simplify()
-            }
-            None => tree.complicate(),
-        };
-    }
-    // Then by steps that know what a schedule means, with other random numbers too.
-    let mut steps = schedules::simpler(&best).into_iter();
-    while let Some(smaller) = steps.next()
-        && began.elapsed() < time
-    {
-        let seeds = (0..SEEDS).map(|seed| if seed == 0 { smaller.seed } else { seed });
-        let mut tries = seeds.map(|seed| Scenario { seed, ..smaller.clone() });
-        if let Some((scenario, what)) =
-            tries.find_map(|scenario| fails(&scenario).map(|what| (scenario, what)))
-        {
-            (best, why) = (scenario, what);
-            steps = schedules::simpler(&best).into_iter();
+impl SearchResult {
+    /// Counts one more schedule, and returns the number so far.
+    fn add(&mut self, result: Option<ScenarioResult>) -> u64 {
+        if let Some(result) = result {
+            self.converged.extend(result.converged);
+            self.coverage.add(&result.coverage);
         }
+        self.schedules += 1;
+        self.schedules
     }
-    (best, why)
 }

@@ -2,6 +2,7 @@
 
 mod audit;
 mod command_line;
+mod invariants;
 mod limits;
 mod null;
 mod observe;

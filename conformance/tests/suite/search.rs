@@ -4,23 +4,24 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use conformance::audit::{self, Base, Copy};
-use conformance::cluster::{Promise, Scenario, ScenarioResult};
+use conformance::cluster::{Invariant, Scenario, ScenarioResult};
 use conformance::implementation::adapter::in_process::RustInProcess;
 use conformance::implementation::build::checkout;
 use conformance::implementation::{Adapter, AdapterError};
 use conformance::oracle;
-use conformance::search::{Fault, Found, Search};
+use conformance::search::{Search, SearchResult};
 use serde_json::{Value, json};
 
 use crate::assert_none;
 
 fn plan(schedules: u64) -> Search {
-    let (time, shrinking) = (Duration::from_secs(3_600), Duration::from_secs(60));
+    // Neither limit is reached, so the results do not depend on the speed of the machine.
+    let (time, shrinking) = (Duration::from_secs(3_600), Duration::from_secs(3_600));
     Search { mix: vec!["rust".to_owned()], seed: 1, time, schedules, jobs: 2, shrinking }
 }
 
-fn search(schedules: u64, adapter: fn() -> Box<dyn Adapter>) -> Found {
-    plan(schedules).run(|| Ok(adapter())).expect("an adapter that works")
+fn search(schedules: u64, adapter: fn() -> Box<dyn Adapter>) -> SearchResult {
+    plan(schedules).run(|| Ok(adapter()), |_| ()).expect("an adapter that works")
 }
 
 fn replay(file: &str) -> ScenarioResult {
@@ -60,10 +61,25 @@ impl Adapter for Deaf {
 }
 
 #[test]
-fn no_schedule_breaks_a_promise_of_correct_nodes() {
+fn no_schedule_violates_an_invariant_with_correct_nodes() {
     let found = search(40, || Box::new(RustInProcess::default()));
-    assert!(found.finding.is_none(), "{:#?}", found.finding);
-    assert_eq!((found.schedules, found.agreed.len()), (40, 40));
+    assert!(found.counterexample.is_none(), "{:#?}", found.counterexample);
+    assert_eq!((found.schedules, found.converged.len()), (40, 40));
+    // An exemption that grows too broad shows here.
+    for (invariant, most_percent) in [
+        (Invariant::LocalWrite, 0),
+        (Invariant::Provenance, 0),
+        (Invariant::Convergence, 1),
+        (Invariant::Survival, 35),
+        (Invariant::Registration, 20),
+        (Invariant::InitialSync, 20),
+    ] {
+        let checked = found.coverage.checked(invariant);
+        let exempted: u64 = found.coverage.exempted(invariant).values().sum();
+        let is_mostly_checked =
+            checked > 0 && exempted * 100 <= (checked + exempted) * most_percent;
+        assert!(is_mostly_checked, "{invariant:?}\n{}", found.coverage);
+    }
 }
 
 #[test]
@@ -98,16 +114,16 @@ fn every_planted_fault_is_found_within_3000_schedules() {
     let mut correct = correct.implementation.adapter().expect("its adapter");
     for fault in &faults {
         let node = copy(Some(fault));
-        let found = search.run(|| node.implementation.adapter()).expect("its adapter");
-        let Some(found) = found.finding else {
+        let found = search.run(|| node.implementation.adapter(), |_| ()).expect("its adapter");
+        let Some(found) = found.counterexample else {
             missed.push(fault.name.clone());
             continue;
         };
-        println!("{}: schedule {}: {}", fault.name, found.number, found.what);
+        println!("{}: schedule {}: {}", fault.name, found.number, found.violation.actual);
         // The fault is the cause only if the same schedule breaks nothing without it.
         for is_checked in [true, false] {
-            let result = found.scenario.run_with(&mut *correct, is_checked);
-            assert_eq!(result.expect("a correct node").broken, []);
+            let result = found.scenario.run_with(&mut *correct, is_checked, None);
+            assert_eq!(result.expect("a correct node").failed, []);
         }
     }
     assert_none("planted faults are not found", &missed);
@@ -124,7 +140,7 @@ fn nodes_whose_seeds_are_gone_for_good_need_not_find_each_other() {
             { at = "200s", kill = [0, 1, 2] },
         ]"#,
     );
-    assert!(result.agreed().is_none() && result.holds(), "{:?}", result.broken);
+    assert!(result.converged.is_none() && result.holds(), "{:?}", result.failed);
 }
 
 #[test]
@@ -141,7 +157,7 @@ fn the_renewal_of_a_registration_is_a_write_that_can_expire() {
             { at = "95s", until = "96s", leave = [3] },
         ]"#,
     );
-    assert_eq!(result.broken, []);
+    assert_eq!(result.failed, []);
 }
 
 #[test]
@@ -160,7 +176,7 @@ fn a_renewal_also_replaces_a_registration_if_its_writer_leaves_then() {
             { at = "78165ms", until = "81165ms", leave = [4] },
         ]"#,
     );
-    assert_eq!(result.broken, []);
+    assert_eq!(result.failed, []);
 }
 
 #[test]
@@ -178,7 +194,7 @@ fn a_renewal_wins_against_a_registration_that_is_still_on_its_way() {
             { at = "212090ms", write = { node = 0, key = "d", value = 0, registered = true } },
         ]"#,
     );
-    assert_eq!(result.broken, []);
+    assert_eq!(result.failed, []);
 }
 
 #[test]
@@ -196,7 +212,7 @@ fn a_node_need_not_load_a_key_whose_tombstone_has_expired() {
             { at = "8001ms", clock = { node = 1, by_ms = 90000000 } },
         ]"#,
     );
-    assert_eq!(result.broken, []);
+    assert_eq!(result.failed, []);
 }
 
 #[test]
@@ -231,16 +247,10 @@ fn a_node_that_stops_sends_its_writes_in_a_tick_and_not_in_a_refused_call() {
 #[test]
 fn a_node_without_anti_entropy_is_found_and_its_schedule_gets_small() {
     let found = search(200, || Box::new(Deaf::default()));
-    let finding = found.finding.expect("a finding");
+    let finding = found.counterexample.expect("a finding");
     assert!(finding.scenario.events.len() <= 4, "{:#?}", finding.scenario);
     let result = finding.scenario.run(&mut Deaf::default());
-    match (&finding.fault, result) {
-        (Fault::Promise(promise), Ok(result)) => {
-            assert!(result.broken.iter().any(|it| it.promise == *promise));
-        }
-        (Fault::Requirement(_), Err(_)) => {}
-        (fault, result) => panic!("{fault:?}, but the scenario gives {result:?}"),
-    }
+    assert_eq!(result.expect("valid datagrams").violation(), Some(finding.violation));
     let file = toml::to_string(&finding.scenario).expect("TOML");
     assert_eq!(toml::from_str(&file), Ok(finding.scenario), "{file}");
 }
@@ -260,8 +270,24 @@ fn a_node_that_keeps_an_old_clock_difference_loses_members_when_a_link_breaks() 
         let node = Copy::new(&checkout().expect("a checkout"), fault).expect("a node");
         let mut adapter = node.implementation.adapter().expect("its adapter");
         let result = scenario.run(&mut *adapter).expect("an adapter that works");
-        result.broken.iter().map(|broken| broken.promise).collect::<Vec<_>>()
+        result.failed.iter().map(|check| check.invariant).collect::<Vec<_>>()
     };
     assert_eq!(broken(None), []);
-    assert_eq!(broken(fault.as_ref()), [Promise::Detour]);
+    assert_eq!(broken(fault.as_ref()), [Invariant::Detour]);
+}
+
+#[test]
+fn an_agent_that_restarts_at_a_new_address_keeps_its_services() {
+    let file = include_str!("../../scenarios/leases/new-address.toml");
+    let correct = replay(file);
+    assert_eq!(correct.failed, []);
+    // Three peers observe each of the two restarts.
+    assert_eq!(correct.coverage.checked(Invariant::Lease), 6);
+
+    let fault = planted().into_iter().find(|fault| fault.name.contains("at a new address"));
+    let node = Copy::new(&checkout().expect("a checkout"), fault.as_ref()).expect("a node");
+    let mut adapter = node.implementation.adapter().expect("its adapter");
+    let scenario: Scenario = toml::from_str(file).expect("a scenario");
+    let faulty = scenario.run(&mut *adapter).expect("an adapter that works");
+    assert_eq!(faulty.failed.first().map(|check| check.invariant), Some(Invariant::Lease));
 }

@@ -1,0 +1,71 @@
+//! What test cases assert about a cluster. Each failure comes with the steps that led to it.
+
+use serde_json::Value;
+use simulation::time::Micros;
+
+use super::{Cluster, Setup};
+use crate::implementation::Adapter;
+use crate::verdict::{CaseError, Violation};
+
+impl<'a> Cluster<'a> {
+    /// Creates a cluster and waits until all nodes have found each other.
+    pub fn joined(adapter: &'a mut dyn Adapter, setup: Setup) -> Result<Self, CaseError> {
+        let mut cluster = Self::new(adapter, setup)?;
+        cluster.run(Micros::seconds(1))?;
+        cluster.gather("after the start")?;
+        Ok(cluster)
+    }
+
+    /// Reports a violation of `requirement` unless `holds`.
+    pub fn must(
+        &self,
+        holds: bool,
+        requirement: &str,
+        expected: &str,
+        actual: &str,
+    ) -> Result<(), CaseError> {
+        if holds { Ok(()) } else { Err(self.violation(requirement, None, expected, actual)) }
+    }
+
+    /// Waits until all running nodes list each other as ALIVE.
+    pub fn gather(&mut self, when: &str) -> Result<(), CaseError> {
+        let within = self.detection_time();
+        let done = self.until(within, |cluster| Ok(cluster.all_alive()))?;
+        let expected = format!("all nodes list each other as ALIVE within {within} {when}");
+        self.must(done.is_some(), "MGP1-LIV-015", &expected, &self.missing_members())
+    }
+
+    /// Waits until all running nodes have this value for a key. Null means no value.
+    pub fn agree(&mut self, requirement: &str, key: &str, value: Value) -> Result<(), CaseError> {
+        self.agree_within(Micros(3 * self.detection_time().0), requirement, key, value)
+    }
+
+    /// Like [`Cluster::agree`], with a time limit of the caller's choice.
+    pub fn agree_within(
+        &mut self,
+        within: Micros,
+        requirement: &str,
+        key: &str,
+        value: Value,
+    ) -> Result<(), CaseError> {
+        if self.until(within, |cluster| cluster.all_have(key, &value))?.is_some() {
+            return Ok(());
+        }
+        let describe = |value: &Value| match value {
+            Value::Null => "no value".to_owned(),
+            value => value.to_string(),
+        };
+        let mut held = Vec::new();
+        for node in self.up() {
+            let seen = describe(&self.get(node, key)?["value"]);
+            held.push(format!("{} has {seen}", self.nodes[node].id));
+        }
+        let expected = format!("{} for {key:?} at all nodes within {within}", describe(&value));
+        Err(self.violation(requirement, Some(key), &expected, &held.join(", ")))
+    }
+
+    fn violation(&self, id: &str, key: Option<&str>, expected: &str, actual: &str) -> CaseError {
+        let steps = self.steps_before(self.now, key);
+        Violation { steps, ..Violation::new(id, expected, actual) }.into()
+    }
+}

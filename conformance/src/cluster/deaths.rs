@@ -1,0 +1,38 @@
+//! Decides whether a node had a reason to mark a member DEAD.
+
+use std::net::SocketAddr;
+
+use simulation::time::Micros;
+
+use super::{Cluster, Report};
+
+impl Cluster<'_> {
+    /// Counts a report that marks the member at `address` DEAD as true, excused or wrong.
+    pub(super) fn classify_death(&mut self, report: &Report, address: SocketAddr) {
+        let member = self.hosts.get(&address).map(|number| &self.nodes[*number]);
+        let Some(member) = member.filter(|member| member.is_up()) else {
+            self.true_deaths += 1;
+            return;
+        };
+        let reporter = &self.nodes[report.node];
+        let is_long_ago = |at: Micros, now: Micros| now.since(at) > self.detection_time;
+        // The reporter noticed nothing while it was paused, so judge it as of the start of the pause.
+        let was_awake = if is_long_ago(reporter.disturbed_at, self.now) {
+            self.now
+        } else {
+            reporter.paused_at
+        };
+        let can_hear = reporter.is_up() && is_long_ago(reporter.separated_at, was_awake);
+        if can_hear && is_long_ago(member.disturbed_at, was_awake) {
+            self.wrong_deaths.push(report.clone());
+        } else if self
+            .islands
+            .iter()
+            .any(|island| island.contains(&report.node) != island.contains(&self.hosts[&address]))
+        {
+            self.true_deaths += 1;
+        } else {
+            self.excused_deaths += 1;
+        }
+    }
+}

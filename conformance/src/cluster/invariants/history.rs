@@ -1,0 +1,318 @@
+//! What the scenario has done to the cluster: the requested writes, the faults and the clocks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use serde_json::Value;
+use simulation::time::Micros;
+
+use super::Exemption;
+use crate::cluster::{Cluster, EPOCH, Scenario};
+use crate::oracle::store::{Entry, path};
+use crate::verdict::CaseError;
+
+/// Timers can run this many milliseconds early or late, compared with the checker's estimates.
+pub(super) const MARGIN: u64 = 10_000;
+
+/// A node's entries by key.
+pub(super) type Store = BTreeMap<String, Entry>;
+
+/// One run of a node: the node's number, and how often it had started.
+pub(super) type Run = (usize, u64);
+
+/// A write or deletion that the scenario requested and a node accepted.
+#[derive(Debug, Clone)]
+pub(super) struct Accepted {
+    /// The requested content, with the timestamp that the node chose.
+    pub(super) entry: Entry,
+    pub(super) run: Run,
+    pub(super) at: Micros,
+    /// Set if a node exited as the only holder of the write.
+    pub(super) loss: Option<Loss>,
+    /// The runs that are known to have held the write after they had registered the same key.
+    pub(super) seen_by: BTreeSet<Run>,
+}
+
+/// How the only holder of a write exited.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Loss {
+    Excused(Exemption),
+    /// The node stopped cleanly while its peers were ready to take the write.
+    NotHandedOver,
+}
+
+/// A period in which no clock jumps, with the least and greatest clock error in milliseconds.
+struct ClockPeriod {
+    time: Range<Micros>,
+    slowest: i64,
+    fastest: i64,
+}
+
+pub(super) struct History {
+    /// The writes of each key, in the order of their requests.
+    pub(super) writes: BTreeMap<String, Vec<Accepted>>,
+    /// The runs that were told to stop.
+    pub(super) stopped_runs: BTreeSet<Run>,
+    /// The periods of partitions and pauses.
+    disruptions: Vec<Range<Micros>>,
+    /// The periods in which a node is down that will restart.
+    outages: Vec<Range<Micros>>,
+    clocks: Vec<ClockPeriod>,
+    restarts_left: Vec<usize>,
+    /// What the state directories of nodes that will restart must contain.
+    saved: BTreeMap<usize, Store>,
+    pub(super) retention: u64,
+    pub(super) max_future_skew: u64,
+    pub(super) max_entries: u64,
+    pub(super) max_tombstones: u64,
+}
+
+/// Whether `held` is `entry`, or replaces it by last-writer-wins.
+pub(super) fn covers(held: &Entry, entry: &Entry, key: &str) -> bool {
+    held == entry || held.order(entry, key).is_ge()
+}
+
+/// Reads the `entries` of an adapter's state.
+pub(super) fn read_store(entries: &Value) -> Store {
+    let entries = entries.as_object().into_iter().flatten();
+    entries.filter_map(|(key, entry)| Some((key.clone(), Entry::read(entry)?))).collect()
+}
+
+pub(super) fn store_of(cluster: &mut Cluster<'_>, node: usize) -> Result<Store, CaseError> {
+    Ok(read_store(&cluster.state(node)?["entries"]))
+}
+
+fn clock_periods(scenario: &Scenario) -> Vec<ClockPeriod> {
+    let mut steps: Vec<_> =
+        scenario.events.iter().filter_map(|event| Some((event.at, event.clock?))).collect();
+    steps.sort_by_key(|(at, _)| *at);
+    let mut errors = vec![0_i64; scenario.nodes];
+    let mut periods = Vec::new();
+    let mut period = ClockPeriod { time: Micros::ZERO..Micros::MAX, slowest: 0, fastest: 0 };
+    for (at, step) in steps {
+        errors[step.node] = errors[step.node].saturating_add(step.by_ms);
+        period.time.end = at;
+        periods.push(period);
+        // True time counts as a clock too, because timestamps are compared with it.
+        let slowest = errors.iter().copied().fold(0, i64::min);
+        let fastest = errors.iter().copied().fold(0, i64::max);
+        period = ClockPeriod { time: at..Micros::MAX, slowest, fastest };
+    }
+    periods.push(period);
+    periods
+}
+
+fn wall(at: Micros, error: i64) -> u64 {
+    (EPOCH + at.as_millis()).saturating_add_signed(error)
+}
+
+impl History {
+    pub(super) fn new(scenario: &Scenario, cluster: &Cluster<'_>) -> Self {
+        let clocks = clock_periods(scenario);
+        let (mut disruptions, mut outages) = (Vec::new(), Vec::new());
+        let mut restarts_left = vec![0; scenario.nodes];
+        for event in &scenario.events {
+            let end = event.until.map(|until| until.min(scenario.duration));
+            if !event.cut.is_empty() || !event.pause.is_empty() {
+                disruptions.push(event.at..end.unwrap_or(Micros::MAX));
+            }
+            for node in event.kill.iter().chain(&event.leave) {
+                outages.extend(end.map(|end| event.at..end));
+                restarts_left[*node] += usize::from(end.is_some());
+            }
+        }
+        if scenario.encrypted {
+            // Nodes reject each other's datagrams while their clocks are too far apart.
+            let window = cluster.parameter("sealWindow");
+            let apart = clocks.iter().filter(|it| it.fastest.abs_diff(it.slowest) > window);
+            disruptions.extend(apart.map(|period| period.time.clone()));
+        }
+        Self {
+            writes: BTreeMap::new(),
+            stopped_runs: BTreeSet::new(),
+            disruptions,
+            outages,
+            clocks,
+            restarts_left,
+            saved: BTreeMap::new(),
+            retention: cluster.parameter("tombstoneRetention"),
+            max_future_skew: cluster.parameter("maxFutureSkew"),
+            max_entries: cluster.parameter("maxEntries"),
+            max_tombstones: cluster.parameter("maxTombstones"),
+        }
+    }
+
+    pub(super) fn writes_of(&self, key: &str) -> &[Accepted] {
+        self.writes.get(key).map_or(&[], Vec::as_slice)
+    }
+
+    pub(super) fn restarts(&mut self, node: usize) {
+        self.restarts_left[node] -= 1;
+        self.saved.remove(&node);
+    }
+
+    /// Notes which write a node now holds, if that ends the node's own registration of the key.
+    pub(super) fn note_arrival(
+        &mut self,
+        cluster: &mut Cluster<'_>,
+        node: usize,
+        key: &str,
+    ) -> Result<(), CaseError> {
+        let run = (node, cluster.nodes()[node].starts);
+        let Some(writes) = self.writes.get_mut(key) else { return Ok(()) };
+        let has_registered = writes.iter().any(|it| it.run == run && it.entry.registered);
+        if has_registered && cluster.nodes()[node].is_up() {
+            let held = Entry::read(&cluster.state(node)?["entries"][key]);
+            for write in writes.iter_mut().filter(|it| Some(&it.entry) == held.as_ref()) {
+                write.seen_by.insert(run);
+            }
+        }
+        Ok(())
+    }
+
+    /// Marks each write that is left with no holder when a node exits with this store. An older
+    /// write of the same key stays unmarked as long as another node holds it.
+    pub(super) fn run_ended(
+        &mut self,
+        cluster: &mut Cluster<'_>,
+        node: usize,
+        store: &Store,
+        loss: Loss,
+    ) -> Result<(), CaseError> {
+        if cluster.nodes()[node].saves_state && self.restarts_left[node] > 0 {
+            let mut saved = store.clone();
+            saved.retain(|_, entry| !entry.registered);
+            self.saved.insert(node, saved);
+        }
+        let mut survivors: Vec<Store> = self.saved.values().cloned().collect();
+        for other in cluster.running().into_iter().filter(|other| *other != node) {
+            survivors.push(store_of(cluster, other)?);
+        }
+        let latest_valid = cluster.wall().saturating_add(self.max_future_skew);
+        for (key, ours) in store {
+            let is_skewed = self.is_skewed(key, cluster.now());
+            let theirs = || survivors.iter().filter_map(|store| store.get(key));
+            for write in self.writes.get_mut(key).into_iter().flatten() {
+                if matches!(write.loss, Some(Loss::Excused(_))) {
+                    continue;
+                }
+                // Timestamps of a skewed key change when nodes repair them, so any entry counts.
+                if is_skewed && theirs().all(|held| held.timestamp > latest_valid) {
+                    write.loss = Some(Loss::Excused(Exemption::FutureDated));
+                } else if !is_skewed
+                    && covers(ours, &write.entry, key)
+                    && !theirs().any(|held| covers(held, &write.entry, key))
+                {
+                    write.loss = Some(loss);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether there was a partition or pause at any moment of this period.
+    pub(super) fn was_disrupted(&self, from: Micros, to: Micros) -> bool {
+        self.disruptions.iter().any(|time| time.start <= to && time.end > from)
+    }
+
+    /// Whether the nodes were kept apart for so long after a deletion that one can have missed it.
+    pub(super) fn may_have_missed(&self, deletion: &Accepted, now: Micros) -> bool {
+        /// Milliseconds that a returning node may need to find a peer that has the tombstone.
+        const CATCH_UP: u64 = 30_000;
+        let faults = self.disruptions.iter().chain(&self.outages);
+        let away = faults.map(|time| time.end.min(now).since(time.start.max(deletion.at)));
+        let away: u64 = away.map(Micros::as_millis).sum();
+        let own_error = deletion.entry.timestamp.abs_diff(wall(deletion.at, 0));
+        let clock_error = own_error.saturating_add(self.clock_spread(deletion.at, now));
+        (away + CATCH_UP).saturating_add(clock_error) > self.retention
+    }
+
+    fn clocks_between(&self, from: Micros, to: Micros) -> impl Iterator<Item = &ClockPeriod> {
+        self.clocks.iter().filter(move |period| period.time.start <= to && period.time.end >= from)
+    }
+
+    /// The greatest difference between any two clock errors in this period, in milliseconds.
+    pub(super) fn clock_spread(&self, from: Micros, to: Micros) -> u64 {
+        let slowest = self.clocks_between(from, to).map(|period| period.slowest).min();
+        let fastest = self.clocks_between(from, to).map(|period| period.fastest).max();
+        fastest.unwrap_or(0).abs_diff(slowest.unwrap_or(0))
+    }
+
+    /// The earliest time that any wall clock showed in this period.
+    pub(super) fn earliest_clock(&self, from: Micros, to: Micros) -> u64 {
+        let periods = self.clocks_between(from, to);
+        periods.map(|it| wall(it.time.start.max(from), it.slowest)).min().unwrap_or(0)
+    }
+
+    /// The latest time that any wall clock showed in this period.
+    pub(super) fn latest_clock(&self, from: Micros, to: Micros) -> u64 {
+        let periods = self.clocks_between(from, to);
+        periods.map(|it| wall(it.time.end.min(to), it.fastest)).max().unwrap_or(u64::MAX)
+    }
+
+    /// Whether a node can have seen an entry of this key as future-dated. Last-writer-wins does not
+    /// decide the value of such a key (MGP1-STO-018).
+    pub(super) fn is_skewed(&self, key: &str, now: Micros) -> bool {
+        self.writes_of(key).iter().any(|Accepted { entry, at, .. }| {
+            let latest_valid = self.earliest_clock(*at, now).saturating_add(self.max_future_skew);
+            // A writer renews its registration with whatever its clock shows at the time.
+            let is_renewed = entry.registered && self.clock_spread(*at, now) > self.max_future_skew;
+            entry.timestamp > latest_valid || is_renewed
+        })
+    }
+
+    /// Whether some clock has passed the end of a tombstone or registration of this key.
+    pub(super) fn may_have_expired(&self, key: &str, entry: &Entry, now: Micros) -> bool {
+        let since = self.writes_of(key).first().map_or(Micros::ZERO, |write| write.at);
+        let end = entry.timestamp.saturating_add(self.retention);
+        (entry.deleted || entry.registered) && self.latest_clock(since, now) + MARGIN > end
+    }
+
+    /// Returns the limit, if any, because of which a node may drop this key.
+    pub(super) fn eviction(&self, key: &str) -> Option<Exemption> {
+        let count = self.writes.len() as u64;
+        if count > self.max_entries.saturating_mul(2) {
+            let own = path(key);
+            let preferred = self.writes.keys().filter(|other| path(other) < own).count();
+            if preferred as u64 >= 2 * self.max_entries {
+                return Some(Exemption::StoreFull);
+            }
+        }
+        (count > self.max_tombstones && self.may_lose_tombstone(key))
+            .then_some(Exemption::TombstonesFull)
+    }
+
+    fn may_lose_tombstone(&self, key: &str) -> bool {
+        let ends = |write: &&Accepted| write.entry.deleted || write.entry.registered;
+        let own = self.writes_of(key).iter().filter(ends).map(|write| write.entry.timestamp).min();
+        let Some(own) = own else { return false };
+        // The tombstone that ends a registration can have any later timestamp.
+        let is_newer = |it: &Accepted| it.entry.registered || it.entry.timestamp >= own;
+        let others = self.writes.iter().filter(|(other, _)| *other != key);
+        let newer = others.filter(|(_, writes)| writes.iter().filter(ends).any(is_newer));
+        newer.count() as u64 >= self.max_tombstones
+    }
+
+    /// Whether the writer of an older registration may have overwritten `write` without knowing it,
+    /// by renewing, repairing or ending that registration.
+    pub(super) fn may_be_crossed(&self, key: &str, write: &Accepted, now: Micros) -> bool {
+        let writes = self.writes_of(key);
+        let mut rivals = writes.iter().filter(|rival| {
+            rival.entry.registered && rival.run != write.run && !write.seen_by.contains(&rival.run)
+        });
+        rivals.any(|Accepted { entry, run, at, .. }| {
+            let renewal = entry.timestamp.saturating_add(self.retention / 2);
+            // MGP1-STO-016 repairs a registration that an entry of another run has replaced.
+            let is_repaired = writes.iter().any(|other| {
+                other.run != *run
+                    && other.entry.source_node == entry.source_node
+                    && other.entry.timestamp >= entry.timestamp
+            });
+            self.latest_clock(*at, now) >= renewal
+                || is_repaired
+                || self.stopped_runs.contains(run)
+                // The tombstone of MGP1-REC-005 is one millisecond newer than the registration.
+                || write.entry.timestamp.abs_diff(entry.timestamp) <= 1
+        })
+    }
+}

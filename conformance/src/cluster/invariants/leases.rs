@@ -1,0 +1,129 @@
+//! Checks that a registration stays visible for its writer's lease after the writer has exited,
+//! whether or not the writer restarts (chapter 18).
+
+use simulation::time::Micros;
+
+use super::history::Run;
+use super::local_writes::same_content;
+use super::{Exemption, Invariant, InvariantChecker, Outcome};
+use crate::cluster::Cluster;
+use crate::oracle::store::Entry;
+use crate::verdict::CaseError;
+
+/// A registration that one observer showed when the registration's writer exited.
+pub(super) struct LeaseWatch {
+    pub(super) key: String,
+    entry: Entry,
+    writer: Run,
+    observer: Run,
+    exited_at: Micros,
+    /// Whether every running node listed the writer as ALIVE when it exited.
+    was_known_to_all: bool,
+}
+
+impl InvariantChecker<'_> {
+    /// Starts to watch the registrations of a node that is exiting.
+    pub(super) fn watch_leases(
+        &mut self,
+        cluster: &mut Cluster<'_>,
+        writer: usize,
+    ) -> Result<(), CaseError> {
+        let node = &cluster.nodes()[writer];
+        if !node.has_lease {
+            return Ok(());
+        }
+        let (run, address) = ((writer, node.starts), node.address);
+        let knows_writer = |other: &usize| cluster.nodes()[*other].lists_as_alive(address);
+        let others = cluster.running().into_iter().filter(|other| *other != writer);
+        let was_known_to_all = others.clone().all(|other| knows_writer(&other));
+        let observers: Vec<usize> = others.filter(knows_writer).collect();
+        for (key, writes) in &self.history.writes {
+            let Some(write) = writes.last().filter(|it| it.run == run && it.entry.registered)
+            else {
+                continue;
+            };
+            for observer in &observers {
+                let shown = Entry::read(&cluster.get(*observer, key)?);
+                if let Some(entry) = shown.filter(|shown| same_content(shown, &write.entry)) {
+                    self.lease_watches.push(LeaseWatch {
+                        key: key.clone(),
+                        entry,
+                        writer: run,
+                        observer: (*observer, cluster.nodes()[*observer].starts),
+                        exited_at: cluster.now(),
+                        was_known_to_all,
+                    });
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks all watched registrations, or `only` the one that an observer has reported about.
+    pub(super) fn check_leases(
+        &mut self,
+        cluster: &mut Cluster<'_>,
+        only: Option<(usize, &str)>,
+    ) -> Result<(), CaseError> {
+        for watch in std::mem::take(&mut self.lease_watches) {
+            let (number, run) = watch.observer;
+            let observer = &cluster.nodes()[number];
+            if only.is_some_and(|only| only != (number, &watch.key)) || observer.is_paused() {
+                self.lease_watches.push(watch);
+                continue;
+            }
+            if !observer.is_up() || observer.starts != run {
+                continue;
+            }
+            let outcome = if cluster.now() >= watch.exited_at + self.scenario.lease {
+                Outcome::Held
+            } else if cluster.get(number, &watch.key)?.is_null() {
+                self.explain_early_end(cluster, &watch)
+            } else {
+                self.lease_watches.push(watch);
+                continue;
+            };
+            self.record(cluster.now(), Invariant::Lease, Some(&watch.key), outcome);
+        }
+        Ok(())
+    }
+
+    fn explain_early_end(&self, cluster: &Cluster<'_>, watch: &LeaseWatch) -> Outcome {
+        let LeaseWatch { key, entry, exited_at, .. } = watch;
+        let (history, now) = (&self.history, cluster.now());
+        let writes = history.writes_of(key);
+        let is_contested = writes.last().is_some_and(|own| {
+            // A write that was requested earlier can still be on its way, with a later timestamp.
+            let is_newer =
+                |other: &Entry| other != &own.entry && other.timestamp >= entry.timestamp;
+            writes.iter().any(|other| is_newer(&other.entry))
+                || history.may_be_crossed(key, own, now)
+        });
+        let since = exited_at.since(cluster.detection_time());
+        let exemption = if cluster.has_shared_id(watch.writer.0) {
+            Some(Exemption::SharedId)
+        } else if history.is_skewed(key, now) {
+            Some(Exemption::FutureDated)
+        } else if history.may_have_expired(key, entry, now) {
+            Some(Exemption::Expired)
+        } else if is_contested {
+            Some(Exemption::RenewalCrossedWrite)
+        } else if !watch.was_known_to_all || history.was_disrupted(since, *exited_at) {
+            Some(Exemption::LeaseUnknownToPeer)
+        } else {
+            history.eviction(key)
+        };
+        if let Some(exemption) = exemption {
+            return Outcome::Exempt(exemption);
+        }
+        let has_restarted = cluster.nodes()[watch.writer.0].starts != watch.writer.1;
+        let actual = format!(
+            "{} stopped showing {} only {:.3} s after its writer exited; the lease is {}",
+            cluster.nodes()[watch.observer.0].id,
+            entry.canonical(key),
+            now.since(*exited_at).as_seconds(),
+            self.scenario.lease,
+        );
+        Outcome::Violated(if has_restarted { "MGP1-LEA-002" } else { "MGP1-LEA-001" }, actual)
+    }
+}

@@ -1,0 +1,135 @@
+//! Checks that a node stores what the scenario asked it to write (MGP1-STO-005, 008 and 009).
+
+use std::collections::BTreeSet;
+
+use super::history::{Accepted, Store, read_store, store_of};
+use super::{Invariant, InvariantChecker, Outcome, describe};
+use crate::cluster::{Cluster, Write};
+use crate::oracle::json_equal;
+use crate::oracle::store::Entry;
+use crate::verdict::CaseError;
+
+/// The writes that one event has requested from a node.
+pub(in crate::cluster) struct Batch<'w> {
+    request: &'w Write,
+    /// The node's store before the first write.
+    before: Store,
+    /// Each requested key, with the reason if the node refused the write.
+    pub(in crate::cluster) results: Vec<(String, Option<String>)>,
+}
+
+impl<'w> Batch<'w> {
+    /// Call this before the first write, while the node is up.
+    pub(in crate::cluster) fn begin(
+        cluster: &mut Cluster<'_>,
+        request: &'w Write,
+    ) -> Result<Self, CaseError> {
+        Ok(Self { request, before: store_of(cluster, request.node)?, results: Vec::new() })
+    }
+}
+
+impl InvariantChecker<'_> {
+    /// Compares a node's store with the writes that it has just accepted or refused.
+    pub(in crate::cluster) fn after_writes(
+        &mut self,
+        cluster: &mut Cluster<'_>,
+        Batch { request, before, results }: Batch<'_>,
+    ) -> Result<(), CaseError> {
+        let after = match cluster.departures.iter().rfind(|it| it.node == request.node) {
+            // A stopping node can leave in the same call.
+            Some(departure) if !cluster.nodes()[request.node].is_up() => {
+                read_store(&departure.entries)
+            }
+            _ => store_of(cluster, request.node)?,
+        };
+        let tombstones = after.values().filter(|entry| entry.deleted).count() as u64;
+        let is_full = after.len() as u64 - tombstones >= self.history.max_entries;
+        let may_drop_tombstone = tombstones >= self.history.max_tombstones;
+        let node = &cluster.nodes()[request.node];
+        let (id, run) = (&node.id, (request.node, node.starts));
+        let wall = cluster.wall().saturating_add_signed(node.clock);
+        for (key, refusal) in results {
+            let (old, new) = (before.get(&key), after.get(&key));
+            let wanted = Entry {
+                value: request.value.clone().unwrap_or_default(),
+                timestamp: new.map_or(wall, |entry| entry.timestamp),
+                source_node: id.clone(),
+                deleted: request.value.is_none(),
+                registered: request.registered && request.value.is_some(),
+            };
+            let outcome = match &refusal {
+                Some(reason) => check_refusal(&key, &wanted, old, is_full, reason),
+                None if new.is_none() && wanted.deleted && may_drop_tombstone => Outcome::Held,
+                None => self.check_stored(&key, &wanted, old, new, wall),
+            };
+            self.record(cluster.now(), Invariant::LocalWrite, Some(&key), outcome);
+            if refusal.is_none() {
+                let (at, seen_by) = (cluster.now(), BTreeSet::new());
+                let accepted = Accepted { entry: wanted, run, at, loss: None, seen_by };
+                self.lease_watches.retain(|watch| watch.key != key);
+                self.history.writes.entry(key).or_default().push(accepted);
+            }
+        }
+        Ok(())
+    }
+
+    fn check_stored(
+        &self,
+        key: &str,
+        wanted: &Entry,
+        old: Option<&Entry>,
+        new: Option<&Entry>,
+        wall: u64,
+    ) -> Outcome {
+        let id = &wanted.source_node;
+        if wanted.deleted && old.is_none_or(|old| old.deleted) {
+            let actual = format!("{id} accepted the deletion of {key:?}, which does not exist");
+            return Outcome::Violated("MGP1-STO-009", actual);
+        }
+        if !new.is_some_and(|new| same_content(new, wanted) && new.source_node == *id) {
+            let (requirement, what) = match wanted.deleted {
+                true => ("MGP1-STO-009", format!("the deletion of {key:?}")),
+                false => ("MGP1-STO-008", format!("the value {} for {key:?}", wanted.value)),
+            };
+            let actual = format!("{id} accepted {what}, but holds {}", describe(key, new));
+            return Outcome::Violated(requirement, actual);
+        }
+        let latest_valid = wall.saturating_add(self.history.max_future_skew);
+        let replaced = old.filter(|old| old.timestamp <= latest_valid);
+        let least = replaced.map_or(wall, |old| wall.max(old.timestamp + 1));
+        // A node need not write a registration again that it already has.
+        if wanted.timestamp < least && !(wanted.registered && old == new) {
+            let actual =
+                format!("{id} stored {}; the timestamp must be {least}", describe(key, new));
+            return Outcome::Violated("MGP1-STO-008", actual);
+        }
+        Outcome::Held
+    }
+}
+
+/// Whether two entries say the same, apart from their writers and timestamps.
+pub(super) fn same_content(a: &Entry, b: &Entry) -> bool {
+    a.deleted == b.deleted && a.registered == b.registered && json_equal(&a.value, &b.value)
+}
+
+fn check_refusal(
+    key: &str,
+    wanted: &Entry,
+    old: Option<&Entry>,
+    is_full: bool,
+    reason: &str,
+) -> Outcome {
+    let is_new_key = old.is_none_or(|old| old.deleted);
+    let is_justified = match wanted.deleted {
+        // A registration can be hidden from readers.
+        true => is_new_key || old.is_some_and(|old| old.registered),
+        false => is_new_key && is_full,
+    };
+    if is_justified || Entry::check(key, &wanted.to_value()).is_err() {
+        return Outcome::Held;
+    }
+    let (requirement, what) =
+        if wanted.deleted { ("MGP1-STO-009", "deletion") } else { ("MGP1-STO-005", "write") };
+    let id = &wanted.source_node;
+    Outcome::Violated(requirement, format!("{id} refused a valid {what} of {key:?} with {reason}"))
+}

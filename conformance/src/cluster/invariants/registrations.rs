@@ -1,0 +1,194 @@
+//! Checks that registrations live as long as their writers (MGP1-STO-014 to 017).
+
+use simulation::time::Micros;
+
+use super::history::{Accepted, MARGIN, Store, covers, store_of};
+use super::local_writes::same_content;
+use super::survival::overwritten_by_registration;
+use super::{Exemption, FinalState, Invariant, InvariantChecker, Outcome, describe};
+use crate::cluster::Cluster;
+use crate::oracle::store::Entry;
+use crate::verdict::CaseError;
+
+/// Whether the run that made a write is still going on.
+fn is_running(cluster: &Cluster<'_>, write: &Accepted) -> bool {
+    let node = &cluster.nodes()[write.run.0];
+    node.starts == write.run.1 && (node.is_up() || node.is_paused())
+}
+
+fn is_same_registration(held: &Entry, write: &Accepted) -> bool {
+    held.source_node == write.entry.source_node && same_content(held, &write.entry)
+}
+
+/// The ids of the nodes whose readers see a key (`is_visible`) or do not.
+fn readers(
+    cluster: &mut Cluster<'_>,
+    key: &str,
+    is_visible: bool,
+) -> Result<Vec<String>, CaseError> {
+    let mut ids = Vec::new();
+    for node in cluster.up() {
+        if cluster.get(node, key)?.is_null() != is_visible {
+            ids.push(cluster.nodes()[node].id.clone());
+        }
+    }
+    Ok(ids)
+}
+
+impl InvariantChecker<'_> {
+    /// Gives the nodes time to detect the last exits, to let leases expire and to converge again.
+    pub(super) fn wait_for_registrations_to_end(
+        &mut self,
+        cluster: &mut Cluster<'_>,
+    ) -> Result<(), CaseError> {
+        let patience = self.scenario.lease + cluster.detection_time();
+        let end = cluster.now() + patience + patience + Micros::millis(3 * MARGIN);
+        while let Some(first) = cluster.up().first().copied()
+            && cluster.now() < end
+        {
+            let store = store_of(cluster, first)?;
+            let ended = self.ended_registrations(cluster, &store)?;
+            let is_stopping = cluster.up().into_iter().any(|node| cluster.is_stopping(node));
+            let remains = ended.iter().any(|(_, outcome)| matches!(outcome, Outcome::Violated(..)));
+            if !remains && !is_stopping && cluster.all_alive() && cluster.all_equal()? {
+                break;
+            }
+            self.run(cluster, Micros::seconds(1), |_| ())?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_registrations(
+        &mut self,
+        cluster: &mut Cluster<'_>,
+        state: &FinalState,
+    ) -> Result<(), CaseError> {
+        let mut outcomes = self.ended_registrations(cluster, &state.store)?;
+        for (key, writes) in &self.history.writes {
+            for (index, write) in writes.iter().enumerate() {
+                let is_current = write.entry.registered
+                    && is_running(cluster, write)
+                    && cluster.nodes()[write.run.0].is_up()
+                    && writes[index + 1..].iter().all(|later| later.run != write.run);
+                if is_current {
+                    let outcome = self.live_registration(cluster, key, write, &state.store)?;
+                    outcomes.extend(outcome.map(|outcome| (key.clone(), outcome)));
+                }
+            }
+        }
+        for (key, outcome) in outcomes {
+            let outcome = match (state.disputed.get(&key), state.split) {
+                (Some(None), _) => continue,
+                (Some(Some(exemption)), _) => Outcome::Exempt(*exemption),
+                (None, Some(exemption)) => Outcome::Exempt(exemption),
+                (None, None) => outcome,
+            };
+            self.record(cluster.now(), Invariant::Registration, Some(&key), outcome);
+        }
+        Ok(())
+    }
+
+    /// Checks a registration whose writer is up. Returns `None` if another write has replaced it.
+    fn live_registration(
+        &self,
+        cluster: &mut Cluster<'_>,
+        key: &str,
+        write: &Accepted,
+        store: &Store,
+    ) -> Result<Option<Outcome>, CaseError> {
+        let (history, now, held) = (&self.history, cluster.now(), store.get(key));
+        let own = write.entry.canonical(key);
+        if held.is_some_and(|held| is_same_registration(held, write)) {
+            let blind = readers(cluster, key, false)?;
+            return Ok(Some(match blind.is_empty() {
+                true => Outcome::Held,
+                false if cluster.has_shared_id(write.run.0) => Outcome::Exempt(Exemption::SharedId),
+                false => {
+                    let actual = format!("{own} is hidden at {}", blind.join(", "));
+                    Outcome::Violated("MGP1-STO-014", actual)
+                }
+            }));
+        }
+        let writes = history.writes_of(key);
+        let mut rivals = writes.iter().filter(|it| it.entry.source_node != write.entry.source_node);
+        if rivals.clone().any(|rival| covers(&rival.entry, &write.entry, key)) {
+            return Ok(None);
+        }
+        let exemption = if cluster.has_shared_id(write.run.0) {
+            Some(Exemption::SharedId)
+        } else if rivals.next().is_some() && history.is_skewed(key, now) {
+            Some(Exemption::FutureDated)
+        } else if history.may_be_crossed(key, write, now) && rivals_registered(writes, write) {
+            Some(Exemption::RenewalCrossedWrite)
+        } else {
+            history.eviction(key)
+        };
+        if let Some(exemption) = exemption {
+            return Ok(Some(Outcome::Exempt(exemption)));
+        }
+        let requirement = match held {
+            Some(held) if held.source_node == write.entry.source_node => "MGP1-STO-016",
+            _ => overwritten_by_registration(cluster, history, key, held)
+                .filter(|_| rivals_registered(writes, write))
+                .unwrap_or("MGP1-STO-017"),
+        };
+        let actual = format!("{own} is lost; the nodes end up with {}", describe(key, held));
+        Ok(Some(Outcome::Violated(requirement, actual)))
+    }
+
+    /// Checks each key that a run registered which has since ended.
+    fn ended_registrations(
+        &self,
+        cluster: &mut Cluster<'_>,
+        store: &Store,
+    ) -> Result<Vec<(String, Outcome)>, CaseError> {
+        let mut outcomes = Vec::new();
+        for (key, writes) in &self.history.writes {
+            if !writes.iter().any(|it| it.entry.registered && !is_running(cluster, it)) {
+                continue;
+            }
+            let held = store.get(key).filter(|held| held.registered);
+            let origin =
+                held.and_then(|held| writes.iter().rfind(|it| is_same_registration(held, it)));
+            let outcome = match origin.filter(|origin| !is_running(cluster, origin)) {
+                Some(origin) => self.stale_registration(cluster, key, origin)?,
+                None => Outcome::Held,
+            };
+            outcomes.push((key.clone(), outcome));
+        }
+        Ok(outcomes)
+    }
+
+    /// Checks a registration that the nodes still hold although the run that made it has ended.
+    fn stale_registration(
+        &self,
+        cluster: &mut Cluster<'_>,
+        key: &str,
+        write: &Accepted,
+    ) -> Result<Outcome, CaseError> {
+        let (writer, entry) = (write.run.0, write.entry.canonical(key));
+        if cluster.has_shared_id(writer) {
+            return Ok(Outcome::Exempt(Exemption::SharedId));
+        }
+        if cluster.nodes()[writer].is_up() {
+            return Ok(match self.history.eviction(key) {
+                Some(exemption) => Outcome::Exempt(exemption),
+                None => {
+                    let actual = format!("{entry} remains from the writer's previous run");
+                    Outcome::Violated("MGP1-STO-015", actual)
+                }
+            });
+        }
+        let seeing = readers(cluster, key, true)?;
+        if seeing.is_empty() {
+            return Ok(Outcome::Held);
+        }
+        let actual = format!("{entry} is visible at {}, but its writer is gone", seeing.join(", "));
+        Ok(Outcome::Violated("MGP1-STO-014", actual))
+    }
+}
+
+/// Whether a node with another id than the writer's has registered the same key.
+fn rivals_registered(writes: &[Accepted], write: &Accepted) -> bool {
+    writes.iter().any(|it| it.entry.registered && it.entry.source_node != write.entry.source_node)
+}

@@ -1,0 +1,293 @@
+//! Carries out the events of a scenario on a cluster and informs the invariant checker.
+
+use std::collections::BTreeSet;
+
+use serde_json::json;
+use simulation::network::{Latency, Link};
+use simulation::random::Probability;
+use simulation::time::Micros;
+
+use super::{Scenario, ScenarioEvent, ScenarioResult, Write};
+use crate::cluster::invariants::{Batch, InvariantChecker};
+use crate::cluster::{Cluster, SEEDS, Setup};
+use crate::implementation::Adapter;
+use crate::oracle::sealed::key_line;
+use crate::spec::requirements::reason_not_to_judge;
+use crate::verdict::CaseError;
+
+/// Seconds after the end of a scenario in which the nodes must converge.
+const CONVERGE_WITHIN: u64 = 120;
+
+enum Step<'s> {
+    Begin(&'s ScenarioEvent),
+    End(&'s ScenarioEvent),
+    KeyFile { node: usize, text: String },
+}
+
+impl Scenario {
+    /// Runs the scenario. The oracle checks every datagram.
+    ///
+    /// # Errors
+    /// A datagram violated a requirement, the adapter failed, or the adapter lacks a capability that
+    /// the scenario needs. Violated invariants are part of the result instead.
+    pub fn run(&self, adapter: &mut dyn Adapter) -> Result<ScenarioResult, CaseError> {
+        self.run_with(adapter, true, None)
+    }
+
+    /// Runs the scenario, about twice as fast if datagrams are not checked. Whatever the result,
+    /// `steps` receives everything that happened.
+    pub fn run_with(
+        &self,
+        adapter: &mut dyn Adapter,
+        checks_datagrams: bool,
+        mut steps: Option<&mut Vec<String>>,
+    ) -> Result<ScenarioResult, CaseError> {
+        let mut cluster = Cluster::new(adapter, self.setup(checks_datagrams))?;
+        if let [first, .., last] = &mut cluster.nodes[..]
+            && self.twins
+        {
+            last.id.clone_from(&first.id);
+        }
+        let result = Runner::new(self, &cluster).and_then(|runner| runner.play(&mut cluster));
+        if let Some(steps) = &mut steps {
+            **steps = cluster.steps();
+        }
+        // Without this, a search would fill the adapter's memory.
+        let cleanup = (0..self.nodes).try_for_each(|node| cluster.kill(node));
+        let profiles = cluster.support.profiles();
+        match result {
+            // A datagram that violates an unclaimed requirement must not cut the scenario short.
+            Err(CaseError::Violated(violation))
+                if checks_datagrams
+                    && reason_not_to_judge(&violation.requirement, &profiles).is_some() =>
+            {
+                self.run_with(adapter, false, steps)
+            }
+            Ok(result) if result.holds() => cleanup.map(|()| result),
+            // An error during the cleanup must not hide a violation.
+            result => result,
+        }
+    }
+
+    fn setup(&self, checks_datagrams: bool) -> Setup {
+        let probability = |share| Probability::new(share).unwrap_or_default();
+        let latency = Latency { median: self.latency, sigma: 0.4 };
+        let mut setup = Setup::new(self.nodes, self.seed);
+        setup.link =
+            Link { latency, loss: probability(self.loss), duplicate: probability(self.duplicate) };
+        if !checks_datagrams {
+            // What fits without compression also fits with it, so the nodes say the same, sooner.
+            setup = setup.with("compressionThreshold", 1_100);
+        }
+        if self.encrypted {
+            setup = setup.with("keys", key_line(0));
+        }
+        setup.config.extend(self.parameters.clone());
+        Setup {
+            is_checked: checks_datagrams,
+            in_order: self.in_order,
+            lease: self.lease,
+            saves_state: self.state_dirs,
+            ..setup
+        }
+    }
+
+    /// Everything that the runner has to do, in order.
+    fn plan(&self) -> Vec<(Micros, Step<'_>)> {
+        let mut steps = Vec::new();
+        for event in &self.events {
+            steps.push((event.at, Step::Begin(event)));
+            steps.extend(event.until.map(|until| (until, Step::End(event))));
+        }
+        for (old, rotation) in (0..=u8::MAX).cycle().zip(self.rotations()) {
+            // Each node adds the new key, then each encrypts with it, then each drops the old key.
+            let (old, new) = (key_line(old), key_line(old.wrapping_add(1)));
+            let files = [format!("{old}{new}"), format!("{new}{old}"), new];
+            let Micros(length) = rotation.until.unwrap_or_default().since(rotation.at);
+            let interval = length / (files.len() * self.nodes) as u64;
+            let changes =
+                files.iter().flat_map(|text| (0..self.nodes).map(move |node| (node, text)));
+            for (index, (node, text)) in (0..).zip(changes) {
+                let at = rotation.at + Micros(index * interval);
+                steps.push((at, Step::KeyFile { node, text: text.clone() }));
+            }
+        }
+        steps.sort_by_key(|(at, _)| *at);
+        steps
+    }
+}
+
+struct Runner<'s> {
+    scenario: &'s Scenario,
+    checker: InvariantChecker<'s>,
+    /// When all nodes first listed each other as ALIVE.
+    joined: Option<Micros>,
+    /// The nodes that will never again run at the address that they had at first.
+    gone: BTreeSet<usize>,
+    /// Whether some node may have been left without an address at which to find the cluster.
+    has_lost_seeds: bool,
+    notes: Vec<String>,
+}
+
+impl<'s> Runner<'s> {
+    fn new(scenario: &'s Scenario, cluster: &Cluster<'_>) -> Result<Self, CaseError> {
+        let support = &cluster.support;
+        if scenario.encrypted && !support.all_claim("sealed") {
+            let error = "`encrypted` needs nodes that claim the profile `sealed`";
+            return Err(CaseError::Invalid(error.to_owned()));
+        }
+        let mut notes = Vec::new();
+        for (field, is_set, capability) in [
+            ("lease", scenario.lease > Micros::ZERO, "lease"),
+            ("state_dirs", scenario.state_dirs, "save"),
+        ] {
+            if is_set && !support.any_offers(capability) {
+                let error =
+                    format!("`{field}` needs an adapter with the capability `{capability}`");
+                return Err(CaseError::Invalid(error));
+            }
+            for name in support.lacking(capability).into_iter().filter(|_| is_set) {
+                notes.push(format!(
+                    "`{field}` does not apply to {name}: its adapter lacks `{capability}`"
+                ));
+            }
+        }
+        let checker = InvariantChecker::new(scenario, cluster);
+        Ok(Self {
+            scenario,
+            checker,
+            joined: None,
+            gone: BTreeSet::new(),
+            has_lost_seeds: false,
+            notes,
+        })
+    }
+
+    fn play(mut self, cluster: &mut Cluster<'_>) -> Result<ScenarioResult, CaseError> {
+        let scenario = self.scenario;
+        for (at, step) in scenario.plan() {
+            self.pass(cluster, at.min(scenario.duration).since(cluster.now()))?;
+            match step {
+                Step::Begin(event) => self.begin(cluster, event)?,
+                Step::End(event) => self.end(cluster, event)?,
+                Step::KeyFile { node, text } => cluster.set_keys(node, &text)?,
+            }
+        }
+        self.pass(cluster, scenario.duration.since(cluster.now()))?;
+        let bytes = cluster.bytes;
+        let mut converged = None;
+        for second in 0..CONVERGE_WITHIN {
+            if cluster.all_alive() && cluster.all_equal()? {
+                converged = Some(Micros::seconds(second));
+                break;
+            }
+            self.pass(cluster, Micros::seconds(1))?;
+        }
+        let writes = scenario.events.iter().filter_map(|it| Some((it.at, it.write.as_ref()?)));
+        let writes = writes.map(|(at, write)| cluster.spread_of_all(at, write.node, &write.keys()));
+        let writes = writes.collect();
+        let wrong_deaths = cluster.wrong_deaths.len();
+        let (failed, coverage) = self.checker.finish(cluster, self.has_lost_seeds)?;
+        let explanation = failed.first().map(|it| cluster.steps_before(it.at, it.key.as_deref()));
+        Ok(ScenarioResult {
+            failed,
+            coverage,
+            converged,
+            scenario: scenario.clone(),
+            joined: self.joined,
+            writes,
+            notes: self.notes,
+            wrong_deaths,
+            bytes,
+            explanation: explanation.unwrap_or_default(),
+        })
+    }
+
+    fn pass(&mut self, cluster: &mut Cluster<'_>, time: Micros) -> Result<(), CaseError> {
+        self.checker.run(cluster, time, |cluster| {
+            if self.joined.is_none() && cluster.is_started() && cluster.all_alive() {
+                self.joined = Some(cluster.now());
+            }
+        })
+    }
+
+    fn begin(&mut self, cluster: &mut Cluster<'_>, event: &ScenarioEvent) -> Result<(), CaseError> {
+        if !event.cut.is_empty() {
+            cluster.separate(&event.cut);
+        }
+        event.pause.iter().for_each(|node| cluster.pause(*node));
+        if event.until.is_none() || event.new_address {
+            self.gone.extend(event.kill.iter().chain(&event.leave));
+            // The remaining nodes may not have learned of each other yet.
+            self.has_lost_seeds |= !(event.kill.is_empty() && event.leave.is_empty())
+                && (0..SEEDS.min(self.scenario.nodes)).all(|seed| self.gone.contains(&seed))
+                && (self.joined.is_none()
+                    || event.new_address
+                    || cluster.was_disturbed_since(cluster.detection_time(), usize::MAX));
+        }
+        for node in &event.kill {
+            self.checker.before_kill(cluster, *node)?;
+            cluster.kill(*node)?;
+        }
+        for node in &event.leave {
+            self.checker.before_stop(cluster, *node);
+            cluster.stop(*node)?;
+        }
+        if let Some(clock) = event.clock {
+            cluster.step_clock(clock.node, clock.by_ms);
+        }
+        event.write.as_ref().map_or(Ok(()), |write| self.write(cluster, write))
+    }
+
+    fn write(&mut self, cluster: &mut Cluster<'_>, write: &Write) -> Result<(), CaseError> {
+        let node = write.node;
+        let mut batch = None;
+        for key in write.keys() {
+            if !cluster.nodes()[node].is_up() {
+                let at = cluster.now().as_seconds();
+                self.notes.push(format!(
+                    "node {node} did not write {key:?}: it was not running at {at:.3} s"
+                ));
+                break;
+            }
+            let batch = match &mut batch {
+                Some(batch) => batch,
+                None => batch.insert(Batch::begin(cluster, write)?),
+            };
+            let refusal = match &write.value {
+                Some(value) => {
+                    let body = json!({"key": key, "value": value, "registered": write.registered});
+                    cluster.command(node, "set", body)?
+                }
+                None => cluster.command(node, "delete", json!({"key": key}))?,
+            };
+            self.notes
+                .extend(refusal.iter().map(|it| format!("node {node} refused {key:?}: {it}")));
+            batch.results.push((key, refusal));
+        }
+        batch.map_or(Ok(()), |batch| self.checker.after_writes(cluster, batch))
+    }
+
+    fn end(&mut self, cluster: &mut Cluster<'_>, event: &ScenarioEvent) -> Result<(), CaseError> {
+        if !event.cut.is_empty() {
+            cluster.rejoin(&event.cut);
+        }
+        event.pause.iter().try_for_each(|node| cluster.resume(*node))?;
+        for node in event.kill.iter().chain(&event.leave) {
+            // The checker has to see a departure before the node starts again.
+            self.pass(cluster, Micros::ZERO)?;
+            while cluster.is_stopping(*node) && !cluster.nodes()[*node].is_paused() {
+                self.pass(cluster, Micros::millis(100))?;
+            }
+            self.checker.before_restart(cluster, *node)?;
+            if event.new_address {
+                cluster.relocate(*node);
+            }
+            cluster.start(*node)?;
+            // Without a state directory, a node that starts knows only its seeds.
+            let mut seeds = (0..SEEDS.min(self.scenario.nodes)).filter(|seed| seed != node);
+            self.has_lost_seeds |= seeds.all(|seed| self.gone.contains(&seed));
+        }
+        Ok(())
+    }
+}
