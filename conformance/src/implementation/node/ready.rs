@@ -53,7 +53,7 @@ impl Probe {
     ) -> Result<(), String> {
         let began = Instant::now();
         let mut has_reported = false;
-        let mut listens_since = None;
+        let mut wrong_since = None;
         while began.elapsed() < within {
             if let Some(end) = ended() {
                 return Err(end);
@@ -63,9 +63,10 @@ impl Probe {
             if self.has_answered(settings) {
                 return Ok(());
             }
-            // A node that listens has started: more time does not help.
-            if began.elapsed() >= REPORT_AFTER && !self.is_refused(settings) {
-                let since = *listens_since.get_or_insert_with(Instant::now);
+            // A silent node may have bound its port and still be starting, as a Java node on a busy
+            // machine is. A node that answers wrongly has started, so waiting does not help.
+            if self.wrong_answer.is_some() {
+                let since = *wrong_since.get_or_insert_with(Instant::now);
                 if since.elapsed() >= REPORT_AFTER {
                     break;
                 }
@@ -86,7 +87,7 @@ impl Probe {
     /// Tells the user that the suite is still waiting.
     fn report_waiting(&self, settings: &NodeSettings, within: Duration) {
         eprintln!(
-            "  no PONG from {} after {} s{}\n  waiting for up to {} s until it listens (--start-timeout)",
+            "  no PONG from {} after {} s{}\n  waiting for up to {} s (--start-timeout)",
             self.address,
             REPORT_AFTER.as_secs(),
             self.diagnosis(settings),
