@@ -1,4 +1,4 @@
-# Three nodes. Programs in the cluster use them at http://mumbai-gossip:7100. See docs/operating.md.
+# Three nodes. Programs in the cluster use them at http://mumbai-gossip:7100. See docs/deploy.md.
 #
 # A StatefulSet, because each node has an id and a state directory that must outlive its pod.
 apiVersion: apps/v1
