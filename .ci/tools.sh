@@ -96,7 +96,7 @@ use_actionlint() {
   command -v actionlint >/dev/null && return
   use_go
   echo "building actionlint"
-  GOBIN=$TOOLS go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.7
+  GOBIN=$TOOLS go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.9
 }
 
 use_chromium() {

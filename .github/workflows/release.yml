@@ -44,9 +44,10 @@ jobs:
           pip install "$MATURIN" ziglang==0.17.1
           maturin build --profile dist --locked --manifest-path conformance/Cargo.toml --target ${{ matrix.target }} --out dist ${{ matrix.options }}
       - name: The installed suite tests the Python node
+        env: { TARGET: "${{ matrix.target }}" }
         run: |
           # pip installs wheels for musl only where the system has it. Their program runs everywhere.
-          if [[ ${{ matrix.target }} == *musl ]]; then
+          if [[ $TARGET == *musl ]]; then
             unzip -q dist/*.whl -d unpacked
             chmod +x unpacked/*.data/scripts/mumbai-conformance
             PATH=$(echo "$PWD"/unpacked/*.data/scripts):$PATH
@@ -55,7 +56,7 @@ jobs:
           fi
           cd python-node
           mumbai-conformance run --profile core,membership --case 'MGP1-FRM-*' --case 'MGP1-LIV-00*' -- \
-            python -m mumbai_gossip run --id {id} --host {host} --port {port} --seed {seed}
+            python -m mumbai_gossip run --id '{id}' --host '{host}' --port '{port}' --seed '{seed}'
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
           name: suite-${{ matrix.target }}
