@@ -160,7 +160,8 @@ impl Store {
             entry.timestamp = entry.timestamp.max(held.timestamp + 1);
         }
         entry.check()?;
-        if !present && self.free_entries() == 0 {
+        // Tombstones do not count toward `maxEntries`, so a full store can still rewrite one.
+        if !present && !entry.deleted && self.free_entries() == 0 {
             return Err(Reason::EntryCapacity);
         }
         let entry = Arc::new(entry);
