@@ -6,9 +6,8 @@ use std::ops::RangeInclusive;
 use serde_json::{Value, json};
 
 use super::frame::{self, Frame, MAX_TEXT_SIZE};
-use super::reasons::requirement_of;
 use super::sealed::{self, Keyring, Plain};
-use super::{Decoded, decode_text, json_equal};
+use super::{Decoded, Extensions, json_equal};
 use crate::verdict::Violation;
 
 /// The node that sent a datagram. Fields that are `None` are not checked.
@@ -58,6 +57,8 @@ pub struct Judged {
     pub frame: Frame,
     /// The message, in the form of chapter 10.
     pub message: Value,
+    /// The fields that chapters 17 and 18 add to the envelope.
+    pub extensions: Extensions,
     /// A SHOULD that it breaks.
     pub advice: Option<Violation>,
 }
@@ -80,15 +81,17 @@ pub fn check_datagram(
         ));
     }
     let datagram = &*unseal(datagram, sender, wall.as_ref())?;
-    let rejected = |reason: &str| {
+    let rejected = |reason: &str, message: &Value| {
         let actual = format!("rejected with {reason}: {}", beginning(datagram));
         let expected = "a datagram that every node accepts";
-        Violation::new(rule_for_senders(reason), expected, actual)
+        Violation::new(rule_for_senders(reason, message), expected, actual)
     };
-    let (frame, text) = frame::text_of(datagram).map_err(rejected)?;
-    let (message, skipped) = match decode_text(&text) {
-        Decoded::Accepted { message, skipped } => (message, skipped),
-        Decoded::Rejected { reason } => return Err(rejected(reason)),
+    let (frame, text) =
+        frame::text_of(datagram).map_err(|reason| rejected(reason, &Value::Null))?;
+    let parsed = super::json::parse(&text).map_err(|reason| rejected(reason, &Value::Null))?;
+    let (message, skipped) = match super::message::meaning(&parsed) {
+        Ok(Decoded::Accepted { message, skipped }) => (message, skipped),
+        Ok(Decoded::Rejected { reason }) | Err(reason) => return Err(rejected(reason, &parsed)),
     };
     if text.len() > MAX_TEXT_SIZE {
         let actual = format!("{} bytes", text.len());
@@ -100,7 +103,7 @@ pub fn check_datagram(
     }
     if let Some(item) = skipped.first() {
         let reason = item["reason"].as_str().unwrap_or_default();
-        let rule = requirement_of(reason).unwrap_or("MGP1-MSG-002");
+        let rule = rule_for_senders(reason, &parsed);
         let actual = format!("{}, which they skip with the reason {reason}", item["name"]);
         return Err(Violation::new(rule, "only items that receivers accept", actual));
     }
@@ -118,7 +121,7 @@ pub fn check_datagram(
             let expected = format!("a zlib stream, which takes {compressed} bytes");
             Violation::new("MGP1-FRM-003", expected, format!("{} bytes of text", text.len()))
         });
-    Ok(Judged { frame, message, advice })
+    Ok(Judged { frame, message, extensions: Extensions::of(&parsed), advice })
 }
 
 fn has_items(message: &Value, section: &str) -> bool {
@@ -150,13 +153,25 @@ fn unseal<'a>(
     }
 }
 
-/// The requirement that the sender of a datagram breaks if receivers reject it for that reason.
-fn rule_for_senders(reason: &str) -> &'static str {
-    match reason.split('.').next().unwrap_or_default() {
-        "json" => "MGP1-JSN-009",
-        "version" | "cluster" | "envelope" => "MGP1-ENV-001",
-        "body" => "MGP1-MSG-001",
-        _ if reason == "inflate.too-big" => "MGP1-FRM-002",
+/// The requirement that the sender of `message` violates if receivers reject the message, or skip
+/// an item of it, for this reason. The requirement that names the reason is about receivers.
+fn rule_for_senders(reason: &str, message: &Value) -> &'static str {
+    let kind = message["type"].as_str().unwrap_or_default();
+    let is_request = kind == "SYNC" && !message["data"]["digests"].is_null();
+    let (group, detail) = reason.split_once('.').unwrap_or_default();
+    match (group, detail, kind) {
+        ("json", ..) => "MGP1-JSN-009",
+        ("version" | "cluster" | "envelope", ..) => "MGP1-ENV-001",
+        ("entry", ..) => "MGP1-STO-005",
+        ("body", _, "SYNC") if is_request => "MGP1-SYN-001",
+        ("body", "prefix", _) => "MGP1-SYN-002",
+        ("body", _, "SYNC") => "MGP1-SYN-003",
+        ("body", "metadata", _) => "MGP1-MSG-004",
+        ("body", "pingId", "PONG") => "MGP1-LIV-001",
+        ("body", "pingId", _) => "MGP1-ENV-007",
+        ("body" | "heartbeat", _, "PONG") => "MGP1-LIV-002",
+        ("body" | "heartbeat", ..) => "MGP1-DIS-002",
+        ("inflate", "too-big", _) => "MGP1-FRM-002",
         _ => "MGP1-FRM-001",
     }
 }
@@ -224,5 +239,26 @@ pub fn beginning(datagram: &[u8]) -> String {
     match std::str::from_utf8(head) {
         Ok(text) if !text.chars().any(char::is_control) => format!("{text}{end}"),
         _ => format!("{}{end}", hex::encode(head)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::spec::message::envelope;
+
+    #[test]
+    fn an_invalid_message_violates_a_requirement_for_its_sender() {
+        for (kind, data, requirement) in [
+            ("SYNC", json!({"prefix": "", "digests": {"0": "abc"}}), "MGP1-SYN-001"),
+            ("SYNC", json!({"prefix": "", "more": "A"}), "MGP1-SYN-003"),
+            ("PING", json!({"pingId": "a b"}), "MGP1-ENV-007"),
+            ("GOSSIP", json!({"heartbeats": {"127.0.0.1:2": 0}}), "MGP1-DIS-002"),
+            ("GOSSIP", json!({"localData": {"k": {}}}), "MGP1-STO-005"),
+        ] {
+            let text = envelope(kind, "n", ([127, 0, 0, 1], 1).into(), 1, 1, data).to_string();
+            let violation = check_datagram(text.as_bytes(), &Sender::default(), None).unwrap_err();
+            assert_eq!(violation.requirement.as_str(), requirement, "{text}");
+        }
     }
 }

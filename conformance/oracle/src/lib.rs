@@ -12,6 +12,7 @@
 
 mod canonical;
 mod datagram;
+mod extensions;
 pub mod frame;
 pub mod json;
 mod legacy;
@@ -28,6 +29,7 @@ use serde_json::{Value, json};
 
 pub use canonical::{REVERSED, canonical, json_equal, utf16_order};
 pub use datagram::{Judged, Sender, beginning, check_datagram};
+pub use extensions::{Extensions, LeaseItem};
 pub use legacy::decode as decode_legacy;
 pub use message::{MAX_INTEGER, address, heartbeat, integer, is_name};
 pub use sealed::{Key, Keyring, Plain};

@@ -23,6 +23,86 @@ impl Mismatch {
     }
 }
 
+/// What a pattern demands of one field. Failure messages list conditions instead of showing the
+/// syntax of patterns.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Condition {
+    /// The names that lead to the field.
+    pub path: Vec<String>,
+    /// The pattern for the field, which has no fields of its own.
+    pub pattern: Value,
+}
+
+impl Condition {
+    fn field<'a>(&self, whole: Option<&'a Value>) -> Option<&'a Value> {
+        self.path.iter().try_fold(whole?, |value, name| value.get(name))
+    }
+
+    /// Whether the field of `whole` matches. Its parent must be an object, even if the field must be
+    /// absent.
+    pub fn holds(&self, whole: Option<&Value>) -> bool {
+        let nest =
+            |inner, name: &String| Value::Object([(name.clone(), inner)].into_iter().collect());
+        matches(&self.path.iter().rfold(self.pattern.clone(), nest), whole, "").is_ok()
+    }
+
+    /// Says what the field of `whole` really is.
+    pub fn found(&self, whole: Option<&Value>) -> String {
+        let value = self.field(whole).filter(|value| !value.is_null());
+        format!("{} is {}", self.path.join("."), value.map_or("absent".to_owned(), short))
+    }
+}
+
+impl std::fmt::Display for Condition {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} is {}", self.path.join("."), describe(&self.pattern))
+    }
+}
+
+/// Splits a pattern into conditions. A value matches the pattern if all of them hold.
+pub fn conditions(pattern: &Value) -> Vec<Condition> {
+    let is_nested = |fields: &&serde_json::Map<String, Value>| {
+        !fields.is_empty() && comparison(pattern, None).is_none()
+    };
+    let Some(fields) = pattern.as_object().filter(is_nested) else {
+        return vec![Condition { path: Vec::new(), pattern: pattern.clone() }];
+    };
+    let mut all = Vec::new();
+    for (name, field) in fields {
+        for mut condition in conditions(field) {
+            condition.path.insert(0, name.clone());
+            all.push(condition);
+        }
+    }
+    all
+}
+
+/// Joins conditions with "and".
+pub fn list(conditions: &[Condition]) -> String {
+    excerpt(&conditions.iter().map(Condition::to_string).collect::<Vec<_>>().join(" and "))
+}
+
+/// Says in words which values match a pattern, such as `at least 3` or `absent`.
+pub fn describe(pattern: &Value) -> String {
+    const COMPARISONS: [(&str, &str); 4] =
+        [("$gt", "more than"), ("$ge", "at least"), ("$lt", "less than"), ("$le", "at most")];
+    let bound = |(name, words)| Some(format!("{words} {}", pattern.get(name)?));
+    match pattern {
+        Value::Null => "absent".to_owned(),
+        Value::Array(items) => {
+            format!("[{}]", items.iter().map(describe).collect::<Vec<_>>().join(", "))
+        }
+        Value::Object(fields) if fields.is_empty() || fields.contains_key("$any") => {
+            "present".to_owned()
+        }
+        Value::Object(_) => COMPARISONS
+            .into_iter()
+            .find_map(bound)
+            .unwrap_or_else(|| format!("one where {}", list(&conditions(pattern)))),
+        scalar => short(scalar),
+    }
+}
+
 /// JSON in one line, or its beginning.
 pub fn short(value: &Value) -> String {
     excerpt(&value.to_string())
@@ -142,7 +222,18 @@ mod tests {
             (json!({"a": {"$le": 5}}), json!({}), false),
         ] {
             assert_eq!(matches(&pattern, Some(&actual), "").is_ok(), holds, "{pattern} {actual}");
+            let all_hold = conditions(&pattern).iter().all(|it| it.holds(Some(&actual)));
+            assert_eq!(all_hold, holds, "the conditions of {pattern} for {actual}");
         }
+    }
+
+    #[test]
+    fn a_pattern_is_described_without_its_syntax() {
+        let pattern = json!({"a": {"$any": true}, "b": {"c": [{"$ge": 2}, 0], "d": null}});
+        assert_eq!(
+            describe(&pattern),
+            "one where a is present and b.c is [at least 2, 0] and b.d is absent"
+        );
     }
 
     #[test]

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::datagram::{Judged, Sender, check_datagram};
 use super::store::path;
-use super::{Key, decode, frame, legacy};
+use super::{Extensions, Key, decode, frame, legacy};
 use crate::verdict::Violation;
 
 /// The shortest `pingId` with 64 random bits. Its alphabet has 66 characters.
@@ -34,6 +34,8 @@ pub struct TrafficChecker {
     unanswered: Vec<(SocketAddr, Value)>,
     /// Source and `pingId` of messages that it must reject, and the requirement that demands it.
     rejected: BTreeMap<(SocketAddr, String), &'static str>,
+    /// The `pingId`s of probes that had a `run` and came from another source than their `address`.
+    through_nat: BTreeSet<String>,
     /// Its own probes, by `pingId`.
     probes: BTreeMap<String, SocketAddr>,
     /// The times of its probes to each address, and whether they were PINGs.
@@ -107,6 +109,12 @@ impl TrafficChecker {
             for entry in entries(message).filter(|_| self.broadcast_interval.is_some()) {
                 self.arrivals.entry(entry).or_insert(wall);
             }
+            if let Some(id) = message["data"]["pingId"].as_str()
+                && message["address"] != from.to_string()
+                && Extensions::of_datagram(&frame).run.is_some()
+            {
+                self.through_nat.insert(id.to_owned());
+            }
             self.received_message(from, message);
         }
     }
@@ -128,16 +136,18 @@ impl TrafficChecker {
             return;
         }
         match (message["type"].as_str(), ping_id) {
-            (Some("PONG"), Some(id))
-                if self.probes.get(id) == Some(&from) && message["address"] == from.to_string() =>
-            {
-                self.answered.insert(from);
+            // The `pingId` proves the address, whatever the source is (MGP1-NET-002).
+            (Some("PONG"), Some(id)) => {
+                let probed = self.probes.get(id).filter(|to| message["address"] == to.to_string());
+                self.answered.extend(probed);
             }
             (Some("SYNC"), _) => {
                 let data = &message["data"];
                 let prefix = data["prefix"].as_str().unwrap_or_default();
                 let more = data["more"].as_str().unwrap_or_default().chars();
-                self.named.extend(more.map(|digit| (from, format!("{prefix}{digit}"))));
+                let sender = message["address"].as_str().and_then(|text| text.parse().ok());
+                let sender = sender.unwrap_or(from);
+                self.named.extend(more.map(|digit| (sender, format!("{prefix}{digit}"))));
             }
             (Some("PING" | "GOSSIP"), Some(_)) if !self.has_left => {
                 self.unanswered.push((from, message.clone()))
@@ -237,12 +247,21 @@ impl TrafficChecker {
                 Some(requirement) => (*requirement, "no answer to a message that must be rejected"),
                 // A capture can lack the probe, or the second copy of a duplicated probe.
                 None if !self.is_complete => return Ok(()),
+                None if self.through_nat.contains(id) => {
+                    ("MGP1-NET-003", "one PONG without heartbeats, to the source of the probe")
+                }
                 None => ("MGP1-LIV-001", "one PONG for each probe, to its source"),
             };
             let actual = format!("a PONG with the pingId {id:?} to {to}");
             return Err(Violation::new(requirement, expected, actual));
         };
         let (_, probe) = self.unanswered.remove(place);
+        // A capture can show the destination after NAT has translated it.
+        let is_through_nat = self.is_complete && self.through_nat.contains(id);
+        if is_long && is_through_nat && probe["address"] != to.to_string() {
+            let expected = "a PONG with heartbeats or entries to go to the member's address";
+            return Err(Violation::new("MGP1-NET-003", expected, format!("it went to {to}")));
+        }
         let is_member = self.answered.contains(&to) || !self.is_complete;
         let is_full = probe["type"] == "GOSSIP" && is_member;
         for name in ["heartbeats", "localData"] {
@@ -364,7 +383,7 @@ impl TrafficChecker {
             },
         )?;
         let frame = frame::text_of(datagram).expect("it was decoded").0;
-        Ok(Some(Judged { frame, message, advice: None }))
+        Ok(Some(Judged { frame, message, extensions: Extensions::default(), advice: None }))
     }
 }
 

@@ -3,11 +3,12 @@
 //! An [`AdapterNode`] is one node, and the oracle checks every datagram that it sends. A
 //! [`TimelineRunner`] surrounds one node with the scripted peers of `fixtures/README.md`.
 
+mod expect;
 mod node;
 mod timeline;
 
 pub use node::{AdapterNode, Effects, Now, Sent};
-pub use timeline::{TimelineRunner, run_timeline};
+pub use timeline::{TimelineRunner, claims, config, run_timeline};
 
 /// The wall clock, in milliseconds, at which the virtual-time cases create their nodes.
 pub const WALL: u64 = 1_760_000_000_000;

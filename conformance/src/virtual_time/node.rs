@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::implementation::{Adapter, AdapterError};
 use crate::oracle::frame::Frame;
 use crate::oracle::pattern::short;
-use crate::oracle::{Keyring, Plain, Sender, TrafficChecker};
+use crate::oracle::{Extensions, Keyring, Plain, Sender, TrafficChecker};
 use crate::spec::parameters;
 use crate::verdict::CaseError;
 
@@ -34,6 +34,30 @@ pub struct Sent {
     pub frame: Frame,
     /// The message, in the form of chapter 10; null if the machine is not checked.
     pub message: Value,
+    /// Its `run`, `lease` and `leases`; empty if the machine is not checked.
+    pub extensions: Extensions,
+}
+
+impl Sent {
+    /// The type of the message.
+    pub fn kind(&self) -> &str {
+        self.message["type"].as_str().unwrap_or_default()
+    }
+
+    /// Whether it is a PING, or a GOSSIP with a `pingId`.
+    pub fn is_probe(&self) -> bool {
+        self.kind() != "PONG" && !self.message["data"]["pingId"].is_null()
+    }
+
+    /// Whether it is a SYNC request.
+    pub fn is_request(&self) -> bool {
+        self.message["data"]["digests"].is_object()
+    }
+
+    /// Whether it is a SYNC request for the empty prefix.
+    pub fn starts_exchange(&self) -> bool {
+        self.is_request() && self.message["data"]["prefix"] == ""
+    }
 }
 
 /// The effects of a call.
@@ -291,14 +315,14 @@ impl AdapterNode {
             let bytes = item["datagram"].as_str().and_then(|text| hex::decode(text).ok());
             let (to, bytes) =
                 to.zip(bytes).ok_or_else(|| garbage("`to` as an address and `datagram` in hex"))?;
-            let (frame, message) = match &mut self.checker {
+            let (frame, message, extensions) = match &mut self.checker {
                 Some(checker) => {
                     let judged = checker.sent(to, &bytes, now.mono, Some(now.wall..=now.wall))?;
-                    (judged.frame, judged.message)
+                    (judged.frame, judged.message, judged.extensions)
                 }
-                None => (Frame::Raw, Value::Null),
+                None => (Frame::Raw, Value::Null, Extensions::default()),
             };
-            effects.sent.push(Sent { at: now.mono, to, bytes, frame, message });
+            effects.sent.push(Sent { at: now.mono, to, bytes, frame, message, extensions });
         }
         Ok(effects)
     }

@@ -9,13 +9,16 @@ use super::node::keyring;
 use super::{AdapterNode, Effects, Now, Sent, WALL};
 use crate::implementation::{Adapter, AdapterError};
 use crate::oracle::Key;
-use crate::oracle::pattern::{self, short};
-use crate::spec::fixtures::{Arrival, Expect, LocalWrite, PeerSpec, TimelineStep, one_peer};
+use crate::spec::fixtures::{Arrival, LocalWrite, PeerSpec, TimelineStep, one_peer};
 use crate::spec::message;
 use crate::verdict::CaseError;
 
 /// More ticks than any script needs. A node that wants more never rests.
 const MAX_TICKS: u64 = 2_000_000;
+
+/// More replies of peers than any script causes in one millisecond. A node that asks for more is in
+/// a loop.
+const MAX_REPLIES: usize = 5_000;
 
 /// The node `iut` on 127.0.0.1:9000, and its peers.
 pub struct TimelineRunner<'a> {
@@ -35,9 +38,23 @@ pub struct TimelineRunner<'a> {
     pub events: Vec<Value>,
     probes: Vec<(SocketAddr, Value)>,
     /// How often the node gave each reason for a rejected datagram or a skipped item.
-    reasons: BTreeMap<String, u64>,
-    outcome: Option<Value>,
-    refused: Option<Value>,
+    pub(super) reasons: BTreeMap<String, u64>,
+    pub(super) outcome: Option<Value>,
+    pub(super) refused: Option<Value>,
+}
+
+/// Converts a JSON object into the `config` of [`run_timeline`].
+pub fn config(object: Value) -> Map<String, Value> {
+    match object {
+        Value::Object(fields) => fields,
+        _ => Map::new(),
+    }
+}
+
+/// Whether the adapter has `name` in this `list` of its `hello`: `profiles` or `capabilities`.
+pub fn claims(adapter: &mut dyn Adapter, list: &str, name: &str) -> Result<bool, CaseError> {
+    let hello = adapter.request(json!({"op": "hello", "adapter": 1}))?;
+    Ok(hello[list].as_array().is_some_and(|names| names.iter().any(|it| it == name)))
 }
 
 /// Creates a node, runs `body` with it, and destroys it. Violations get the virtual time.
@@ -49,6 +66,9 @@ pub fn run_timeline(
     peers: &[PeerSpec],
     body: impl FnOnce(&mut TimelineRunner<'_>) -> Result<(), CaseError>,
 ) -> Result<(), CaseError> {
+    if config.contains_key("lease") && !claims(adapter, "capabilities", "lease")? {
+        return Err(CaseError::Skipped("the adapter does not have the capability lease".into()));
+    }
     let mut runner = TimelineRunner::new(adapter, requirement, config, wall, peers)
         .map_err(|error| at_time(error, 0))?;
     let result = body(&mut runner);
@@ -128,6 +148,9 @@ impl<'a> TimelineRunner<'a> {
                 peer.ok_or_else(|| CaseError::Invalid(format!("no peer {id}")))?.answers = answers;
             }
         }
+        for (address, fields) in &step.change {
+            self.change_peer(*address, fields)?;
+        }
         self.now.wall = self.now.wall.saturating_add_signed(step.step_wall);
         if let Some(arrival) = &step.receive {
             self.receive(arrival)?;
@@ -140,10 +163,48 @@ impl<'a> TimelineRunner<'a> {
         if let Some(write) = &step.delete {
             self.command("delete", json!({"key": write.key}))?;
         }
+        if step.stop {
+            self.stop()?;
+        }
         if step.leave {
             self.command("leave", json!({}))?;
         }
-        step.expect.as_ref().map_or(Ok(()), |expect| self.check(expect))
+        let Some(expect) = &step.expect else { return Ok(()) };
+        let tested = step.requirement.as_ref().unwrap_or(&self.requirement).clone();
+        let usual = std::mem::replace(&mut self.requirement, tested);
+        let result = self.check(expect);
+        self.requirement = usual;
+        result
+    }
+
+    fn change_peer(
+        &mut self,
+        address: SocketAddr,
+        fields: &Map<String, Value>,
+    ) -> Result<(), CaseError> {
+        let peer = self.peers.iter_mut().find(|peer| peer.address == address);
+        let peer = peer.ok_or_else(|| CaseError::Invalid(format!("no peer at {address}")))?;
+        let mut changed = config(json!(peer));
+        changed.extend(fields.clone());
+        *peer = serde_json::from_value(Value::Object(changed))
+            .map_err(|error| CaseError::Invalid(error.to_string()))?;
+        Ok(())
+    }
+
+    /// Delivers a message of a peer without a tick.
+    pub fn receive_now(
+        &mut self,
+        from: SocketAddr,
+        kind: &str,
+        data: Value,
+    ) -> Result<(), CaseError> {
+        let message = Some(json!({"type": kind, "data": data}));
+        self.receive(&Arrival { from, message, datagram: None })
+    }
+
+    /// Whether the node says that it would wait before it leaves.
+    pub fn has_unsent_entries(&self) -> bool {
+        self.machine.has_unsent_entries
     }
 
     /// The same for a step in the form of a vector.
@@ -220,10 +281,14 @@ impl<'a> TimelineRunner<'a> {
         self.absorb(effects)
     }
 
-    /// Tells the node that it will leave.
+    /// Tells the node that it will leave. Skips the case if the adapter lacks this operation.
     pub fn stop(&mut self) -> Result<(), CaseError> {
-        let effects = self.machine.stop(self.adapter, self.now)?;
-        self.absorb(effects)
+        match self.command("stop", json!({})) {
+            Err(CaseError::Adapter(error)) if error.is_unknown_op() => {
+                Err(CaseError::Skipped("the adapter does not have the operation stop".to_owned()))
+            }
+            result => result,
+        }
     }
 
     /// Reads with `get`, `state` or `digest`.
@@ -239,6 +304,7 @@ impl<'a> TimelineRunner<'a> {
     /// Keeps the effects, and lets the peers answer in the same millisecond.
     fn absorb(&mut self, effects: Effects) -> Result<(), CaseError> {
         let mut queue = VecDeque::from([effects]);
+        let mut replies = 0;
         while let Some(effects) = queue.pop_front() {
             self.events.extend(effects.events);
             let outcome = effects.outcome.unwrap_or_default();
@@ -249,31 +315,44 @@ impl<'a> TimelineRunner<'a> {
                 }
             }
             for sent in effects.sent {
-                let (to, kind) = (sent.to, sent.message["type"].clone());
-                let id = sent.message["data"]["pingId"].clone();
+                if sent.is_probe() {
+                    self.probes.push((sent.to, sent.message["data"]["pingId"].clone()));
+                }
+                let reply = self.reply(&sent);
                 self.sent.push(sent);
-                if id.is_null() || kind == "PONG" {
-                    continue;
+                let Some((from, reply)) = reply else { continue };
+                replies += 1;
+                if replies > MAX_REPLIES {
+                    let actual = format!("{MAX_REPLIES} probes and requests in one millisecond");
+                    return Err(self.failed("a node that comes to rest", actual));
                 }
-                self.probes.push((to, id.clone()));
-                let peer = self.peers.iter().find(|peer| peer.address == to && peer.answers);
-                if let Some(pong) = peer.map(|peer| self.answer(peer, &id, kind == "GOSSIP")) {
-                    let pong = self.datagram(&pong);
-                    queue.push_back(self.machine.datagram(self.adapter, self.now, to, &pong)?);
-                }
+                let reply = self.datagram(&reply);
+                queue.push_back(self.machine.datagram(self.adapter, self.now, from, &reply)?);
             }
         }
         Ok(())
     }
 
-    fn answer(&self, peer: &PeerSpec, id: &Value, is_full: bool) -> Value {
-        let mut data = json!({"pingId": id, "metadata": peer.metadata});
-        if is_full {
-            data["heartbeats"] = json!({});
-        }
+    /// The source address and the message with which a peer replies to a probe or SYNC request.
+    fn reply(&self, sent: &Sent) -> Option<(SocketAddr, Value)> {
+        let peer = self.peers.iter().find(|peer| peer.address == sent.to && peer.answers)?;
+        let asked = &sent.message["data"];
+        let (kind, data) = if sent.is_probe() {
+            let mut data = json!({"pingId": asked["pingId"], "metadata": peer.metadata});
+            if sent.kind() == "GOSSIP" {
+                data["heartbeats"] = json!({});
+            }
+            ("PONG", data)
+        } else {
+            let responses = peer.sync.as_ref().filter(|_| sent.is_request())?;
+            let data = responses.get(asked["prefix"].as_str()?).cloned().unwrap_or_default();
+            ("SYNC", message::with(data, "prefix", asked["prefix"].clone()))
+        };
         let updated = peer.updated.unwrap_or(self.created);
         let clock = self.now.wall.saturating_add_signed(peer.clock);
-        message::envelope("PONG", &peer.id, peer.address, updated, clock, data)
+        let reply = message::envelope(kind, &peer.id, peer.address, updated, clock, data);
+        let reply = message::with_extensions(reply, &peer.run, &peer.lease);
+        Some((peer.source.unwrap_or(peer.address), reply))
     }
 
     /// Adds the missing fields to the message of a `receive`.
@@ -318,111 +397,5 @@ impl<'a> TimelineRunner<'a> {
             )
         };
         id.map(|id| (*id).clone()).ok_or_else(missing)
-    }
-
-    /// Checks the expectations, and forgets the datagrams and events so far.
-    pub fn check(&mut self, expect: &Expect) -> Result<(), CaseError> {
-        let state = self.ask("state", json!({}))?;
-        for (table, patterns) in [("members", &expect.members), ("entries", &expect.entries)] {
-            for (name, wanted) in patterns {
-                self.holds(wanted, state[table].get(name), &format!("{table}.{name}"))?;
-            }
-        }
-        for (table, wanted) in &expect.counts {
-            let size = json!(state[table].as_object().map_or(0, Map::len));
-            self.holds(wanted, Some(&size), &format!("counts.{table}"))?;
-        }
-        for (reason, wanted) in &expect.counters {
-            let count = state["counters"].get(reason).cloned().unwrap_or(json!(0));
-            let given = self.reasons.get(reason).copied().unwrap_or_default();
-            if count.as_u64() < Some(given) {
-                let expected =
-                    format!("counters.{reason} = {given}, as often as it gave this reason");
-                return Err(CaseError::violated("MGP1-ERR-003", expected, count.to_string()));
-            }
-            self.holds(wanted, Some(&count), &format!("counters.{reason}"))?;
-        }
-        for (key, wanted) in &expect.reads {
-            let entry = self.ask("get", json!({"key": key}))?;
-            self.holds(wanted, entry.get("entry"), &format!("reads.{key}"))?;
-        }
-        for (name, wanted, actual) in [
-            ("outcome", &expect.outcome, &self.outcome),
-            ("refused", &expect.refused, &self.refused),
-        ] {
-            if let Some(wanted) = wanted {
-                self.holds(wanted, actual.as_ref(), name)?;
-            }
-        }
-        self.check_events(expect)?;
-        self.check_sent(expect)?;
-        self.events.clear();
-        self.sent.clear();
-        Ok(())
-    }
-
-    fn holds(&self, wanted: &Value, actual: Option<&Value>, path: &str) -> Result<(), CaseError> {
-        pattern::matches(wanted, actual, path).map_err(|mismatch| {
-            let (expected, actual) = mismatch.lines();
-            self.failed(expected, actual)
-        })
-    }
-
-    fn check_events(&self, expect: &Expect) -> Result<(), CaseError> {
-        let found = |wanted: &Value| {
-            self.events.iter().find(|event| pattern::matches(wanted, Some(event), "").is_ok())
-        };
-        if let Some(wanted) = expect.events.iter().find(|wanted| found(wanted).is_none()) {
-            return Err(self.failed(
-                format!("an event {}", short(wanted)),
-                format!("events {}", short(&json!(self.events))),
-            ));
-        }
-        match expect.not_events.iter().find_map(|unwanted| Some((unwanted, found(unwanted)?))) {
-            Some((unwanted, event)) => {
-                Err(self.failed(format!("no event {}", short(unwanted)), short(event)))
-            }
-            None => Ok(()),
-        }
-    }
-
-    fn check_sent(&self, expect: &Expect) -> Result<(), CaseError> {
-        if expect.sent.is_empty() && expect.not_sent.is_empty() {
-            return Ok(());
-        }
-        let sent: Vec<Value> = self.sent.iter().map(|sent| json!({
-            "to": sent.to.to_string(), "message": sent.message, "frame": sent.frame.name(), "bytes": sent.bytes.len(),
-        })).collect();
-        let matching = |wanted: &Value| -> Vec<&Value> {
-            sent.iter().filter(|sent| pattern::matches(wanted, Some(sent), "").is_ok()).collect()
-        };
-        for wanted in &expect.sent {
-            let mut wanted = wanted.clone();
-            let count = wanted.as_object_mut().and_then(|members| members.remove("count"));
-            let count = count.unwrap_or_else(|| json!({"$ge": 1}));
-            let found = matching(&wanted).len();
-            if pattern::matches(&count, Some(&json!(found)), "").is_err() {
-                let expected = format!("{} datagrams {}", short(&count), short(&wanted));
-                return Err(self.failed(expected, format!("{found}; sent: {}", self.summary())));
-            }
-        }
-        for unwanted in &expect.not_sent {
-            if let Some(sent) = matching(unwanted).first() {
-                return Err(self.failed(format!("no datagram {}", short(unwanted)), short(sent)));
-            }
-        }
-        Ok(())
-    }
-
-    /// The datagrams since the last `expect`, counted by type and destination.
-    fn summary(&self) -> String {
-        let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-        for sent in &self.sent {
-            let kind = sent.message["type"].as_str().unwrap_or_default();
-            *counts.entry(format!("{kind} to {}", sent.to)).or_default() += 1;
-        }
-        let parts: Vec<String> =
-            counts.into_iter().take(8).map(|(what, count)| format!("{count} {what}")).collect();
-        if parts.is_empty() { "nothing".to_owned() } else { parts.join(", ") }
     }
 }

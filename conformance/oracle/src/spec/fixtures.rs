@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use include_dir::{Dir, include_dir};
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::requirements;
@@ -159,7 +159,7 @@ impl Kind for Timeline {
 }
 
 /// A scripted peer.
-#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct PeerSpec {
     /// Node id.
@@ -177,18 +177,39 @@ pub struct PeerSpec {
     /// Whether it answers probes from the start.
     #[serde(default = "yes")]
     pub answers: bool,
+    /// The `run` in its answers and responses, valid or not. Null leaves it out.
+    #[serde(default)]
+    pub run: Value,
+    /// The `lease` in its answers, valid or not. Null leaves it out.
+    #[serde(default)]
+    pub lease: Value,
+    /// The UDP source address of its answers and responses, if NAT changes it.
+    pub source: Option<SocketAddr>,
+    /// If it responds to SYNC requests: the `data` of its responses by prefix. The response for any
+    /// other prefix is empty.
+    pub sync: Option<Map<String, Value>>,
 }
 
 /// The peers of a vector that names none.
 pub fn one_peer() -> Vec<PeerSpec> {
-    vec![PeerSpec {
-        id: "p1".to_owned(),
-        address: SocketAddr::from(([127, 0, 0, 1], 9001)),
+    numbered_peers(1)
+}
+
+/// The peers `p1`, `p2` and so on, at 127.0.0.1:9001 and the following ports.
+pub fn numbered_peers(count: u16) -> Vec<PeerSpec> {
+    let peer = |number| PeerSpec {
+        id: format!("p{number}"),
+        address: SocketAddr::from(([127, 0, 0, 1], 9000 + number)),
         metadata: Map::new(),
         updated: None,
         clock: 0,
         answers: true,
-    }]
+        run: Value::Null,
+        lease: Value::Null,
+        source: None,
+        sync: None,
+    };
+    (1..=count).map(peer).collect()
 }
 
 /// A datagram that reaches the node: either `message` or `datagram`.
@@ -232,6 +253,9 @@ pub struct TimelineStep {
     /// Peers that answer again.
     #[serde(default)]
     pub speak: Vec<String>,
+    /// New values for fields of peers, by address.
+    #[serde(default)]
+    pub change: BTreeMap<SocketAddr, Map<String, Value>>,
     /// Milliseconds added to the wall clock.
     #[serde(default)]
     pub step_wall: i64,
@@ -241,9 +265,14 @@ pub struct TimelineStep {
     pub set: Option<LocalWrite>,
     /// A local deletion.
     pub delete: Option<LocalWrite>,
+    /// Whether the node is told that it will leave.
+    #[serde(default)]
+    pub stop: bool,
     /// Whether the node leaves.
     #[serde(default)]
     pub leave: bool,
+    /// The requirement that `expect` tests, if it is not the first one of the vector.
+    pub requirement: Option<String>,
     /// What must hold.
     pub expect: Option<Expect>,
 }
@@ -267,6 +296,10 @@ pub struct Expect {
     /// Why the write of this step was refused; `Some(Null)`: it was not.
     #[serde(deserialize_with = "present")]
     pub refused: Option<Value>,
+    /// Whether the node is synchronized.
+    pub synchronized: Option<bool>,
+    /// Whether the node would wait before it leaves.
+    pub unsent: Option<bool>,
     /// Each matches an event since the last `expect`.
     pub events: Vec<Value>,
     /// None matches any.

@@ -20,9 +20,25 @@ pub fn envelope(
     })
 }
 
+/// Adds a `run` to a message, and a `lease` if it is a PONG. Null leaves a field out.
+pub fn with_extensions(mut message: Value, run: &Value, lease: &Value) -> Value {
+    if !run.is_null() {
+        message["run"] = run.clone();
+    }
+    if !lease.is_null() && message["type"] == "PONG" {
+        message["lease"] = lease.clone();
+    }
+    message
+}
+
 /// An entry (chapter 6).
 pub fn entry(value: Value, timestamp: u64, source: &str) -> Value {
     json!({"value": value, "timestamp": timestamp, "sourceNode": source})
+}
+
+/// A registration.
+pub fn registration(value: Value, timestamp: u64, source: &str) -> Value {
+    json!({"value": value, "timestamp": timestamp, "sourceNode": source, "registered": true})
 }
 
 /// A tombstone.

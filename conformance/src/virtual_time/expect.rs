@@ -1,0 +1,259 @@
+//! Checks the expectations of a timeline step, and explains a mismatch in words.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Map, Value, json};
+
+use super::{Sent, TimelineRunner};
+use crate::oracle::pattern::{self, Condition, short};
+use crate::spec::fixtures::Expect;
+use crate::verdict::CaseError;
+
+/// The fields of a datagram pattern that [`describe_datagram`] puts in front.
+const HEADLINE: [&str; 2] = ["type", "to"];
+
+impl TimelineRunner<'_> {
+    /// Checks the expectations, and then forgets the datagrams and events so far.
+    pub fn check(&mut self, expect: &Expect) -> Result<(), CaseError> {
+        let state = self.ask("state", json!({}))?;
+        self.check_state(expect, &state)?;
+        self.check_counters(expect, &state)?;
+        for (key, wanted) in &expect.reads {
+            let entry = self.ask("get", json!({"key": key}))?;
+            self.holds(wanted, entry.get("entry"), &format!("the entry {key:?} that readers see"))?;
+        }
+        for (subject, wanted, actual) in [
+            ("the outcome of the datagram", &expect.outcome, &self.outcome),
+            ("the reason for refusing the write", &expect.refused, &self.refused),
+        ] {
+            if let Some(wanted) = wanted {
+                self.holds(wanted, actual.as_ref(), subject)?;
+            }
+        }
+        match expect.unsent {
+            Some(true) if !self.has_unsent_entries() => {
+                let expected = "the node to keep waiting for a member before it leaves";
+                return Err(self.failed(expected, "effects without `\"unsent\":true`"));
+            }
+            Some(false) if self.has_unsent_entries() => {
+                let expected = "the node to be ready to leave";
+                return Err(self.failed(expected, "effects with `\"unsent\":true`"));
+            }
+            _ => {}
+        }
+        self.check_events(expect)?;
+        self.check_sent(expect)?;
+        self.events.clear();
+        self.sent.clear();
+        Ok(())
+    }
+
+    fn check_state(&self, expect: &Expect, state: &Value) -> Result<(), CaseError> {
+        for (address, wanted) in &expect.members {
+            self.holds(wanted, state["members"].get(address), &format!("the member {address}"))?;
+        }
+        for (key, wanted) in &expect.entries {
+            self.holds(wanted, state["entries"].get(key), &format!("the stored entry {key:?}"))?;
+        }
+        for (table, wanted) in &expect.counts {
+            let size = json!(state[table].as_object().map_or(0, Map::len));
+            self.holds(wanted, Some(&size), &format!("the number of {table}"))?;
+        }
+        let name = |is_it: bool| if is_it { "synchronized" } else { "not synchronized" };
+        match expect.synchronized {
+            Some(wanted) if wanted != (state["synchronized"] == true) => {
+                let expected = format!("a node that is {}", name(wanted));
+                Err(self.failed(expected, format!("it is {}", name(!wanted))))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn check_counters(&self, expect: &Expect, state: &Value) -> Result<(), CaseError> {
+        for (reason, wanted) in &expect.counters {
+            let count = state["counters"].get(reason).cloned().unwrap_or(json!(0));
+            let given = self.reasons.get(reason).copied().unwrap_or_default();
+            if count.as_u64() < Some(given) {
+                let expected =
+                    format!("the counter {reason} to be {given}, as often as it gave this reason");
+                return Err(CaseError::violated("MGP1-ERR-003", expected, count.to_string()));
+            }
+            self.holds(wanted, Some(&count), &format!("the counter {reason}"))?;
+        }
+        Ok(())
+    }
+
+    fn holds(
+        &self,
+        wanted: &Value,
+        actual: Option<&Value>,
+        subject: &str,
+    ) -> Result<(), CaseError> {
+        let conditions = pattern::conditions(wanted);
+        let Some(unmet) = conditions.iter().find(|condition| !condition.holds(actual)) else {
+            return Ok(());
+        };
+        Err(match actual.filter(|actual| !actual.is_null()) {
+            Some(_) if !unmet.path.is_empty() => {
+                self.failed(format!("{subject}: {unmet}"), unmet.found(actual))
+            }
+            _ => self.failed(
+                format!("{subject} to be {}", pattern::describe(wanted)),
+                actual.filter(|actual| !actual.is_null()).map_or("there is none".to_owned(), short),
+            ),
+        })
+    }
+
+    fn check_events(&self, expect: &Expect) -> Result<(), CaseError> {
+        let found = |wanted: &Value| {
+            self.events.iter().find(|event| pattern::matches(wanted, Some(event), "").is_ok())
+        };
+        let describe = |wanted: &Value| pattern::list(&pattern::conditions(wanted));
+        if let Some(wanted) = expect.events.iter().find(|wanted| found(wanted).is_none()) {
+            let actual = match self.events.as_slice() {
+                [] => "no events".to_owned(),
+                events => format!("only the events {}", short(&json!(events))),
+            };
+            return Err(self.failed(format!("an event where {}", describe(wanted)), actual));
+        }
+        match expect.not_events.iter().find_map(|unwanted| Some((unwanted, found(unwanted)?))) {
+            Some((unwanted, event)) => {
+                Err(self.failed(format!("no event where {}", describe(unwanted)), short(event)))
+            }
+            None => Ok(()),
+        }
+    }
+
+    fn check_sent(&self, expect: &Expect) -> Result<(), CaseError> {
+        if expect.sent.is_empty() && expect.not_sent.is_empty() {
+            return Ok(());
+        }
+        let sent: Vec<Value> = self.sent.iter().map(flattened).collect();
+        for wanted in &expect.sent {
+            let conditions = datagram_conditions(wanted);
+            let count = wanted.get("count").cloned().unwrap_or_else(|| json!({"$ge": 1}));
+            let found = sent.iter().filter(|sent| unmet(&conditions, sent).is_empty()).count();
+            if pattern::matches(&count, Some(&json!(found)), "").is_ok() {
+                continue;
+            }
+            let expected =
+                format!("{} {}", pattern::describe(&count), describe_datagram(&conditions));
+            let actual = match found {
+                0 => closest(&conditions, &sent).unwrap_or_else(|| summary(&self.sent)),
+                _ => format!("{found} of them"),
+            };
+            return Err(self.failed(expected, actual));
+        }
+        for unwanted in &expect.not_sent {
+            let conditions = datagram_conditions(unwanted);
+            if let Some(sent) = sent.iter().find(|sent| unmet(&conditions, sent).is_empty()) {
+                let details: Vec<&Condition> = details(&conditions).collect();
+                let expected = format!("no {}", describe_datagram(&conditions));
+                return Err(self.failed(expected, describe_sent(sent, &details)));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The fields of a message beside those of its datagram, so that paths read as in the message.
+fn flattened(sent: &Sent) -> Value {
+    let mut fields = sent.extensions.added_to(&sent.message);
+    fields["to"] = json!(sent.to.to_string());
+    fields["frame"] = json!(sent.frame.name());
+    fields["bytes"] = json!(sent.bytes.len());
+    fields["at"] = json!(sent.at);
+    fields
+}
+
+/// The conditions of a `sent` or `notSent` pattern, for a [`flattened`] datagram.
+fn datagram_conditions(wanted: &Value) -> Vec<Condition> {
+    let mut fields = wanted.as_object().cloned().unwrap_or_default();
+    fields.remove("count");
+    if let Some(Value::Object(message)) = fields.remove("message") {
+        fields.extend(message);
+    }
+    pattern::conditions(&Value::Object(fields))
+}
+
+fn unmet<'a>(conditions: &'a [Condition], sent: &Value) -> Vec<&'a Condition> {
+    conditions.iter().filter(|condition| !condition.holds(Some(sent))).collect()
+}
+
+fn is_headline(condition: &Condition) -> bool {
+    matches!(condition.path.as_slice(), [name] if HEADLINE.contains(&name.as_str()))
+}
+
+fn details(conditions: &[Condition]) -> impl Iterator<Item = &Condition> {
+    conditions.iter().filter(|condition| !is_headline(condition))
+}
+
+/// For example: `PONG to 127.0.0.1:9001 where data.pingId is "q"`.
+fn describe_datagram(conditions: &[Condition]) -> String {
+    let [kind, to] = HEADLINE
+        .map(|name| conditions.iter().find(|condition| condition.path == [name])?.pattern.as_str());
+    let mut text = kind.unwrap_or("datagram").to_owned();
+    if let Some(to) = to {
+        text += &format!(" to {to}");
+    }
+    let details: Vec<Condition> = details(conditions).cloned().collect();
+    if !details.is_empty() {
+        text += &format!(" where {}", pattern::list(&details));
+    }
+    text
+}
+
+/// A sent datagram, with its values for these conditions.
+fn describe_sent(sent: &Value, conditions: &[&Condition]) -> String {
+    let [kind, to] = HEADLINE.map(|name| sent[name].as_str().unwrap_or("datagram"));
+    let text = format!("a {kind} to {to}, sent at {} ms", sent["at"]);
+    let values: Vec<String> = conditions.iter().map(|it| it.found(Some(sent))).collect();
+    if values.is_empty() { text } else { format!("{text}, where {}", values.join(" and ")) }
+}
+
+/// The datagram of the right type and destination that differs least from a pattern.
+fn closest(conditions: &[Condition], sent: &[Value]) -> Option<String> {
+    let candidates = sent.iter().rev().map(|sent| (sent, unmet(conditions, sent)));
+    let candidates = candidates.filter(|(_, unmet)| !unmet.iter().any(|it| is_headline(it)));
+    let (sent, unmet) = candidates.min_by_key(|(_, unmet)| unmet.len())?;
+    Some(format!("none; the closest was {}", describe_sent(sent, &unmet)))
+}
+
+/// The datagrams since the last `expect`, counted by type and destination.
+fn summary(sent: &[Sent]) -> String {
+    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+    for sent in sent {
+        let kind = sent.message["type"].as_str().unwrap_or_default();
+        *counts.entry(format!("{kind} to {}", sent.to)).or_default() += 1;
+    }
+    let parts: Vec<String> =
+        counts.into_iter().take(8).map(|(what, count)| format!("{count} {what}")).collect();
+    match parts.as_slice() {
+        [] => "none; the node sent nothing".to_owned(),
+        parts => format!("none; the node sent {}", parts.join(", ")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_datagram_is_explained_by_the_value_in_the_closest_one() {
+        let wanted = json!({"to": "a:1", "count": 1, "message": {
+            "type": "PONG", "data": {"pingId": {"$any": true}, "heartbeats": {"b:2": {"$ge": 20}}},
+        }});
+        let conditions = datagram_conditions(&wanted);
+        assert_eq!(
+            describe_datagram(&conditions),
+            "PONG to a:1 where data.heartbeats.b:2 is at least 20 and data.pingId is present"
+        );
+        let data = json!({"pingId": "q", "heartbeats": {"b:2": 3}});
+        let sent = ["PONG", "GOSSIP"]
+            .map(|kind| json!({"type": kind, "to": "a:1", "at": 7, "data": data}));
+        assert_eq!(
+            closest(&conditions, &sent).unwrap(),
+            "none; the closest was a PONG to a:1, sent at 7 ms, where data.heartbeats.b:2 is 3"
+        );
+    }
+}
