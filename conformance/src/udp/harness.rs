@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::nodes::free_address;
-use super::{DatagramLog, LOCALHOST, Node, Nodes, Peer, Received, Timeout};
+use super::{DatagramLog, LOCALHOST, Node, Nodes, Pacer, Peer, Received, Timeout};
 use crate::implementation::node::ready::host_toward;
 use crate::implementation::{NodeSettings, NotLaunched, Timing};
 use crate::lock;
@@ -66,6 +66,12 @@ impl<'a> UdpHarness<'a> {
     pub fn run(&self, procedure: impl FnOnce(&Self) -> Result<(), CaseError>) -> Attempt {
         let busy = Timeout::after(Duration::ZERO);
         let result = procedure(self);
+        // The node never got that datagram, so neither a pass nor a failure would be about it.
+        let result = self.log.send_error().map_or(result, |error| {
+            Err(CaseError::Suite(format!(
+                "{error}; this is a limit of the system, not of the node"
+            )))
+        });
         let used = lock(&self.used);
         let has_written_key = |node: &Arc<Node>| {
             node.key_file.is_some() && node.process().log_tail().contains(sealed::HIDDEN_KEY)
@@ -88,6 +94,17 @@ impl<'a> UdpHarness<'a> {
     /// The times of a node with the usual settings.
     pub fn timing(&self) -> Timing {
         self.nodes.timing()
+    }
+
+    /// Whether the implementation claims this profile.
+    pub fn claims(&self, profile: &str) -> bool {
+        self.log.claims(profile)
+    }
+
+    /// Creates a [`Pacer`] for deadlines that a busy machine must not make the node miss.
+    pub fn pacer(&self, node: &Node) -> Result<Pacer, CaseError> {
+        let peer = self.silent_peer("pacer", node.address)?;
+        Ok(Pacer::new(peer, node.timing.gossip_interval, self.timeout()))
     }
 
     /// Whether all nodes have keys.

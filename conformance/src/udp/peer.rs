@@ -11,12 +11,15 @@ use serde_json::{Value, json};
 
 use super::{DatagramLog, Timeout};
 use crate::lock;
-use crate::oracle::{self, Decoded, sealed, store};
+use crate::oracle::{self, Decoded, Extensions, sealed, store};
 use crate::spec::message::{self, wall_ms};
 use crate::verdict::{CaseError, Violation};
 
 /// The host of peers that need no other.
 pub const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+
+/// The size of a peer's send buffer in bytes, with room for several of the largest datagrams.
+const SEND_BUFFER: usize = 256 << 10;
 
 /// Interval at which a wait checks its timeout.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
@@ -40,6 +43,12 @@ pub struct Behaviour {
     pub key: Option<u8>,
     /// The `heartbeats` in its answers to a GOSSIP, or null to leave them out.
     pub heartbeats: Value,
+    /// The `run` in its messages, valid or not. Null leaves it out.
+    pub run: Value,
+    /// The `lease` in its PONGs, valid or not. Null leaves it out.
+    pub lease: Value,
+    /// The `data`, without `prefix`, with which it responds to every SYNC request while it answers.
+    pub sync: Option<Value>,
 }
 
 /// A datagram that a peer received.
@@ -49,6 +58,8 @@ pub struct Received {
     pub bytes: Vec<u8>,
     /// The message, or why it is invalid.
     pub decoded: Decoded,
+    /// Its `run`, `lease` and `leases`.
+    pub extensions: Extensions,
 }
 
 impl Received {
@@ -120,6 +131,9 @@ impl Peer {
         log: DatagramLog,
     ) -> io::Result<Self> {
         let socket = UdpSocket::bind(bind)?;
+        // macOS refuses to send a datagram that is larger than this buffer, 9,216 bytes by default.
+        // If the system refuses the size, sending a large datagram reports the problem.
+        let _ = socket2::SockRef::from(&socket).set_send_buffer_size(SEND_BUFFER);
         let address = socket.local_addr()?;
         let behaviour = Behaviour {
             id: id.to_owned(),
@@ -130,6 +144,9 @@ impl Peer {
             answers: true,
             key: None,
             heartbeats: json!({}),
+            run: Value::Null,
+            lease: Value::Null,
+            sync: None,
         };
         let shared = Arc::new(Shared {
             address,
@@ -176,6 +193,11 @@ impl Peer {
             || self.has_keys() && self.wait_within(0, self.timeout / 4, follows).is_some()
     }
 
+    /// A copy of its current behaviour.
+    pub fn behaviour(&self) -> Behaviour {
+        lock(&self.shared.behaviour).clone()
+    }
+
     /// Changes its behaviour.
     pub fn change(&self, change: impl FnOnce(&mut Behaviour)) {
         change(&mut lock(&self.shared.behaviour));
@@ -197,7 +219,7 @@ impl Peer {
         self.shared.send(bytes);
     }
 
-    /// Sends bytes as they are. A datagram that the system cannot send counts as lost.
+    /// Sends bytes as they are. If the system cannot send them, the case ends in an error.
     pub fn send_unsealed(&self, bytes: &[u8]) {
         self.shared.send_unsealed(bytes);
     }
@@ -388,13 +410,14 @@ impl Drop for Peer {
 
 impl Shared {
     fn message(&self, kind: &str, data: Value) -> Value {
-        let Behaviour { id, address, cluster, updated, clock, .. } = lock(&self.behaviour).clone();
+        let Behaviour { id, address, cluster, updated, clock, run, lease, .. } =
+            lock(&self.behaviour).clone();
         let now = wall_ms().saturating_add_signed(clock);
         let mut message = message::envelope(kind, &id, address, updated, now, data);
         if !cluster.is_empty() {
             message["cluster"] = json!(cluster);
         }
-        message
+        message::with_extensions(message, &run, &lease)
     }
 
     fn send(&self, bytes: &[u8]) {
@@ -408,7 +431,10 @@ impl Shared {
 
     fn send_unsealed(&self, bytes: &[u8]) {
         self.log.received(self.node, self.address, bytes);
-        let _ = self.socket.send_to(bytes, self.node);
+        if let Err(error) = self.socket.send_to(bytes, self.node) {
+            let (length, node) = (bytes.len(), self.node);
+            self.log.add_send_error(format!("cannot send {length} bytes to {node}: {error}"));
+        }
     }
 
     fn receive_until_stopped(&self) {
@@ -426,7 +452,8 @@ impl Shared {
     }
 
     fn take(&self, bytes: Vec<u8>, from: SocketAddr) {
-        let decoded = oracle::decode(&sealed::readable(&bytes));
+        let frame = sealed::readable(&bytes);
+        let (decoded, extensions) = (oracle::decode(&frame), Extensions::of_datagram(&frame));
         if from != self.node {
             // Nodes of other cases may send to this address, too.
             if decoded.message().is_some_and(|message| message["address"] == self.node.to_string())
@@ -438,9 +465,9 @@ impl Shared {
             return;
         }
         self.log.sent(self.node, self.address, &bytes, &decoded);
-        let received = Received { decoded, bytes };
+        let received = Received { bytes, decoded, extensions };
         let mut inbox = lock(&self.inbox);
-        let Behaviour { answers, heartbeats, clock, .. } = lock(&self.behaviour).clone();
+        let Behaviour { answers, heartbeats, clock, sync, .. } = lock(&self.behaviour).clone();
         if received.is_probe() && answers {
             let mut data = json!({"pingId": received.get("data/pingId"), "metadata": {}});
             if received.kind() == "GOSSIP" && !heartbeats.is_null() {
@@ -450,6 +477,10 @@ impl Shared {
             let timestamp = json!(received.sent().saturating_add_signed(clock));
             let answer = message::with(self.message("PONG", data), "timestamp", timestamp);
             self.send(answer.to_string().as_bytes());
+        }
+        if let Some(data) = sync.filter(|_| answers && received.get("data/digests").is_object()) {
+            let data = message::with(data, "prefix", received.get("data/prefix").clone());
+            self.send(self.message("SYNC", data).to_string().as_bytes());
         }
         inbox.push(received);
         self.arrived.notify_all();

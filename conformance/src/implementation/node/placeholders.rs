@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use serde_json::Value;
 
-use super::{NodeSettings, Timing};
+use super::{NodeSettings, Patience, Timing};
 use crate::implementation::command::CommandLine;
 use crate::implementation::command::template::{TemplateError, Values};
 use crate::oracle::Plain;
@@ -70,6 +70,16 @@ pub fn timing(command: &CommandLine, settings: &NodeSettings) -> Timing {
     }
     let mut wanted = Timing::scaled(gossip_interval_ms);
     wanted.dead_retention = settings.dead_retention_ms.unwrap_or(wanted.dead_retention);
+    if let Some(intervals) = settings.sync_intervals {
+        wanted.sync_interval = intervals * gossip_interval_ms;
+    }
+    // A longer `suspectTimeout` alone could exceed the default `failureTimeout`.
+    if settings.patience != Patience::Usual && command.has("failure_timeout_ms") {
+        wanted.failure_timeout *= 10;
+        if settings.patience == Patience::Long {
+            wanted.suspect_timeout *= 10;
+        }
+    }
     let choose = |name: &str, time: fn(&Timing) -> u64| {
         time(if command.has(name) { &wanted } else { &default })
     };

@@ -1,0 +1,62 @@
+//! Deadlines that count only the time for which a node is responsive.
+
+use std::time::{Duration, Instant};
+
+use serde_json::json;
+
+use super::{Peer, Received, Timeout};
+use crate::verdict::CaseError;
+
+/// Measures how long a node has been running by sending it a PING four times per `gossipInterval`.
+///
+/// A node that gets no CPU time answers late, and most of that delay does not count. So a busy
+/// machine makes a deadline longer instead of making the node miss it.
+pub struct Pacer {
+    peer: Peer,
+    step: Duration,
+    timeout: Duration,
+}
+
+impl Pacer {
+    pub(super) fn new(peer: Peer, gossip_interval: u64, timeout: Duration) -> Self {
+        Self { peer, step: Duration::from_millis(gossip_interval / 4), timeout }
+    }
+
+    /// Returns whether `condition` holds before the node has run for `millis` milliseconds.
+    ///
+    /// # Errors
+    /// MGP1-LIV-001 if the node stops answering while the condition does not hold.
+    pub fn within(
+        &self,
+        millis: u64,
+        mut condition: impl FnMut() -> bool,
+    ) -> Result<bool, CaseError> {
+        let mut left = Duration::from_millis(millis);
+        let mut silence = Timeout::after(2 * self.timeout);
+        while !condition() {
+            if left.is_zero() {
+                return Ok(false);
+            }
+            let (began, mark) = (Instant::now(), self.peer.mark());
+            self.peer.send_probe("PING", json!({}));
+            let is_answer = |received: &Received| received.kind() == "PONG";
+            if self.peer.wait_within(mark, 4 * self.step, is_answer).is_some() {
+                std::thread::sleep(self.step);
+                left = left.saturating_sub(began.elapsed().min(self.step * 3 / 2));
+                silence = Timeout::after(2 * self.timeout);
+            } else if silence.is_over() {
+                let actual = format!("none for {} ms", 2 * self.timeout.as_millis());
+                return Err(CaseError::violated("MGP1-LIV-001", "an answer to each PING", actual));
+            }
+        }
+        Ok(true)
+    }
+
+    /// Lets the node run for `millis` milliseconds.
+    ///
+    /// # Errors
+    /// As for [`Pacer::within`].
+    pub fn wait(&self, millis: u64) -> Result<(), CaseError> {
+        self.within(millis, || false).map(drop)
+    }
+}
