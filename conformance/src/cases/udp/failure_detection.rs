@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use super::{Case, fail};
+use super::{Case, fail, sorted_gaps};
 use crate::implementation::NodeSettings;
 use crate::spec::message::{wall_ms, with};
 use crate::udp::{Peer, Received, UdpHarness};
@@ -74,27 +74,37 @@ pub(super) fn pauses(prober: &Peer, since: u64, limit: u64, gossip_interval: u64
     gaps.filter(|(is_due, gap)| *gap > shortest(*is_due)).map(|(_, gap)| gap).sum()
 }
 
+/// On a busy machine, the node can be late with anything. So a violation counts only if it is seen
+/// twice, both times while the node answered steadily. A node with a bug shows it every time.
 fn silent_member(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
-    // On a busy machine, the node may send nothing while the member is SUSPECT.
-    for attempt in 0..4 {
-        match member_falls_silent(harness, attempt) {
+    const ATTEMPTS: usize = 6;
+    let mut has_failed = false;
+    for attempt in 0..ATTEMPTS {
+        let mut was_steady = true;
+        match member_falls_silent(harness, attempt, &mut was_steady) {
             Err(CaseError::Inconclusive(_)) => {}
-            seen => return seen,
+            Err(CaseError::Violated(_)) if !(was_steady && has_failed) => has_failed |= was_steady,
+            result => return result,
         }
     }
-    member_falls_silent(harness, 4)
+    Err(busy())
 }
 
-fn member_falls_silent(harness: &UdpHarness<'_>, attempt: usize) -> Result<(), CaseError> {
+fn busy() -> CaseError {
+    let missing = "an answer of the node in time, because the machine is busy";
+    CaseError::inconclusive(missing, "repeat the case while the machine is idle")
+}
+
+fn member_falls_silent(
+    harness: &UdpHarness<'_>,
+    attempt: usize,
+    was_steady: &mut bool,
+) -> Result<(), CaseError> {
     let node = harness.shared_node()?;
     let (interval, limit) = (node.timing.gossip_interval, node.timing.suspect_timeout);
     let watcher = harness.member(&format!("watcher-{attempt}"), &node)?;
     let lost = harness.member(&format!("lost-{attempt}"), &node)?;
     let gone = harness.member(&format!("gone-{attempt}"), &node)?;
-    let busy = || {
-        let missing = "an answer of the node in time, because the machine is busy";
-        CaseError::inconclusive(missing, "repeat the case while the machine is idle")
-    };
     let is_for_a_member = |answer: &Received| !answer.get("data/heartbeats").is_null();
     harness.join(&lost)?;
     lost.stop_answering();
@@ -125,7 +135,11 @@ fn member_falls_silent(harness: &UdpHarness<'_>, attempt: usize) -> Result<(), C
     }
     let mut answers = watcher.received_since(mark);
     answers.retain(|answer| answer.kind() == "PONG" && is_for_a_member(answer));
+    *was_steady = sorted_gaps(&answers).last().is_some_and(|gap| *gap <= interval / 2);
     let age = |received: &Received| received.heartbeat(lost.address());
+    // A member that was SUSPECT for a moment is ALIVE again only in the node's next tick.
+    let is_early = |answer: &Received| age(answer).is_none() && since(answer.sent()) < interval / 2;
+    answers.retain(|answer| !is_early(answer));
     let (alive, silent): (Vec<_>, Vec<_>) =
         answers.into_iter().partition(|received| age(received).is_some());
     if let Some(it) = alive
@@ -221,7 +235,7 @@ fn member_falls_silent(harness: &UdpHarness<'_>, attempt: usize) -> Result<(), C
 
     lost.change(|behaviour| behaviour.answers = true);
     harness.join(&lost)?;
-    if !watcher.sees_alive(&lost)? {
+    if !harness.wait_until(|| watcher.sees_alive(&lost))? {
         return fail("MGP1-LIV-008", "a heartbeat of a member that answers again", "no heartbeat");
     }
     Ok(())

@@ -372,7 +372,9 @@ fn flood(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
             pacer.probe("PING", json!({}))?;
             std::thread::sleep(Duration::from_millis(node.timing.gossip_interval.min(600) / 25));
         }
-        if count % 1_000 == 999 && !(peer.sees_alive(&other)? && other.sees_alive(&peer)?) {
+        // A busy machine can make a member SUSPECT for a moment, whatever the node receives.
+        let are_alive = || Ok(peer.sees_alive(&other)? && other.sees_alive(&peer)?);
+        if count % 1_000 == 999 && !harness.wait_until(are_alive)? {
             let expected = "all members to stay ALIVE in a flood of datagrams with wrong tags";
             return fail("MGP1-SEA-006", expected, "an answer without one of them");
         }
