@@ -1,61 +1,134 @@
-//! Chapter 18: what nodes send about leases, which the patterns of vectors cannot express.
+//! Chapter 18 in virtual time: the `leases` field of every message, including full ones.
 
 use serde_json::{Map, Value, json};
 
-use super::{Case, Needs};
+use super::seed::Seed;
+use super::{Case, Needs, noise};
 use crate::implementation::Adapter;
-use crate::oracle::frame;
-use crate::spec::fixtures::one_peer;
+use crate::oracle::store::path;
+use crate::oracle::{LeaseItem, MAX_INTEGER, sealed};
+use crate::spec::fixtures::{PeerSpec, numbered_peers};
+use crate::spec::message::registration;
 use crate::verdict::CaseError;
-use crate::virtual_time::{TimelineRunner, WALL, run_timeline};
+use crate::virtual_time::{TimelineRunner, WALL, claims, config, run_timeline};
 
-pub(super) fn cases() -> Vec<Case> {
-    vec![Case::adapter(
-        "MGP1-LEA-004/named",
-        &[],
-        "does not tell a new node how long it shows the services of an agent",
-        Needs::Core,
-        named,
-    )]
+const RULE: &str = "MGP1-LEA-004";
+const LEASE: u64 = 5_000;
+
+pub(super) fn cases(seed: Seed) -> Vec<Case> {
+    vec![
+        Case::adapter(
+            "MGP1-LEA-004/named",
+            &[],
+            "does not tell a new node how long it shows the services of an agent",
+            Needs::Core,
+            |adapter| names_writers(adapter, &Map::new(), 1),
+        ),
+        Case::adapter(
+            "MGP1-LEA-004/full-messages",
+            &["MGP1-FRM-002"],
+            "leaves items out of a full message, or does not count them toward its size",
+            Needs::Core,
+            |adapter| names_writers(adapter, &Map::new(), 24),
+        ),
+        Case::adapter(
+            "MGP1-LEA-004/sealed",
+            &[],
+            "does not put `leases` into the GOSSIP that carries recent entries when it has keys",
+            Needs::Core,
+            |adapter| {
+                if !claims(adapter, "profiles", "sealed")? {
+                    return Err(CaseError::Skipped(
+                        "the case also needs the profile sealed".into(),
+                    ));
+                }
+                names_writers(adapter, &config(json!({"keys": sealed::key_line(0)})), 1)
+            },
+        ),
+        Case::adapter(
+            "MGP1-LEA-004/single-entry",
+            &["MGP1-SYN-004"],
+            "never sends a large registration, because it does not fit beside `leases`",
+            Needs::Core,
+            move |adapter| single_entry(adapter, seed),
+        ),
+    ]
 }
 
-fn named(adapter: &mut dyn Adapter) -> Result<(), CaseError> {
-    let mut peers = one_peer();
-    peers[0].answers = false;
-    let from = peers[0].address;
-    run_timeline(adapter, "MGP1-LEA-004", &Map::new(), WALL, &peers, |runner| {
-        let answer = json!({"pingId": {"$pingId": [from, 1]}, "heartbeats": {}});
-        let service =
-            json!({"value": 1, "timestamp": WALL, "sourceNode": "p1", "registered": true});
-        for message in [
-            json!({"type": "PONG", "lease": 5_000, "data": answer}),
-            json!({"type": "GOSSIP", "data": {"localData": {"key": service}}}),
-            json!({"type": "GOSSIP", "data": {"pingId": "recent"}}),
-            json!({"type": "SYNC", "data": {"prefix": "", "digests": {}}}),
-        ] {
-            runner.play(json!({"at": 100, "receive": {"from": from, "message": message}}))?;
-        }
-        let expected = json!({"p1": [5_000, WALL]});
-        for kind in ["PONG", "SYNC"] {
-            let actual = leases(runner, kind)?;
-            if actual != expected {
-                let expected = format!("a {kind} with the registration and `leases` {expected}");
-                return Err(runner.failed(expected, actual.to_string()));
-            }
-        }
-        Ok(())
+/// Each writer has a lease and a registration. Their ids are long and hardly compress.
+fn names_writers(
+    adapter: &mut dyn Adapter,
+    settings: &Map<String, Value>,
+    count: u16,
+) -> Result<(), CaseError> {
+    let writer = |peer: PeerSpec| PeerSpec { id: path(&peer.id), lease: json!(LEASE), ..peer };
+    let writers: Vec<PeerSpec> = numbered_peers(count).into_iter().map(writer).collect();
+    let member = writers[0].address;
+    run_timeline(adapter, RULE, settings, WALL, &writers, |runner| {
+        runner.play(json!({"at": 1_000}))?;
+        let entries =
+            writers.iter().map(|it| (it.id.clone(), registration(json!(1), WALL, &it.id)));
+        runner.receive_now(member, "GOSSIP", json!({"localData": entries.collect::<Value>()}))?;
+        // A broadcast needs no `leases`, so it must be over before the datagrams are checked.
+        runner.play(json!({"at": 1_500, "expect": {}}))?;
+        runner.receive_now(member, "GOSSIP", json!({"pingId": "q"}))?;
+        check_items(runner, "an answer with recent entries")?;
+        runner.receive_now(member, "SYNC", json!({"prefix": "", "digests": {}}))?;
+        check_items(runner, "a SYNC response")?;
+        runner.advance(2_700)?;
+        check_items(runner, "a probe with recent entries")
     })
 }
 
-/// The field of the last message of that type with the registration.
-fn leases(runner: &TimelineRunner<'_>, kind: &str) -> Result<Value, CaseError> {
-    let has_it = |message: &Value| {
-        message["type"] == kind && message["data"]["localData"]["key"].is_object()
-    };
-    let Some(sent) = runner.sent.iter().rfind(|sent| has_it(&sent.message)) else {
-        return Ok(Value::Null);
-    };
-    let (_, text) =
-        frame::text_of(&sent.bytes).map_err(|why| CaseError::Invalid(why.to_owned()))?;
-    Ok(serde_json::from_slice::<Value>(&text).unwrap_or_default()["leases"].take())
+/// Checks that the node has sent registrations, each with an item for its writer.
+fn check_items(runner: &mut TimelineRunner<'_>, what: &str) -> Result<(), CaseError> {
+    let wanted = LeaseItem { time: LEASE, cutoff: WALL };
+    let mut has_registrations = false;
+    for sent in std::mem::take(&mut runner.sent) {
+        let entries = sent.message["data"]["localData"].as_object().into_iter().flatten();
+        for writer in entries.filter_map(|(_, entry)| entry["sourceNode"].as_str()) {
+            has_registrations = true;
+            let item = sent.extensions.leases.get(writer);
+            if item != Some(&wanted) {
+                let expected = format!("the item {wanted} for {writer} in the `leases` of {what}");
+                let actual = item.map_or("no valid item".to_owned(), LeaseItem::to_string);
+                return Err(runner.failed(expected, actual));
+            }
+        }
+    }
+    if has_registrations {
+        return Ok(());
+    }
+    Err(runner.failed(format!("{what} that has a registration and `leases`"), "none"))
+}
+
+/// Everything has its greatest length, so that without compression the entry fits only alone.
+fn single_entry(adapter: &mut dyn Adapter, seed: Seed) -> Result<(), CaseError> {
+    const NETWORK: &str = "2001:db8:1111:2222:3333:4444:5555";
+    let (id, cluster) = (path("writer"), &path("cluster")[..32]);
+    let address = format!("[{NETWORK}:7777]:9001");
+    let settings = config(json!({
+        "nodeId": path("node"), "cluster": cluster, "host": format!("{NETWORK}:6666"),
+        "maxPacketSize": 1_150, "compressionThreshold": 16_384, "seeds": [address],
+    }));
+    let frame =
+        format!(r#""k":{{"registered":true,"sourceNode":"{id}","timestamp":{WALL},"value":""}}"#);
+    let value = noise(&mut seed.rng("single entry"), 640 - frame.len());
+    let entries = json!({"k": registration(json!(value), WALL, &id)});
+    let answer = json!({"pingId": {"$pingId": [address, 1]}, "heartbeats": {}});
+    let request = json!({"prefix": path("k")[..62], "digests": {}});
+    run_timeline(adapter, "MGP1-SYN-004", &settings, WALL, &[], |runner| {
+        for (kind, data) in
+            [("PONG", answer), ("GOSSIP", json!({"localData": entries})), ("SYNC", request)]
+        {
+            let message = json!({
+                "type": kind, "senderId": id, "cluster": cluster, "lease": MAX_INTEGER, "data": data,
+            });
+            runner.play(json!({"at": 100, "receive": {"from": address, "message": message}}))?;
+        }
+        let response = json!({"type": "SYNC", "data": {"localData": {"k": {"registered": true}}}});
+        runner.play(
+            json!({"at": 100, "requirement": RULE, "expect": {"sent": [{"message": response}]}}),
+        )
+    })
 }

@@ -1,85 +1,207 @@
-//! Chapter 17: what a node sends on networks that change addresses or lose large datagrams.
+//! Chapter 17 in virtual time: what vectors cannot express, because it compares datagrams.
 
 use std::collections::BTreeSet;
+use std::net::{Ipv6Addr, SocketAddr};
 
+use rand::RngExt;
 use serde_json::{Map, Value, json};
 
-use super::{Case, Needs};
+use super::seed::Seed;
+use super::{Case, Needs, noise};
 use crate::implementation::Adapter;
-use crate::oracle::frame;
-use crate::spec::fixtures::one_peer;
+use crate::oracle::{sealed, varying_bits};
+use crate::spec::fixtures::{PeerSpec, numbered_peers, one_peer};
+use crate::spec::message::{entry, registration};
 use crate::verdict::CaseError;
-use crate::virtual_time::{WALL, run_timeline};
+use crate::virtual_time::{TimelineRunner, WALL, claims, config, run_timeline};
 
-/// Fits with its headers into 1,280 bytes.
-const SAFE_SIZE: usize = 1_232;
+/// The largest datagram that fits into 1,280 bytes with its IPv6 and UDP headers.
+pub(super) const SAFE_SIZE: usize = 1_232;
 
-pub(super) fn cases() -> Vec<Case> {
+pub(super) fn cases(seed: Seed) -> Vec<Case> {
+    let sizes = |id: &str, fault: &str, settings: Value, limit: usize| {
+        Case::adapter(id, &[], fault, Needs::Core, move |adapter| {
+            if settings["keys"].is_string() && !claims(adapter, "profiles", "sealed")? {
+                return Err(CaseError::Skipped("the case also needs the profile sealed".into()));
+            }
+            large_store(adapter, seed, &config(settings.clone()), limit)
+        })
+    };
     vec![
         Case::adapter(
             "MGP1-NET-001/run",
             &[],
-            "sends messages without a `run`, with a changing one, or with that of an earlier start",
+            "leaves the `run` out of some type of message, or changes it while it runs",
             Needs::Core,
-            runs,
+            same_run_everywhere,
         ),
         Case::adapter(
-            "MGP1-NET-005/large-store",
+            "MGP1-NET-001/random-bits",
             &[],
-            "sends datagrams that some networks lose",
+            "repeats the `run` of an earlier start, or chooses it with too few random bits",
             Needs::Core,
-            |adapter| {
-                run_timeline(adapter, "MGP1-NET-005", &Map::new(), WALL, &one_peer(), |runner| {
-                    for key in 0..200 {
-                        let value = format!("{:x}", 0x9e37_79b9_7f4a_7c15_u128 * (key + 1));
-                        runner
-                            .command("set", json!({"key": format!("k/{key}"), "value": value}))?;
-                    }
-                    runner.advance(5_000)?;
-                    match runner.sent.iter().map(|sent| sent.bytes.len()).max() {
-                        Some(most) if most > SAFE_SIZE => {
-                            let expected = format!("datagrams of at most {SAFE_SIZE} bytes");
-                            Err(runner.failed(expected, format!("{most} bytes")))
-                        }
-                        _ => Ok(()),
-                    }
-                })
-            },
+            move |adapter| random_runs(adapter, seed),
+        ),
+        sizes(
+            "MGP1-NET-005/large-store",
+            "sends broadcasts, probes, answers or SYNC responses that some networks lose",
+            json!({}),
+            SAFE_SIZE,
+        ),
+        sizes(
+            "MGP1-NET-005/configured-default",
+            "sends large datagrams if maxPacketSize is explicitly set to its default",
+            json!({"maxPacketSize": 1_400}),
+            SAFE_SIZE,
+        ),
+        sizes(
+            "MGP1-NET-005/smallest-packet-size",
+            "uses 1,232 bytes although maxPacketSize is smaller",
+            json!({"maxPacketSize": 1_150}),
+            1_150,
+        ),
+        sizes(
+            "MGP1-NET-005/sealed",
+            "does not count the bytes that sealing adds",
+            json!({"keys": sealed::key_line(0)}),
+            SAFE_SIZE,
+        ),
+        Case::adapter(
+            "MGP1-NET-005/many-members",
+            &[],
+            "limits the size of entries but not of heartbeats",
+            Needs::Core,
+            move |adapter| many_members(adapter, seed),
         ),
     ]
 }
 
-/// Starts a node twice, and compares the `run` of all its messages.
-fn runs(adapter: &mut dyn Adapter) -> Result<(), CaseError> {
-    let mut seen = BTreeSet::new();
-    for seed in 1..=2 {
-        let config = Map::from_iter([("randomSeed".to_owned(), json!(seed))]);
-        run_timeline(adapter, "MGP1-NET-001", &config, WALL, &one_peer(), |runner| {
-            runner.command("set", json!({"key": "k", "value": 1}))?;
-            runner.advance(12_000)?;
-            let mut runs = BTreeSet::new();
-            for sent in &runner.sent {
-                let text = frame::text_of(&sent.bytes)
-                    .map_err(|why| CaseError::Invalid(why.to_owned()))?;
-                let message: Value = serde_json::from_slice(&text.1).unwrap_or_default();
-                runs.insert(message["run"].as_str().unwrap_or_default().to_owned());
-            }
-            let expected = "one `run` of 11 to 36 characters in all messages since the start";
-            match runs.first() {
-                Some(run) if runs.len() == 1 && is_run(run) => {
-                    if seen.insert(run.clone()) {
-                        return Ok(());
-                    }
-                    Err(runner.failed("another `run` after another start", run.as_str()))
+/// Makes the node send every type of message, before and after its wall clock is stepped.
+fn same_run_everywhere(adapter: &mut dyn Adapter) -> Result<(), CaseError> {
+    let peers = one_peer();
+    let (member, stranger) = (peers[0].address, SocketAddr::from(([127, 0, 0, 1], 9050)));
+    run_timeline(adapter, "MGP1-NET-001", &Map::new(), WALL, &peers, |runner| {
+        for at in [1_000, 12_000] {
+            runner.play(json!({"at": at, "stepWall": 60_000, "set": {"key": "k", "value": at}}))?;
+            runner.receive_now(stranger, "PING", json!({"pingId": "a"}))?;
+            runner.receive_now(member, "GOSSIP", json!({"pingId": "b"}))?;
+            runner.receive_now(member, "SYNC", json!({"prefix": "", "digests": {}}))?;
+        }
+        runner.play(json!({"at": 13_000, "leave": true}))?;
+        let first = runner.sent.first().and_then(|sent| sent.extensions.run.as_deref());
+        for sent in &runner.sent {
+            let message = format!("a {} at {} ms", sent.kind(), sent.at);
+            match (sent.extensions.run.as_deref(), first) {
+                (Some(run), Some(first)) if run != first => {
+                    let expected = format!("the `run` {first:?} of its first message");
+                    return Err(runner.failed(expected, format!("{message} with {run:?}")));
                 }
-                _ => Err(runner.failed(expected, format!("{runs:?}"))),
+                (None, _) => {
+                    let expected = "a `run` of 11 to 36 node id characters in every message";
+                    return Err(runner.failed(expected, format!("{message} without a valid one")));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    })
+}
+
+/// Starts many nodes that differ only in their random seed.
+fn random_runs(adapter: &mut dyn Adapter, seed: Seed) -> Result<(), CaseError> {
+    const RULE: &str = "MGP1-NET-001";
+    const STARTS: usize = 64;
+    // So few samples do not show every character in every place. With 64 random bits, 57 to 64
+    // bits vary, depending on the alphabet.
+    const MIN_VARYING_BITS: f64 = 54.0;
+    let mut runs = BTreeSet::new();
+    for start in 0..STARTS {
+        let settings = config(json!({"randomSeed": seed.number(&format!("run {start}"))}));
+        run_timeline(adapter, RULE, &settings, WALL, &one_peer(), |runner| {
+            runner.advance(500)?;
+            match runner.sent.first().and_then(|sent| sent.extensions.run.clone()) {
+                Some(run) if runs.insert(run.clone()) => Ok(()),
+                Some(run) => {
+                    Err(runner.failed("a new `run` at each start", format!("{run:?} twice")))
+                }
+                None => Err(runner.failed("a first message with a valid `run`", "none")),
             }
         })?;
     }
-    Ok(())
+    let runs: Vec<&str> = runs.iter().map(String::as_str).collect();
+    let bits = varying_bits(&runs);
+    if bits >= MIN_VARYING_BITS {
+        return Ok(());
+    }
+    let actual = format!("only {bits:.0} bits vary in {STARTS} starts, as in {:?}", &runs[..2]);
+    Err(CaseError::violated(RULE, "a `run` with 64 random bits", actual))
 }
 
-fn is_run(text: &str) -> bool {
-    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._:-".contains(&byte);
-    (11..=36).contains(&text.len()) && text.bytes().all(is_allowed)
+/// Gives the node entries of many sizes, so that some datagram of each type is nearly full.
+fn large_store(
+    adapter: &mut dyn Adapter,
+    seed: Seed,
+    settings: &Map<String, Value>,
+    limit: usize,
+) -> Result<(), CaseError> {
+    let mut random = seed.rng("large store");
+    let mut peers = one_peer();
+    // A node with the profile `leases` then adds `leases` to its messages.
+    peers[0].lease = json!(60_000);
+    let member = peers[0].address;
+    run_timeline(adapter, "MGP1-NET-005", settings, WALL, &peers, |runner| {
+        for batch in 0..24 {
+            runner.play(json!({"at": 1_000 + 400 * batch}))?;
+            let entries = (0..12).map(|index| {
+                let length = random.random_range(20..60 + 15 * batch);
+                let value = json!(noise(&mut random, length));
+                let write = if index == 0 { registration } else { entry };
+                (format!("key-{batch}-{index}"), write(value, WALL, "p1"))
+            });
+            runner.receive_now(
+                member,
+                "GOSSIP",
+                json!({"localData": entries.collect::<Value>()}),
+            )?;
+            runner.receive_now(member, "GOSSIP", json!({"pingId": "q"}))?;
+            for prefix in [String::new(), format!("{:x}", batch % 16)] {
+                runner.receive_now(member, "SYNC", json!({"prefix": prefix, "digests": {}}))?;
+            }
+        }
+        check_sizes(runner, limit)
+    })
+}
+
+/// Members join one by one, so that the heartbeats grow past the limit in small steps.
+fn many_members(adapter: &mut dyn Adapter, seed: Seed) -> Result<(), CaseError> {
+    let mut random = seed.rng("many members");
+    // Random IPv6 addresses hardly compress.
+    let scatter = |peer: PeerSpec| {
+        let host = Ipv6Addr::from_bits((0x2001_0db8 << 96) | (random.random::<u128>() >> 32));
+        PeerSpec { address: (host, 9100).into(), ..peer }
+    };
+    let peers: Vec<PeerSpec> = numbered_peers(90).into_iter().map(scatter).collect();
+    let settings = config(json!({"host": "2001:db8::1", "seeds": [peers[0].address]}));
+    run_timeline(adapter, "MGP1-NET-005", &settings, WALL, &peers, |runner| {
+        for peer in &peers {
+            runner.receive_now(peer.address, "GOSSIP", json!({}))?;
+            runner.receive_now(peers[0].address, "GOSSIP", json!({"pingId": "q"}))?;
+        }
+        runner.advance(2_500)?;
+        check_sizes(runner, SAFE_SIZE)
+    })
+}
+
+fn check_sizes(runner: &TimelineRunner<'_>, limit: usize) -> Result<(), CaseError> {
+    match runner.sent.iter().max_by_key(|sent| sent.bytes.len()) {
+        Some(largest) if largest.bytes.len() > limit => {
+            let actual = format!("a {} of {} bytes", largest.kind(), largest.bytes.len());
+            Err(runner.failed(format!("datagrams of at most {limit} bytes"), actual))
+        }
+        Some(largest) if largest.bytes.len() > limit / 2 => Ok(()),
+        _ => Err(CaseError::inconclusive(
+            "a large datagram, although the node has many entries or members",
+            "put as many heartbeats and recent entries into a GOSSIP as fit (MGP1-DIS-002)",
+        )),
+    }
 }

@@ -9,25 +9,30 @@
 mod basic_messages;
 mod digests;
 mod dissemination;
+mod edges;
 mod envelope;
 mod failure_detection;
 mod forged_datagrams;
 mod joining;
+mod leases;
 mod legacy;
 mod limits;
+mod networks;
 mod probes;
+mod recovery;
 mod sealed;
 mod store;
 mod sync;
 mod vectors;
 
+use super::seed::Seed;
 use super::{Case, Level};
 use crate::udp::Received;
 use crate::verdict::CaseError;
 
 /// All cases. A report lists failures in this order: first what many other cases need, then those
 /// that start nodes of their own, the longest at the top.
-pub(super) fn cases() -> Vec<Case> {
+pub(super) fn cases(seed: Seed) -> Vec<Case> {
     [
         basic_messages::cases(),
         digests::cases(),
@@ -43,6 +48,10 @@ pub(super) fn cases() -> Vec<Case> {
         envelope::cases(),
         vectors::cases(),
         legacy::cases(),
+        edges::cases(),
+        recovery::cases(),
+        networks::cases(seed),
+        leases::cases(),
     ]
     .into_iter()
     .flatten()
