@@ -129,6 +129,18 @@ impl Fault {
         }
     }
 
+    /// Whether this case is named after the requirement that the fault breaks. A case over UDP also
+    /// counts if it only lists the requirement, because it tests several on each node that it starts.
+    pub fn is_own_case(&self, case: &Case) -> bool {
+        case.requirements.first() == Some(&self.breaks)
+            || case.needs == Needs::Wire && case.requirements.contains(&self.breaks)
+    }
+
+    /// Whether the fault breaks a SHOULD, so that a case reports it as a warning.
+    fn is_advisory(&self) -> bool {
+        requirements::find(&self.breaks).is_some_and(|it| !it.keyword.is_absolute())
+    }
+
     /// Whether the report may begin with that requirement.
     pub fn breaks(&self, requirement: &String) -> bool {
         self.breaks == *requirement || self.also.contains(requirement)
@@ -146,9 +158,12 @@ pub struct FirstFailure {
 }
 
 impl FirstFailure {
-    fn of(results: &Results) -> Self {
-        let first = in_order(results).into_iter().find(|outcome| outcome.status() == Status::Fail);
-        if let Some(outcome) = first {
+    fn of(results: &Results, counts_warnings: bool) -> Self {
+        let is_finding = |outcome: &&Outcome| match outcome.status() {
+            Status::Warning => counts_warnings,
+            status => status == Status::Fail,
+        };
+        if let Some(outcome) = in_order(results).into_iter().find(is_finding) {
             return Self {
                 case: Some(outcome.case.clone()),
                 names_first: Details::of(outcome).broken,
@@ -251,7 +266,7 @@ pub enum Way {
 /// The fault does not apply, or the node cannot be copied or built.
 pub fn find(
     repository: &Path,
-    cases: &[Case],
+    cases: &[&Case],
     way: Way,
     fault: Option<&Fault>,
 ) -> Result<FirstFailure, String> {
@@ -266,13 +281,16 @@ pub fn find(
     // Otherwise all nodes of this process would start one after the other.
     copy.implementation.limits.is_shared = true;
     for needs in groups {
-        let cases: Vec<&Case> = cases.iter().filter(|case| case.needs == *needs).collect();
+        let cases: Vec<&Case> = cases.iter().copied().filter(|case| case.needs == *needs).collect();
+        if cases.is_empty() {
+            continue;
+        }
         let results = run::run(&[copy.implementation.clone()], &cases, 1, &Silent);
         if let Some(part) = results.not_run.iter().find(|part| part.what == run::Part::Everything) {
             let name = fault.map_or("no fault", |fault| &fault.name);
             return Err(format!("{FILE}: `{name}`: {}", part.why));
         }
-        let found = FirstFailure::of(&results);
+        let found = FirstFailure::of(&results, fault.is_some_and(Fault::is_advisory));
         if found.case.is_some() {
             return Ok(found);
         }

@@ -14,15 +14,15 @@ use serde_json::{Value, json};
 
 use super::print;
 use crate::audit::{self, Base, Fault, FirstFailure, Way, in_parallel};
-use crate::cases::{self, glob::matches};
+use crate::cases::{self, Case, glob::matches};
 use crate::implementation::build::checkout;
 
 #[derive(Debug, Args)]
 pub(super) struct Audit {
-    /// Faults to try: a name, a requirement, or a pattern with * (repeatable; default: all)
+    /// Try only the faults with this name or requirement; * matches anything (repeatable)
     #[arg(long = "fault", value_name = "PATTERN")]
     faults: Vec<String>,
-    /// Try only that many of them, chosen at random
+    /// Try only this many faults, chosen at random
     #[arg(long, value_name = "N")]
     sample: Option<usize>,
     /// Break only this node over UDP [default: both]
@@ -31,7 +31,10 @@ pub(super) struct Audit {
     /// Also test the Python node through its adapter, and in clusters what nothing else finds
     #[arg(long)]
     adapter: bool,
-    /// Write the table there as JSON
+    /// Run only the cases of the requirement that a fault breaks
+    #[arg(long)]
+    own_cases: bool,
+    /// Write the results to this file as JSON
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
 }
@@ -55,6 +58,12 @@ pub(super) fn main(audit: &Audit) -> Result<u8, String> {
         let workers = WORKERS * available_parallelism().map_or(1, usize::from);
         let findings = in_parallel(&runs, workers, |(way, index)| {
             let fault = index.map(|index| &faults[index]);
+            // The node without a fault must pass every case that a broken node runs.
+            let tried = fault.map_or(faults.as_slice(), std::slice::from_ref);
+            let is_wanted = |case: &&Case| {
+                !audit.own_cases || tried.iter().any(|fault| fault.is_own_case(case))
+            };
+            let cases: Vec<&Case> = cases.iter().filter(is_wanted).collect();
             let found = audit::find(&repository, &cases, *way, fault)?;
             let count = done.fetch_add(1, Ordering::Relaxed) + 1;
             let name = fault.map_or("no fault", |fault| &fault.name);

@@ -3,7 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use conformance::cases::{self, Needs};
+use conformance::audit::{self, Way};
+use conformance::cases::{self, Case, Needs};
+use conformance::implementation::build::checkout;
 use conformance::oracle::reasons::REASONS;
 use conformance::spec::fixtures::{Decode, Legacy, load};
 use conformance::spec::requirements::{self, Keyword};
@@ -78,6 +80,29 @@ fn every_must_and_should_has_a_case_or_a_reason() {
         .map(|it| format!("{} ({}) {}", it.id, it.profile, it.sentence))
         .collect();
     assert_none("requirements have neither a case nor a line in untestable.toml", &missing);
+}
+
+/// Runs the first broken node of each requirement, through the adapter. `audit` runs all of them.
+#[test]
+fn every_requirement_of_version_1_1_has_a_broken_node_that_its_own_case_catches() {
+    let repository = checkout().expect("a checkout");
+    let (faults, cases) = (audit::read(&repository).expect("faults"), cases::quick(1));
+    let newer: Vec<_> = (requirements::all().iter())
+        .filter(|it| ["recovery", "networks", "leases"].contains(&it.profile.as_str()))
+        .filter(|it| it.keyword != Keyword::May)
+        .collect();
+    assert!(!newer.is_empty());
+    let problems = audit::in_parallel(&newer, 2, |requirement| {
+        let Some(fault) = faults.iter().find(|fault| fault.breaks == requirement.id) else {
+            return Some(format!("{} has no fault in {}", requirement.id, audit::FILE));
+        };
+        let own: Vec<&Case> = cases.iter().filter(|case| fault.is_own_case(case)).collect();
+        let found = audit::find(&repository, &own, Way::Adapter, Some(fault)).expect("a run");
+        let is_caught = found.names_first.as_ref() == Some(&requirement.id);
+        (!is_caught).then(|| format!("{}: `{}` gives {found:?}", requirement.id, fault.name))
+    });
+    let problems: Vec<String> = problems.into_iter().flatten().collect();
+    assert_none("requirements have no broken node that their own cases catch", &problems);
 }
 
 #[test]
