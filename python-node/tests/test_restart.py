@@ -97,7 +97,7 @@ class Restarts(unittest.TestCase):
 
     def test_two_nodes_cannot_use_one_directory(self) -> None:
         with self.node("a"):
-            with self.assertRaisesRegex(StartError, "another node uses this state directory: name another one"):
+            with self.assertRaisesRegex(StartError, "state directory is locked by another node"):
                 self.node("a").start()
             child = multiprocessing.get_context("fork").Process(target=time.sleep, args=(30,))
             child.start()
@@ -124,7 +124,7 @@ class Restarts(unittest.TestCase):
         os.utime(self.folder / "a" / "lock", (two_days_ago, two_days_ago))
         with self.assertLogs("mumbai_gossip", "WARNING") as logs, self.node("a"):
             pass
-        self.assertIn("this node was away for 49 hours", logs.output[0])
+        self.assertIn("this node was down for 49 hours", logs.output[0])
 
     def test_a_failed_write_leaves_the_last_file(self) -> None:
         file = self.open(self.folder)
@@ -153,7 +153,7 @@ class Restarts(unittest.TestCase):
     def test_errors_say_what_to_do(self) -> None:
         with self.node("a", cluster="one"):
             pass
-        with self.assertRaisesRegex(ConfigError, "belongs to the cluster 'one': name another directory"):
+        with self.assertRaisesRegex(ConfigError, "belongs to cluster `one`; use another state directory"):
             self.node("a", cluster="two").start()
         (self.folder / "file").touch()
         got = run("run", "--id", "a", "--state-dir", str(self.folder / "file"), command=COMMAND)
@@ -180,8 +180,8 @@ class Restarts(unittest.TestCase):
                 (
                     2,
                     (
-                        f"mumbai-gossip: {path} has version 2 of the format, and this node reads 1: "
-                        "start a newer version of the node, or name another directory\n"
+                        f"mumbai-gossip: {path}: the file has format version 2, but this node reads only version 1; "
+                        "upgrade the node, or use another state directory\n"
                     ),
                 ),
             )
@@ -236,8 +236,8 @@ class Restarts(unittest.TestCase):
         self.assertEqual(
             warning,
             (
-                f'{path} has invalid entries or members: the node skips 1, the first is "k2500" (entry.shape), '
-                f"and {path}.invalid is a copy of the file"
+                f'{path} has invalid entries or members: skipping 1, starting with "k2500" (entry.shape); '
+                f"saved a copy of the file as {path}.invalid"
             ),
         )
 

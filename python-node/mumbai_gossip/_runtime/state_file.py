@@ -119,10 +119,12 @@ class StateFile:
             self._lock = os.open(lock, os.O_CREAT | os.O_RDWR | getattr(os, "O_NOFOLLOW", 0), 0o666)
             os.utime(lock)
             self._touched = time.monotonic()
-        except FileExistsError:
-            raise ConfigError(f"{directory} is not a directory: name one that this node can write") from None
+        except FileExistsError as why:
+            raise ConfigError(f"{directory} is not a directory; use another state directory") from why
         except OSError as why:
-            raise OSError(f"{directory}: {why.strerror}: name a directory that this node can write") from None
+            raise OSError(
+                f"cannot use {directory}: {why.strerror}; check that the state directory is writable"
+            ) from why
         if fcntl is not None:
             try:
                 fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -130,7 +132,9 @@ class StateFile:
                 # Some file systems have no locks.
                 if why.errno in (errno.EWOULDBLOCK, errno.EACCES):
                     self.close()
-                    raise OSError(f"{directory}: another node uses this state directory: name another one") from None
+                    raise OSError(
+                        f"{directory}: state directory is locked by another node; give each node its own"
+                    ) from why
 
     def close(self) -> None:
         """Lets other nodes use the directory."""
@@ -150,13 +154,13 @@ class StateFile:
         except FileNotFoundError:
             return None
         except OSError as why:
-            raise OSError(f"{self._path}: {why.strerror}: let this node read it") from None
+            raise OSError(f"cannot read {self._path}: {why.strerror}; check its owner and mode") from why
         found = _parse(data)
         version, cluster, updated = found.get("version"), found.get("cluster"), found.get("updated")
         if is_integer(version) and version > _VERSION:
             raise ConfigError(
-                f"{self._path} has version {version} of the format, and this node reads {_VERSION}: "
-                "start a newer version of the node, or name another directory"
+                f"{self._path}: the file has format version {version}, but this node reads only version {_VERSION}; "
+                "upgrade the node, or use another state directory"
             )
         members, entries = found.get("members"), found.get("entries")
         if (
@@ -168,10 +172,10 @@ class StateFile:
             or not isinstance(entries, (dict, _Repeating))
         ):
             os.replace(self._path, self._path + ".invalid")
-            self._warn(f"{self._path} is invalid: it is now {self._path}.invalid, and the node begins without it")
+            self._warn(f"{self._path} is invalid; renamed it to {self._path}.invalid and starting without it")
             return None
         if cluster != self._cluster:
-            raise ConfigError(f"{self._path} belongs to the cluster {cluster!r}: name another directory")
+            raise ConfigError(f"{self._path}: the state belongs to cluster `{cluster}`; use another state directory")
         valid, skipped = _entries(entries.items())
         skipped += [(member, "envelope.address") for member in members if not is_address(member)]
         if skipped:
@@ -184,11 +188,11 @@ class StateFile:
         try:
             _replace(copy, self._path + ".new", data)
         except OSError as why:
-            raise OSError(f"cannot write {copy}: {why.strerror}") from None
+            raise OSError(f"cannot write {copy}: {why.strerror}") from why
         name, reason = skipped[0]
         self._warn(
-            f"{self._path} has invalid entries or members: the node skips {len(skipped)}, the first is "
-            f"{json.dumps(name, default=str)[:80]} ({reason}), and {copy} is a copy of the file"
+            f"{self._path} has invalid entries or members: skipping {len(skipped)}, starting with "
+            f"{json.dumps(name, default=str)[:80]} ({reason}); saved a copy of the file as {copy}"
         )
 
     def check_age(self, snapshot: Snapshot, retention: int) -> None:
@@ -196,8 +200,8 @@ class StateFile:
         away = time.time() - self._last_run
         if snapshot.entries and 1000 * away > retention:
             self._warn(
-                f"this node was away for {away / 3600:.0f} hours: if other nodes ran, keys that were deleted meanwhile "
-                f"are back on all nodes; delete them again, and empty {os.path.dirname(self._path)} before such a start"
+                f"this node was down for {away / 3600:.0f} hours, so it may bring back keys that were deleted in "
+                f"the meantime; delete them again, and empty {os.path.dirname(self._path)} after a long downtime"
             )
 
     def write(self, snapshot: Snapshot) -> None:
@@ -213,5 +217,5 @@ class StateFile:
         try:
             _replace(self._path, self._path + ".new", text.encode())
         except OSError as why:
-            raise OSError(f"cannot write {self._path}: {why.strerror}") from None
+            raise OSError(f"cannot write {self._path}: {why.strerror}") from why
         self._written = snapshot
