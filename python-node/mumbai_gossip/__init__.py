@@ -1,13 +1,13 @@
-"""A gossip node: members, failure detection and a shared key/value store over UDP."""
+"""A gossip node: membership, failure detection and a key/value store over UDP."""
 
 from typing import TYPE_CHECKING
 
 from . import _moved
 from ._api.metrics import Metric
-from ._api.node import NodeStopped, ProductionGossipProtocol, StartError
-from ._api.status import EntryStatus, MemberStatus
+from ._api.node import ProductionGossipProtocol
+from ._api.status import EntryStatus, EntryUpdate, MemberStatus
 from ._api.subscription import Subscription
-from .errors import Refused
+from .errors import GossipError, NodeStopped, Refused, StartError
 from .events import EntryChanged, Event, MemberChanged, Missed
 from .parameters import ConfigError, Parameters
 
@@ -16,7 +16,9 @@ __all__ = [
     "ConfigError",
     "EntryChanged",
     "EntryStatus",
+    "EntryUpdate",
     "Event",
+    "GossipError",
     "MemberChanged",
     "MemberStatus",
     "Metric",

@@ -1,73 +1,109 @@
-"""The node for asyncio."""
+"""The node for asyncio applications."""
 
 from __future__ import annotations
 
 import asyncio
+import time
+from datetime import timedelta
 from types import TracebackType
-from typing import Any
+from typing import Any, Literal, overload
 
+from ._api import arguments
 from ._api.node import ProductionGossipProtocol
-from ._api.status import EntryStatus, MemberStatus
+from ._api.status import EntryStatus, EntryUpdate, MemberStatus
 from ._api.subscription import Subscription
-from .events import EntryChanged, MemberChanged
+from ._api.values import checked_entry
+from ._runtime.loop import SECONDS_FOR_LAST_ENTRIES
+from .events import EntryChanged, MemberChanged, Restarted
+
+_POLL_INTERVAL_SECONDS = 0.01
 
 
 class AsyncNode:
-    """A node whose methods never block the event loop. Also an async context manager.
+    """Wraps a node so that no method blocks the event loop. `async with` starts and stops the node.
 
-    The methods do the same, and raise the same errors, as those of `ProductionGossipProtocol`.
+    Each method has the arguments and exceptions of the `ProductionGossipProtocol` method with the
+    same name.
+
+    Attributes:
+        node: The wrapped node, for its other methods and properties, such as `metrics`.
     """
 
     def __init__(self, node: ProductionGossipProtocol) -> None:
-        """`node` may be running. Its other methods, such as `metrics`, stay available as `node`."""
+        """Wraps a node, which may already be running."""
         self.node = node
 
     async def start(self) -> None:
-        """Starts the node."""
+        """Opens the port, begins to join the cluster, and applies the queued writes."""
         await asyncio.to_thread(self.node.start)
 
-    async def stop(self) -> None:
-        """Leaves the cluster."""
-        await asyncio.to_thread(self.node.stop)
+    async def stop(self, timeout: float | timedelta = SECONDS_FOR_LAST_ENTRIES) -> None:
+        """Leaves the cluster, after waiting up to `timeout` seconds to deliver the last writes."""
+        await asyncio.to_thread(self.node.stop, timeout)
 
-    async def wait_until_loaded(self, timeout: float = 5.0) -> bool:
-        """Waits until readers see all entries of the cluster, for at most `timeout` seconds."""
-        return await asyncio.to_thread(self.node.wait_until_loaded, timeout)
+    async def wait_until_loaded(self, timeout: float | timedelta = 5.0) -> bool:
+        """Waits until reads show the cluster's entries. Returns False after `timeout` seconds."""
+        deadline = time.monotonic() + arguments.seconds(timeout)
+        # The waiting happens here, because a thread would keep waiting after a cancellation.
+        while not await asyncio.to_thread(self.node.wait_until_loaded, 0):
+            if time.monotonic() >= deadline:
+                return False
+            await asyncio.sleep(_POLL_INTERVAL_SECONDS)
+        return True
 
     async def set_local_data(self, key: str, value: Any) -> None:
-        """Writes a JSON value for all nodes."""
-        await asyncio.to_thread(self.node.set_local_data, key, value)
+        """Writes a value for the whole cluster."""
+        await asyncio.to_thread(self.node.set_local_data, key, self._copy(key, value, registered=False))
 
     async def register(self, key: str, value: Any) -> None:
-        """Writes a value that others see only while this node is a live member."""
-        await asyncio.to_thread(self.node.register, key, value)
+        """Writes a value that is visible only while this node is a live member."""
+        await asyncio.to_thread(self.node.register, key, self._copy(key, value, registered=True))
+
+    def _copy(self, key: str, value: Any, *, registered: bool) -> Any:
+        """Copies a value before the first `await`, after which other tasks could modify it."""
+        return checked_entry(key, value, self.node.node_id, registered=registered).value
 
     async def delete_local_data(self, key: str) -> None:
-        """Deletes a key for all nodes."""
+        """Deletes a key or registration for the whole cluster."""
         await asyncio.to_thread(self.node.delete_local_data, key)
 
     def get_cluster_data(self, key: str) -> Any:
-        """A copy of the value of a key, from any node; None if there is no such key."""
+        """Returns a copy of a key's value, or None if there is no such key. Needs no `await`."""
         return self.node.get_cluster_data(key)
 
     async def entries(self, prefix: str = "") -> dict[str, EntryStatus]:
-        """The entries of all keys that begin with `prefix`."""
+        """Returns the entries whose keys start with `prefix`."""
         return await asyncio.to_thread(self.node.entries, prefix)
 
     async def members(self) -> list[MemberStatus]:
-        """All members but this node."""
+        """Returns all members except this node."""
         return await asyncio.to_thread(self.node.members)
 
     def watch_keys(self, prefix: str = "") -> Subscription[EntryChanged]:
-        """The changes of all keys that begin with `prefix`, for `async for`."""
+        """Subscribes to changes of the keys that start with `prefix`, for `async for`."""
         return self.node.watch_keys(prefix)
 
-    def watch_members(self) -> Subscription[MemberChanged]:
-        """The changes of the states of members, for `async for`."""
-        return self.node.watch_members()
+    def watch_entries(self, prefix: str = "") -> Subscription[EntryUpdate]:
+        """Like `watch_keys`, but reports the new entry with its writer and timestamp."""
+        return self.node.watch_entries(prefix)
+
+    @overload
+    def watch_members(self, *, restarts: Literal[False] = False) -> Subscription[MemberChanged]: ...
+    @overload
+    def watch_members(self, *, restarts: bool) -> Subscription[MemberChanged | Restarted]: ...
+    def watch_members(self, *, restarts: bool = False) -> Subscription[Any]:
+        """Subscribes to changes of the members' states, for `async for`."""
+        return self.node.watch_members(restarts=restarts)
 
     async def __aenter__(self) -> AsyncNode:
-        await self.start()
+        starting = asyncio.ensure_future(self.start())
+        try:
+            await asyncio.shield(starting)
+        except asyncio.CancelledError:
+            # The start continues in its thread, and `__aexit__` will not be called.
+            await asyncio.gather(starting, return_exceptions=True)
+            await self.stop()
+            raise
         return self
 
     async def __aexit__(

@@ -1,4 +1,4 @@
-"""The events of a node. Member states are `ALIVE`, `SUSPECT` and `DEAD`."""
+"""The events that a node reports. Member states are `ALIVE`, `SUSPECT` and `DEAD`."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any, NamedTuple, Union
 
 
 class MemberChanged(NamedTuple):
-    """A member changed its state. `before` is None for a new member, `after` for a removed one."""
+    """A member's state has changed. `before` is None for a new member, `after` for a removed one."""
 
     id: str
     address: str
@@ -23,10 +23,15 @@ class Restarted(NamedTuple):
 
 
 class EntryChanged(NamedTuple):
-    """Readers of a key see another value: this node or another one wrote or deleted it.
+    """A key was written or deleted, by this node or by a peer.
 
-    A registration also changes when its writer comes or goes. `before` and `after` are the values;
-    None means JSON `null` or no entry. `deleted` tells whether there is no entry now.
+    A registration also changes when its writer joins or leaves.
+
+    Attributes:
+        key: The key.
+        before: The previous value. None means either JSON `null` or no entry.
+        after: The new value, or None if the key is gone.
+        deleted: Whether the key is gone.
     """
 
     key: str
@@ -36,13 +41,13 @@ class EntryChanged(NamedTuple):
 
 
 class IdConflict(NamedTuple):
-    """The node at this address uses the id of this one."""
+    """The node at `address` has this node's id."""
 
     address: str
 
 
 class ClockSkew(NamedTuple):
-    """The clock of a member is `difference` milliseconds ahead, or behind if this is negative."""
+    """A member's clock is `difference` milliseconds ahead of this node's, or behind if negative."""
 
     id: str
     address: str
@@ -50,17 +55,21 @@ class ClockSkew(NamedTuple):
 
 
 class Synchronized(NamedTuple):
-    """This node has compared its whole store with a member, or it has no seeds. Sent once."""
+    """This node has finished its initial sync, or has no seeds. Reported once after each start."""
+
+    def __bool__(self) -> bool:
+        # An empty tuple is falsy, but `if event:` should be true for every event.
+        return True
 
 
 class SeedsSilent(NamedTuple):
-    """These addresses to join by have never answered, or not for a long time."""
+    """The seeds at `addresses` have never answered, or have been silent for a long time."""
 
     addresses: tuple[str, ...]
 
 
 class Missed(NamedTuple):
-    """The consumer was too slow: this many events are missing here."""
+    """The consumer was too slow, so `events` events were dropped at this point."""
 
     events: int
 

@@ -1,14 +1,17 @@
-"""The parameters of chapter 11."""
+"""A node's timeouts, intervals and limits (chapter 11)."""
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, NamedTuple
+
+from .errors import GossipError
 
 _MOST = 2**52
-# Fits with its headers into 1,280 bytes, the least that an IPv6 network carries.
+# With its headers, this fits into the minimum IPv6 MTU of 1,280 bytes.
 _SAFE_SIZE = 1_232
 
-# Name -> least value, or the parameter that has it; greatest value; meaning.
+# Each parameter's minimum (or the parameter that is its minimum), maximum and help text.
 RANGES: dict[str, tuple[int | str, int, str]] = {
     "gossip_interval": (20, _MOST, "time between two rounds of gossip"),
     "suspect_timeout": (0, _MOST, "silence after which a member is SUSPECT"),
@@ -32,8 +35,8 @@ RANGES: dict[str, tuple[int | str, int, str]] = {
 }
 
 
-class ConfigError(ValueError):
-    """An invalid configuration. The text is one line."""
+class ConfigError(GossipError, ValueError):
+    """The configuration is invalid. The message is one line."""
 
 
 class _Defaults(NamedTuple):
@@ -59,39 +62,60 @@ class _Defaults(NamedTuple):
 
 
 class Parameters(_Defaults):
-    """Times in milliseconds, sizes in bytes. Raises ConfigError for a value out of range."""
+    """A node's timeouts, intervals and limits, with times in milliseconds and sizes in bytes.
+
+    Pass the ones to change by keyword, as in `Parameters(gossip_interval=500)`. Chapter 11 of the
+    specification explains each parameter.
+
+    Raises:
+        ConfigError: A name is unknown, or a value is out of range.
+    """
 
     __slots__ = ()
 
     @property
     def packet_size(self) -> int:
-        """The largest datagram: the default is more than all networks carry (MGP1-NET-005)."""
+        """The largest datagram sent. The default of 1,400 stands for 1,232 (MGP1-NET-005)."""
         return _SAFE_SIZE if self.max_packet_size == _Defaults().max_packet_size else self.max_packet_size
 
-    def __new__(cls, **values: int) -> Parameters:
-        """Parameters that are not named have their defaults."""
-        for name in values:
-            if name not in RANGES:
-                raise ConfigError(f"there is no parameter {name}")
-        self = super().__new__(cls, **values)
-        for name, (least, most, _) in RANGES.items():
-            value, limit = getattr(self, name), getattr(self, least) if isinstance(least, str) else least
-            if type(value) is not int:
-                raise _must(name, "be an integer", value)
-            if value > most:
-                raise _must(name, f"be at most {most}", value)
-            if value < limit:
-                other = f"{wire_name(least)} ({limit})" if isinstance(least, str) else limit
-                raise _must(name, f"be at least {other}", value)
-        for name, least in (("suspect_timeout", "gossip_interval"), ("failure_timeout", "suspect_timeout")):
-            value, limit = getattr(self, name), getattr(self, least)
-            if value <= limit:
-                raise _must(name, f"be greater than {wire_name(least)} ({limit})", value)
-        return self
+    # Type checkers see the inherited constructor, which lists every field.
+    if not TYPE_CHECKING:
+
+        def __new__(cls, *fields: int, **values: int) -> Parameters:
+            for name in values:
+                if name not in RANGES:
+                    raise ConfigError(f"there is no parameter {name}; the parameters are {', '.join(RANGES)}")
+            self = super().__new__(cls, *fields, **values)
+            _check(self)
+            return self
+
+        # Shows the fields to `inspect.signature` and `help`.
+        __new__.__wrapped__ = _Defaults.__new__
+
+        @classmethod
+        def _make(cls, iterable: Iterable[int]) -> Parameters:
+            # `_replace` calls this method, whose inherited version skips `__new__`.
+            return cls(*iterable)
+
+
+def _check(parameters: Parameters) -> None:
+    for name, (least, most, _) in RANGES.items():
+        value = getattr(parameters, name)
+        minimum = getattr(parameters, least) if isinstance(least, str) else least
+        if type(value) is not int:
+            raise _must(name, "be an integer", value)
+        if value > most:
+            raise _must(name, f"be at most {most}", value)
+        if value < minimum:
+            raise _must(name, f"be at least {least} ({minimum})" if least != minimum else f"be at least {least}", value)
+    for name, other in (("suspect_timeout", "gossip_interval"), ("failure_timeout", "suspect_timeout")):
+        value, limit = getattr(parameters, name), getattr(parameters, other)
+        if value <= limit:
+            raise _must(name, f"be greater than {other} ({limit})", value)
 
 
 def _must(name: str, rule: str, value: object) -> ConfigError:
-    return ConfigError(f"{wire_name(name)} must {rule}, not {value!r}")
+    return ConfigError(f"{name} must {rule}, not {value!r}")
 
 
 def wire_name(name: str) -> str:

@@ -46,8 +46,9 @@ class Usage(unittest.TestCase):
             ("512", "--metadata", f"k={'x' * 600}"),
             ("reach", "--host", "0.0.0.0"),
             ("node id", "--id", "a b"),
+            ("raise --max-entries", "--max-entries", "1", "--set", "a=1", "--set", "b=2"),
             ("twice", "--set", 'k={"a":1,"a":2}'),
-            ("key `k` was refused: entry.size: key, value and", "--set", f"k={'x' * 590}"),
+            ("cannot store 'k': the entry is 594 bytes, but the limit is 585", "--set", f"k={'x' * 590}"),
         ]:
             self.expect_line(2, said, "--id", "a", *arguments)
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as taken:
@@ -57,7 +58,7 @@ class Usage(unittest.TestCase):
 
     def test_errors_that_can_end_by_themselves_are_status_1(self) -> None:
         for flag in ("--host", "--advertise"):
-            self.expect_line(1, "`unknown.invalid` has no address", "--id", "a", flag, "unknown.invalid")
+            self.expect_line(1, "cannot resolve `unknown.invalid`", "--id", "a", flag, "unknown.invalid")
         with tempfile.TemporaryDirectory() as folder:
             # The state file cannot be written, as on a full disk.
             (Path(folder) / "state.json.new").mkdir()

@@ -66,9 +66,9 @@ class PublishedSurface(unittest.TestCase):
         with node("a") as a:
             value: object
             for value in (2**53 + 1, [{"id": -1234567890123456789}], (10**30,), -(2**63)):
-                with self.assertRaisesRegex(Refused, "^entry.shape: .* write it as text$"):
+                with self.assertRaisesRegex(Refused, "^cannot store 'id': .* store it as a string$"):
                     a.set_local_data("id", value)
-            with self.assertRaisesRegex(ConfigError, "^metadata: .* write it as text$"):
+            with self.assertRaisesRegex(ConfigError, "^invalid metadata: .* store it as a string$"):
                 node("b", metadata={"id": 2**53 + 1}).start()
             for value in (10**18, 123456789012345670000, 10**21, 1e300, 2**53, True):
                 a.set_local_data("id", value)
@@ -106,9 +106,9 @@ class PublishedSurface(unittest.TestCase):
     def test_a_start_waits_for_a_stop_in_another_thread(self) -> None:
         stops, leave = threading.Event(), Runtime.leave
 
-        def report_and_leave(runtime: Runtime) -> None:
+        def report_and_leave(runtime: Runtime, seconds: float) -> None:
             stops.set()
-            leave(runtime)
+            leave(runtime, seconds)
 
         with node("a") as a, mock.patch.object(Runtime, "leave", report_and_leave):
             stop = threading.Thread(target=a.stop)
@@ -161,7 +161,7 @@ class PublishedSurface(unittest.TestCase):
         with node("a") as a:
             with self.assertRaises(StartError):
                 ProductionGossipProtocol("b", "127.0.0.1", a.port).start()
-            for value in ("x" * 1_000, float("nan"), "\ud800", object(), {1: 1}, 10**400):
+            for value in ("x" * 1_000, float("nan"), "\ud800", object(), {1: 1, "1": 2}, 10**400):
                 with self.assertRaises(Refused):
                     a.set_local_data("k", value)
             for key in ("", "x" * 257, "\ud800"):
@@ -174,11 +174,6 @@ class PublishedSurface(unittest.TestCase):
             a.delete_local_data("k")
         with self.assertRaises(ValueError):
             ProductionGossipProtocol("a", "127.0.0.1", 0, [("localhost", 65_536)])
-        refused = node("b")
-        refused.set_local_data("k", "x" * 1_000)
-        with self.assertRaises(Refused):
-            refused.start()
-        self.assertFalse(refused.running)
 
     def test_a_written_value_does_not_change_with_the_object(self) -> None:
         with node("a") as a:

@@ -169,7 +169,7 @@ class KeyFiles(unittest.TestCase):
             with self.assertRaises(ConfigError) as error:
                 keyring.replace(text)
             shown.append(str(error.exception))
-        with self.assertRaisesRegex(ConfigError, "the name of the key file is a key") as error:
+        with self.assertRaisesRegex(ConfigError, "path looks like a key") as error:
             KeyFile(NEW, "refuse", self.warnings.append)
         shown.append(str(error.exception))
         self.assertNotRegex(" ".join(shown), "(00|1f){5}")
@@ -182,7 +182,7 @@ class KeyFiles(unittest.TestCase):
             (None, "No such file"),
             (OLD, "legacy", "--legacy"),
             (OLD, "'no'", "--plain", "no"),
-            (OLD, "sealWindow", "--tombstone-retention-ms", "1000"),
+            (OLD, "--seal-window-ms", "--tombstone-retention-ms", "1000"),
         ):
             self.path.unlink() if text is None else self.write(text)
             got = run("run", "--id", "a", "--key-file", str(self.path), *arguments)
@@ -192,7 +192,7 @@ class KeyFiles(unittest.TestCase):
                 self.assertIn(str(self.path), got.stderr)
         self.assertIn("key file", run("run", "--id", "a", "--plain", "accept").stderr)
         got = run("run", "--id", "a", "--key-file", OLD)
-        self.assertIn("is a key", got.stderr)
+        self.assertIn("looks like a key", got.stderr)
         self.assertNotIn(OLD[:8], got.stderr)
 
     def test_running_nodes_follow_their_file(self) -> None:
@@ -249,9 +249,11 @@ class Warnings(unittest.TestCase):
 
     def test_refused_datagrams_of_nodes_with_other_keys_name_the_remedy(self) -> None:
         sealed = Keyring(NEW).seal(b"{}", time.time_ns() // 1_000_000)
-        self.expect("seal.missing 1 (if it is a node of this cluster, start it with --key-file)", b"{}", "refuse")
-        self.expect("seal.key 1 (if it is a node of this cluster, give both the same key file)", sealed, "refuse")
-        self.expect("that node has keys, so start this one with --key-file", sealed, None)
+        self.expect("seal.missing 1 (a plaintext datagram; start its sender with `key_file`)", b"{}", "refuse")
+        self.expect(
+            "seal.key 1 (encrypted with an unknown key; give its sender this node's key file)", sealed, "refuse"
+        )
+        self.expect("an encrypted datagram; start this node with `key_file`", sealed, None)
 
     def test_a_copy_of_an_old_datagram_of_a_member_is_no_wrong_clock(self) -> None:
         old = Keyring(OLD).seal(b"{}", time.time_ns() // 1_000_000 - 401_000)

@@ -1,4 +1,4 @@
-"""Figures of a node for the metrics of an application."""
+"""A node's metrics, for the application to export."""
 
 from __future__ import annotations
 
@@ -9,19 +9,25 @@ from .._protocol.machine import Machine
 
 
 class Metric(NamedTuple):
-    """One metric with all its samples, in the terms of Prometheus."""
+    """One metric with all its samples, in Prometheus's terms.
+
+    Attributes:
+        name: The metric's name, such as `mumbai_gossip_members`.
+        help: A one-line description.
+        is_counter: True for a counter, and False for a gauge.
+        labels: The label names.
+        samples: Pairs of label values and the metric's value.
+    """
 
     name: str
     help: str
     is_counter: bool
-    """Whether it only grows, except for a restart of the node. Otherwise it is a gauge."""
     labels: tuple[str, ...]
     samples: list[tuple[tuple[str, ...], int]]
-    """The values of the labels, and the value."""
 
 
 def metrics(machine: Machine, statistics: Counter[str]) -> list[Metric]:
-    """The metrics of a node. `statistics` are the counts of its socket."""
+    """Returns a node's metrics. `statistics` holds the traffic counters."""
 
     def gauge(name: str, help: str, value: int) -> Metric:
         return Metric(f"mumbai_gossip_{name}", help, False, (), [((), value)])

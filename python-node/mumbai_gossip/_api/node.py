@@ -1,382 +1,515 @@
-"""The published class."""
+"""The node class that applications use."""
 
 from __future__ import annotations
 
 import atexit
-import copy
+import contextlib
+import logging
 import os
 import random
 import threading
 import time
-import weakref
 from collections import Counter
 from collections.abc import Callable, Iterable
+from datetime import timedelta
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, TypeVar, overload
 
 from .._protocol.config import Config
 from .._protocol.machine import Machine, Snapshot
-from .._protocol.members import DEAD, Member
+from .._protocol.members import DEAD
 from .._runtime.event_log import EventLog
-from .._runtime.loop import Runtime, read_clocks
-from .._runtime.seeds import Seeds, check_port, resolve
+from .._runtime.loop import SECONDS_FOR_LAST_ENTRIES, Runtime, read_clocks
+from .._runtime.seeds import Seeds, resolve
 from .._runtime.sockets import Sockets
 from .._wire.entry import Entry
 from .._wire.identifiers import address_of
-from ..errors import Refused
-from ..events import EntryChanged, Event, MemberChanged
+from ..errors import NodeStopped, Refused, StartError
+from ..events import EntryChanged, Event, MemberChanged, Restarted
 from ..parameters import ConfigError, Parameters
+from . import arguments
 from .metrics import Metric, metrics
-from .status import EntryStatus, MemberStatus, entry_status, member_status
+from .status import EntryStatus, EntryUpdate, MemberStatus, entry_fields, entry_status, member_fields, member_status
+from .subscribers import Subscribers, join_all
 from .subscription import Subscription
+from .tuning import Tuning
+from .values import checked_entry
 
 if TYPE_CHECKING:
     from .._runtime.key_file import KeyFile
     from .._runtime.state_file import StateFile
 
 _T = TypeVar("_T")
-_LOOK_AGAIN = 0.01
-"""Pause of a caller that waits for the node, in seconds."""
-
-
-class StartError(Exception):
-    """A node that could not start because of this host. Nothing is running; the text is one line."""
-
-
-class NodeStopped(RuntimeError):
-    """A call that needs a running node. Nothing changed."""
+_log = logging.getLogger("mumbai_gossip")
+_POLL_INTERVAL_SECONDS = 0.01
+# How long a stop waits for threads that can be stuck in a listener, a DNS lookup or a file read.
+_THREAD_EXIT_SECONDS = 1.0
 
 
 class ProductionGossipProtocol:
-    """A node over UDP. Every method may be called from any thread.
+    """A gossip node. Every method may be called from any thread.
 
-    Only `stop` and `wait_until_loaded` wait for the network.
+    Use it as a context manager, or call `start` and `stop`. A node that is still running when the
+    interpreter exits leaves the cluster then. Only `stop` and `wait_until_loaded` wait for peers.
 
-    Also a context manager that starts and stops the node. A node that still runs when the process
-    ends leaves then.
+    While the node is not running, writes are queued for the next `start`, and reads show the last
+    known state together with the queued writes.
     """
+
+    # Whether log messages name command-line flags rather than this class's arguments.
+    _logs_flags = False
 
     def __init__(
         self,
         node_id: str,
         host: str,
         port: int,
-        initial_nodes: Iterable[tuple[str, int]] | None = None,
+        initial_nodes: Iterable[tuple[str, int] | str] | None = None,
         *,
         cluster: str = "",
         metadata: dict[str, Any] | None = None,
-        advertise: tuple[str, int] | None = None,
+        advertise: tuple[str, int] | str | None = None,
         parameters: Parameters | None = None,
         legacy: bool = False,
-        on_event: Callable[[Event], None] | None = None,
-        key_file: str | None = None,
+        on_event: Callable[[Event], object] | None = None,
+        key_file: str | os.PathLike[str] | None = None,
         plain: str | None = None,
-        state_dir: str | None = None,
+        state_dir: str | os.PathLike[str] | None = None,
         lease_ms: int = 0,
     ) -> None:
-        """Prepares a node; `start` opens its port. Port 0 means any free one.
+        """Prepares a node without opening its port.
 
-        `initial_nodes` are hosts and ports to join by. The node uses all addresses of a host name, and looks
-        them up again every minute, or every two seconds while it has no member. `advertise` is the host and
-        port at which others reach this node, if not `host` and `port`; 0 stands for the port that it listens
-        on. `legacy` also accepts the two formats that were published before version 1. `on_event` gets each
-        event in order, in a thread of its own. It may call the methods of this node, and take its time: if
-        10,000 events wait, it gets `Missed` for the oldest.
+        Args:
+            node_id: A name that is unique in the cluster: 1 to 64 characters from `A-Za-z0-9._:-`.
+            host: The address to listen on. `0.0.0.0` and `::` also need `advertise`.
+            port: The UDP port to listen on, or 0 for any free port.
+            initial_nodes: Seed nodes to join through, as `(host, port)` or `"host:port"`. Every
+                address of a name is used. Names are resolved again every minute, or every two
+                seconds while the node has no peer.
+            cluster: The cluster name. Nodes ignore peers that have a different name.
+            metadata: Up to 512 bytes of JSON that peers see in `members`.
+            advertise: The address that peers use, if it differs from the listen address. Port 0
+                stands for the listen port.
+            parameters: Timeouts, intervals and limits.
+            legacy: Whether to also accept version 0 messages.
+            on_event: A function that gets every event, as with `Subscription.call`. Unlike a
+                subscription, it continues after `stop` and `start`.
+            key_file: A file with the cluster's encryption keys, which is reloaded when it changes.
+            plain: Whether an encrypting node should `refuse` (the default), `accept` or `send`
+                plaintext.
+            state_dir: A directory for state that survives restarts. Each node needs its own. Like
+                `key_file`, a relative path is resolved once, when the node first starts.
+            lease_ms: Milliseconds for which peers keep this node's registrations visible after it
+                stops or crashes. Use it when you register services on behalf of other processes.
 
-        `key_file` is the path of a file with keys, one per line; the node then encrypts its datagrams, and
-        uses a changed file within seconds. `plain` is what it does with datagrams that are not encrypted:
-        `refuse` (the default), `accept`, or `send`, which also accepts them.
-
-        `state_dir` is a directory of this node alone, from which it continues after a restart or a crash: with
-        its entries, but no registrations, and the addresses of the members.
-
-        `lease_ms` is for a node that registers services on behalf of other processes. Its registrations stay
-        visible for that many milliseconds after it stops or crashes, so that they survive a restart.
-
-        Raises ValueError for an invalid port.
+        Raises:
+            ConfigError: An address, a path, `metadata` or `parameters` is malformed. `start` checks
+                the rest of the configuration.
+            TypeError: `on_event` is not callable, or is an async function.
         """
+        if on_event is not None:
+            arguments.check_listener("on_event", on_event)
+        if parameters and not isinstance(parameters, Parameters):
+            raise ConfigError(f"parameters must be a Parameters object, not {type(parameters).__name__}")
         self.node_id = node_id
-        self.host = host
-        self.port = port
-        self._seeds = list(initial_nodes or ())
-        for _, seed_port in self._seeds:
-            check_port(seed_port)
-        self._advertise = advertise
-        self._options: dict[str, Any] = {"cluster": cluster, "metadata": metadata, "legacy": legacy, "lease": lease_ms}
-        self._parameters = parameters or Parameters()
-        self._key_file = key_file
+        self.host = arguments.host("host", host)
+        self.port = arguments.port("port", port)
+        self._seeds = arguments.seeds(initial_nodes)
+        self._advertise = arguments.address("advertise", advertise) if advertise else None
+        self._options: dict[str, Any] = {
+            "cluster": cluster,
+            "metadata": arguments.metadata(metadata),
+            "legacy": legacy,
+            "lease": lease_ms,
+        }
+        # Not a `Parameters`, because assignments to `config` can pass through invalid combinations.
+        self._parameters = (parameters or Parameters())._asdict()
+        self._key_file = arguments.path("key_file", key_file)
         self._plain = plain
-        self._state_dir = state_dir
+        self._state_dir = arguments.path("state_dir", state_dir)
         self._on_event = on_event
-        self._subscriptions: weakref.WeakKeyDictionary[Subscription[Any], Callable[[Event], bool]]
-        self._subscriptions = weakref.WeakKeyDictionary()
-        """Each with a function that tells which events it gets."""
-        self._subscribing = threading.Lock()
-        self._has_stopped = False
-        """Not before the first start: subscriptions wait for that."""
+        self._subscribers = Subscribers()
+        # Guards the state machine and the queued writes.
         self._lock = threading.RLock()
-        self._stopping = threading.RLock()
-        """Held by `stop`, which lets others use the node meanwhile. `start` waits for it."""
+        # Serializes starts and stops. It is separate, so that other calls proceed during a stop.
+        self._lifecycle = threading.RLock()
+        # The last runtime is kept after a stop, for reads and for the next start.
         self._runtime: Runtime | None = None
-        """The last one stays after a stop, for `get_cluster_status`."""
-        self._pending: dict[str, tuple[Any, bool]] = {}
+        self._queued: dict[str, Entry] = {}
+        # Whether this is a child process's copy of a running node.
         self._is_forked = False
-        """Whether this is the copy of a running node in a child process."""
         self._statistics = Counter(messages_sent=0, messages_received=0, bytes_sent=0, bytes_received=0, failed_sends=0)
 
     @property
     def address(self) -> str:
-        """`host:port` as it was given, with the real port once the node has started."""
+        """The listen address as `host:port`, with the actual port once the node has started."""
         return address_of(self.host.strip("[]"), self.port)
 
     @property
     def running(self) -> bool:
-        """Whether the node takes part in the cluster."""
+        """Whether the node has started and has not stopped."""
         return self._runtime is not None and self._runtime.is_running
 
     @property
     def is_synchronized(self) -> bool:
-        """Whether the node has loaded the entries that the cluster held when it joined."""
+        """Whether the node is running and has finished its initial sync."""
         return self._runtime is not None and self._runtime.is_running and self._runtime.machine.is_synchronized
-
-    def wait_until_loaded(self, timeout: float = 5.0) -> bool:
-        """Waits until readers see all entries of the cluster, also registrations.
-
-        Returns false after `timeout` seconds: a node whose seeds are all away may wait forever.
-        """
-        end = time.monotonic() + timeout
-        while not self._call(lambda machine: machine.is_loaded):
-            if time.monotonic() >= end:
-                return False
-            time.sleep(_LOOK_AGAIN)
-        return True
 
     @property
     def parameters(self) -> Parameters:
-        """The parameters of this node. Times are in milliseconds, as in its constructor."""
-        return self._parameters
+        """The node's parameters, with times in milliseconds."""
+        return Parameters(**self._parameters)
 
     @property
     def config(self) -> dict[str, float]:
-        """Some of the `parameters` in the published shape, with times in seconds."""
-        values = self._parameters
-        return {
-            "gossip_interval": values.gossip_interval / 1000,
-            "suspect_timeout": values.suspect_timeout / 1000,
-            "failure_timeout": values.failure_timeout / 1000,
-            "fanout": values.fanout,
-            "compression_threshold": values.compression_threshold,
-            "max_packet_size": values.max_packet_size,
-        }
+        """Six of the `parameters`, with times in seconds.
+
+        Assign to an item before `start` to change the parameter. `start` checks the combination.
+        An assignment raises ConfigError if the node is running.
+        """
+        return Tuning(self._parameters, self._set_parameter)
+
+    def _set_parameter(self, name: str, value: int) -> None:
+        with self._lock:
+            if self.running:
+                raise ConfigError(f"cannot change {name} while the node is running; set it before start()")
+            self._parameters[name] = value
 
     def start(self) -> None:
-        """Starts the node and writes the entries that were set before. Does nothing if it is running.
+        """Opens the port, begins to join the cluster, and applies the queued writes.
 
-        Raises StartError for an error of this host, such as a taken port, a full disk or a name without an
-        address, ConfigError for an invalid configuration, and Refused for an invalid entry. The node is not
-        running then.
+        Does nothing if the node is running. Waits if another thread is stopping the node. After an
+        exception, the node is not running and you can call `start` again.
+
+        Raises:
+            StartError: The port is busy, a name does not resolve, or a file cannot be accessed.
+            ConfigError: The configuration is invalid.
+            Refused: The store has no room for some queued writes, which are then discarded.
         """
-        with self._stopping, self._lock:
+        with self._lifecycle, self._lock:
             if not self.running:
                 try:
                     self._start()
                 except OSError as why:
-                    raise StartError(why.strerror or str(why)) from None
+                    cause = why.__cause__ if isinstance(why.__cause__, OSError) else why
+                    error = StartError(why.strerror or str(why))
+                    error.errno = cause.errno
+                    raise error from cause
 
     def _start(self) -> None:
-        local = resolve(self.host, self.port)
-        try:
-            sockets = Sockets(local)
-        except OSError as why:
-            raise OSError(f"cannot listen on {self.address}: {why.strerror or why}") from None
-        port = sockets.port
-        event_log = EventLog(self.node_id)
-        state_file: StateFile | None = None
-        try:
-            key_file = self._open_key_file(event_log)
+        key_path, state_path = arguments.anchored(self._key_file), arguments.anchored(self._state_dir)
+        with contextlib.ExitStack() as on_failure:
+            sockets = self._listen()
+            on_failure.callback(sockets.close)
+            event_log = EventLog(self.node_id, names_flags=self._logs_flags)
+            on_failure.callback(event_log.close)
+            key_file = self._open_key_file(key_path, event_log)
             host, advertised_port = self._advertise or (self.host, 0)
-            address = resolve(host, advertised_port or port)
+            address = resolve(host, advertised_port or sockets.port)
             sockets.advertise(address)
             config = Config(
                 self.node_id,
                 address,
                 seeds=None if self._seeds else (),
-                parameters=self._parameters,
+                parameters=self.parameters,
                 keyring=key_file.keyring if key_file else None,
                 **self._options,
             )
-            state_file = self._open_state_file(event_log)
-            if self._runtime is not None:
-                earlier: Snapshot | None = self._runtime.machine.snapshot()
-            else:
-                earlier = state_file.read() if state_file else None
-                if state_file and earlier:
-                    state_file.check_age(earlier, config.parameters.tombstone_retention)
-            # Randomness of the system: an attacker must not predict a `pingId`.
-            machine = Machine(config, read_clocks(), random.SystemRandom(), earlier)
+            state_file = self._open_state_file(state_path, event_log)
+            if state_file is not None:
+                on_failure.callback(state_file.close)
+            # The system's random source, because an attacker must not be able to predict a `pingId`.
+            machine = Machine(config, read_clocks(), random.SystemRandom(), self._previous_run(state_file))
             if state_file is not None:
                 state_file.write(machine.snapshot())
-            for key, (value, registered) in self._pending.items():
-                try:
-                    machine.write(read_clocks(), key, value, registered=registered)
-                except Refused as why:
-                    why.key = key
-                    raise
-        except BaseException:
-            sockets.close()
-            event_log.close()
-            if state_file is not None:
-                state_file.close()
-            raise
+            self._apply_queued_writes(machine)
+            on_failure.pop_all()
         event_log.started(address)
-        self.port = port
-        self._has_stopped = self._is_forked = False
+        self.port = sockets.port
+        self._key_file, self._state_dir = key_path, state_path
+        self._is_forked = False
+        self._subscribers.open()
         if self._on_event is not None:
-            self._subscribe(lambda _event: True).call(self._on_event)
+            self._subscribers.subscribe(lambda event, _: event).call(self._on_event)
         seeds = Seeds(self._seeds, sockets.family, event_log.warn)
+        publish = self._subscribers.publish
         self._runtime = Runtime(
-            machine, sockets, event_log, self._statistics, self._lock, seeds, key_file, state_file, self._publish
+            machine, sockets, event_log, self._statistics, self._lock, seeds, key_file, state_file, publish
         )
-        # Last, because readers do not wait for the lock.
-        self._pending = {}
+        # Cleared last, because `get_cluster_data` does not take the lock.
+        self._queued = {}
         _running.add(self)
 
-    def watch_keys(self, prefix: str = "") -> Subscription[EntryChanged]:
-        """The changes of all keys that begin with `prefix` from now on, by this node and others.
+    def _listen(self) -> Sockets:
+        local = resolve(self.host, self.port)
+        try:
+            return Sockets(local)
+        except OSError as why:
+            raise OSError(f"cannot listen on {self.address}: {why.strerror or why}") from why
 
-        To follow a set of keys, first call this, then read `entries`. After `Missed`, read them again. For a
-        stopped node, the subscription ends at once.
-        """
-        self._check_process()
-        return self._subscribe(lambda event: isinstance(event, EntryChanged) and event.key.startswith(prefix))
-
-    def watch_members(self) -> Subscription[MemberChanged]:
-        """The changes of the states of members from now on. For a stopped node, it ends at once."""
-        self._check_process()
-        return self._subscribe(lambda event: isinstance(event, MemberChanged))
-
-    def _subscribe(self, accepts: Callable[[Event], bool]) -> Subscription[Any]:
-        subscription: Subscription[Any] = Subscription()
-        with self._subscribing:
-            if self._has_stopped:
-                subscription.close()
-            else:
-                self._subscriptions[subscription] = accepts
-        return subscription
-
-    def _publish(self, events: Iterable[Event]) -> None:
-        with self._subscribing:
-            for event in events:
-                for subscription, accepts in self._subscriptions.items():
-                    if accepts(event):
-                        # A copy, because a consumer may change the values.
-                        subscription.add(copy.deepcopy(event))
-
-    def _open_key_file(self, event_log: EventLog) -> KeyFile | None:
-        if self._key_file is None:
+    def _open_key_file(self, path: str | None, event_log: EventLog) -> KeyFile | None:
+        if path is None:
             if self._plain is not None:
                 raise ConfigError("`plain` needs a key file")
             return None
         from .._runtime.key_file import KeyFile
 
-        return KeyFile(self._key_file, self._plain or "refuse", event_log.warn)
+        return KeyFile(path, self._plain or "refuse", event_log.warn)
 
-    def _open_state_file(self, event_log: EventLog) -> StateFile | None:
-        if self._state_dir is None:
+    def _open_state_file(self, directory: str | None, event_log: EventLog) -> StateFile | None:
+        if directory is None:
             return None
         from .._runtime.state_file import StateFile
 
-        return StateFile(self._state_dir, self._options["cluster"], event_log.warn)
+        return StateFile(directory, self._options["cluster"], event_log.warn)
 
-    def stop(self) -> None:
-        """Leaves the cluster and closes the port. Does nothing if the node is not running.
+    def _previous_run(self, state_file: StateFile | None) -> Snapshot | None:
+        if self._runtime is not None:
+            return self._runtime.machine.snapshot()
+        snapshot = state_file.read() if state_file else None
+        if state_file and snapshot:
+            state_file.check_age(snapshot, self._parameters["tombstone_retention"])
+        return snapshot
 
-        The node first sends the entries that others lack, for at most five seconds. Do not
-        call this in a signal handler, which may have interrupted a call of this node: raise SystemExit there.
+    def _apply_queued_writes(self, machine: Machine) -> None:
+        refusals = []
+        for entry in list(self._queued.values()):
+            try:
+                _write(machine, entry)
+            except Refused as why:
+                # If the write stayed queued, every later start would fail too.
+                del self._queued[entry.key]
+                refusals.append(why)
+        if refusals:
+            refusals[0].advice += f" (queued writes discarded: {len(refusals)})"
+            raise refusals[0]
+
+    def wait_until_loaded(self, timeout: float | timedelta = 5.0) -> bool:
+        """Waits until reads show the cluster's entries, including registrations.
+
+        A node without seeds is loaded at once, but has to load again if `add_node` gives it a seed.
+
+        Args:
+            timeout: Seconds to wait. A node whose seeds are all down never finishes loading.
+
+        Returns:
+            Whether the node finished loading in time.
+
+        Raises:
+            NodeStopped: The node is not running.
         """
-        with self._stopping:
-            if self._runtime is not None:
-                self._runtime.leave()
-            self.kill()
+        deadline = time.monotonic() + arguments.seconds(timeout)
+        while not self._call(lambda machine: machine.is_loaded):
+            if time.monotonic() >= deadline:
+                return False
+            time.sleep(_POLL_INTERVAL_SECONDS)
+        return True
+
+    def stop(self, timeout: float | timedelta = SECONDS_FOR_LAST_ENTRIES) -> None:
+        """Leaves the cluster, closes the port and ends all subscriptions.
+
+        Does nothing if the node is not running. Other threads can use the node while it is stopping.
+        Listeners get up to one more second to handle their remaining events.
+
+        Do not call this from a signal handler, which may have interrupted a call to this node.
+        Raise SystemExit there instead.
+
+        Args:
+            timeout: Seconds to wait for a peer to acknowledge the last writes. If no peer does, the
+                node logs a warning and leaves anyway.
+        """
+        seconds = arguments.seconds(timeout)
+        with self._lifecycle:
+            if self._runtime is None:
+                return
+            try:
+                if self._runtime.is_running:
+                    self._runtime.leave(seconds)
+            finally:
+                threads = self._shut_down()
+        join_all(threads, _THREAD_EXIT_SECONDS)
 
     def kill(self) -> None:
-        """Stops without a leave message, like a crash."""
+        """Stops without telling the peers, as if the process had crashed."""
         if self._runtime is not None:
-            self._runtime.stop()
-            _running.discard(self)
-        with self._subscribing:
-            self._has_stopped = True
-            for subscription in self._subscriptions:
-                subscription.close()
-            self._subscriptions.clear()
+            self._runtime.cancel_leave()
+        with self._lifecycle:
+            threads = self._shut_down()
+        join_all(threads, _THREAD_EXIT_SECONDS)
+
+    def _shut_down(self) -> list[threading.Thread]:
+        """Stops the runtime, and returns the threads that may still be finishing."""
+        threads = self._runtime.stop() if self._runtime is not None else []
+        _running.discard(self)
+        return threads + self._subscribers.close()
 
     def _abandon(self) -> None:
         """Makes this a stopped node in the child process after a fork."""
-        # Another thread of the parent may have held the lock.
-        self._lock, self._stopping, self._subscribing = threading.RLock(), threading.RLock(), threading.Lock()
-        self._has_stopped = self._is_forked = True
-        for subscription in self._subscriptions:
-            subscription.abandon()
-        self._subscriptions.clear()
+        # Another thread of the parent may have held the locks.
+        self._lock = threading.RLock()
+        self._lifecycle = threading.RLock()
+        self._is_forked = True
+        self._subscribers.abandon()
         if self._runtime is not None:
             self._runtime.abandon()
             self._runtime = None
 
-    def add_node(self, node_id: str, host: str, port: int) -> None:
-        """Adds a host to join by. Its node becomes a member, under its own id, when it answers.
+    def watch_keys(self, prefix: str = "") -> Subscription[EntryChanged]:
+        """Subscribes to changes of values, including this node's own writes.
 
-        Raises ValueError for an invalid port.
+        To mirror a set of keys, subscribe first and then read `entries`. Read them again after
+        `Missed`. A subscription can be made before the first `start`. It ends when the node stops,
+        and it ends at once if the node has already stopped.
+
+        Args:
+            prefix: Only keys that start with this string are reported.
+
+        Raises:
+            TypeError: `prefix` is not a string.
         """
-        check_port(port)
+        self._check_process()
+        arguments.prefix(prefix)
+        return self._subscribers.subscribe(
+            lambda event, _: event if isinstance(event, EntryChanged) and event.key.startswith(prefix) else None
+        )
+
+    def watch_entries(self, prefix: str = "") -> Subscription[EntryUpdate]:
+        """Like `watch_keys`, but reports the new entry with its writer and timestamp."""
+        self._check_process()
+        arguments.prefix(prefix)
+
+        def select(event: Event, machine: Machine) -> EntryUpdate | None:
+            if not isinstance(event, EntryChanged) or not event.key.startswith(prefix):
+                return None
+            entry = machine.read(event.key)
+            return EntryUpdate(key=event.key, entry=None if entry is None else entry_status(entry))
+
+        return self._subscribers.subscribe(select)
+
+    @overload
+    def watch_members(self, *, restarts: Literal[False] = False) -> Subscription[MemberChanged]: ...
+    @overload
+    def watch_members(self, *, restarts: bool) -> Subscription[MemberChanged | Restarted]: ...
+    def watch_members(self, *, restarts: bool = False) -> Subscription[Any]:
+        """Subscribes to changes of the members' states. The subscription ends as in `watch_keys`.
+
+        Args:
+            restarts: Whether to also report `Restarted`. A member that restarts quickly stays
+                ALIVE, although its metadata may have changed.
+        """
+        self._check_process()
+        kinds = (MemberChanged, Restarted) if restarts else MemberChanged
+        return self._subscribers.subscribe(lambda event, _: event if isinstance(event, kinds) else None)
+
+    def add_node(self, node_id: str, host: str, port: int) -> None:
+        """Adds a seed node, before or after `start`. The seed becomes a member when it answers.
+
+        Args:
+            node_id: Ignored, because the seed reports its own id.
+            host: The seed's name or IP address.
+            port: The seed's UDP port.
+
+        Raises:
+            ConfigError: The host or port is malformed.
+        """
+        seed = arguments.host("host", host), arguments.port("port", port)
         with self._lock:
-            self._seeds.append((host, port))
-            if self._runtime is not None:
-                self._runtime.add_seed(host, port)
+            self._seeds.append(seed)
+            runtime = self._runtime
+        if runtime is not None:
+            with contextlib.suppress(NodeStopped):
+                runtime.add_seed(*seed)
 
     def set_local_data(self, key: str, value: Any) -> None:
-        """Writes a JSON value for all nodes. Before `start`, the node keeps it and writes it then.
+        """Writes a value for the whole cluster. If nodes write the same key, the last writer wins.
 
-        Raises Refused for an invalid entry: a key has up to 256 bytes, and key, value and node id together up to 585.
+        If the node is not running, the write is queued for the next `start`.
+
+        Args:
+            key: A string of 1 to 256 bytes.
+            value: Anything that `json.dumps` accepts, except NaN, infinities and integers that a
+                double would round. The value is copied.
+
+        Raises:
+            Refused: The key or value is invalid, the store is full, or the key, value and node id
+                together exceed 585 bytes.
         """
         self._write(key, value, registered=False)
 
     def register(self, key: str, value: Any) -> None:
-        """Like `set_local_data`, but others see the value only while this node is a live member."""
-        self._write(key, value, registered=True)
+        """Writes a value that is visible only while this node is a live member.
 
-    def _check_process(self) -> None:
-        if self._is_forked:
-            raise NodeStopped(
-                f"node {self.node_id} runs in the parent of this process: start a node in each process after the fork"
-            )
+        The arguments and exceptions are those of `set_local_data`, but the limit is 567 bytes.
+        """
+        self._write(key, value, registered=True)
 
     def _write(self, key: str, value: Any, *, registered: bool) -> None:
         self._check_process()
+        entry = checked_entry(key, value, self.node_id, registered=registered)
+        # Repeats only if another thread starts the node between the two attempts.
+        while True:
+            try:
+                return self._call(lambda machine: _write(machine, entry))
+            except NodeStopped:
+                if self._queue(entry):
+                    return None
+
+    def _queue(self, entry: Entry) -> bool:
+        """Queues a write for the next start. Returns False if the node is running."""
         with self._lock:
             if self.running:
-                self._call(lambda machine: machine.write(read_clocks(), key, value, registered=registered))
-            else:
-                self._pending[key] = value, registered
+                return False
+            if entry.key not in self._queued and len(self._queued) >= self._parameters["max_entries"]:
+                refusal = Refused("entry.capacity")
+                refusal.key = entry.key
+                raise refusal
+            is_first_after_stop = self._runtime is not None and not self._queued
+            self._queued[entry.key] = entry
+        if is_first_after_stop:
+            _log.warning(
+                "%s: a write will not be sent because this node has already left the cluster; "
+                "%r and later writes are queued until the next start()",
+                self.node_id,
+                entry.key,
+            )
+        return True
 
     def delete_local_data(self, key: str) -> None:
-        """Deletes a key for all nodes; raises Refused (`entry.unknown`) if there is no such key."""
-        self._call(lambda machine: machine.delete(read_clocks(), key))
+        """Deletes a key or registration for the whole cluster, whichever node wrote it.
+
+        Args:
+            key: The key to delete.
+
+        Raises:
+            Refused: There is no such key. The reason is `entry.unknown`.
+            NodeStopped: The node is not running.
+        """
+        try:
+            self._call(lambda machine: machine.delete(read_clocks(), key))
+        except Refused as why:
+            why.key = key if isinstance(key, str) else None
+            raise
 
     def get_cluster_data(self, key: str) -> Any:
-        """A copy of the value of a key, from any node; None if there is no such key.
-
-        A stopped node has the last values.
-        """
+        """Returns a copy of a key's value, or None if there is no such key. Never waits."""
         self._check_process()
-        # Without the lock, so that readers never wait.
-        pending, runtime = self._pending.get(key), self._runtime
-        if pending is not None:
-            return copy.deepcopy(pending[0])
-        entry = runtime.machine.read(key) if runtime else None
+        entry = self._queued.get(key)
+        if entry is None and (runtime := self._runtime) is not None:
+            entry = runtime.machine.read(key)
         return None if entry is None else entry.value
 
     def ping_node(self, node_id: str) -> bool:
-        """Probes a member; returns false if no member has this id."""
+        """Probes a member now, without waiting for its answer.
+
+        Args:
+            node_id: The member's id.
+
+        Returns:
+            Whether a member has this id.
+
+        Raises:
+            NodeStopped: The node is not running.
+        """
 
         def ping(machine: Machine) -> bool:
             addresses = [member.address for member in machine.members if member.id == node_id]
@@ -387,7 +520,7 @@ class ProductionGossipProtocol:
         return self._call(ping)
 
     def members(self) -> list[MemberStatus]:
-        """All members but this node, sorted by id; after `stop`, the last ones."""
+        """Returns all members except this node, sorted by id. This includes recently DEAD members."""
         self._check_process()
         with self._lock:
             found = list(self._runtime.machine.members) if self._runtime else []
@@ -395,48 +528,68 @@ class ProductionGossipProtocol:
             return sorted([member_status(member, mono) for member in found], key=lambda member: member[:2])
 
     def entries(self, prefix: str = "") -> dict[str, EntryStatus]:
-        """The entries whose keys begin with `prefix`; after `stop`, the last ones."""
+        """Returns entries by key.
+
+        Args:
+            prefix: Only keys that start with this string are returned.
+
+        Raises:
+            TypeError: `prefix` is not a string.
+        """
+        arguments.prefix(prefix)
         return {entry.key: entry_status(entry) for entry in self._visible_entries() if entry.key.startswith(prefix)}
 
     def _visible_entries(self) -> list[Entry]:
+        """Returns the stored entries, followed by the queued writes, which take precedence."""
         self._check_process()
         with self._lock:
+            queued = list(self._queued.values())
             if self._runtime is None:
-                return []
-            machine, held = self._runtime.machine, list(self._runtime.machine.store)
-        # Entries never change, so the node need not wait for the rest.
-        return [entry for entry in held if machine.is_visible(entry)]
+                return queued
+            machine = self._runtime.machine
+            stored = list(machine.store)
+        # Entries are immutable, so filtering them needs no lock.
+        return [entry for entry in stored if machine.is_visible(entry)] + queued
 
     def metrics(self) -> list[Metric]:
-        """Figures for the metrics of the application."""
+        """Returns the node's metrics in Prometheus's terms, or an empty list before the first start."""
         with self._lock:
             return metrics(self._runtime.machine, self._statistics) if self._runtime else []
 
     def get_cluster_status(self) -> dict[str, Any]:
-        """Members, entries and statistics in the published shape; after `stop`, the last ones."""
+        """Returns the members, entries and statistics as one JSON-serializable dict."""
         with self._lock:
             machine = self._runtime.machine if self._runtime else None
-            # The published shape has one member for each id: a live one, and of these the oldest.
+            # If members share an id, the last in this order is shown: the oldest live one.
             order = sorted(machine.members if machine else (), key=lambda m: (m.state != DEAD, -int(m.updated)))
+            mono = read_clocks().mono
             status = {
                 "local_node": {
                     "node_id": self.node_id,
                     "address": self.address,
                     "state": "alive" if self.running else "stopped",
                 },
-                "cluster_nodes": {member.id: _published_member(member) for member in order},
+                "cluster_nodes": {member.id: member_fields(member, mono) for member in order},
                 "statistics": dict(self._statistics),
                 "refused_input": dict(machine.counters) if machine else {},
                 "accepted_by_key": dict(machine.accepted_by_key) if machine else {},
             }
-        return {**status, "local_state": {entry.key: _published_entry(entry) for entry in self._visible_entries()}}
+        return {**status, "local_state": {entry.key: entry_fields(entry) for entry in self._visible_entries()}}
+
+    def _check_process(self) -> None:
+        if self._is_forked:
+            raise NodeStopped(
+                f"node {self.node_id} runs in the parent process; start a node in each process after the fork"
+            )
 
     def _call(self, action: Callable[[Machine], _T]) -> _T:
         self._check_process()
+        # The lock makes the call wait for a start that is in progress.
         with self._lock:
-            if self._runtime is None or not self._runtime.is_running:
-                raise NodeStopped(f"node {self.node_id} is not running")
-            return self._runtime.call(action)
+            runtime = self._runtime
+        if runtime is None:
+            raise NodeStopped(f"node {self.node_id} is not running; call start() first")
+        return runtime.call(action)
 
     def __enter__(self) -> ProductionGossipProtocol:
         self.start()
@@ -448,24 +601,12 @@ class ProductionGossipProtocol:
         self.stop()
 
 
-def _published_entry(entry: Entry) -> dict[str, Any]:
-    return {
-        "value": entry.value,
-        "timestamp": entry.timestamp,
-        "version": f"{entry.digest:016x}",
-        "sourceNode": entry.source_node,
-    }
-
-
-def _published_member(member: Member) -> dict[str, Any]:
-    status = member_status(member, read_clocks().mono)
-    return {
-        "address": status.address,
-        "state": status.state.lower(),
-        "last_seen": time.time() - status.silence,
-        "last_seen_ago": status.silence,
-        "metadata": status.metadata,
-    }
+def _write(machine: Machine, entry: Entry) -> None:
+    try:
+        machine.write(read_clocks(), entry.key, entry.value, registered=entry.registered)
+    except Refused as why:
+        why.key = entry.key
+        raise
 
 
 _running: set[ProductionGossipProtocol] = set()

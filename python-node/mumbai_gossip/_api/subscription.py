@@ -1,15 +1,22 @@
-"""Events that wait for their consumer, so that a slow one never blocks the node."""
+"""A queue of events for a consumer, so that a slow consumer never blocks the node."""
 
 from __future__ import annotations
 
+import contextlib
 import logging
+import os
 import threading
+import time
+import weakref
 from collections import deque
-from collections.abc import Callable
-from concurrent.futures import Future
+from collections.abc import Callable, Coroutine, Iterator
+from concurrent.futures import Future, wait
+from datetime import timedelta
 from typing import Any, Generic, TypeVar
 
+from ..errors import NodeStopped
 from ..events import Missed
+from . import arguments
 
 _T = TypeVar("_T")
 _log = logging.getLogger("mumbai_gossip")
@@ -17,24 +24,75 @@ _CAPACITY = 10_000
 
 
 class Subscription(Generic[_T]):
-    """The events for one consumer, which uses `for`, `async for` or `call`. It ends with the node.
+    """A stream of events. Consume it with `for`, `async for`, `get` or `call`.
 
-    A consumer in a thread that is not a daemon must not keep the process from ending: instead of waiting, its
-    loop ends when the main thread has ended.
+    The stream ends when the node stops or the subscription is closed. `with` closes it. If several
+    threads or tasks consume one subscription, each event goes to one of them.
 
-    When 10,000 events wait, the oldest is dropped, and the consumer gets `Missed` instead.
+    If 10,000 events are waiting, the oldest are dropped and the consumer gets `Missed` instead.
+
+    In a non-daemon thread, the stream also ends once the main thread has exited, so that a waiting
+    consumer does not keep the process alive.
     """
 
     def __init__(self) -> None:
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()
         self._events: deque[_T] = deque()
         self._missed = 0
         self._is_closed = False
-        self._arrival: Future[None] | None = None
-        """What the consumer waits for."""
+        # One future for each waiting consumer, so that cancelling one does not cancel the rest.
+        self._waiters: set[Future[None]] = set()
+        self._listeners: list[threading.Thread] = []
+
+    def get(self, timeout: float | timedelta | None = None) -> _T | Missed:
+        """Waits for the next event and returns it.
+
+        Args:
+            timeout: Seconds to wait, or None to wait without a limit.
+
+        Raises:
+            TimeoutError: No event arrived in time.
+            NodeStopped: The stream has ended.
+        """
+        try:
+            return self._next(None if timeout is None else time.monotonic() + arguments.seconds(timeout))
+        except EOFError:
+            raise NodeStopped("the subscription has ended, because it was closed or its node stopped") from None
+
+    def call(self, listener: Callable[[_T | Missed], object]) -> None:
+        """Calls a function for each event, in a new thread.
+
+        Args:
+            listener: The function. Its exceptions are logged, and it still gets the later events.
+
+        Raises:
+            TypeError: `listener` is not callable, or is an async function. Use `async for` instead.
+        """
+        arguments.check_listener("listener", listener)
+
+        def run() -> None:
+            for event in self:
+                try:
+                    result = listener(event)
+                    if isinstance(result, Coroutine):
+                        result.close()
+                        _log.error("listener %r returned a coroutine, which never runs; use `async for`", listener)
+                except BaseException:
+                    # This includes SystemExit, which would silently end the thread.
+                    _log.exception("listener %r failed", listener)
+
+        thread = threading.Thread(target=run, name="gossip-events", daemon=True)
+        thread.start()
+        self._listeners.append(thread)
+
+    def close(self) -> None:
+        """Ends the stream. The consumer still gets the events that are already waiting."""
+        with self._lock:
+            self._is_closed = True
+            self.wake()
 
     def add(self, event: _T) -> None:
-        """Adds an event. Never waits for the consumer."""
+        """Internal: adds an event without waiting for the consumer."""
         with self._lock:
             if self._is_closed:
                 return
@@ -42,119 +100,124 @@ class Subscription(Generic[_T]):
                 self._events.popleft()
                 self._missed += 1
             self._events.append(event)
-            self._wake()
-
-    def close(self) -> None:
-        """Ends the subscription. The consumer still gets the events that wait."""
-        with self._lock:
-            self._is_closed = True
-            self._wake()
+            self.wake()
 
     def wake(self) -> None:
-        """Lets the consumer look whether it should still wait."""
+        """Internal: makes waiting consumers check the queue again."""
         with self._lock:
-            self._wake()
+            while self._waiters:
+                waiter = self._waiters.pop()
+                # A consumer's event loop may have been closed, which must not affect the node.
+                with contextlib.suppress(RuntimeError):
+                    if waiter.set_running_or_notify_cancel():
+                        waiter.set_result(None)
 
     def abandon(self) -> None:
-        """Ends the subscription in the child process after a fork, where nothing adds events."""
+        """Internal: ends the stream in the child process after a fork."""
         # Another thread of the parent may have held the lock.
-        self._lock, self._arrival, self._is_closed = threading.Lock(), None, True
-
-    def call(self, listener: Callable[[_T | Missed], None]) -> None:
-        """Calls a listener for each event, in a new thread. Its exceptions are logged."""
-
-        def run() -> None:
-            for event in self:
-                try:
-                    listener(event)
-                except BaseException:
-                    # Also SystemExit, which would end this thread without a word.
-                    _log.exception("the listener %r failed", listener)
-
-        threading.Thread(target=run, name="gossip-events", daemon=True).start()
-
-    def _wake(self) -> None:
-        if self._arrival is not None and self._arrival.set_running_or_notify_cancel():
-            self._arrival.set_result(None)
-        self._arrival = None
+        self._lock = threading.RLock()
+        self._waiters = set()
+        self._is_closed = True
 
     def _take(self) -> _T | Missed | Future[None]:
-        """The next event, or what to wait for; raises EOFError at the end."""
+        """Returns the next event, or a future to wait for. Raises EOFError at the end."""
         with self._lock:
             if self._missed:
                 missed, self._missed = self._missed, 0
                 return Missed(missed)
             if self._events:
                 return self._events.popleft()
-            if self._is_closed or _process_end.has_begun_for(self):
+            if self._is_closed or _process_exit.is_waiting_for_consumer(self):
                 raise EOFError
-            if self._arrival is None or self._arrival.cancelled():
-                self._arrival = Future()
-            return self._arrival
+            waiter: Future[None] = Future()
+            self._waiters.add(waiter)
+            return waiter
+
+    @contextlib.contextmanager
+    def _waiting(self, waiter: Future[None]) -> Iterator[None]:
+        try:
+            yield
+        finally:
+            with self._lock:
+                self._waiters.discard(waiter)
+
+    def _next(self, deadline: float | None) -> _T | Missed:
+        while isinstance(found := self._take(), Future):
+            with self._waiting(found):
+                left = None if deadline is None else arguments.seconds(deadline - time.monotonic())
+                if not wait([found], left).done:
+                    raise TimeoutError("no event arrived in time")
+        return found
 
     def __iter__(self) -> Subscription[_T]:
         return self
 
     def __next__(self) -> _T | Missed:
         try:
-            while isinstance(found := self._take(), Future):
-                found.result()
+            return self._next(None)
         except EOFError:
             raise StopIteration from None
-        finally:
-            _process_end.forget(self)
-        return found
 
     def __aiter__(self) -> Subscription[_T]:
         return self
 
     async def __anext__(self) -> _T | Missed:
-        # Loaded only by programs that use it.
+        # Imported here because it is slow to load, and many programs do not use it.
         import asyncio
 
         try:
             while isinstance(found := self._take(), Future):
-                await asyncio.wrap_future(found)
+                with self._waiting(found):
+                    await asyncio.wrap_future(found)
         except EOFError:
             raise StopAsyncIteration from None
-        finally:
-            _process_end.forget(self)
         return found
 
+    def __enter__(self) -> Subscription[_T]:
+        return self
 
-class _ProcessEnd:
-    """Wakes the consumers for whose threads Python waits when the main thread has ended.
+    def __exit__(self, *_exception: object) -> None:
+        self.close()
 
-    `atexit` would be too late for this, because its functions run after these threads.
+
+class _ProcessExit:
+    """Wakes consumers in non-daemon threads when the main thread has exited.
+
+    `atexit` is too late for this, because Python first waits for those threads.
     """
 
     def __init__(self) -> None:
-        self._waiting: set[Subscription[Any]] = set()
+        self._lock = threading.RLock()
+        self._subscriptions: weakref.WeakSet[Subscription[Any]] = weakref.WeakSet()
         self._watcher: threading.Thread | None = None
 
-    def has_begun_for(self, subscription: Subscription[Any]) -> bool:
-        """Whether Python waits for this thread. If it does so later, the subscription is woken."""
+    def is_waiting_for_consumer(self, subscription: Subscription[Any]) -> bool:
+        """Returns whether the exit is waiting for this thread, and wakes the subscription once it is."""
         thread, main = threading.current_thread(), threading.main_thread()
         if thread.daemon or thread is main:
             return False
-        # Before the check, so that none is missed.
-        self._waiting.add(subscription)
-        if not main.is_alive():
-            return True
-        # A child process after a fork has no watcher.
-        if self._watcher is None or not self._watcher.is_alive():
-            self._watcher = threading.Thread(target=self._watch, args=(main,), name="gossip-end", daemon=True)
-            self._watcher.start()
+        with self._lock:
+            if not main.is_alive():
+                return True
+            self._subscriptions.add(subscription)
+            if self._watcher is None:
+                self._watcher = threading.Thread(target=self._watch, args=(main,), name="gossip-exit", daemon=True)
+                self._watcher.start()
         return False
-
-    def forget(self, subscription: Subscription[Any]) -> None:
-        """Its consumer no longer waits."""
-        self._waiting.discard(subscription)
 
     def _watch(self, main: threading.Thread) -> None:
         main.join()
-        for subscription in self._waiting.copy():
+        with self._lock:
+            subscriptions = list(self._subscriptions)
+        for subscription in subscriptions:
             subscription.wake()
 
+    def reset(self) -> None:
+        """Starts over in the child process after a fork, which has no watcher."""
+        self._lock = threading.RLock()
+        self._watcher = None
 
-_process_end = _ProcessEnd()
+
+_process_exit = _ProcessExit()
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_process_exit.reset)

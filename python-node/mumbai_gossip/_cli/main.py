@@ -13,7 +13,7 @@ from difflib import get_close_matches
 from typing import Any, NoReturn
 
 from .. import __version__
-from .._api.node import StartError
+from ..errors import StartError
 from .decode import decode_lines
 from .demo import mumbai_distributed_system_demo
 from .options import OPTIONS

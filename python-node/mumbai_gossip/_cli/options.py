@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from .._runtime import text_file
 from .._wire.json_text import canonical, parse
 from ..errors import Rejected
-from ..parameters import RANGES, ConfigError, Parameters, wire_name
+from ..parameters import RANGES, ConfigError, Parameters
 
 _KINDS = {
     str: "text in quotes",
@@ -128,10 +128,14 @@ def gather(options: dict[str, Any]) -> dict[str, Any]:
     try:
         return {**settings, "parameters": Parameters(**parameters)}
     except ConfigError as why:
-        line = str(why)
-        for flag, name in _PARAMETERS.items():
-            line = line.replace(wire_name(name), "--" + flag.replace("_", "-"))
-        raise ConfigError(line) from None
+        raise ConfigError(with_flags(str(why))) from why
+
+
+def with_flags(message: str) -> str:
+    """Replaces the parameter names in a library error with the flags that set them."""
+    for flag, name in _PARAMETERS.items():
+        message = re.sub(rf"(?<!\S){name}(?!\S)", "--" + flag.replace("_", "-"), message)
+    return message
 
 
 def _read_flag(option: Option, given: Any, before: Any) -> Any:
@@ -169,7 +173,7 @@ def _read_file(path: str) -> dict[str, Any]:
         text = text_file.decode(text_file.read(path))
         settings = tomllib.loads(text)
     except OSError as why:
-        error = OSError if text_file.may_pass(path, why) else ValueError
+        error = OSError if text_file.is_transient_error(path, why) else ValueError
         raise error(f"cannot read {path}: {why.strerror}") from None
     except UnicodeError:
         raise ValueError(f"cannot read {path}: it is neither UTF-8 nor UTF-16; save it as UTF-8") from None

@@ -11,9 +11,11 @@ import socket
 import time
 from typing import Any
 
+from .._api.arguments import split_address
 from .._api.node import ProductionGossipProtocol
 from ..errors import Refused
-from .options import gather, nearly_json
+from ..parameters import ConfigError
+from .options import gather, nearly_json, with_flags
 
 _log = logging.getLogger("mumbai_gossip")
 _LEVELS = {
@@ -25,8 +27,12 @@ _LEVELS = {
     "trace": 1,
 }
 # How long a start may wait for the entries of the cluster, in seconds.
-_LOADING = 5.0
+_LOADING_SECONDS = 5.0
 _LEVEL_NAMES = {number: name for name, number in _LEVELS.items()}
+
+
+class _StandaloneNode(ProductionGossipProtocol):
+    _logs_flags = True
 
 
 def run(options: dict[str, Any]) -> None:
@@ -42,7 +48,7 @@ def run(options: dict[str, Any]) -> None:
     if log_format not in ("text", "json"):
         raise ValueError(f"--log-format takes text or json, not `{log_format}`")
     advertise = settings.get("advertise")
-    node = ProductionGossipProtocol(
+    node = _StandaloneNode(
         node_id,
         settings.get("host", "127.0.0.1"),
         settings.get("port", 0),
@@ -73,14 +79,17 @@ def run(options: dict[str, Any]) -> None:
         is_wanted = name != "SIGHUP" or signal.getsignal(signal.SIGHUP) != signal.SIG_IGN
         if number is not None and is_wanted:
             signal.signal(number, lambda _number, _frame: None)
-    for key, value in settings.get("set", {}).items():
-        node.set_local_data(key, value)
-    for key, value in settings.get("register", {}).items():
-        node.register(key, value)
     try:
+        for key, value in settings.get("set", {}).items():
+            node.set_local_data(key, value)
+        for key, value in settings.get("register", {}).items():
+            node.register(key, value)
         node.start()
     except Refused as why:
-        raise ValueError(f"key `{why.key}` was refused: {why}") from None
+        why.advice = with_flags(why.advice)
+        raise ValueError(f"{why} ({why.reason})") from why
+    except ConfigError as why:
+        raise ConfigError(with_flags(str(why))) from why
     # A closed output does not stop the node.
     with contextlib.suppress(OSError):
         print(f"mumbai-gossip {node.node_id} listening on {node.address}", flush=True)
@@ -95,8 +104,8 @@ def _wait(node: ProductionGossipProtocol, signals: socket.socket) -> None:
 
     A host that boots first, or alone, would otherwise be restarted forever.
     """
-    pause, end = 0.05, time.monotonic() + _LOADING
-    while not node.is_synchronized:
+    pause, end = 0.05, time.monotonic() + _LOADING_SECONDS
+    while not node.wait_until_loaded(0):
         if pause < 1 and time.monotonic() > end:
             notify("READY=1\nSTATUS=running, but the entries of the cluster are not loaded yet")
             pause = 1.0
@@ -145,7 +154,7 @@ def _advertised(text: str) -> tuple[str, int]:
 
 
 def _host_and_port(text: str) -> tuple[str, int]:
-    host, colon, port = text.rpartition(":")
-    if not colon or not host or not port.isdigit() or (":" in host and host[0] != "["):
+    address = split_address(text)
+    if address is None:
         raise ValueError(f"`{text}` is not HOST:PORT")
-    return host, int(port)
+    return address

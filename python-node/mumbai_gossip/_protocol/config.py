@@ -43,7 +43,7 @@ class Config:
         if not is_id(node_id):
             raise ConfigError(f"node id {node_id!r} is not 1 to 64 characters of A-Z a-z 0-9 . _ : -")
         if not is_address(address):
-            raise ConfigError(f"others cannot reach {address}: advertise an address at which they can")
+            raise ConfigError(f"peers cannot reach {address}; advertise an address that they can reach")
         if not is_cluster(cluster):
             raise ConfigError(f"cluster {cluster!r} is not up to 32 characters of A-Z a-z 0-9 . _ : -")
         if not is_integer(lease):
@@ -59,9 +59,9 @@ class Config:
         self.keyring = keyring
         if keyring is not None:
             if legacy and keyring.plain == "refuse":
-                raise ConfigError("legacy messages are plain datagrams: set plain to accept, or turn legacy off")
+                raise ConfigError("legacy messages are plaintext; set plain to accept, or turn legacy off")
             if 3 * self.parameters.seal_window > self.parameters.tombstone_retention:
-                raise ConfigError("sealWindow must be at most a third of tombstoneRetention")
+                raise ConfigError("seal_window must be at most a third of tombstone_retention")
 
 
 def _checked(metadata: Any) -> Object:

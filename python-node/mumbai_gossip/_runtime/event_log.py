@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import logging
+import re
+import sys
 import threading
 import time
-import traceback
 from collections import Counter
 from collections.abc import Iterable
 
@@ -14,20 +15,23 @@ from ..events import ClockSkew, EntryChanged, Event, IdConflict, MemberChanged, 
 from ..parameters import Parameters
 
 _log = logging.getLogger("mumbai_gossip")
-_PAUSE = 10.0
+_PAUSE_SECONDS = 10.0
 _REMEDIES = {
-    "seal.missing": " (if it is a node of this cluster, start it with --key-file)",
-    "seal.key": " (if it is a node of this cluster, give both the same key file)",
-    "frame.unknown (sealed)": " (that node has keys, so start this one with --key-file)",
+    "seal.missing": " (a plaintext datagram; start its sender with --key-file)",
+    "seal.key": " (encrypted with an unknown key; give its sender this node's key file)",
+    "frame.unknown (sealed)": " (an encrypted datagram; start this node with --key-file)",
 }
+_FLAG = re.compile(r"(?<= )--(id|host|advertise|key-file|max-members|max-entries|max-packet-size)\b")
 
 
 class EventLog:
     """Writes the log in a thread of its own, because a handler can block."""
 
-    def __init__(self, node_id: str) -> None:
+    def __init__(self, node_id: str, *, names_flags: bool) -> None:
+        """With `names_flags`, advice names command-line flags instead of the library's arguments."""
+        self._names_flags = names_flags
         self._node_id = node_id
-        self._lines: Subscription[tuple[int, str]] = Subscription()
+        self._lines: Subscription[tuple[int, str, BaseException | None]] = Subscription()
         self._refused: Counter[str] = Counter()
         self._last_logged: dict[str, float] = {}
         self._first_key = ""
@@ -45,13 +49,16 @@ class EventLog:
     def _write(self) -> None:
         for line in self._lines:
             if isinstance(line, Missed):
-                _log.warning("%s: %d lines are missing here, because the log was too slow", self._node_id, line.events)
+                _log.warning("%s: dropped %d log messages because the handler is too slow", self._node_id, line.events)
             else:
-                _log.log(line[0], "%s: %s", self._node_id, line[1])
+                level, text, error = line
+                _log.log(level, "%s: %s", self._node_id, text, exc_info=error)
 
-    def _add(self, level: int, text: str) -> None:
+    def _add(self, level: int, text: str, error: BaseException | None = None) -> None:
         if _log.isEnabledFor(level):
-            self._lines.add((level, text))
+            if level >= logging.WARNING and not self._names_flags:
+                text = _FLAG.sub(_argument_name, text)
+            self._lines.add((level, text, error))
 
     def started(self, address: str) -> None:
         """Logs the start."""
@@ -63,17 +70,17 @@ class EventLog:
 
     def failed(self) -> None:
         """Logs an unexpected exception, but at most one every ten seconds."""
-        if self._may_log("unexpected error", _PAUSE):
-            self._add(logging.ERROR, f"unexpected error; the node continues\n{traceback.format_exc()}")
+        if self._may_log("unexpected error", _PAUSE_SECONDS):
+            self._add(logging.ERROR, "unexpected error; the node keeps running", sys.exc_info()[1])
 
     def refused(self, reasons: list[str], source: str) -> None:
         """Counts bad input, and logs the counts at most every ten seconds."""
         self._refused.update(reasons)
-        if self._may_log("refused", _PAUSE):
+        if self._may_log("refused", _PAUSE_SECONDS):
             refused = sorted(self._refused.items())
             counts = ", ".join(f"{reason} {count}{_REMEDIES.get(reason, '')}" for reason, count in refused)
             self._refused.clear()
-            self._add(logging.WARNING, f"refused input: {counts}; the last from {source}")
+            self._add(logging.WARNING, f"rejected datagrams or skipped items: {counts}; the last came from {source}")
 
     def warn(self, text: str) -> None:
         """Logs a warning, but the same one only once per minute."""
@@ -87,15 +94,15 @@ class EventLog:
 
     def keys(self, ids: list[str]) -> None:
         """Logs the ids of the keys at the start and after a change."""
-        self._add(logging.INFO, f"uses the keys with the ids {', '.join(ids)}")
+        self._add(logging.INFO, f"loaded encryption keys with the ids {', '.join(ids)}")
 
     def other_clock(self, difference: int, source: str) -> None:
         """Logs, once per minute, why a sealed datagram was rejected (MGP1-SEA-010)."""
         if self._may_log("other clock"):
             self._add(
                 logging.WARNING,
-                f"the clock of {source} differs by {difference / 1000:+.1f} s, so its datagrams are rejected: "
-                "correct one of them",
+                "rejected a datagram because its sender's clock differs from this node's; synchronize the clocks "
+                f"({source} differs by {difference / 1000:+.1f} s)",
             )
 
     def other_keys(self, accepted: Counter[str], first: str) -> None:
@@ -111,7 +118,7 @@ class EventLog:
         if new and self._may_log("other keys"):
             self._reported_keys = accepted
             counts = ", ".join(f"{key} {count}" for key, count in sorted(new.items()))
-            self._add(logging.WARNING, f"accepted datagrams that are not sealed with key {first}: {counts}")
+            self._add(logging.WARNING, f"accepted datagrams that are not encrypted with key {first}: {counts}")
 
     def _may_log(self, what: str, pause: float = 60.0) -> bool:
         """Whether `pause` seconds have passed since this was logged."""
@@ -127,6 +134,10 @@ class EventLog:
             self._add(*_describe(event))
 
 
+def _argument_name(flag: re.Match[str]) -> str:
+    return "`node_id`" if flag[1] == "id" else f"`{flag[1].replace('-', '_')}`"
+
+
 def _describe(event: Event) -> tuple[int, str]:
     if isinstance(event, EntryChanged):
         return logging.DEBUG, f"entry {event.key!r} was {'deleted' if event.deleted else 'changed'}"
@@ -136,18 +147,22 @@ def _describe(event: Event) -> tuple[int, str]:
     if isinstance(event, Restarted):
         return logging.INFO, f"member {event.id} at {event.address} restarted or changed its metadata"
     if isinstance(event, IdConflict):
-        return logging.ERROR, f"the node at {event.address} has the same id: change the id of one of them"
+        return (
+            logging.ERROR,
+            f"another node has this node's id; give each node a unique --id ({event.address} has the same id)",
+        )
     if isinstance(event, ClockSkew):
         difference = f"{event.difference / 1000:+.1f} s"
-        # The limit of that member is probably the default.
+        # The member's own limit is unknown, so assume the default.
         is_refused = -event.difference > Parameters().max_future_skew
-        effect = ", so it refuses what this node writes" if is_refused else ""
+        effect = ", so the member skips this node's writes" if is_refused else ""
         return logging.WARNING, (
-            f"the clock of {event.id} at {event.address} differs by {difference}{effect}: correct one of them"
+            f"a member's clock differs from this node's{effect}; synchronize the clocks "
+            f"({event.id} at {event.address} differs by {difference})"
         )
     if isinstance(event, SeedsSilent):
         return logging.WARNING, (
-            f"no answer from {', '.join(event.addresses)}: check that a node runs there, "
-            "has the same cluster name and keys, and can reach this one"
+            f"no answer from {', '.join(event.addresses)}: check that a node is running there, "
+            "has the same cluster name and keys, and can reach this node"
         )
     return logging.INFO, "synchronized"

@@ -19,9 +19,9 @@ class KeyFile:
 
         `warn` gets one line for each later problem.
         """
-        if re.search("[0-9a-fA-F]{32}", path) and not os.path.exists(path):
+        if re.search("[0-9a-fA-F]{32}", os.path.basename(path)) and not os.path.exists(path):
             # The message must not show the key.
-            raise ConfigError("the name of the key file is a key: write the key into a file, and name that file")
+            raise ConfigError("the key file's path looks like a key; save the key in a file, and pass that file's path")
         self._path = path
         self._warn = warn
         self._is_open_to_all = False
@@ -51,14 +51,19 @@ class KeyFile:
             data = text_file.read(self._path)
             self._check_access(os.stat(self._path).st_mode)
         except OSError as why:
-            error = OSError if text_file.may_pass(self._path, why) else ConfigError
-            raise error(f"{self._path}: {why.strerror}: provide a key file that this node can read") from None
+            error = OSError if text_file.is_transient_error(self._path, why) else ConfigError
+            raise error(f"{self._path}: {why.strerror}; check that the key file exists and is readable") from why
         if text_file.has_mark(data):
-            raise ConfigError(f"{self._path}: it is UTF-16, or begins with a byte-order mark; save it as plain UTF-8")
+            raise ConfigError(
+                f"{self._path}: the file is UTF-16 or starts with a byte-order mark; save it as plain UTF-8"
+            )
         return data.decode(errors="replace")
 
     def _check_access(self, mode: int) -> None:
         # No error, because secrets in containers often have this mode.
         was_open, self._is_open_to_all = self._is_open_to_all, os.name == "posix" and mode & 0o006 != 0
         if self._is_open_to_all and not was_open:
-            self._warn(f"{self._path}: every user of this host can read or write the keys: run `chmod o= {self._path}`")
+            self._warn(
+                f"{self._path}: every user on this host can read or write the encryption keys; "
+                f"run `chmod o= {self._path}`"
+            )

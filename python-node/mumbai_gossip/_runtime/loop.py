@@ -1,7 +1,8 @@
-"""A machine with a socket, a thread and clocks."""
+"""Runs the state machine with real sockets, threads and clocks."""
 
 from __future__ import annotations
 
+import contextlib
 import selectors
 import socket
 import threading
@@ -12,7 +13,9 @@ from typing import TYPE_CHECKING, TypeVar
 
 from .._protocol.machine import Machine
 from .._time import Now
-from ..events import Event
+from ..errors import NodeStopped
+from ..events import Event, Synchronized
+from .calls import CallQueue
 from .event_log import EventLog
 from .seeds import Seeds
 from .sockets import Sockets
@@ -23,12 +26,14 @@ if TYPE_CHECKING:
 
 _T = TypeVar("_T")
 _EVENTS_AT_ONCE = 64
-# Seconds that they may use in advance: a new node gets answers from all others at once.
-_ADVANCE = 1.0
-# Seconds for entries that wait for their broadcast when the node leaves.
-_LAST_ENTRIES = 5.0
-# Seconds between two look-ups of the seeds, without and with members.
-_LOOKUP_PAUSES = 2.0, 60.0
+# Burst allowance for non-members, because a new node gets answers from all its peers at once.
+_NON_MEMBER_BURST_SECONDS = 1.0
+# How long a stop waits by default for a peer to acknowledge the last writes.
+SECONDS_FOR_LAST_ENTRIES = 5.0
+_LOOKUP_INTERVAL_SECONDS = 60.0
+_LOOKUP_INTERVAL_ALONE_SECONDS = 2.0
+# The longest valid intervals would overflow the timeout of `select`.
+_MAX_SLEEP_SECONDS = 3600.0
 
 
 class Runtime:
@@ -44,7 +49,7 @@ class Runtime:
         seeds: Seeds,
         key_file: KeyFile | None,
         state_file: StateFile | None,
-        publish: Callable[[Iterable[Event]], None],
+        publish: Callable[[Iterable[Event], Machine], None],
     ) -> None:
         self.machine = machine
         self.is_running = True
@@ -54,27 +59,40 @@ class Runtime:
         self._statistics = statistics
         self._lock = lock
         self._sleeps_until = 0
+        # Non-members get a quarter of the node's time. Until this moment, they have used it up.
         self._blocked_until = 0.0
-        """Hosts that are not members get a quarter of the time. Until then they have used it up."""
-        self._wake_receiver, self._wake_sender = socket.socketpair()
-        self._flush()
-        self._joined = [_start_thread(machine.config.node_id, self._run)]
-        """The threads for which `stop` waits."""
-        # Threads of their own, because name servers and file systems can block.
+        self._has_reported_sync = False
+        self._is_leave_cancelled = False
         self._seeds = seeds
+        self._state_file = state_file
         self._look_up = threading.Event()
         self._stopped = threading.Event()
-        _start_thread("seeds", self._follow_seeds)
-        self._state_file = state_file
+        self._calls = CallQueue()
+        self._wake_receiver, self._wake_sender = socket.socketpair()
+        self._flush()
+        # `stop` waits for these threads.
+        self._joined = [_start_thread(machine.config.node_id, self._run), _start_thread("calls", self._calls.serve)]
         if state_file is not None:
             self._joined.append(_start_thread("state", self._keep_state, state_file))
+        # These threads can be stuck in a DNS lookup or a file read, so `stop` leaves them to its caller.
+        self._detached = [_start_thread("seeds", self._follow_seeds)]
         if key_file is not None:
             event_log.keys(key_file.keyring.ids)
-            _start_thread("keys", self._watch, key_file)
+            self._detached.append(_start_thread("keys", self._watch, key_file))
 
     def call(self, action: Callable[[Machine], _T]) -> _T:
-        """Calls the machine, then sends its datagrams and reports its events."""
+        """Calls the machine, then sends its datagrams and reports its events. Raises NodeStopped."""
+        # The main thread already holds the lock if it is in a signal handler that interrupted a read.
+        if threading.current_thread() is not threading.main_thread() or self._lock._is_owned():  # type: ignore[attr-defined]
+            return self._call_here(action)
         with self._lock:
+            self._check_running()
+            call = self._calls.submit(lambda: self._call_here(action))
+        return call.result()
+
+    def _call_here(self, action: Callable[[Machine], _T]) -> _T:
+        with self._lock:
+            self._check_running()
             result = action(self.machine)
             self._flush()
             if self.machine.wake < self._sleeps_until:
@@ -82,28 +100,38 @@ class Runtime:
                 self._wake_sender.send(b"!")
             return result
 
-    def leave(self) -> None:
-        """Sends the entries that others lack, for a limited time, and then the leave message."""
-        end = time.monotonic() + _LAST_ENTRIES
-        with self._lock:
-            if self.is_running:
-                self.call(lambda machine: machine.end_registrations(read_clocks()))
-                self.call(lambda machine: machine.confirm_entries(read_clocks()))
-        while self.is_running and time.monotonic() < end:
+    def _check_running(self) -> None:
+        if not self.is_running:
+            raise NodeStopped(f"node {self.machine.config.node_id} is not running; call start() first")
+
+    def leave(self, seconds: float) -> None:
+        """Delivers the last writes for at most `seconds`, and then sends the leave message."""
+
+        def begin(machine: Machine) -> None:
+            machine.end_registrations(read_clocks())
+            machine.confirm_entries(read_clocks())
+
+        deadline = time.monotonic() + seconds
+        self.call(begin)
+        while not self._is_leave_cancelled and time.monotonic() < deadline:
             with self._lock:
                 if not self.machine.has_unsent_entries:
                     break
             time.sleep(0.005)
-        with self._lock:
-            if self.is_running:
-                self.call(lambda machine: machine.leave(read_clocks()))
+        if not self._is_leave_cancelled:
+            self.call(lambda machine: machine.leave(read_clocks()))
 
-    def stop(self) -> None:
-        """Ends the thread and closes the socket."""
+    def cancel_leave(self) -> None:
+        """Makes `leave` return at once, without sending the leave message."""
+        self._is_leave_cancelled = True
+
+    def stop(self) -> list[threading.Thread]:
+        """Closes the sockets, saves the state, and returns the threads that may still be finishing."""
         with self._lock:
             if not self.is_running:
-                return
+                return []
             self.is_running = False
+            self._calls.close()
             self._wake_sender.close()
             self._look_up.set()
             self._stopped.set()
@@ -112,11 +140,17 @@ class Runtime:
         self._sockets.close()
         self._event_log.stopped()
         self._event_log.close()
+        return self._detached
 
     def add_seed(self, host: str, port: int) -> None:
-        """Adds a host to join by."""
-        self._seeds.add(host, port)
-        self._look_up.set()
+        """Adds a seed, which is resolved in the background. Raises NodeStopped."""
+
+        def add(machine: Machine) -> None:
+            self._seeds.add(host, port)
+            machine.expect_seeds(read_clocks())
+            self._look_up.set()
+
+        self.call(add)
 
     def abandon(self) -> None:
         """Closes the sockets in the child process after a fork, which has no thread of the node."""
@@ -127,15 +161,20 @@ class Runtime:
 
     def _flush(self) -> None:
         sent, events = self.machine.take_effects()
+        if any(isinstance(event, Synchronized) for event in events):
+            # A node that loads again after `add_seed` still reports only its first sync.
+            if self._has_reported_sync:
+                events = [event for event in events if not isinstance(event, Synchronized)]
+            self._has_reported_sync = True
         self._event_log.add(events)
-        self._publish(events)
+        self._publish(events, self.machine)
         for warning in self.machine.take_warnings():
             self._event_log.warn(warning)
         for address, datagram in sent:
             try:
                 self._sockets.send(datagram, address)
             except OSError as why:
-                # An address that cannot be reached must not affect the others (MGP1-ERR-004).
+                # An unreachable address must not affect other peers (MGP1-ERR-004).
                 self._statistics["failed_sends"] += 1
                 if not isinstance(why, BlockingIOError):
                     self._event_log.cannot_send(address, why, self._sockets.remedy(address))
@@ -152,12 +191,13 @@ class Runtime:
                 with self._lock:
                     self._sleeps_until = self.machine.wake
                 try:
-                    ready = selector.select(max(0, self._sleeps_until - read_clocks().mono) / 1000)
+                    pause = max(0, self._sleeps_until - read_clocks().mono) / 1000
+                    ready = selector.select(min(pause, _MAX_SLEEP_SECONDS))
                     if any(key.fileobj is self._wake_receiver for key, _ in ready):
                         self._wake_receiver.recv(4096)
                     self._handle_events()
                 except Exception:
-                    # No input may end this thread (MGP1-ERR-004).
+                    # Bad input must never stop this thread (MGP1-ERR-004).
                     self._event_log.failed()
                     time.sleep(0.01)
 
@@ -171,15 +211,16 @@ class Runtime:
                     self._look_up.clear()
                     for addresses, is_complete in self._seeds.look_up():
                         self._use_seeds(addresses, is_complete)
-                    next_lookup = time.monotonic() + _LOOKUP_PAUSES[1]
+                    next_lookup = time.monotonic() + _LOOKUP_INTERVAL_SECONDS
             except Exception:
                 self._event_log.failed()
-            self._look_up.wait(_LOOKUP_PAUSES[0])
+            # The `clear` above may have erased the signal from `stop`.
+            if self.is_running:
+                self._look_up.wait(_LOOKUP_INTERVAL_ALONE_SECONDS)
 
     def _use_seeds(self, addresses: list[str], is_complete: bool) -> None:
-        with self._lock:
-            if self.is_running:
-                self.call(lambda machine: machine.set_seeds(read_clocks(), addresses, is_complete))
+        with contextlib.suppress(NodeStopped):
+            self.call(lambda machine: machine.set_seeds(read_clocks(), addresses, is_complete))
 
     def _keep_state(self, state_file: StateFile) -> None:
         pause, is_last = 1.0, False
@@ -192,7 +233,7 @@ class Runtime:
                 begin = time.monotonic()
                 state_file.write(snapshot)
             except OSError as why:
-                self._event_log.warn(f"{why}; {'the last changes are not saved' if is_last else 'trying again'}")
+                self._event_log.warn(f"{why}; {'the latest changes were not saved' if is_last else 'retrying'}")
             except Exception:
                 # Such as MemoryError.
                 self._event_log.failed()
@@ -244,9 +285,9 @@ class Runtime:
         self._flush()
         if not is_member:
             spent = time.monotonic() - begin
-            self._blocked_until = max(self._blocked_until, begin - _ADVANCE) + 4 * spent
+            self._blocked_until = max(self._blocked_until, begin - _NON_MEMBER_BURST_SECONDS) + 4 * spent
         if reason == "seal.time":
-            # Its clock is right if it is ALIVE: then this is a copy of an old datagram.
+            # An ALIVE member's clock is right, so its datagram must be a replay.
             if not self.machine.members.is_alive(address):
                 self._event_log.other_clock(int.from_bytes(datagram[5:11], "big") - now.wall, address)
         elif reason or skipped:

@@ -39,19 +39,12 @@ class Seeds:
             yield list(addresses), len(known) == len(self._found)
 
 
-def check_port(port: int) -> None:
-    """Raises ValueError for what is not a UDP port."""
-    if not 0 <= port <= 65535:
-        raise ValueError(f"{port} is not a UDP port")
-
-
 def resolve(host: str, port: int) -> str:
-    """The address of a host name or IP literal, IPv4 first; raises OSError, or ValueError for the port."""
-    check_port(port)
+    """The address of a host name or IP literal, IPv4 first. Raises OSError."""
     try:
         addresses = find_addresses(host, port)
     except OSError as why:
-        raise OSError(f"`{host}` has no address: {why.strerror or why}") from None
+        raise OSError(f"cannot resolve `{host}`: {why.strerror or why}") from why
     return min(addresses, key=lambda address: address[0] == "[")
 
 
@@ -63,5 +56,5 @@ def find_addresses(host: str, port: int, family: int = 0) -> list[str]:
         name = host.encode() if host.isascii() else host
         found = socket.getaddrinfo(name, port, family, socket.SOCK_DGRAM)
     except UnicodeError as why:
-        raise OSError(str(why)) from None
+        raise OSError(str(why)) from why
     return [address_of(str(info[4][0]), int(info[4][1])) for info in found]

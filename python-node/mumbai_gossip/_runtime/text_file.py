@@ -15,12 +15,12 @@ def read(path: str) -> bytes:
     with open(path, "rb") as file:
         data = file.read(_MAX_BYTES + 1)
     if len(data) > _MAX_BYTES:
-        raise OSError(errno.EFBIG, "it has more than 1 MB, so it is probably another file")
+        raise OSError(errno.EFBIG, "the file is more than 1 MB; check the path")
     return data
 
 
-def may_pass(path: str, why: OSError) -> bool:
-    """Whether an error of `read` is one of this host, rather than the wrong file."""
+def is_transient_error(path: str, why: OSError) -> bool:
+    """Whether an error from `read` is a problem on this host, rather than a wrong path."""
     return os.path.isfile(path) and why.errno != errno.EFBIG
 
 

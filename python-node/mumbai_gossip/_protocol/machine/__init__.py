@@ -109,6 +109,10 @@ class Machine:
         """
         tick.set_seeds(self._begin_step(now), addresses, awaits_more=not is_complete)
 
+    def expect_seeds(self, now: Now) -> None:
+        """Announces a call of `set_seeds`. A node without seeds or peers then has to load again."""
+        tick.expect_seeds(self._begin_step(now))
+
     def probe(self, now: Now, address: str) -> None:
         """Probes an address, unless it was probed very recently."""
         send.probe(self._begin_step(now), address)
@@ -176,9 +180,9 @@ class Machine:
 
     @property
     def is_loaded(self) -> bool:
-        """Whether the node is synchronized and has had time to find all members. It then stays true.
+        """Whether the node is synchronized and has had time to find all members.
 
-        Readers do not see a registration until its writer is a member.
+        Only `expect_seeds` makes it false again. Readers do not see a registration until its writer is a member.
         """
         return isinstance(self._node.bootstrap, Ready)
 

@@ -125,6 +125,14 @@ def set_seeds(node: State, addresses: Iterable[str], *, awaits_more: bool) -> No
     send.probe_all(node, new)
 
 
+def expect_seeds(node: State) -> None:
+    """Restarts the initial sync of a lone node, because it is about to join an existing cluster."""
+    if node.is_synchronized and node.members.is_alone() and not node.has_seeds:
+        node.bootstrap = Loading(seeds_until=node.now.mono + node.half_interval, alone_after=node.now.mono)
+        node.awaits_seeds = True
+        node.sync.restart(node.now.mono)
+
+
 def _become_first_node(node: State) -> None:
     """A node without seeds and members starts a new cluster, so it has nothing to load."""
     is_looking_for_peers = isinstance(node.bootstrap, Loading) and node.now.mono < node.bootstrap.alone_after

@@ -1,0 +1,115 @@
+"""Checks arguments at the call, so that a mistake is reported where it was made."""
+
+from __future__ import annotations
+
+import os
+import threading
+from collections.abc import Iterable
+from datetime import timedelta
+from typing import Any, SupportsIndex
+
+from ..errors import Refused
+from ..parameters import ConfigError
+from .values import plain_json
+
+
+def host(name: str, value: object) -> str:
+    """Returns a host name or IP address. Raises ConfigError."""
+    if not isinstance(value, str):
+        raise ConfigError(f"{name} must be a str, not {value!r}")
+    return value
+
+
+def port(name: str, value: object) -> int:
+    """Returns a UDP port. Raises ConfigError."""
+    if not isinstance(value, SupportsIndex):
+        raise ConfigError(f"{name} must be an int, not {value!r}")
+    number = value.__index__()
+    if not 0 <= number <= 65_535:
+        raise ConfigError(f"{name} must be 0 to 65535, not {number}")
+    return number
+
+
+def split_address(text: str) -> tuple[str, int] | None:
+    """Returns the parts of `host:port` or `[IPv6]:port`, or None if the string has another form."""
+    name, _, digits = text.rpartition(":")
+    if not name or not digits.isdecimal() or (":" in name and name[0] != "["):
+        return None
+    return name, int(digits)
+
+
+def address(name: str, value: object) -> tuple[str, int]:
+    """Returns the host and port of a pair or of a `host:port` string. Raises ConfigError."""
+    pair = split_address(value) if isinstance(value, str) else value
+    if not isinstance(pair, (tuple, list)) or len(pair) != 2:
+        raise ConfigError(f"{name} must be a (host, port) pair or a 'host:port' string, not {value!r}")
+    return host(f"the host of {name}", pair[0]), port(f"the port of {name}", pair[1])
+
+
+def seeds(value: object) -> list[tuple[str, int]]:
+    """Returns the addresses in `initial_nodes`. Raises ConfigError."""
+    if not value:
+        return []
+    if isinstance(value, str) or not isinstance(value, Iterable):
+        raise ConfigError(f"initial_nodes must be a list of addresses, not {value!r}")
+    return [address("a seed", seed) for seed in value]
+
+
+def metadata(value: object) -> dict[str, Any]:
+    """Returns a copy of a node's metadata. Raises ConfigError."""
+    fields = value or {}
+    if not isinstance(fields, dict):
+        raise ConfigError(f"metadata must be a dict, not {type(value).__name__}")
+    try:
+        copy: dict[str, Any] = plain_json(fields)
+    except Refused as why:
+        raise ConfigError(f"invalid metadata: {why.advice}") from why
+    return copy
+
+
+def path(name: str, value: object) -> str | None:
+    """Returns an optional path as a string. Raises ConfigError."""
+    if value is None:
+        return None
+    if not isinstance(value, (str, bytes, os.PathLike)):
+        raise ConfigError(f"{name} must be a str or a Path, not {type(value).__name__}")
+    return os.fsdecode(value)
+
+
+def anchored(name: str | None) -> str | None:
+    """Returns a path that still means the same file after `os.chdir`."""
+    # Unlike `abspath`, this keeps `..`, whose meaning depends on symbolic links.
+    return os.path.join(os.getcwd(), name) if name and not os.path.isabs(name) else name
+
+
+def prefix(value: str) -> str:
+    """Returns a key prefix. Raises TypeError for anything that `str.startswith` does not accept."""
+    try:
+        "".startswith(value)
+    except TypeError as why:
+        raise TypeError(f"prefix must be a str, not {value!r}") from why
+    return value
+
+
+def seconds(timeout: float | timedelta) -> float:
+    """Returns a timeout in the range that locks accept. Raises TypeError, or ValueError for NaN."""
+    value = timeout.total_seconds() if isinstance(timeout, timedelta) else timeout
+    try:
+        if value >= 0:
+            return float(min(value, threading.TIMEOUT_MAX))
+        if value < 0:
+            return 0.0
+    except TypeError as why:
+        raise TypeError(f"timeout must be a number of seconds or a timedelta, not {timeout!r}") from why
+    raise ValueError("timeout must not be NaN")
+
+
+def check_listener(name: str, listener: object) -> None:
+    """Raises TypeError unless calling `listener` runs its code."""
+    # Imported here because it is slow to load, and many programs have no listener.
+    import inspect
+
+    if not callable(listener):
+        raise TypeError(f"{name} must be callable, not {listener!r}")
+    if inspect.iscoroutinefunction(listener) or inspect.iscoroutinefunction(type(listener).__call__):
+        raise TypeError(f"{name} is an async function, which would never run; use `async for` on a subscription")

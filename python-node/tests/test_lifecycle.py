@@ -1,0 +1,173 @@
+"""Calls before `start`, during `stop` and after `stop`."""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+import socket
+import threading
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+from unittest import mock
+
+import pytest
+from support import eventually
+
+from mumbai_gossip import Event, NodeStopped, Parameters, ProductionGossipProtocol, Refused
+from mumbai_gossip._protocol.store import Store
+from mumbai_gossip._runtime.loop import Runtime
+from mumbai_gossip.aio import AsyncNode
+from mumbai_gossip.events import Synchronized
+
+
+def new_node(name: str = "a", **options: Any) -> ProductionGossipProtocol:
+    return ProductionGossipProtocol(name, "127.0.0.1", 0, **options)
+
+
+@pytest.fixture
+def stranded() -> Iterator[ProductionGossipProtocol]:
+    """A running node with a write that its silent seed never acknowledges."""
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as silent:
+        silent.bind(("127.0.0.1", 0))
+        # A joining node stops waiting after three gossip intervals, which is longer than any test here.
+        slow = dict.fromkeys(("failure_timeout", "verify_timeout", "reconnect_interval", "sync_interval"), 10**7)
+        parameters = Parameters(gossip_interval=10**6, suspect_timeout=2 * 10**6, **slow)
+        node = new_node(initial_nodes=[silent.getsockname()], parameters=parameters)
+        node.start()
+        node.set_local_data("k", 1)
+        yield node
+        node.kill()
+
+
+def test_an_invalid_write_is_refused_at_the_call_and_does_not_block_the_start() -> None:
+    node = new_node()
+    with pytest.raises(Refused, match="the key is 0 bytes"):
+        node.set_local_data("", 1)
+    with node:
+        assert node.entries() == {}
+
+
+def test_queued_writes_that_do_not_fit_fail_only_one_start(tmp_path: Path) -> None:
+    options: dict[str, Any] = {"state_dir": tmp_path, "parameters": Parameters(max_entries=1)}
+    with new_node(**options) as node:
+        node.set_local_data("old", 1)
+    node = new_node(**options)
+    node.set_local_data("new", 1)
+    with pytest.raises(Refused, match="cannot store 'newer': the store is full"):
+        node.set_local_data("newer", 1)
+    with pytest.raises(Refused, match=r"cannot store 'new': .*discarded: 1"):
+        node.start()
+    with node:
+        assert list(node.entries()) == ["old"]
+
+
+def test_a_write_after_stop_warns_shows_in_all_reads_and_is_applied_at_the_next_start(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
+    node = new_node()
+    node.set_local_data("k", "old")
+    assert node.entries()["k"].value == "old"
+    with node:
+        assert "will not be sent" not in caplog.text
+    node.set_local_data("k", "new")
+    assert "will not be sent" in caplog.text
+    with pytest.raises(NodeStopped):
+        node.delete_local_data("k")
+    assert node.get_cluster_data("k") == node.entries()["k"].value == "new"
+    assert node.get_cluster_status()["local_state"]["k"]["value"] == "new"
+    with node:
+        assert node.get_cluster_data("k") == "new"
+
+
+def test_a_lone_node_loads_again_after_add_node() -> None:
+    events: list[Event] = []
+    with new_node("a") as a, new_node("b", on_event=events.append) as b:
+        for number in range(500):
+            a.set_local_data(f"k{number}", number)
+        assert b.wait_until_loaded(0)
+        b.add_node("a", a.host, a.port)
+        assert b.wait_until_loaded(60)
+        assert len(b.entries()) == 500
+    assert events.count(Synchronized()) == 1
+
+
+def test_a_lone_node_whose_seed_is_itself_is_still_loaded() -> None:
+    with new_node() as node:
+        node.add_node("a", node.host, node.port)
+        assert node.wait_until_loaded(30)
+
+
+def test_stop_gives_up_after_its_timeout(stranded: ProductionGossipProtocol, caplog: pytest.LogCaptureFixture) -> None:
+    with mock.patch.object(Runtime, "leave", autospec=True, side_effect=Runtime.leave) as leave:
+        asyncio.run(AsyncNode(stranded).stop(timeout=0.05))
+    assert (leave.call_args.args[1], stranded.running) == (0.05, False)
+    eventually(lambda: "recent writes may be lost" in caplog.text, "the node warns")
+
+
+def test_other_threads_can_write_to_and_kill_a_stopping_node(stranded: ProductionGossipProtocol) -> None:
+    stranded.register("service", 1)
+    stopping = threading.Thread(target=stranded.stop, args=(600,), daemon=True)
+    stopping.start()
+    eventually(lambda: stranded.get_cluster_data("service") is None, "the stop has begun")
+    stranded.set_local_data("k", 2)
+    assert (stranded.entries()["k"].value, stranded.running) == (2, True)
+    stranded.kill()
+    stopping.join(30)
+    assert not stopping.is_alive()
+
+
+def test_no_thread_outlives_stop(tmp_path: Path) -> None:
+    before = set(threading.enumerate())
+    with (
+        mock.patch("mumbai_gossip._api.node._THREAD_EXIT_SECONDS", 30),
+        new_node(state_dir=tmp_path, on_event=lambda _: None) as node,
+    ):
+        node.watch_keys().call(lambda _: threading.Event().wait(0.1))
+        node.set_local_data("k", 1)
+    assert set(threading.enumerate()) <= before
+
+
+def test_cancelling_async_with_during_the_start_stops_the_node() -> None:
+    node = new_node()
+
+    async def use() -> None:
+        async with AsyncNode(node):
+            pytest.fail("the task was cancelled before the node had started")
+
+    async def cancel() -> None:
+        task = asyncio.create_task(use())
+        await asyncio.sleep(0)
+        task.cancel()
+        with pytest.raises(asyncio.CancelledError):
+            await task
+
+    asyncio.run(cancel())
+    assert node.port != 0
+    assert not node.running
+
+
+@pytest.mark.skipif(not hasattr(signal, "pthread_kill"), reason="this system cannot signal a thread")
+def test_an_exception_from_a_signal_handler_does_not_interrupt_a_write() -> None:
+    handled = threading.Event()
+    put = Store.put
+
+    def time_limit(*_: object) -> None:
+        if not handled.is_set():
+            handled.set()
+            raise TimeoutError
+
+    def put_after_signal(store: Store, entry: Any) -> Any:
+        while not handled.wait(0.01):
+            signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGUSR1)
+        return put(store, entry)
+
+    previous = signal.signal(signal.SIGUSR1, time_limit)
+    try:
+        with new_node() as node, mock.patch.object(Store, "put", put_after_signal):
+            with pytest.raises(TimeoutError):
+                node.set_local_data("k", 1)
+            node.set_local_data("later", 2)
+            assert sorted(node.entries()) == ["k", "later"]
+    finally:
+        signal.signal(signal.SIGUSR1, previous)
