@@ -1,73 +1,77 @@
-//! Finds entries whose text would become syntax in the rendered file.
+//! Decides whether an entry's text would become syntax in the rendered file.
 //!
 //! Anyone who can write a key could otherwise add directives to a proxy's configuration. Whether
 //! a character is dangerous depends on the template: `tojson` makes anything safe, and so does not
-//! printing the field at all. So the template is rendered a second time with a tag in front of
-//! each suspicious character, and the tags that come out intact identify the offending entries.
-
-use std::collections::BTreeSet;
+//! printing the field at all. So the template is rendered a second time with each suspicious
+//! character masked, and the two results are compared.
 
 use serde_json::Value;
 
-/// Tags are delimited by control characters, which every escaping filter changes.
-const TAG_START: char = '\u{1}';
-const TAG_END: char = '\u{2}';
+/// Stands for one suspicious character. It is a control character, so every escaping filter changes
+/// it, and it keeps the length of the text, so slicing treats it like the original.
+const MASK: char = '\u{1}';
 
-/// Services end up in proxy configurations, so their text must not end a directive either. Other
-/// entries are settings in any format, and must only stay on their line.
-fn is_syntax(c: char, is_service: bool) -> bool {
-    let breaks_line = c.is_control() && c != '\t' || matches!(c, '\u{2028}' | '\u{2029}');
-    breaks_line || is_service && matches!(c, ';' | '{' | '}' | '#' | '"')
+/// Which text of an entry must not reach the file.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Guard {
+    /// The file lists services, so neither key nor value may end a line or a directive.
+    Service,
+    /// The value is meant to be file content, such as a certificate. The key must stay on its line.
+    Setting,
 }
 
-pub(super) fn has_syntax(key: &str, value: &Value, is_service: bool) -> bool {
-    let in_value = |key: &str, value| has_syntax(key, value, is_service);
-    key.chars().any(|c| is_syntax(c, is_service))
+impl Guard {
+    pub(super) fn mask_key(self, key: &str) -> String {
+        match self {
+            Self::Service => mask(key, is_syntax),
+            Self::Setting => mask(key, breaks_line),
+        }
+    }
+
+    pub(super) fn mask_value(self, value: &Value) -> Value {
+        match (self, value) {
+            (Self::Service, Value::String(text)) => mask(text, is_syntax).into(),
+            (Self::Service, Value::Array(items)) => {
+                items.iter().map(|item| self.mask_value(item)).collect()
+            }
+            (Self::Service, Value::Object(fields)) => {
+                let field = |(name, value)| (self.mask_key(name), self.mask_value(value));
+                fields.iter().map(|(name, value)| field((name.as_str(), value))).collect()
+            }
+            _ => value.clone(),
+        }
+    }
+}
+
+fn mask(text: &str, is_suspicious: fn(char) -> bool) -> String {
+    text.chars().map(|c| if is_suspicious(c) { MASK } else { c }).collect()
+}
+
+fn breaks_line(c: char) -> bool {
+    (c.is_control() && c != '\t') || matches!(c, '\u{2028}' | '\u{2029}')
+}
+
+fn is_syntax(c: char) -> bool {
+    breaks_line(c) || matches!(c, ';' | '{' | '}' | '#' | '"')
+}
+
+/// Whether a key or value has any character that a guard would mask.
+pub(super) fn has_syntax(key: &str, value: &Value) -> bool {
+    key.chars().any(is_syntax)
         || match value {
-            Value::String(text) => in_value(text, &Value::Null),
-            Value::Array(items) => items.iter().any(|item| in_value("", item)),
-            Value::Object(fields) => fields.iter().any(|(name, value)| in_value(name, value)),
+            Value::String(text) => text.chars().any(is_syntax),
+            Value::Array(items) => items.iter().any(|item| has_syntax("", item)),
+            Value::Object(fields) => fields.iter().any(|(name, value)| has_syntax(name, value)),
             _ => false,
         }
 }
 
-/// Tags the suspicious characters of one entry with its number.
-pub(super) struct Tagger {
-    pub(super) number: usize,
-    pub(super) is_service: bool,
-}
-
-impl Tagger {
-    pub(super) fn text(&self, text: &str) -> String {
-        let mut tagged = String::new();
-        for c in text.chars() {
-            if is_syntax(c, self.is_service) {
-                tagged.push_str(&format!("{TAG_START}{}{TAG_END}", self.number));
-            }
-            tagged.push(c);
-        }
-        tagged
-    }
-
-    pub(super) fn value(&self, value: &Value) -> Value {
-        match value {
-            Value::String(text) => self.text(text).into(),
-            Value::Array(items) => items.iter().map(|item| self.value(item)).collect(),
-            Value::Object(fields) => {
-                fields.iter().map(|(name, value)| (self.text(name), self.value(value))).collect()
-            }
-            other => other.clone(),
-        }
-    }
-}
-
-/// The numbers of the entries whose tagged characters reached the output unchanged.
-pub(super) fn offenders(output: &str) -> BTreeSet<usize> {
-    let number = |(start, _): (usize, &str)| {
-        let after = &output[start + 1..];
-        let rest = after.trim_start_matches(|c: char| c.is_ascii_digit());
-        let tagged = rest.strip_prefix(TAG_END)?.chars().next()?;
-        after[..after.len() - rest.len()].parse().ok().filter(|_| is_syntax(tagged, true))
-    };
-    output.match_indices(TAG_START).filter_map(number).collect()
+/// Compares the output for the real entries with the output for the masked entries.
+///
+/// If no mask comes out, the template escapes the text or does not print it. If masks come out but
+/// the real output has no extra syntax, the template removes those characters itself.
+pub(super) fn leaks(real: &str, masked: &str) -> bool {
+    let in_real = real.chars().filter(|c| is_syntax(*c)).count();
+    let in_masked = masked.chars().filter(|c| is_syntax(*c) && *c != MASK).count();
+    masked.contains(MASK) && in_real > in_masked
 }

@@ -8,9 +8,9 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use minijinja::value::{Enumerator, Object};
-use minijinja::{AutoEscape, Environment, Value, context};
+use minijinja::{AutoEscape, Environment, UndefinedBehavior, Value, context};
 
-use super::injection::{self, Tagger};
+use super::injection::{self, Guard};
 use super::view::Item;
 use crate::terminal::report;
 
@@ -23,6 +23,8 @@ pub(super) struct Template {
     path: String,
     prefix: String,
     allows_raw_text: bool,
+    /// The template uses addresses, so its output is a list of services.
+    lists_services: bool,
     /// The warnings of the last rendering, which are not repeated.
     warnings: BTreeSet<String>,
 }
@@ -47,9 +49,11 @@ impl Template {
         environment.set_trim_blocks(true);
         environment.set_lstrip_blocks(true);
         environment.add_filter("slug", slug);
+        let lists_services = source.contains("address");
         environment.add_template_owned(NAME, source).map_err(|error| error.to_string())?;
         let (prefix, warnings) = (prefix.to_owned(), BTreeSet::new());
-        let template = Self { environment, path, prefix, allows_raw_text, warnings };
+        let template =
+            Self { environment, path, prefix, allows_raw_text, lists_services, warnings };
         template.check()?;
         Ok(template)
     }
@@ -90,20 +94,26 @@ impl Template {
         &self,
         items: &[Arc<Item>],
     ) -> Result<(String, BTreeSet<String>), String> {
-        let (mut entries, mut warnings) = (items.to_vec(), BTreeSet::new());
-        // Leaving an entry out can change which text of the others is printed.
-        while let Some(offenders) = self.offenders(&entries, items) {
-            warnings.extend(offenders.iter().filter_map(|at| entries.get(*at)).map(|item| {
-                format!(
-                    "skipping {:?}, whose text would add a line break or configuration syntax to \
-                     the file; print it with the `tojson` or `slug` filter, or add --allow-raw-text",
-                    item.key
-                )
-            }));
-            let kept = entries.into_iter().enumerate().filter(|(at, _)| !offenders.contains(at));
-            entries = kept.map(|(_, item)| item).collect();
+        let (entries, skipped) = self.without_injections(items);
+        let skipping = |item: &Arc<Item>| {
+            format!(
+                "skipping {:?}, whose text would add a line break or configuration syntax to \
+                 the file; print it with the `tojson` or `slug` filter, or add --allow-raw-text",
+                item.key
+            )
+        };
+        let mut warnings: BTreeSet<_> = skipped.iter().map(skipping).collect();
+        // Released templates may print undefined values, so doing so causes only a warning.
+        let mut strict = self.environment.clone();
+        strict.set_undefined_behavior(UndefinedBehavior::SemiStrict);
+        let (mut text, mut lookups) = self.evaluate_in(&strict, &entries, items);
+        if let Err(error) = text {
+            (text, lookups) = self.evaluate(&entries, items);
+            // A field that only some of the values have is not a mistake.
+            if lookups.lock().fields.is_empty() {
+                warnings.insert(format!("{error}; check the spelling of the attribute"));
+            }
         }
-        let (text, lookups) = self.evaluate(&entries, items);
         lookups.check_attributes()?;
         for field in &lookups.lock().fields {
             if items.iter().all(|item| item.value.get(field).is_none()) {
@@ -113,35 +123,53 @@ impl Template {
         Ok((text?, warnings))
     }
 
-    /// The positions of the entries that would inject syntax, if there are any.
-    fn offenders(&self, entries: &[Arc<Item>], all: &[Arc<Item>]) -> Option<BTreeSet<usize>> {
-        let suspects = entries.iter().enumerate().filter(|(_, item)| item.has_syntax);
-        let suspects: BTreeSet<_> = suspects.map(|(at, _)| at).collect();
-        if self.allows_raw_text || suspects.is_empty() {
-            return None;
+    /// Splits the items into those that can be rendered and those that would inject syntax.
+    fn without_injections(&self, items: &[Arc<Item>]) -> (Vec<Arc<Item>>, Vec<Arc<Item>>) {
+        let is_suspect = |item: &Arc<Item>| item.has_syntax && !self.allows_raw_text;
+        let leaks_alone = |item: &Arc<Item>| {
+            let alone = std::slice::from_ref(item);
+            is_suspect(item) && self.leaks(alone, alone) == Some(true)
+        };
+        let (kept, skipped): (Vec<_>, Vec<_>) =
+            items.iter().cloned().partition(|item| !leaks_alone(item));
+        // A template can print an entry only in certain positions. No single entry can be blamed
+        // then, so all suspects are left out.
+        if kept.iter().any(is_suspect) && self.leaks(&kept, items) != Some(false) {
+            return items.iter().cloned().partition(|item| !is_suspect(item));
         }
-        let tag = |(number, item): (usize, &Arc<Item>)| {
+        (kept, skipped)
+    }
+
+    /// Whether text from these entries becomes syntax, or `None` if they cannot be rendered.
+    fn leaks(&self, entries: &[Arc<Item>], all: &[Arc<Item>]) -> Option<bool> {
+        let mask = |item: &Arc<Item>| {
             if !item.has_syntax {
                 return Arc::clone(item);
             }
-            let tagger = Tagger { number, is_service: item.address.is_some() };
+            let is_service = self.lists_services || item.address.is_some();
+            let guard = if is_service { Guard::Service } else { Guard::Setting };
             let name = item.key.strip_prefix(&self.prefix).unwrap_or(&item.key);
-            let key = format!("{}{}", self.prefix, tagger.text(name));
-            let (value, address) = (tagger.value(&item.value), item.address.clone());
+            let key = format!("{}{}", self.prefix, guard.mask_key(name));
+            let (value, address) = (guard.mask_value(&item.value), item.address.clone());
             Arc::new(Item { key, value, address, has_syntax: true })
         };
-        let tagged: Vec<_> = entries.iter().enumerate().map(tag).collect();
-        let offenders = match self.evaluate(&tagged, all).0 {
-            Ok(output) => &injection::offenders(&output) & &suspects,
-            // Without a result, none of the suspects is known to be safe.
-            Err(_) => suspects,
-        };
-        (!offenders.is_empty()).then_some(offenders)
+        let masked: Vec<_> = entries.iter().map(mask).collect();
+        let real = self.evaluate(entries, all).0.ok()?;
+        Some(injection::leaks(&real, &self.evaluate(&masked, all).0.ok()?))
+    }
+
+    fn evaluate(
+        &self,
+        entries: &[Arc<Item>],
+        all: &[Arc<Item>],
+    ) -> (Result<String, String>, Lookups) {
+        self.evaluate_in(&self.environment, entries, all)
     }
 
     /// Runs the template. `addresses` comes from `all` items, because an address is always safe.
-    fn evaluate(
+    fn evaluate_in(
         &self,
+        environment: &Environment<'_>,
         entries: &[Arc<Item>],
         all: &[Arc<Item>],
     ) -> (Result<String, String>, Lookups) {
@@ -154,7 +182,7 @@ impl Template {
         let addresses: BTreeSet<_> = all.iter().filter_map(|it| it.address.as_deref()).collect();
         let addresses: Value = addresses.into_iter().collect();
         let variables = context! { prefix => self.prefix, entries, addresses };
-        let text = self.environment.get_template(NAME).and_then(|it| it.render(variables));
+        let text = environment.get_template(NAME).and_then(|it| it.render(variables));
         (text.map_err(|error| error.to_string()), lookups)
     }
 }
@@ -283,11 +311,41 @@ mod tests {
     }
 
     #[test]
-    fn a_setting_may_contain_punctuation_and_on_request_line_breaks() {
-        let items =
-            [Item::new("api/a".into(), json!("x; y")), Item::new("api/b".into(), json!("1\n2"))];
-        let render = |raw| template("{{ entry.value }}", raw).unwrap().render(&items).unwrap();
-        assert_eq!([render(false), render(true)], ["[x; y]", "[x; y][1\n2]"]);
+    fn slicing_does_not_hide_a_line_break() {
+        assert_eq!(render("{{ entry.name[-5:] }}", "x\ndeny", json!("b:1")), ("[a]".into(), 1));
+    }
+
+    #[test]
+    fn an_entry_is_skipped_even_if_it_is_printed_only_in_one_position() {
+        let body = "{{ entry.name if loop.index == 2 }}";
+        assert_eq!(render(body, "b;", json!("b:1")), ("[]".into(), 1));
+    }
+
+    #[test]
+    fn a_list_of_services_is_protected_from_entries_without_a_valid_address() {
+        let body = "{{ entry.address or entry.value }}";
+        assert_eq!(render(body, "b", json!("b:80; } server {")), ("[a:1]".into(), 1));
+    }
+
+    #[test]
+    fn the_value_of_a_setting_is_printed_as_it_is() {
+        let values = [("api/a", "x; y"), ("api/b", "1\n2"), ("api/c", "db:5432")];
+        let items = values.map(|(key, value)| Item::new(key.into(), json!(value)));
+        let text = template("{{ entry.value }}", false).unwrap().render(&items).unwrap();
+        assert_eq!(text, "[x; y][1\n2][db:5432]");
+    }
+
+    #[test]
+    fn the_key_of_a_setting_may_break_a_line_only_on_request() {
+        let items = [Item::new("api/{a}".into(), json!(1)), Item::new("api/b\n".into(), json!(1))];
+        let render = |raw| template("{{ entry.name }}", raw).unwrap().render(&items).unwrap();
+        assert_eq!([render(false), render(true)], ["[{a}]", "[{a}][b\n]"]);
+    }
+
+    #[test]
+    fn printing_an_attribute_of_a_string_is_a_warning() {
+        assert_eq!(render("{{ entry.address.host }}", "b", json!("b:1")), ("[][]".into(), 1));
+        assert_eq!(render("{{ ',' if loop.first }}", "b", json!("b:1")), ("[,][]".into(), 0));
     }
 
     #[test]

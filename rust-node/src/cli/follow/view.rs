@@ -23,14 +23,14 @@ pub(super) struct Item {
     pub(super) key: String,
     pub(super) value: Value,
     pub(super) address: Option<String>,
-    /// The key or value has characters that must not reach the file unescaped.
+    /// The key or value has characters that could become syntax in the file.
     pub(super) has_syntax: bool,
 }
 
 impl Item {
     pub(super) fn new(key: String, value: Value) -> Arc<Self> {
         let address = Address::of(&value).map(|address| address.to_string());
-        let has_syntax = injection::has_syntax(&key, &value, address.is_some());
+        let has_syntax = injection::has_syntax(&key, &value);
         Arc::new(Self { key, value, address, has_syntax })
     }
 }
