@@ -10,6 +10,7 @@ use super::implementations::ImplementationOptions;
 use super::{BROKEN, print};
 use crate::cases::seed;
 use crate::files;
+use crate::implementation::build::checkout;
 use crate::implementation::reference::Reference;
 use crate::implementation::{Implementation, Limits, built_in};
 use crate::interop::report::{self, html, junit, markdown, text};
@@ -250,7 +251,11 @@ impl NodeOptions {
         let mut selected = Vec::new();
         if named.iter().all(|implementation| implementation.reference.is_none()) {
             let optional = |implementation| Selected { implementation, is_required: false };
-            selected.extend(references().map(optional));
+            // An installed suite contains only the Rust node.
+            let exists = |node: &Implementation| {
+                node.reference == Some(Reference::Rust) || checkout().is_ok()
+            };
+            selected.extend(references().filter(exists).map(optional));
         }
         selected.extend(named.into_iter().map(required));
         Ok(selected)

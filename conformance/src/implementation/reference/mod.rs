@@ -86,7 +86,7 @@ impl Reference {
         let others = Self::ALL.into_iter().filter(|other| *other != self);
         let others: Vec<String> = others.map(|other| format!("--impl {}", other.name())).collect();
         format!(
-            "To go on without it, use `cargo run -p conformance -- run {}` or \
+            "To go on without it, add `{}` to the command, or run \
              `cargo test -p conformance -- --skip {} --skip mixed`",
             others.join(" "),
             self.name()
