@@ -78,7 +78,8 @@ pub(super) struct Settings {
     /// [default: 0]
     #[arg(long, value_name = "SECONDS")]
     http_drain: Option<u16>,
-    /// Milliseconds for which peers keep this node's registrations visible after losing it
+    /// Milliseconds for which peers keep this node's registrations visible after losing it. A clean
+    /// stop still deletes the keys given with --register
     /// [default: 15000 with --http, otherwise 0]
     #[arg(long, value_name = "N")]
     lease_ms: Option<u64>,
