@@ -182,7 +182,9 @@ class Run(unittest.TestCase):
         flags = ["--metadata", "m=[x]", "--set", 's={"d":[1]}', "--register", "r={port: 8080}"]
         log = self.start("a", *flags).read_log("started")
         said = [line.partition("a: ")[2] for line in log if "WARNING" in line]
-        self.assertEqual(said, [f"{text!r} is stored as text: it is not JSON\n" for text in ("[x]", "{port: 8080}")])
+        self.assertEqual(
+            said, [f"{text!r} is not JSON, so it is stored as a string\n" for text in ("[x]", "{port: 8080}")]
+        )
 
     def test_metadata_is_json_or_text(self) -> None:
         with ProductionGossipProtocol("here", "127.0.0.1", 0) as here:

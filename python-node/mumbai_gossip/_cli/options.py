@@ -17,7 +17,7 @@ from ..errors import Rejected
 from ..parameters import RANGES, ConfigError, Parameters
 
 _KINDS = {
-    str: "text in quotes",
+    str: "a string in quotes",
     int: "a number",
     bool: "true or false",
     list: 'a list such as ["HOST:PORT"]',
@@ -58,7 +58,7 @@ def _json_or_text(text: str) -> Any:
         found = parse(f'{{"":{text}}}'.encode())
     except (Rejected, UnicodeEncodeError) as why:
         if isinstance(why, Rejected) and why.reason == "json.duplicate":
-            raise ValueError(f"`{text}` has a name twice; keep one of them") from None
+            raise ValueError(f"`{text}` has the same field twice; keep only one") from None
         return text
     value = found[""] if len(found) == 1 else text
     # A number that would change stays text, such as the version 1.10.

@@ -67,7 +67,7 @@ def run(options: dict[str, Any]) -> None:
     if log_format == "json":
         logging.root.handlers[0].setFormatter(JsonLines(node.node_id))
     for text in nearly_json(options):
-        _log.warning("%s: %r is stored as text: it is not JSON", node.node_id, text)
+        _log.warning("%s: %r is not JSON, so it is stored as a string", node.node_id, text)
     # Installed before the node starts, so that no signal is missed. Each writes a byte, because
     # `Event.wait` would miss one that comes just before it blocks.
     signals, sender = socket.socketpair()

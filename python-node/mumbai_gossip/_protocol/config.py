@@ -73,8 +73,8 @@ def _checked(metadata: Any) -> Object:
         raise ConfigError(f"metadata is not valid JSON: {why}") from None
     changed = changed_integer(metadata)
     if changed is not None:
-        raise ConfigError(f"metadata: {changed} has more digits than a JSON number keeps; write it as text")
+        raise ConfigError(f"metadata: {changed} has more digits than a JSON number keeps; store it as a string")
     size = len(canonical(copy).encode())
     if type(copy) is not dict or size > MAX_METADATA:
-        raise ConfigError(f"metadata must be an object of at most {MAX_METADATA} bytes, not of {size}")
+        raise ConfigError(f"metadata must be an object of at most {MAX_METADATA} bytes, but is {size} bytes")
     return copy

@@ -17,11 +17,12 @@ from ..parameters import Parameters
 _log = logging.getLogger("mumbai_gossip")
 _PAUSE_SECONDS = 10.0
 _REMEDIES = {
+    "cluster.mismatch": " (a datagram from another cluster; all nodes of a cluster need the same --cluster)",
     "seal.missing": " (a plaintext datagram; start its sender with --key-file)",
     "seal.key": " (encrypted with an unknown key; give its sender this node's key file)",
     "frame.unknown (sealed)": " (an encrypted datagram; start this node with --key-file)",
 }
-_FLAG = re.compile(r"(?<= )--(id|host|advertise|key-file|max-members|max-entries|max-packet-size)\b")
+_FLAG = re.compile(r"(?<= )--(id|host|cluster|advertise|key-file|max-members|max-entries|max-packet-size)\b")
 
 
 class EventLog:
@@ -158,7 +159,7 @@ def _describe(event: Event) -> tuple[int, str]:
         effect = ", so the member skips this node's writes" if is_refused else ""
         return logging.WARNING, (
             f"a member's clock differs from this node's{effect}; synchronize the clocks "
-            f"({event.id} at {event.address} differs by {difference})"
+            f"(the clock of {event.id} at {event.address} differs by {difference})"
         )
     if isinstance(event, SeedsSilent):
         return logging.WARNING, (

@@ -12,7 +12,7 @@ from .identifiers import is_id, is_integer
 from .json_text import NOT_JSON, Object, TooLong, canonical, changed_integer, parse, quote
 
 _MAX_KEY = 256
-_NOT_JSON = "a value must be JSON, with finite numbers and texts as names, and at most 28 levels deep"
+_NOT_JSON = "a value must be JSON, nested at most 28 levels deep"
 _MAX_ENTRY = 640
 
 
@@ -111,5 +111,5 @@ def local_entry(
         raise Refused("entry.shape", _NOT_JSON) from None
     changed = changed_integer(value)
     if changed is not None:
-        raise Refused("entry.shape", f"{changed} has more digits than a JSON number keeps; write it as text")
+        raise Refused("entry.shape", f"{changed} has more digits than a JSON number keeps; store it as a string")
     return Entry(key, item)

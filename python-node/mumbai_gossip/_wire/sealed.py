@@ -17,8 +17,8 @@ from .message import MAX_TEXT, Message, encode
 try:
     from cryptography.exceptions import InvalidTag
     from cryptography.hazmat.primitives.ciphers.aead import AESGCM
-except ImportError:
-    raise ConfigError("keys need the package `cryptography`: run `pip install 'cryptography>=42'`") from None
+except ImportError as why:
+    raise ConfigError("encryption needs the `cryptography` package; run `pip install 'cryptography>=42'`") from why
 
 _PLAIN = ("send", "accept", "refuse")
 """What a node with keys does with plain datagrams. All but `refuse` are for changing a cluster."""
@@ -63,7 +63,7 @@ class Keyring:
     def __init__(self, text: str, plain: str = "refuse", source: str = "keys") -> None:
         """Takes the text of the key file `source`; raises ConfigError with the line that is invalid."""
         if plain not in _PLAIN:
-            raise ConfigError(f"plain takes {', '.join(_PLAIN)}, not {plain!r}")
+            raise ConfigError(f"`plain` must be send, accept or refuse, not {plain!r}")
         self.plain = plain
         self._source = source
         self.replace(text)
