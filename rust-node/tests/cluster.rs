@@ -244,7 +244,10 @@ fn a_full_member_list_is_a_warning() {
     net.run(500_000);
     let text = warnings(&mut net).join("\n");
     let expected = "the member list is full with 3 members, so node-";
-    assert!(text.starts_with(expected) && text.contains("larger --max-members"), "{text}");
+    assert!(
+        text.starts_with(expected) && text.contains("larger `Parameters::max_members`"),
+        "{text}"
+    );
     assert_eq!(text.lines().count(), 1, "{text}");
     net.run(600_000);
     assert_eq!(warnings(&mut net).len(), 1, "it is still full");

@@ -12,9 +12,13 @@ QUOTED = [line for block in re.findall(r"```log\n(.*?)```", PAGE, re.DOTALL) for
 
 @pytest.fixture(scope="module")
 def source():
-    """The node's source code, with string literals that continue on the next line joined."""
+    """The node's source code, with continued string literals joined and options translated as in the binary's log."""
     files = sorted((ROOT / "rust-node/src").rglob("*.rs"))
-    return re.sub(r"\\\n\s*", "", "\n".join(file.read_text("utf-8") for file in files))
+    text = re.sub(r"\\\n\s*", "", "\n".join(file.read_text("utf-8") for file in files))
+    table = (ROOT / "rust-node/src/cli/flag_names.rs").read_text("utf-8")
+    for option, flag in re.findall(r'\("(`.+`)", "(--.+)"\)', table):
+        text = text.replace(option, flag)
+    return text
 
 
 def test_the_page_quotes_log_lines():

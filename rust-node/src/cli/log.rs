@@ -17,6 +17,8 @@ use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::registry::LookupSpan;
 
+use super::flag_names;
+
 /// Lines that can wait.
 const CAPACITY: usize = 10_000;
 /// How long the last lines may take.
@@ -85,7 +87,8 @@ impl Log {
 impl Write for Log {
     /// Takes one line.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        if self.lines.try_send(Line::Text(line.to_owned())).is_err() {
+        let translated = flag_names::translate(&String::from_utf8_lossy(line));
+        if self.lines.try_send(Line::Text(translated.into_bytes())).is_err() {
             self.missed.fetch_add(1, Ordering::Relaxed);
         }
         Ok(line.len())

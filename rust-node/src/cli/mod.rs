@@ -8,6 +8,7 @@ mod arguments;
 mod commands;
 mod decode;
 mod error;
+mod flag_names;
 mod follow;
 #[cfg(unix)]
 mod init;

@@ -64,12 +64,12 @@ impl fmt::Display for Warning<'_> {
             Self::Unreachable { address } => write!(
                 f,
                 "peers ignore this node because they cannot reach it at {address}: check \
-                 --advertise, port mappings and firewalls; if the address is reachable, upgrade \
-                 the peers or raise their --max-members"
+                 `Config::address`, port mappings and firewalls; if the address is reachable, \
+                 upgrade the peers or raise their `Parameters::max_members`"
             ),
             Self::SyncStalled => f.write_str(
                 "the initial sync is not finishing: the network may be dropping large datagrams; \
-                 start all nodes with --max-packet-size 1150",
+                 start all nodes with `Parameters::max_packet_size` 1150",
             ),
             Self::WrongSource { id, address, from } => write!(
                 f,
@@ -79,12 +79,12 @@ impl fmt::Display for Warning<'_> {
             Self::MemberListFull { id, address, max } => write!(
                 f,
                 "the member list is full with {max} members, so {id} at {address} was refused: \
-                 start all nodes with a larger --max-members"
+                 start all nodes with a larger `Parameters::max_members`"
             ),
             Self::StoreFull { max } => write!(
                 f,
                 "the store is full with {max} entries, so new keys are refused: delete some, or \
-                 start all nodes with a larger --max-entries"
+                 start all nodes with a larger `Parameters::max_entries`"
             ),
             Self::UnacknowledgedWrites => {
                 f.write_str("recent writes may be lost: no peer acknowledged them before shutdown")
