@@ -3,14 +3,12 @@
 use std::fs;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use sha2::{Digest, Sha256};
 use thiserror::Error;
-use tokio::sync::mpsc;
 
-use crate::runtime::{Call, call_blocking};
+use crate::runtime::Worker;
 use crate::sealed::{Keyring, KeyringError};
 
 /// More than eight keys with long comments need.
@@ -97,20 +95,16 @@ fn parse(path: &Path, text: &[u8]) -> Result<Keyring, KeyFileError> {
 }
 
 /// Replaces the keys of a node when the file changes, until the node stops. Blocks.
-pub(crate) fn follow(path: PathBuf, calls: &mpsc::WeakSender<Call>) {
+pub(crate) fn follow(path: PathBuf, worker: &Worker) {
     let mut file = KeyFile::new(path);
     let mut warned: Option<(String, Instant)> = None;
     loop {
-        let changed = file.check();
-        if calls.strong_count() == 0 {
-            return;
-        }
-        match changed {
+        match worker.abandonable(|| file.check()) {
             Ok(None) => {}
             Ok(Some(keyring)) => {
                 tracing::info!(file = %file.path.display(), keys = ?keyring, "loaded encryption keys");
                 // It has keys, so this cannot fail.
-                call_blocking(calls, |machine, _| drop(machine.replace_keys(keyring)));
+                worker.call(|machine, _| drop(machine.replace_keys(keyring)));
             }
             Err(why) => {
                 let why = why.to_string();
@@ -123,7 +117,9 @@ pub(crate) fn follow(path: PathBuf, calls: &mpsc::WeakSender<Call>) {
                 }
             }
         }
-        thread::sleep(INTERVAL);
+        if !worker.sleep(INTERVAL) {
+            return;
+        }
     }
 }
 

@@ -9,11 +9,10 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant, SystemTime};
 
 use thiserror::Error;
-use tokio::sync::mpsc::WeakSender;
 
 use crate::atomic_file::Replacement;
 use crate::protocol::Snapshot;
-use crate::runtime::{Call, Interval, call_blocking};
+use crate::runtime::{Interval, Worker};
 use crate::wire::json::{Json, parse_value, parts};
 use crate::wire::{Entry, Reason, read_address};
 
@@ -264,7 +263,7 @@ impl<'a> Fields<'a> {
 
 /// Writes the state of a node when it changes, until the node stops. `last` then gets the last
 /// state, except after a crash. Blocks.
-pub(crate) fn follow(mut file: StateFile, calls: &WeakSender<Call>, last: &Receiver<Snapshot>) {
+pub(crate) fn follow(mut file: StateFile, worker: &Worker, last: &Receiver<Snapshot>) {
     let (mut warnings, mut touches) = (Interval::new(60), Interval::new(60));
     let (mut pause, mut seen) = (INTERVAL, None);
     loop {
@@ -275,7 +274,7 @@ pub(crate) fn follow(mut file: StateFile, calls: &WeakSender<Call>, last: &Recei
             Err(RecvTimeoutError::Disconnected) => return,
             Err(RecvTimeoutError::Timeout) => {
                 let before = seen;
-                let changed = call_blocking(calls, move |machine, _| {
+                let changed = worker.call(move |machine, _| {
                     let now = Some(machine.revision());
                     (now != before).then(|| (now, machine.snapshot()))
                 });

@@ -1,32 +1,31 @@
-//! Calls of the machine, which belongs to the task of the node.
+//! Calls to the machine, which belongs to the node's task.
 
-use tokio::sync::{mpsc, oneshot};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use tokio::sync::oneshot;
 
 use crate::protocol::{Machine, Now};
 
-/// A call that waits for the task.
-pub(crate) type Call = Box<dyn FnOnce(&mut Machine, Now) + Send>;
+/// A call that is queued for the task.
+pub(super) type Call = Box<dyn FnOnce(&mut Machine, Now) + Send>;
 
-/// A call, and where its result arrives.
+/// Returns a call, and the channel on which its result arrives.
 pub(super) fn prepare<T: Send + 'static>(
     call: impl FnOnce(&mut Machine, Now) -> T + Send + 'static,
 ) -> (Call, oneshot::Receiver<T>) {
     let (answer, answered) = oneshot::channel();
     let call = Box::new(move |machine: &mut Machine, now| {
-        // The caller may have been cancelled.
-        let _ = answer.send(call(machine, now));
+        let result = call(machine, now);
+        // Sending fails if the caller was cancelled, and otherwise runs the caller's waker.
+        isolate_waker(|| drop(answer.send(result)));
     });
     (call, answered)
 }
 
-/// Calls the machine from a thread of its own. Returns `None` if the node has stopped.
-pub(crate) fn call_blocking<T: Send + 'static>(
-    calls: &mpsc::WeakSender<Call>,
-    call: impl FnOnce(&mut Machine, Now) -> T + Send + 'static,
-) -> Option<T> {
-    // Only this moment holds a sender, so that a dropped node can stop.
-    let calls = calls.upgrade()?;
-    let (call, answered) = prepare(call);
-    calls.blocking_send(call).ok()?;
-    answered.blocking_recv().ok()
+/// Runs code that wakes an application's task. A waker is the application's code, so its panic
+/// must not stop the node.
+pub(super) fn isolate_waker(wake: impl FnOnce()) {
+    if catch_unwind(AssertUnwindSafe(wake)).is_err() {
+        tracing::error!("a task's waker panicked, so that task may not be woken");
+    }
 }

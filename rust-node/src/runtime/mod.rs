@@ -1,6 +1,7 @@
 //! A node with its own socket, task and clocks around the [`protocol`](crate::protocol) machine.
 
 mod calls;
+mod error;
 mod log;
 mod node;
 mod rate_limit;
@@ -9,9 +10,11 @@ mod socket;
 mod subscription;
 mod task;
 mod traffic;
+mod workers;
 
-pub(crate) use calls::{Call, call_blocking};
 pub(crate) use rate_limit::Interval;
+pub(crate) use workers::Worker;
 
-pub use node::{Node, NodeBuilder, NodeError, StartError, Statistics};
+pub use error::{NodeError, WriteError};
+pub use node::{Node, NodeBuilder, StartError, Statistics};
 pub use subscription::{KeyChange, Missed, Subscription};

@@ -5,13 +5,10 @@ use std::fmt;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::str::FromStr;
-use std::thread;
 use std::time::{Duration, Instant};
 
-use tokio::sync::mpsc;
-
-use super::calls::{Call, call_blocking};
 use super::rate_limit::Interval;
+use super::workers::Worker;
 use crate::protocol::{ConfigError, State};
 use crate::wire::{canonical_address, is_usable};
 
@@ -107,14 +104,14 @@ impl Seeds {
 }
 
 /// Resolves the seed names periodically. Blocks until the node stops.
-pub(super) fn follow(mut seeds: Seeds, calls: &mpsc::WeakSender<Call>) {
+pub(super) fn follow(mut seeds: Seeds, worker: &Worker) {
     let names: Vec<_> = seeds.names.keys().cloned().collect();
     loop {
         for name in &names {
-            seeds.look_up(name);
+            worker.abandonable(|| seeds.look_up(name));
             // Pass on each result at once, because the next name may be slow to resolve.
             let (known, awaits_more) = seeds.known();
-            let set = call_blocking(calls, move |machine, now| {
+            let set = worker.call(move |machine, now| {
                 machine.set_seeds(now, known, awaits_more);
             });
             if set.is_none() {
@@ -123,9 +120,11 @@ pub(super) fn follow(mut seeds: Seeds, calls: &mpsc::WeakSender<Call>) {
         }
         let looked_up = Instant::now();
         loop {
-            // Each pause is short, because the node can lose its last member, or stop.
-            thread::sleep(INTERVAL_ALONE);
-            let is_alone = call_blocking(calls, |machine, _| {
+            // Each pause is short, because the node can lose its last member.
+            if !worker.sleep(INTERVAL_ALONE) {
+                return;
+            }
+            let is_alone = worker.call(|machine, _| {
                 machine.member_count(State::Alive) + machine.member_count(State::Suspect) == 0
             });
             match is_alone {
@@ -139,6 +138,7 @@ pub(super) fn follow(mut seeds: Seeds, calls: &mpsc::WeakSender<Call>) {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Barrier;
     use std::sync::atomic::{AtomicU16, Ordering};
 
     use super::*;
@@ -193,5 +193,41 @@ mod tests {
         SEED.store(a.local_addr().port(), Ordering::Relaxed);
         let joined = tokio::time::timeout(Duration::from_secs(30), members.next()).await;
         assert_eq!(joined.unwrap().unwrap().unwrap().id, "a");
+    }
+
+    async fn start_with(resolver: Resolver) -> Node {
+        let config = Config::new("a", "127.0.0.1:0".parse().unwrap());
+        let mut builder = Node::builder(config).seed("gossip:9100");
+        builder.resolver = resolver;
+        builder.start().await.unwrap()
+    }
+
+    #[tokio::test]
+    async fn the_resolver_thread_has_exited_when_stop_or_kill_returns() {
+        static EXITED: AtomicU16 = AtomicU16::new(0);
+        struct CountsExit;
+        impl Drop for CountsExit {
+            fn drop(&mut self) {
+                EXITED.fetch_add(1, Ordering::Relaxed);
+            }
+        }
+        thread_local!(static THREAD: CountsExit = const { CountsExit });
+        let resolver: Resolver = |_, _| THREAD.with(|_| Ok(vec![]));
+        start_with(resolver).await.stop().await;
+        assert_eq!(EXITED.load(Ordering::Relaxed), 1);
+        start_with(resolver).await.kill().await;
+        assert_eq!(EXITED.load(Ordering::Relaxed), 2);
+    }
+
+    #[tokio::test]
+    async fn a_lookup_that_hangs_does_not_keep_a_node_from_stopping() {
+        static LOOKUP: Barrier = Barrier::new(2);
+        let node = start_with(|_, _| {
+            LOOKUP.wait();
+            Ok(vec![])
+        })
+        .await;
+        tokio::time::timeout(Duration::from_secs(60), node.stop()).await.unwrap();
+        LOOKUP.wait();
     }
 }

@@ -10,6 +10,7 @@ use futures_core::Stream;
 use serde_json::Value;
 use thiserror::Error;
 
+use super::calls::isolate_waker;
 use crate::protocol::{Event, MemberChange};
 use crate::wire::Entry;
 
@@ -27,12 +28,11 @@ pub struct KeyChange {
     pub after: Option<Value>,
 }
 
-/// This many items are missing here, because the subscriber was too slow.
+/// The subscriber was too slow, so this many items were dropped at this point in the stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error(
     "{0} changes were dropped because the subscriber was too slow; read the current state again"
 )]
-/// The subscriber was too slow, so this many items were dropped at this point in the stream.
 pub struct Missed(pub u64);
 
 /// A stream of the changes or events that happen after it was created. It ends when the node stops.
@@ -157,7 +157,7 @@ fn wake(mut waiting: MutexGuard<'_, Waiting>) {
     let waker = waiting.waker.take();
     drop(waiting);
     if let Some(waker) = waker {
-        waker.wake();
+        isolate_waker(|| waker.wake());
     }
 }
 
@@ -205,18 +205,14 @@ impl Subscribers {
     }
 
     pub(super) fn publish(&self, event: &Event) {
-        let mut queues = self.lock();
-        queues.iter_mut().for_each(|queues| {
-            queues.retain(|queue| {
-                let Some(queue) = queue.upgrade() else {
-                    return false;
-                };
-                if queue.topic.includes(event) {
-                    queue.add(event);
-                }
-                true
-            });
-        });
+        let mut interested = Vec::new();
+        if let Some(queues) = &mut *self.lock() {
+            queues.retain(|queue| queue.strong_count() > 0);
+            let live = queues.iter().filter_map(Weak::upgrade);
+            interested.extend(live.filter(|queue| queue.topic.includes(event)));
+        }
+        // Adding runs the subscriber's waker, which may subscribe, so the list must be unlocked.
+        interested.iter().for_each(|queue| queue.add(event));
     }
 
     /// Ends all subscriptions. Their subscribers still get what waits.

@@ -1,0 +1,136 @@
+//! The errors of calls to a running node.
+
+use serde_json::Value;
+use thiserror::Error;
+
+use crate::wire::{CanonicalJson, Reason, changed_integer};
+
+/// The bytes that an entry has for its key, value and node id together.
+const MAX_PAYLOAD: usize = 585;
+/// The same limit for a registration, whose entry has one more field.
+const MAX_REGISTRATION_PAYLOAD: usize = 567;
+/// The number of characters of a key that a message shows.
+const SHOWN_KEY: usize = 256;
+
+/// The reason why a call failed. A failed call changes nothing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
+pub enum NodeError {
+    /// The node has stopped.
+    #[error("the node has stopped")]
+    Stopped,
+    /// The write was refused: the entry is invalid, the store is full, or the key to delete does
+    /// not exist.
+    #[error("refused: {}; {}", .0, explain(*.0))]
+    Refused(#[from] Reason),
+}
+
+fn explain(reason: Reason) -> &'static str {
+    match reason {
+        Reason::EntryKey => "a key must be 1 to 256 bytes long",
+        Reason::EntryShape => {
+            "the value is nested more than 28 levels deep, or has an integer that is too large \
+             for a JSON number: write it as a string"
+        }
+        Reason::EntrySize => {
+            "the key, value and node id must fit into 585 bytes, or 567 for a registration: \
+             store a reference instead"
+        }
+        Reason::EntryCapacity => {
+            "the store is full; delete keys, or raise `Parameters::max_entries` on all nodes"
+        }
+        Reason::EntryUnknown => "the key does not exist",
+        _ => "peers would skip the entry",
+    }
+}
+
+/// A failed write, with a message that names the key and the exact problem.
+/// [`Node::try_set`](super::Node::try_set) has an example.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[error("cannot store '{}': {problem}", shorten(key))]
+#[non_exhaustive]
+pub struct WriteError {
+    /// The key that was not written.
+    pub key: String,
+    /// The kind of failure, for programs to match on.
+    pub kind: NodeError,
+    problem: String,
+}
+
+impl From<WriteError> for NodeError {
+    fn from(error: WriteError) -> Self {
+        error.kind
+    }
+}
+
+/// Escapes a key, and truncates it if it is far too long to be valid.
+fn shorten(key: &str) -> String {
+    match key.char_indices().nth(SHOWN_KEY) {
+        Some((end, _)) => format!("{}...", key[..end].escape_debug()),
+        None => key.escape_debug().to_string(),
+    }
+}
+
+/// A write, as far as its error message needs to know it.
+pub(super) struct Attempt<'a> {
+    pub(super) key: String,
+    pub(super) value: &'a Value,
+    pub(super) node_id: &'a str,
+    pub(super) is_registration: bool,
+}
+
+impl Attempt<'_> {
+    pub(super) fn failed(self, kind: NodeError) -> WriteError {
+        let problem = match kind {
+            NodeError::Stopped => kind.to_string(),
+            NodeError::Refused(reason) => {
+                self.problem(reason).unwrap_or_else(|| explain(reason).to_owned())
+            }
+        };
+        WriteError { key: self.key, kind, problem }
+    }
+
+    /// Describes the problem, if there is more to say than the reason does.
+    fn problem(&self, reason: Reason) -> Option<String> {
+        match reason {
+            Reason::EntryKey => {
+                Some(format!("the key is {} bytes, but must be 1 to 256", self.key.len()))
+            }
+            Reason::EntryShape => match CanonicalJson::from_value(self.value).err()? {
+                Reason::JsonDepth => Some("the value is nested more than 28 levels deep".into()),
+                _ => changed_integer(&self.value.to_string()).map(|integer| {
+                    format!("{integer} has too many digits for a JSON number; write it as a string")
+                }),
+            },
+            Reason::EntrySize => {
+                let size = escaped_size(&self.key) + size(self.value) + self.node_id.len();
+                let limit =
+                    if self.is_registration { MAX_REGISTRATION_PAYLOAD } else { MAX_PAYLOAD };
+                Some(format!(
+                    "the entry is {size} bytes, but the limit is {limit}; store a reference instead"
+                ))
+            }
+            _ => None,
+        }
+    }
+}
+
+/// The size of a valid value's canonical text. [`CanonicalJson`] cannot measure a whole array or
+/// object, because it stops writing once the text is too large for an entry.
+fn size(value: &Value) -> usize {
+    // Two brackets, and the commas between the items.
+    let punctuation = |items: usize| 2 + items.saturating_sub(1);
+    match value {
+        Value::Array(items) => punctuation(items.len()) + items.iter().map(size).sum::<usize>(),
+        Value::Object(fields) => {
+            let field =
+                |(name, item): (&String, _)| escaped_size(name) + r#""":"#.len() + size(item);
+            punctuation(fields.len()) + fields.iter().map(field).sum::<usize>()
+        }
+        scalar => CanonicalJson::from_value(scalar).map_or(0, |json| json.as_str().len()),
+    }
+}
+
+/// The size of a JSON string without its quotes.
+fn escaped_size(string: &str) -> usize {
+    Value::from(string).to_string().len() - 2
+}

@@ -1,0 +1,134 @@
+//! The threads that do a node's blocking work: DNS lookups and file access.
+//!
+//! They are not Tokio's blocking tasks, because a runtime that shuts down waits for those, and a
+//! DNS server or a network file system can hang for minutes.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::timeout;
+
+use super::calls::{self, Call};
+use crate::protocol::{Machine, Now};
+
+/// How long a stopped node waits for a thread that is in an [abandonable](Worker::abandonable)
+/// system call.
+const GRACE: Duration = Duration::from_millis(500);
+
+/// The threads of one node.
+#[derive(Debug, Default)]
+pub(super) struct Workers {
+    state: Mutex<State>,
+    stopped: Condvar,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    is_stopped: bool,
+    threads: Vec<Thread>,
+}
+
+#[derive(Debug)]
+struct Thread {
+    handle: JoinHandle<()>,
+    /// Closes when the thread's work returns or panics.
+    finished: oneshot::Receiver<()>,
+    is_abandonable: Arc<AtomicBool>,
+}
+
+impl Workers {
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Runs `work` on a new thread, unless the node has stopped.
+    pub(super) fn spawn(
+        self: &Arc<Self>,
+        calls: &mpsc::Sender<Call>,
+        work: impl FnOnce(&Worker) + Send + 'static,
+    ) {
+        let mut state = self.lock();
+        if state.is_stopped {
+            return;
+        }
+        let is_abandonable = Arc::default();
+        let worker = Worker {
+            workers: Arc::clone(self),
+            calls: calls.downgrade(),
+            is_abandonable: Arc::clone(&is_abandonable),
+        };
+        let (running, finished) = oneshot::channel();
+        let handle = thread::spawn(move || {
+            work(&worker);
+            drop(running);
+        });
+        state.threads.push(Thread { handle, finished, is_abandonable });
+    }
+
+    /// Interrupts the threads' sleep, and keeps new threads from starting.
+    pub(super) fn stop(&self) {
+        self.lock().is_stopped = true;
+        self.stopped.notify_all();
+    }
+
+    /// Waits for the threads to exit. Call it after [`stop`](Self::stop).
+    pub(super) async fn join(&self) {
+        let threads = std::mem::take(&mut self.lock().threads);
+        for thread in threads {
+            thread.join().await;
+        }
+    }
+}
+
+impl Thread {
+    async fn join(mut self) {
+        while timeout(GRACE, &mut self.finished).await.is_err() {
+            if self.is_abandonable.load(Ordering::Relaxed) {
+                tracing::debug!("not waiting for a DNS lookup or key file read that hangs");
+                return;
+            }
+        }
+        // The work is done, so this blocks only briefly. The panic hook has reported any panic.
+        let _ = self.handle.join();
+    }
+}
+
+/// A thread's connection to its node.
+pub(crate) struct Worker {
+    workers: Arc<Workers>,
+    calls: mpsc::WeakSender<Call>,
+    is_abandonable: Arc<AtomicBool>,
+}
+
+impl Worker {
+    /// Calls the machine and waits for the result. Returns `None` if the node has stopped.
+    pub(crate) fn call<T: Send + 'static>(
+        &self,
+        call: impl FnOnce(&mut Machine, Now) -> T + Send + 'static,
+    ) -> Option<T> {
+        // The sender is held only during the call, so that a dropped node can stop.
+        let sender = self.calls.upgrade()?;
+        let (call, answered) = calls::prepare(call);
+        sender.blocking_send(call).ok()?;
+        answered.blocking_recv().ok()
+    }
+
+    /// Sleeps for `time`, or until the node stops. Returns whether the node is still running.
+    pub(crate) fn sleep(&self, time: Duration) -> bool {
+        let Workers { stopped, .. } = &*self.workers;
+        let woken = stopped.wait_timeout_while(self.workers.lock(), time, |it| !it.is_stopped);
+        !woken.unwrap_or_else(PoisonError::into_inner).0.is_stopped
+    }
+
+    /// Runs a system call that cannot be interrupted, and whose result a stopped node does not
+    /// need. If the call hangs, the node stops without waiting for this thread.
+    pub(crate) fn abandonable<T>(&self, call: impl FnOnce() -> T) -> T {
+        self.is_abandonable.store(true, Ordering::Relaxed);
+        let result = call();
+        self.is_abandonable.store(false, Ordering::Relaxed);
+        result
+    }
+}

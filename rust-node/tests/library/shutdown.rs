@@ -1,0 +1,95 @@
+//! Calls that overlap with `stop`.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use mumbai_gossip::{Node, NodeError};
+use serde_json::json;
+
+use crate::{config, soon, start, start_with_silent_seed, until};
+
+#[tokio::test]
+async fn a_write_during_stop_is_either_handed_over_or_refused() {
+    let peer = start().await;
+    let node = Node::builder(config("b")).seed(peer.local_addr().to_string());
+    let node = node.start().await.unwrap();
+    soon(node.loaded()).await.unwrap();
+    node.set("before", json!(1)).await.unwrap();
+    let write = async {
+        let mut accepted = Vec::new();
+        for key in (0..50).map(|number| format!("during/{number:02}")) {
+            match node.set(&key, json!(1)).await {
+                Ok(()) => accepted.push(key),
+                Err(error) => assert_eq!(error, NodeError::Stopped),
+            }
+        }
+        accepted
+    };
+    let ((), accepted) = soon(async { tokio::join!(biased; node.stop(), write) }).await;
+    assert!(!accepted.is_empty());
+    until(async || peer.entries("during/").await.unwrap().keys().eq(&accepted)).await;
+}
+
+#[tokio::test]
+async fn a_registration_during_stop_ends_like_the_earlier_ones() {
+    let (node, _seed) = start_with_silent_seed().await;
+    let register = async {
+        node.get("unsent").await.unwrap();
+        node.register("service", json!(1)).await.unwrap();
+        node.get("service").await
+    };
+    tokio::select! {
+        biased;
+        () = node.stop() => panic!("the node did not wait for its seed"),
+        value = register => assert_eq!(value, Ok(None)),
+    }
+}
+
+#[tokio::test]
+async fn extreme_durations_saturate() {
+    let mut config = config("a");
+    let (p, max) = (&mut config.parameters, 1 << 52);
+    (p.gossip_interval, p.suspect_timeout, p.failure_timeout) = (max - 2, max - 1, max);
+    (p.verify_timeout, p.reconnect_interval, p.sync_interval) = (max, max, max);
+    (p.broadcast_interval, p.max_future_skew, p.tombstone_retention) = (max, max, max);
+    (p.dead_retention, p.remembered_retention, p.clock_warning) = (max, max, max);
+    let node = Node::builder(config).lease(Duration::MAX).start().await.unwrap();
+    node.register_leased("k", json!(1), Duration::MAX).await.unwrap();
+    assert_eq!(node.get("k").await, Ok(Some(json!(1))));
+    soon(node.stop()).await;
+}
+
+#[tokio::test]
+async fn calls_work_during_stop_and_the_shortest_timeout_applies() {
+    let (node, _seed) = start_with_silent_seed().await;
+    let mut patient = pin!(node.stop_timeout(Duration::MAX));
+    let calls = async {
+        node.set("k", json!(1)).await.unwrap();
+        assert_eq!(node.get("k").await, Ok(Some(json!(1))));
+    };
+    tokio::select! {
+        biased;
+        () = &mut patient => panic!("the node did not wait for its seed"),
+        () = calls => {}
+    }
+    // The node leaves as soon as it sees the new deadline, so it never gets to the read.
+    let impatient = node.stop_timeout(Duration::ZERO);
+    let ((), read) = soon(async { tokio::join!(biased; impatient, node.get("k")) }).await;
+    assert_eq!(read, Err(NodeError::Stopped));
+    soon(patient).await;
+}
+
+#[tokio::test]
+async fn a_stop_without_waiting_still_saves_the_state_and_tells_the_peers() {
+    let directory = tempfile::tempdir().unwrap();
+    let peer = start().await;
+    let builder = Node::builder(config("b")).state_dir(directory.path());
+    let node = builder.clone().seed(peer.local_addr().to_string()).start().await.unwrap();
+    soon(node.loaded()).await.unwrap();
+    until(async || peer.statistics().await.unwrap().alive == 1).await;
+    node.set("k", json!(1)).await.unwrap();
+    soon(node.stop_timeout(Duration::ZERO)).await;
+    until(async || peer.departed_members().await.unwrap().contains(&node.local_addr())).await;
+    peer.kill().await;
+    assert_eq!(builder.start().await.unwrap().get("k").await, Ok(Some(json!(1))));
+}
