@@ -1,5 +1,6 @@
 //! `run`: runs a node, and optionally its HTTP and DNS servers.
 
+use std::collections::BTreeSet;
 use std::future::pending;
 use std::io::{self, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -9,18 +10,19 @@ use std::time::Duration;
 use super::error::CliError;
 use super::log::Log;
 use super::settings::{Settings, with_flags};
-use super::{signals, systemd};
+use super::{flag_names, signals, systemd};
 use crate::dns::Sockets;
-use crate::http::{Access, Server, refusal};
+use crate::http::{Access, Server};
 use crate::services::{Directory, Timeouts};
 use mumbai_gossip::protocol::ConfigError;
 use mumbai_gossip::wire::Reason;
-use mumbai_gossip::{Config, Node, NodeError, StartError, StateError};
+use mumbai_gossip::{Config, Node, NodeError, StartError, StateError, WriteError};
 
 /// Runs a node until a signal tells it to leave (MGP1-LIV-020).
 pub(super) fn run(settings: Settings) -> Result<(), CliError> {
     let (level, format) = (settings.log_level()?, settings.log_format()?);
     let (listen, config) = settings.node()?;
+    check_key_count(&settings, config.parameters.max_entries)?;
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime = runtime.map_err(CliError::failure)?;
@@ -29,6 +31,20 @@ pub(super) fn run(settings: Settings) -> Result<(), CliError> {
     drop(runtime);
     log.flush();
     result
+}
+
+/// Fails if the keys of `--set` and `--register` would not fit even into an empty store.
+fn check_key_count(settings: &Settings, max_entries: u64) -> Result<(), CliError> {
+    let keys = settings.set.iter().chain(&settings.register).map(|(key, _)| key);
+    let count = keys.collect::<BTreeSet<_>>().len();
+    // A limit of 0 is invalid by itself, and gets its own error.
+    if max_entries > 0 && count as u64 > max_entries {
+        return Err(CliError::usage(format!(
+            "--set and --register name {count} keys, but --max-entries is {max_entries}; \
+             raise it on all nodes"
+        )));
+    }
+    Ok(())
 }
 
 async fn run_node(settings: &Settings, listen: SocketAddr, config: Config) -> Result<(), CliError> {
@@ -174,13 +190,12 @@ async fn drain(node: &Node, time: Duration) {
 
 /// Writes the entries of `--set` and `--register`.
 async fn write(node: &Node, settings: &Settings) -> Result<(), CliError> {
-    let error = |key: &str, why: NodeError| {
-        let advice = match why {
-            NodeError::Refused(reason) => format!(": {}", refusal(reason)),
-            NodeError::Stopped => String::new(),
-        };
-        let line = format!("key `{key}`: {why}{advice}");
-        match why {
+    let error = |error: WriteError| {
+        let mut line = flag_names::translate(&error.to_string());
+        if let NodeError::Refused(reason) = error.kind {
+            line += &format!(" ({reason})");
+        }
+        match error.kind {
             // A later start can succeed if keys are deleted in the meantime.
             NodeError::Stopped | NodeError::Refused(Reason::EntryCapacity) => {
                 CliError::failure(line)
@@ -189,10 +204,10 @@ async fn write(node: &Node, settings: &Settings) -> Result<(), CliError> {
         }
     };
     for (key, value) in &settings.set {
-        node.set(key.as_str(), value.clone()).await.map_err(|why| error(key, why))?;
+        node.try_set(key.as_str(), value.clone()).await.map_err(error)?;
     }
     for (key, value) in &settings.register {
-        node.register(key.as_str(), value.clone()).await.map_err(|why| error(key, why))?;
+        node.try_register(key.as_str(), value.clone()).await.map_err(error)?;
     }
     Ok(())
 }

@@ -38,7 +38,7 @@ impl From<NodeError> for Failure {
 }
 
 /// Why a node refuses a write, for whoever wrote.
-pub(crate) fn refusal(reason: Reason) -> &'static str {
+fn refusal(reason: Reason) -> &'static str {
     match reason {
         Reason::EntryUnknown => "no such key",
         Reason::EntryKey => "a key must be 1 to 256 bytes long",

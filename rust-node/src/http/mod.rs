@@ -41,7 +41,6 @@ use mumbai_gossip::Node;
 use shared::Shared;
 
 pub(crate) use access::Access;
-pub(crate) use failure::refusal;
 
 /// Time in which a client sends the head of its first request.
 const FIRST_REQUEST: Duration = Duration::from_secs(5);

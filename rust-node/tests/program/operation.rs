@@ -94,6 +94,26 @@ fn only_wrong_usage_ends_with_status_2() {
 }
 
 #[test]
+fn more_keys_than_the_store_can_hold_are_wrong_usage() {
+    let flags = ["--max-entries", "1", "--set", "a=1", "--set", "a=2"];
+    let arguments = [&["run", "--id", "a", "--register", "b=1"][..], &flags].concat();
+    let output = program(&arguments).output().unwrap();
+    let error = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(output.status.code(), Some(2), "{error}");
+    assert!(error.contains("2 keys, but --max-entries is 1"), "{error}");
+    // A repeated key counts once.
+    Process::start(&flags);
+}
+
+#[test]
+fn the_log_names_flags_instead_of_library_options() {
+    let mut process = Process::start(&["--cluster", "other", "--log", "warn"]);
+    let _stranger = Process::start(&["--seed", &process.1.to_string()]);
+    let line = process.log_lines().recv_timeout(DEADLINE).unwrap();
+    assert!(line.contains("need the same --cluster"), "{line}");
+}
+
+#[test]
 fn completion_scripts_know_the_commands_and_flags() {
     for shell in ["bash", "zsh", "fish"] {
         let output = program(&["completions", shell]).output().unwrap();
