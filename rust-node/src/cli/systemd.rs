@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use mumbai_gossip::{Event, Node};
 
-/// How long a start may wait for the entries of the cluster. A host that boots first, or alone,
+/// How long a start may wait for the node to be ready. A host that boots first, or alone,
 /// would otherwise be restarted forever.
 const LOADING: Duration = Duration::from_secs(5);
 
-/// Reports the node as started when it has loaded the entries of the cluster, or after 5 seconds.
+/// Reports the node as started when `/ready` would report it as ready, or after 5 seconds.
 pub(super) async fn report_start(node: &Node) {
     let mut events = node.subscribe();
     let loaded = async {
@@ -17,10 +17,17 @@ pub(super) async fn report_start(node: &Node) {
                 && event != Ok(Event::Synchronized)
             {}
         }
+        // `loaded` polls, so it is used only for the short time after the initial sync.
+        if node.loaded().await.is_err() {
+            std::future::pending::<()>().await;
+        }
     };
     let mut loaded = std::pin::pin!(loaded);
     if tokio::time::timeout(LOADING, loaded.as_mut()).await.is_err() {
-        notify("READY=1\nSTATUS=running, but the initial sync has not finished");
+        notify(match node.is_synchronized().await {
+            Ok(true) => "READY=1\nSTATUS=running, but still discovering members",
+            _ => "READY=1\nSTATUS=running, but the initial sync has not finished",
+        });
         loaded.await;
     }
     notify("READY=1\nSTATUS=running");

@@ -639,6 +639,10 @@ fn systemd_learns_when_a_node_has_started_and_when_it_stops() {
         command.args(["run", "--id", "b", "--http", "0", "--seed", seed]);
         Node::spawn(command.env("NOTIFY_SOCKET", &path))
     };
+    // A joining node looks for this registration's writer, so it is ready later than synchronized.
+    let crashed = Node::start("c", &["--seed", &seed.udp, "--register", "service=1"]);
+    seed.until("/keys/service", &json!(1));
+    drop(crashed);
     let node = start(&seed.udp);
     assert_eq!(message(), "READY=1\nSTATUS=running");
     assert_eq!(node.get("/ready"), json!("ready"));
