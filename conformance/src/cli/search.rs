@@ -11,6 +11,7 @@ use simulation::time::Micros;
 use super::print;
 use super::simulate::describe;
 use crate::cluster::{adapters, repository_nodes};
+use crate::implementation::build::checkout;
 use crate::implementation::command::{CommandLine, quote, show};
 use crate::lock;
 use crate::search::{Counterexample, Search, SearchProgress, SearchResult};
@@ -53,6 +54,8 @@ pub(super) struct SearchOptions {
 pub(super) fn main(options: &SearchOptions) -> Result<u8, String> {
     let mix = match (&options.adapter, &options.mix[..]) {
         (Some(_), _) => vec!["adapter".to_owned()],
+        // An installed suite contains only the Rust node.
+        (None, []) if checkout().is_err() => vec!["rust".to_owned()],
         (None, []) => repository_nodes(),
         (None, mix) => mix.to_vec(),
     };

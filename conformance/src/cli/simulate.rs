@@ -39,7 +39,7 @@ pub(super) struct ClusterOptions {
     /// Assign these implementations in turn: rust, or in a checkout also java and python (slower)
     #[arg(long, value_delimiter = ',', default_value = "rust")]
     mix: Vec<String>,
-    /// Drop this share of the datagrams, from 0 to below 1
+    /// Drop this fraction of the datagrams, from 0 to below 1
     #[arg(long, default_value_t = 0.0)]
     loss: f64,
     /// Use this random seed
