@@ -46,7 +46,8 @@ impl Setup {
             lease: Micros::ZERO,
             saves_state: false,
         };
-        // Chapter 11: in a larger cluster, heartbeats of each member arrive less often.
+        // Larger clusters work with the defaults too, but scenario files of earlier releases were
+        // written for these longer timeouts.
         let (suspect, failure) = match nodes {
             0..=30 => return setup,
             31..=100 => (5_000, 10_000),

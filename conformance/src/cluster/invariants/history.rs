@@ -302,15 +302,17 @@ impl History {
         });
         rivals.any(|Accepted { entry, run, at, .. }| {
             let renewal = entry.timestamp.saturating_add(self.retention / 2);
-            // MGP1-STO-016 repairs a registration that an entry of another run has replaced.
+            // MGP1-STO-016 repairs a registration that an entry of an earlier run, or of another
+            // process with the same id, has replaced.
             let is_repaired = writes.iter().any(|other| {
-                other.run != *run
+                (other.run.0 != run.0 || other.run.1 < run.1)
                     && other.entry.source_node == entry.source_node
                     && other.entry.timestamp >= entry.timestamp
             });
             self.latest_clock(*at, now) >= renewal
                 || is_repaired
-                || self.stopped_runs.contains(run)
+                // A stopping node deletes its registrations, but not after its own next start.
+                || self.stopped_runs.contains(run) && run.0 != write.run.0
                 // The tombstone of MGP1-REC-005 is one millisecond newer than the registration.
                 || write.entry.timestamp.abs_diff(entry.timestamp) <= 1
         })
