@@ -31,7 +31,7 @@ class Membership(unittest.TestCase):
         day = 86_400_000
         for difference, is_refused in [(-day - 1, True), (-day, False), (day + 1, False)]:
             _, text = _describe(ClockSkew("b", "127.0.0.1:1", difference))
-            self.assertEqual("refuses what this node writes" in text, is_refused, text)
+            self.assertEqual("skips this node's writes" in text, is_refused, text)
 
     def test_a_cold_start_takes_seconds(self) -> None:
         cluster = Cluster(60)
