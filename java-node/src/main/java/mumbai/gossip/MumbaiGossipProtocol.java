@@ -1,14 +1,10 @@
 package mumbai.gossip;
 
-import com.fasterxml.jackson.core.type.TypeReference;
 import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.ObjectMapper;
-import com.fasterxml.jackson.databind.json.JsonMapper;
 import com.fasterxml.jackson.databind.node.JsonNodeFactory;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import com.fasterxml.jackson.databind.node.TextNode;
 import java.io.IOException;
-import java.io.UncheckedIOException;
 import java.net.InetAddress;
 import java.net.InetSocketAddress;
 import java.net.UnknownHostException;
@@ -17,38 +13,20 @@ import java.security.SecureRandom;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
-import java.util.Collections;
 import java.util.Comparator;
 import java.util.EnumMap;
 import java.util.HexFormat;
-import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.NavigableMap;
 import java.util.TreeMap;
-import java.util.concurrent.ConcurrentSkipListMap;
-import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.Flow;
 import java.util.concurrent.TimeUnit;
-import java.util.function.Consumer;
-import java.util.function.Function;
-import java.util.function.Supplier;
 import mumbai.gossip.MumbaiGossipProtocol.MumbaiNode.NodeState;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.config.Plain;
 import mumbai.gossip.protocol.Config;
-import mumbai.gossip.protocol.Event;
-import mumbai.gossip.protocol.Machine;
-import mumbai.gossip.protocol.Now;
-import mumbai.gossip.protocol.Snapshot;
 import mumbai.gossip.protocol.State;
-import mumbai.gossip.protocol.Status;
 import mumbai.gossip.protocol.Status.MemberStatus;
-import mumbai.gossip.runtime.BackgroundLogger;
-import mumbai.gossip.runtime.KeyFile;
-import mumbai.gossip.runtime.Seeds;
-import mumbai.gossip.runtime.StateFile;
-import mumbai.gossip.runtime.UdpNode;
 import mumbai.gossip.wire.Address;
 import mumbai.gossip.wire.CanonicalJson;
 import mumbai.gossip.wire.Codec;
@@ -69,28 +47,9 @@ import mumbai.gossip.wire.RefusedException;
  * }</pre>
  */
 public class MumbaiGossipProtocol implements AutoCloseable {
-    private static final System.Logger LOGGER = new BackgroundLogger(MumbaiGossipProtocol.class);
-    private static final TypeReference<Map<String, Object>> JSON_OBJECT = new TypeReference<>() {};
-    private static final TypeReference<Object> JSON_VALUE = new TypeReference<>() {};
-
-    /** Pause of a caller that waits for the node, in milliseconds. */
-    private static final long LOOK_AGAIN = 10;
-
     private final String nodeId;
-    private final InetSocketAddress listen;
-    private final GossipConfig config;
-    private final Seeds seeds;
-    /** Writes before the first start. */
-    private final Map<String, Write> waiting = new ConcurrentSkipListMap<>();
-
-    private final List<Subscriber> subscribers = new CopyOnWriteArrayList<>();
-    /** The node that runs or ran last. */
-    private volatile UdpNode node;
-
-    private record Write(JsonNode value, boolean registered) {}
-
-    /** A queue, and what puts selected events into it. */
-    private record Subscriber(ChangeQueue<?> queue, Consumer<Event> events) {}
+    private final Subscriptions subscriptions;
+    private final NodeLifecycle lifecycle;
 
     /** A node with the default configuration. Nothing is opened before {@link #start()}. */
     public MumbaiGossipProtocol(String nodeId, String host, int port) {
@@ -107,10 +66,8 @@ public class MumbaiGossipProtocol implements AutoCloseable {
      */
     public MumbaiGossipProtocol(String nodeId, String host, int port, GossipConfig config) {
         this.nodeId = nodeId;
-        this.listen = resolve(host, port);
-        this.config = config;
-        this.seeds = new Seeds(listen.getAddress(), InetAddress::getAllByName);
-        config.seeds.forEach(seeds::add);
+        this.subscriptions = new Subscriptions(nodeId);
+        this.lifecycle = new NodeLifecycle(nodeId, resolve(host, port), config, subscriptions);
         config.of(nodeId, "127.0.0.1:1", List.of(), null);
     }
 
@@ -123,83 +80,18 @@ public class MumbaiGossipProtocol implements AutoCloseable {
      * @throws IllegalArgumentException when others cannot reach the address, the key file is missing
      *     or invalid, or the state directory belongs to another cluster
      */
-    public synchronized void start() throws IOException {
-        if (isRunning()) {
-            return;
-        }
-        if (node != null) {
-            // After a failure, it may still write its last state.
-            node.stop(false);
-        }
-        KeyFile keyFile = config.keyFile == null ? null : new KeyFile(config.keyFile, config.plain);
-        StateFile stateFile = config.stateDir == null ? null : new StateFile(config.stateDir, config.cluster);
-        UdpNode started = null;
-        try {
-            Snapshot earlier = earlierSnapshot(stateFile);
-            Map<String, Entry> seen = visibleEntries();
-            started = new UdpNode(
-                    listen,
-                    (port, now) -> {
-                        Machine machine = new Machine(machineConfig(port, keyFile), now, earlier, seen);
-                        machine.inheritRegistrations(config.leaseMs);
-                        waiting.forEach((key, write) -> write(machine, now, key, write));
-                        return machine;
-                    },
-                    seeds,
-                    keyFile,
-                    stateFile,
-                    new UdpNode.Observer() {
-                        @Override
-                        public void observe(Event event) {
-                            publish(event);
-                        }
-
-                        @Override
-                        public void failed(Throwable cause) {
-                            endSubscriptions(cause);
-                        }
-                    });
-        } finally {
-            if (started == null && stateFile != null) {
-                stateFile.close();
-            }
-        }
-        node = started;
-        waiting.clear();
-        LOGGER.log(System.Logger.Level.INFO, nodeId + ": started at " + Address.of(node.localAddress()));
-    }
-
-    private Snapshot earlierSnapshot(StateFile stateFile) throws IOException {
-        if (node != null) {
-            return node.call((machine, now) -> machine.snapshot());
-        }
-        Snapshot earlier = stateFile == null ? null : stateFile.read();
-        if (earlier != null) {
-            stateFile.checkAge(earlier, config.get(Parameter.TOMBSTONE_RETENTION));
-        }
-        return earlier;
+    public void start() throws IOException {
+        lifecycle.start();
     }
 
     /** Leaves the cluster and stops, if the node runs. The port is free afterwards. */
     public void stop() {
-        end(true);
+        lifecycle.end(true);
     }
 
     /** Stops without a leave message, as after a crash. */
     public void kill() {
-        end(false);
-    }
-
-    private synchronized void end(boolean leave) {
-        if (node == null || !node.isRunning() && !node.hasFailed()) {
-            return;
-        }
-        boolean wasRunning = isRunning();
-        node.stop(leave);
-        if (wasRunning) {
-            LOGGER.log(System.Logger.Level.INFO, nodeId + ": stopped");
-        }
-        BackgroundLogger.flush();
+        lifecycle.end(false);
     }
 
     /** The same as {@link #stop()}. */
@@ -210,8 +102,7 @@ public class MumbaiGossipProtocol implements AutoCloseable {
 
     /** Whether the node is started and has not failed. */
     public boolean isRunning() {
-        UdpNode current = node;
-        return current != null && current.isRunning();
+        return lifecycle.isRunning();
     }
 
     /** Whether the node has loaded the entries of the cluster. */
@@ -226,26 +117,12 @@ public class MumbaiGossipProtocol implements AutoCloseable {
      * @throws IllegalStateException when the node is not running
      */
     public boolean awaitLoaded(Duration timeout) throws InterruptedException {
-        long end = System.nanoTime() + timeout.toNanos();
-        while (true) {
-            UdpNode current = node;
-            if (current == null || !current.isRunning()) {
-                throw new IllegalStateException("the node " + nodeId + " is not running: start it before you wait");
-            }
-            if (current.call((machine, now) -> machine.isLoaded())) {
-                return true;
-            }
-            if (System.nanoTime() - end >= 0) {
-                return false;
-            }
-            Thread.sleep(LOOK_AGAIN);
-        }
+        return lifecycle.awaitLoaded(timeout);
     }
 
     /** The address that the node listens on. */
     public InetSocketAddress getLocalAddress() {
-        UdpNode current = node;
-        return current == null ? listen : current.localAddress();
+        return lifecycle.getLocalAddress();
     }
 
     /**
@@ -257,11 +134,7 @@ public class MumbaiGossipProtocol implements AutoCloseable {
      * @throws IllegalArgumentException when the port is not 1 to 65535
      */
     public void addNode(String expectedId, String host, int port) {
-        seeds.add(seed(host, port));
-        UdpNode current = node;
-        if (current != null && current.isRunning()) {
-            current.resolveSeeds();
-        }
+        lifecycle.addSeed(seed(host, port));
     }
 
     /**
@@ -269,8 +142,8 @@ public class MumbaiGossipProtocol implements AutoCloseable {
      *
      * @return whether there is a member with this id
      */
-    public synchronized boolean pingNode(String memberId) {
-        return isRunning() && node.call((machine, now) -> machine.probe(now, memberId));
+    public boolean pingNode(String memberId) {
+        return lifecycle.pingNode(memberId);
     }
 
     /**
@@ -284,7 +157,7 @@ public class MumbaiGossipProtocol implements AutoCloseable {
      * @throws IllegalStateException when the node has failed; {@link #start()} starts it again
      */
     public void setLocalData(String key, Object value) {
-        write(key, new Write(json(value), false));
+        lifecycle.write(key, new QueuedWrites.Write(ValueMapper.json(value), false));
     }
 
     /**
@@ -293,45 +166,7 @@ public class MumbaiGossipProtocol implements AutoCloseable {
      * errors are those of {@link #setLocalData}.
      */
     public void register(String key, Object value) {
-        write(key, new Write(json(value), true));
-    }
-
-    private synchronized void write(String key, Write write) {
-        if (isRunning()) {
-            node.call((machine, now) -> {
-                write(machine, now, key, write);
-                return null;
-            });
-            return;
-        }
-        requireNoFailure();
-        try {
-            Entry.of(
-                    key,
-                    Entry.checked(key, write.value()),
-                    System.currentTimeMillis(),
-                    nodeId,
-                    false,
-                    write.registered());
-            waiting.put(key, write);
-        } catch (RefusedException e) {
-            throw new RefusedWriteException(key, e);
-        }
-    }
-
-    private void requireNoFailure() {
-        if (node != null && node.hasFailed()) {
-            throw new IllegalStateException(
-                    "the node " + nodeId + " has failed, and its log says why; start it again before you write");
-        }
-    }
-
-    private static void write(Machine machine, Now now, String key, Write write) {
-        try {
-            machine.write(now, key, write.value(), write.registered());
-        } catch (RefusedException e) {
-            throw new RefusedWriteException(key, e);
-        }
+        lifecycle.write(key, new QueuedWrites.Write(ValueMapper.json(value), true));
     }
 
     /**
@@ -340,19 +175,8 @@ public class MumbaiGossipProtocol implements AutoCloseable {
      * @return whether there was such a key
      * @throws IllegalStateException when the node has failed
      */
-    public synchronized boolean deleteLocalData(String key) {
-        if (!isRunning()) {
-            requireNoFailure();
-            return waiting.remove(key) != null;
-        }
-        return node.call((machine, now) -> {
-            try {
-                machine.delete(now, key);
-                return true;
-            } catch (RefusedException e) {
-                return false;
-            }
-        });
+    public boolean deleteLocalData(String key) {
+        return lifecycle.delete(key);
     }
 
     /** The value of a key as maps, lists, strings, numbers and booleans; null if absent. */
@@ -364,57 +188,47 @@ public class MumbaiGossipProtocol implements AutoCloseable {
     /** All keys that start with a prefix, with their values. */
     public Map<String, Object> getAll(String prefix) {
         Map<String, Object> found = new TreeMap<>();
-        for (Entry entry : visibleEntries().tailMap(prefix).values()) {
+        for (Entry entry : lifecycle.visibleEntries().tailMap(prefix).values()) {
             if (!entry.key().startsWith(prefix)) {
                 break;
             }
-            found.put(entry.key(), plain(entry));
+            found.put(entry.key(), ValueMapper.plain(entry));
         }
         return found;
     }
 
     /** The entry of a key, or null. */
     public DataEntry getClusterEntry(String key) {
-        Write write = waiting.get(key);
+        QueuedWrites.Write write = lifecycle.queued(key);
         if (write != null) {
-            return new DataEntry(plain(write.value()), 0, "", nodeId);
+            return new DataEntry(ValueMapper.plain(write.value()), 0, "", nodeId);
         }
-        Entry entry = visibleEntries().get(key);
+        Entry entry = lifecycle.visibleEntries().get(key);
         return entry == null ? null : new DataEntry(entry);
     }
 
     /** The other members, those that are DEAD included. */
     public List<Member> members() {
-        return listedMembers().stream()
+        return lifecycle.listedMembers().stream()
                 .map(member -> new Member(
                         member.id(),
                         Address.socket(member.address()),
-                        state(member.state()),
+                        ValueMapper.state(member.state()),
                         Instant.ofEpochMilli(member.updated()),
                         Instant.ofEpochMilli(member.lastSeen()),
-                        plain(member.metadata())))
+                        ValueMapper.plain(member.metadata())))
                 .toList();
     }
 
     /** The other members by id. Where two have one id, the one that started first. */
     public Map<String, MumbaiNode> getMembers() {
         Map<String, MumbaiNode> members = new TreeMap<>();
-        listedMembers().stream()
+        lifecycle.listedMembers().stream()
                 .sorted(Comparator.comparing((MemberStatus member) -> member.state() == State.DEAD)
                         .thenComparing(MemberStatus::updated)
                         .thenComparing(MemberStatus::address))
                 .forEach(member -> members.putIfAbsent(member.id(), new MumbaiNode(member)));
         return members;
-    }
-
-    private List<MemberStatus> listedMembers() {
-        UdpNode current = node;
-        return current == null ? List.of() : current.status().members();
-    }
-
-    private NavigableMap<String, Entry> visibleEntries() {
-        UdpNode current = node;
-        return current == null ? Collections.emptyNavigableMap() : current.visibleEntries();
     }
 
     /**
@@ -425,7 +239,7 @@ public class MumbaiGossipProtocol implements AutoCloseable {
      * @return closing it ends the subscription
      */
     public Subscription watchKeys(String prefix, ChangeListener<KeyChange> listener) {
-        return watch(listener, keysBelow(prefix));
+        return subscriptions.watch(listener, Subscriptions.keysBelow(prefix));
     }
 
     /**
@@ -434,7 +248,7 @@ public class MumbaiGossipProtocol implements AutoCloseable {
      * @return closing it ends the subscription
      */
     public Subscription watchMembers(ChangeListener<MemberChange> listener) {
-        return watch(listener, MumbaiGossipProtocol::memberChange);
+        return subscriptions.watch(listener, Subscriptions::memberChange);
     }
 
     /**
@@ -442,55 +256,12 @@ public class MumbaiGossipProtocol implements AutoCloseable {
      * {@code onError}, and so do all when the node fails. The changes do not end when it stops.
      */
     public Flow.Publisher<KeyChange> keyChanges(String prefix) {
-        return publisher(keysBelow(prefix));
+        return subscriptions.publisher(Subscriptions.keysBelow(prefix));
     }
 
     /** The same changes as {@link #watchMembers}, published like {@link #keyChanges}. */
     public Flow.Publisher<MemberChange> memberChanges() {
-        return publisher(MumbaiGossipProtocol::memberChange);
-    }
-
-    private <T> Subscription watch(ChangeListener<T> listener, Function<Event, Supplier<T>> selection) {
-        ChangeQueue<T> queue = new ChangeQueue<>(listener);
-        queue.request(Long.MAX_VALUE);
-        Runnable unsubscribe = subscribe(queue, selection);
-        return () -> {
-            unsubscribe.run();
-            queue.cancel();
-        };
-    }
-
-    private <T> Flow.Publisher<T> publisher(Function<Event, Supplier<T>> selection) {
-        return subscriber -> {
-            ChangeQueue.ForSubscriber<T> subscription = new ChangeQueue.ForSubscriber<>(subscriber);
-            subscription.start(subscribe(subscription.queue(), selection));
-        };
-    }
-
-    /** Adds what is selected from each event to a queue, until the result is called. */
-    private <T> Runnable subscribe(ChangeQueue<T> queue, Function<Event, Supplier<T>> selection) {
-        Subscriber subscriber = new Subscriber(queue, event -> {
-            Supplier<T> change = selection.apply(event);
-            if (change != null) {
-                queue.add(change);
-            }
-        });
-        subscribers.add(subscriber);
-        return () -> subscribers.remove(subscriber);
-    }
-
-    private static Function<Event, Supplier<KeyChange>> keysBelow(String prefix) {
-        return event ->
-                event instanceof Event.KeyChanged changed && changed.key().startsWith(prefix)
-                        ? () -> new KeyChange(
-                                changed.key(), plain(changed.before()), plain(changed.after()), changed.after() == null)
-                        : null;
-    }
-
-    private static Supplier<MemberChange> memberChange(Event event) {
-        return event instanceof Event.MemberChanged changed
-                ? () -> new MemberChange(changed.id(), changed.address(), state(changed.from()), state(changed.to()))
-                : null;
+        return subscriptions.publisher(Subscriptions::memberChange);
     }
 
     /** Ends a subscription. */
@@ -502,32 +273,7 @@ public class MumbaiGossipProtocol implements AutoCloseable {
 
     /** Figures for metrics; those of the last run while the node is stopped. */
     public Statistics statistics() {
-        UdpNode current = node;
-        if (current == null) {
-            return new Statistics(0, 0, 0, 0, 0, false, 0, 0, 0, 0, 0, Map.of(), Map.of());
-        }
-        Status status = current.status();
-        UdpNode.Traffic traffic = current.traffic();
-        return new Statistics(
-                count(status, State.ALIVE),
-                count(status, State.SUSPECT),
-                count(status, State.DEAD),
-                current.visibleEntries().size(),
-                status.freeEntries(),
-                status.isSynchronized(),
-                traffic.sentDatagrams(),
-                traffic.sentBytes(),
-                traffic.failedSends(),
-                traffic.receivedDatagrams(),
-                traffic.receivedBytes(),
-                status.counters(),
-                status.acceptedByKey());
-    }
-
-    private static long count(Status status, State wanted) {
-        return status.members().stream()
-                .filter(member -> member.state() == wanted)
-                .count();
+        return Reports.statistics(lifecycle.current());
     }
 
     /**
@@ -536,113 +282,7 @@ public class MumbaiGossipProtocol implements AutoCloseable {
      * {@code statistics}.
      */
     public Map<String, Object> getClusterStatus() {
-        Map<String, Object> local = new LinkedHashMap<>();
-        local.put("nodeId", nodeId);
-        local.put("address", Address.of(getLocalAddress()));
-        local.put("state", isRunning() ? "ALIVE" : "DEAD");
-        Map<String, Object> nodes = new TreeMap<>();
-        getMembers().forEach((id, member) -> {
-            Map<String, Object> view = new LinkedHashMap<>();
-            view.put("address", Address.of(member.getAddress()));
-            view.put("state", member.state.name());
-            view.put("lastSeen", member.lastSeen);
-            view.put("lastSeenAgo", Math.max(0, System.currentTimeMillis() - member.lastSeen));
-            nodes.put(id, view);
-        });
-        Map<String, DataEntry> data = new TreeMap<>();
-        visibleEntries().forEach((key, entry) -> data.put(key, new DataEntry(entry)));
-        Map<String, Object> status = new LinkedHashMap<>();
-        status.put("localNode", local);
-        status.put("clusterNodes", nodes);
-        status.put("localData", data);
-        Statistics statistics = statistics();
-        status.put(
-                "statistics",
-                Map.of(
-                        "messagesSent",
-                        statistics.sentDatagrams(),
-                        "messagesReceived",
-                        statistics.receivedDatagrams(),
-                        "bytesTransferred",
-                        statistics.sentBytes() + statistics.receivedBytes()));
-        return status;
-    }
-
-    private Config machineConfig(int port, KeyFile keyFile) {
-        InetSocketAddress advertised = config.advertised == null ? listen : config.advertised;
-        String address = Address.of(
-                advertised.getAddress(),
-                config.advertised == null || advertised.getPort() == 0 ? port : advertised.getPort());
-        // The addresses of seeds follow when the name service answers.
-        return config.of(
-                nodeId, address, seeds.isEmpty() ? List.of() : null, keyFile == null ? null : keyFile.keyring());
-    }
-
-    private void publish(Event event) {
-        System.Logger.Level level = level(event);
-        if (LOGGER.isLoggable(level)) {
-            String text = describe(event);
-            if (text != null) {
-                LOGGER.log(level, nodeId + ": " + text);
-            }
-        }
-        subscribers.forEach(subscriber -> subscriber.events().accept(event));
-    }
-
-    private void endSubscriptions(Throwable cause) {
-        for (Subscriber subscriber : subscribers) {
-            subscriber
-                    .queue()
-                    .fail(new IllegalStateException(
-                            "the node " + nodeId
-                                    + " has failed, which ends this subscription; start it again, and subscribe again",
-                            cause));
-            subscribers.remove(subscriber);
-        }
-    }
-
-    private static System.Logger.Level level(Event event) {
-        if (event instanceof Event.EntryChanged) {
-            return System.Logger.Level.DEBUG;
-        }
-        return event instanceof Event.IdConflict
-                        || event instanceof Event.ClockSkew
-                        || event instanceof Event.SeedSilent
-                        || event instanceof Event.NetworkWarning
-                ? System.Logger.Level.WARNING
-                : System.Logger.Level.INFO;
-    }
-
-    /** The log message of an event, or null. */
-    private static String describe(Event event) {
-        if (event instanceof Event.EntryChanged changed) {
-            return "entry " + CanonicalJson.printable(new TextNode(changed.key())) + " was "
-                    + (changed.deleted() ? "deleted" : "changed");
-        } else if (event instanceof Event.MemberChanged changed) {
-            String member = "member " + changed.id() + " at " + changed.address();
-            return changed.to() == null ? member + " was removed from the list" : member + " is " + changed.to();
-        } else if (event instanceof Event.Restarted restarted) {
-            return "member " + restarted.id() + " at " + restarted.address() + " has restarted";
-        } else if (event instanceof Event.IdConflict conflict) {
-            return "the node at " + conflict.address() + " has the same id; give one of the two another id";
-        } else if (event instanceof Event.ClockSkew clock) {
-            // The limit of that member is probably the default.
-            boolean isRefused = -clock.difference() > Parameter.MAX_FUTURE_SKEW.defaultValue();
-            return String.format(
-                    "the clock of %s at %s differs by %+.1f seconds from the clock of this host%s; set the wrong one",
-                    clock.id(),
-                    clock.address(),
-                    clock.difference() / 1_000.0,
-                    isRefused ? ", so it refuses what this node writes" : "");
-        }
-        if (event instanceof Event.SeedSilent seed) {
-            return "the seed " + seed.address()
-                    + " does not answer; check its address, cluster and keys, and the firewall";
-        }
-        if (event instanceof Event.NetworkWarning warning) {
-            return warning.text();
-        }
-        return event instanceof Event.Synchronized ? "synchronized" : null;
+        return Reports.clusterStatus(nodeId, this, lifecycle.visibleEntries());
     }
 
     private static InetSocketAddress resolve(String host, int port) {
@@ -658,40 +298,6 @@ public class MumbaiGossipProtocol implements AutoCloseable {
             throw new IllegalArgumentException("the port of a seed must be 1 to 65535, not 0");
         }
         return InetSocketAddress.createUnresolved(host, port);
-    }
-
-    /** Loaded on first use: a node that gets and returns only JSON starts much faster without it. */
-    private static final class Mapper {
-        private static final ObjectMapper INSTANCE = JsonMapper.builder().build();
-    }
-
-    private static JsonNode json(Object value) {
-        return value instanceof JsonNode json ? json : Mapper.INSTANCE.valueToTree(value);
-    }
-
-    private static Object plain(Entry entry) {
-        return entry == null ? null : plain(entry.value());
-    }
-
-    private static Map<String, Object> plain(ObjectNode object) {
-        return plain(object, JSON_OBJECT);
-    }
-
-    private static NodeState state(State state) {
-        return state == null ? null : NodeState.valueOf(state.name());
-    }
-
-    private static Object plain(JsonNode value) {
-        return plain(value, JSON_VALUE);
-    }
-
-    /** The value as plain Java, the same on every node, its writer included. */
-    private static <T> T plain(JsonNode value, TypeReference<T> type) {
-        try {
-            return Mapper.INSTANCE.readValue(CanonicalJson.bytes(value), type);
-        } catch (IOException e) {
-            throw new UncheckedIOException(e);
-        }
     }
 
     /** A write that this node or its receivers refuse. */
@@ -736,15 +342,15 @@ public class MumbaiGossipProtocol implements AutoCloseable {
 
         public final int maxPacketSize;
         private final Map<Parameter, Long> parameters;
-        private final String cluster;
+        final String cluster;
         private final boolean legacy;
         private final ObjectNode metadata;
-        private final List<InetSocketAddress> seeds;
-        private final InetSocketAddress advertised;
-        private final Path keyFile;
-        private final Plain plain;
-        private final Path stateDir;
-        private final long leaseMs;
+        final List<InetSocketAddress> seeds;
+        final InetSocketAddress advertised;
+        final Path keyFile;
+        final Plain plain;
+        final Path stateDir;
+        final long leaseMs;
 
         /** The defaults of the specification. */
         public GossipConfig() {
@@ -784,7 +390,7 @@ public class MumbaiGossipProtocol implements AutoCloseable {
             return parameters.get(parameter);
         }
 
-        private Config of(String nodeId, String address, List<String> allSeeds, Keyring keyring) {
+        Config of(String nodeId, String address, List<String> allSeeds, Keyring keyring) {
             return new Config(
                     nodeId,
                     address,
@@ -845,7 +451,7 @@ public class MumbaiGossipProtocol implements AutoCloseable {
             /** Sets the metadata of the node: at most 512 bytes as JSON. */
             public Builder metadata(Map<String, ?> members) {
                 ObjectNode object = JsonNodeFactory.instance.objectNode();
-                members.forEach((name, value) -> object.set(name, json(value)));
+                members.forEach((name, value) -> object.set(name, ValueMapper.json(value)));
                 metadata = object;
                 return this;
             }
@@ -945,8 +551,8 @@ public class MumbaiGossipProtocol implements AutoCloseable {
             this.host = address.getAddress().getHostAddress();
             this.port = address.getPort();
             this.lastSeen = member.lastSeen();
-            this.state = MumbaiGossipProtocol.state(member.state());
-            this.metadata = plain(member.metadata());
+            this.state = ValueMapper.state(member.state());
+            this.metadata = ValueMapper.plain(member.metadata());
         }
 
         /** Where the member listens. */
@@ -971,7 +577,11 @@ public class MumbaiGossipProtocol implements AutoCloseable {
         public final String sourceNode;
 
         DataEntry(Entry entry) {
-            this(plain(entry), entry.timestamp(), HexFormat.of().toHexDigits(entry.digest()), entry.sourceNode());
+            this(
+                    ValueMapper.plain(entry),
+                    entry.timestamp(),
+                    HexFormat.of().toHexDigits(entry.digest()),
+                    entry.sourceNode());
         }
 
         DataEntry(Object value, long timestamp, String version, String sourceNode) {
@@ -1007,7 +617,7 @@ public class MumbaiGossipProtocol implements AutoCloseable {
             this.meaning = meaning;
             this.type = MessageType.valueOf(meaning.get("type").textValue());
             this.senderId = meaning.get("senderId").textValue();
-            this.data = plain(meaning.get("data"), JSON_OBJECT);
+            this.data = ValueMapper.plain(meaning.get("data"), ValueMapper.JSON_OBJECT);
             this.timestamp = meaning.get("timestamp").longValue();
             this.messageId = meaning.get("data").path("pingId").asText();
         }
