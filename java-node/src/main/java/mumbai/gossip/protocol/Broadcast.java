@@ -9,8 +9,8 @@ import java.util.List;
 import java.util.Map;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.wire.Entry;
+import mumbai.gossip.wire.Message;
 import mumbai.gossip.wire.Message.Body;
-import mumbai.gossip.wire.Message.Type;
 
 /** Entries that are new to this node: broadcast once, and repeated in probes for a while. */
 final class Broadcast {
@@ -79,7 +79,7 @@ final class Broadcast {
             List<Entry> entries = notBroadcast.values().stream().limit(CAPACITY).toList();
             byte[][] datagram = new byte[1][];
             int count = fit.largest(entries.size(), most -> {
-                datagram[0] = outbox.encode(Type.GOSSIP, Body.gossip(null, Map.of(), entries.subList(0, most)));
+                datagram[0] = outbox.encode(Message.Type.GOSSIP, Body.gossip(null, Map.of(), entries.subList(0, most)));
                 return datagram[0] != null;
             });
             members.broadcastTargets().forEach(target -> outbox.send(target, datagram[0]));
@@ -104,7 +104,7 @@ final class Broadcast {
             Iterator<Item> newestFirst = items.descendingIterator();
             while (newestFirst.hasNext()) {
                 Entry entry = newestFirst.next().entry();
-                if (store.get(entry.key()) == entry) {
+                if (entry.equals(store.get(entry.key()))) {
                     entries.add(entry);
                 }
             }

@@ -2,8 +2,8 @@ package mumbai.gossip.protocol;
 
 import mumbai.gossip.protocol.Broadcast.Source;
 import mumbai.gossip.wire.Entry;
+import mumbai.gossip.wire.Message;
 import mumbai.gossip.wire.Message.Body;
-import mumbai.gossip.wire.Message.Type;
 
 /** Moves a node through the states of {@link Shutdown} (chapter 16). */
 final class CleanStop {
@@ -28,7 +28,7 @@ final class CleanStop {
         if (node.shutdown instanceof Shutdown.HandingOver state
                 && state.handover().beginRound(node.mono())) {
             for (Entry entry : node.pendingWrites.entries()) {
-                if (node.store.get(entry.key()) == entry) {
+                if (entry.equals(node.store.get(entry.key()))) {
                     node.broadcast.add(entry, Source.GOSSIP, node.mono());
                 }
             }
@@ -68,7 +68,7 @@ final class CleanStop {
         if (hasUnsentEntries() || node.pendingWrites.hasDataAtRisk()) {
             node.warnings.warn(Warning.UNACKNOWLEDGED_WRITES, node.mono());
         }
-        byte[] message = node.outbox.encode(Type.MEMBERSHIP, Body.EMPTY);
+        byte[] message = node.outbox.encode(Message.Type.MEMBERSHIP, Body.EMPTY);
         node.members.live().forEach(member -> node.outbox.send(member.address, message));
         node.shutdown = new Shutdown.Left();
     }

@@ -7,7 +7,6 @@ import java.util.Map;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.protocol.Status.MemberStatus;
 import mumbai.gossip.wire.Message;
-import mumbai.gossip.wire.Message.Type;
 
 /** An address that has answered a probe, and what its last answer said. */
 final class Member {
@@ -77,7 +76,7 @@ final class Member {
                 && !legacy
                 && message.address().equals(address)
                 && message.updated() == updated.millis()
-                && message.type() != Type.MEMBERSHIP;
+                && message.type() != Message.Type.MEMBERSHIP;
     }
 
     /** Returns whether the member is live and sent this {@code run} in its last answer. */

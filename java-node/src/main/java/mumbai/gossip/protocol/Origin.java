@@ -1,7 +1,6 @@
 package mumbai.gossip.protocol;
 
 import mumbai.gossip.wire.Message;
-import mumbai.gossip.wire.Message.Type;
 
 /** How the {@code address} in a message relates to the UDP source of its datagram (chapter 17). */
 enum Origin {
@@ -17,7 +16,7 @@ enum Origin {
         if (message.address().equals(udpSource)) {
             return DIRECT;
         }
-        boolean isProven = message.type() == Type.PONG
+        boolean isProven = message.type() == Message.Type.PONG
                 ? probes.isOpen(message.body().pingId(), message.address())
                 : members.hasRun(message.address(), message.run());
         return isProven ? TRANSLATED : UNPROVEN;
@@ -29,6 +28,6 @@ enum Origin {
      * answers count (MGP1-NET-004).
      */
     boolean isSignOfLife(Message message) {
-        return this == DIRECT || message.type() == Type.PONG;
+        return this == DIRECT || message.type() == Message.Type.PONG;
     }
 }

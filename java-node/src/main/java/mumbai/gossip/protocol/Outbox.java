@@ -13,7 +13,6 @@ import mumbai.gossip.wire.Codec;
 import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.Message;
 import mumbai.gossip.wire.Message.Body;
-import mumbai.gossip.wire.Message.Type;
 
 /** Encodes this node's messages, and queues their datagrams for the runtime. */
 final class Outbox {
@@ -47,17 +46,17 @@ final class Outbox {
     }
 
     /** The datagram of a message, or null when it is too long. */
-    byte[] encode(Type type, Body body) {
+    byte[] encode(Message.Type type, Body body) {
         return encode(type, body, Map.of(), config.packetSize());
     }
 
     /** Encodes a SYNC response. A single entry goes without its lease if that is the only way it fits. */
     byte[] response(Body body) {
-        byte[] datagram = encode(Type.SYNC, body, leases.apply(body.localData()), config.packetSize());
-        return datagram == null && body.localData().size() == 1 ? encode(Type.SYNC, body) : datagram;
+        byte[] datagram = encode(Message.Type.SYNC, body, leases.apply(body.localData()), config.packetSize());
+        return datagram == null && body.localData().size() == 1 ? encode(Message.Type.SYNC, body) : datagram;
     }
 
-    private byte[] encode(Type type, Body body, Map<String, Message.Lease> named, long maxSize) {
+    private byte[] encode(Message.Type type, Body body, Map<String, Message.Lease> named, long maxSize) {
         Message message = new Message(
                 null,
                 config.cluster(),
@@ -68,7 +67,7 @@ final class Outbox {
                 wall.millis(),
                 body,
                 run,
-                type == Type.PONG ? lease.getAsLong() : 0,
+                type == Message.Type.PONG ? lease.getAsLong() : 0,
                 named);
         long threshold = config.get(Parameter.COMPRESSION_THRESHOLD);
         return config.keyring() == null
@@ -86,7 +85,7 @@ final class Outbox {
      * The datagram of a message with as many heartbeats and entries as fit: the freshest
      * heartbeats, which leave a third of the room to entries, and the first entries.
      */
-    byte[] encode(Type type, List<Member> heartbeats, List<Entry> entries, Mono now, Full body) {
+    byte[] encode(Message.Type type, List<Member> heartbeats, List<Entry> entries, Mono now, Full body) {
         long size = config.packetSize();
         long forHeartbeats = entries.isEmpty() ? size : size * 2 / 3;
         List<Member> freshest = new ArrayList<>(heartbeats);

@@ -12,7 +12,6 @@ import mumbai.gossip.wire.Keyring.Opened;
 import mumbai.gossip.wire.Message;
 import mumbai.gossip.wire.Message.Decoded;
 import mumbai.gossip.wire.Message.Skip;
-import mumbai.gossip.wire.Message.Type;
 import mumbai.gossip.wire.Reason;
 import mumbai.gossip.wire.RefusedException;
 
@@ -59,12 +58,12 @@ final class Receiver {
         }
         Origin origin = Origin.classify(message, udpSource, node.probes, node.members);
         String source = origin == Origin.UNPROVEN ? udpSource : message.address();
-        if (message.type() == Type.PONG) {
+        if (message.type() == Message.Type.PONG) {
             onPong(message, source);
         }
         Member sender = node.members.get(source);
         boolean isVerified = sender != null && sender.isVerified(message);
-        if (message.type() != Type.PONG && message.body().pingId() != null) {
+        if (message.type() != Message.Type.PONG && message.body().pingId() != null) {
             reply(message, udpSource, isVerified);
         }
         if (!isVerified) {
@@ -74,7 +73,7 @@ final class Receiver {
         applyHeartbeats(message, sender, origin);
         adoptLeases(message);
         boolean hasChanges = merge(message, skipped);
-        if (message.type() == Type.SYNC) {
+        if (message.type() == Message.Type.SYNC) {
             exchanges.onSync(message, skipped, hasChanges);
         }
     }
@@ -125,7 +124,7 @@ final class Receiver {
      * (MGP1-NET-003).
      */
     private void reply(Message probe, String udpSource, boolean isVerified) {
-        if (isVerified && probe.type() == Type.GOSSIP) {
+        if (isVerified && probe.type() == Message.Type.GOSSIP) {
             node.sender.sendLongPong(probe.address(), probe);
         } else {
             node.sender.sendShortPong(udpSource, probe);
@@ -143,7 +142,7 @@ final class Receiver {
         }
         if (named != null && origin != Origin.UNPROVEN) {
             named.markUnverified(node.mono());
-            if (message.type() == Type.MEMBERSHIP) {
+            if (message.type() == Message.Type.MEMBERSHIP) {
                 named.markDeparted(message);
             }
         }
@@ -157,7 +156,7 @@ final class Receiver {
             sender.heard(sent);
         }
         if (message.body().heartbeats() != null) {
-            boolean isAnswer = message.type() == Type.PONG;
+            boolean isAnswer = message.type() == Message.Type.PONG;
             message.body()
                     .heartbeats()
                     .forEach((address, age) ->
@@ -200,7 +199,8 @@ final class Receiver {
                     hasChanges = true;
                     node.registrations.received(entry, node.config.nodeId());
                     node.events.add(new Event.EntryChanged(entry.key(), entry.deleted()));
-                    node.broadcast.add(entry, message.type() == Type.SYNC ? Source.SYNC : Source.GOSSIP, node.mono());
+                    node.broadcast.add(
+                            entry, message.type() == Message.Type.SYNC ? Source.SYNC : Source.GOSSIP, node.mono());
                 }
             } catch (RefusedException e) {
                 skipped.add(new Skip(entry.key(), e.reason()));
@@ -213,12 +213,12 @@ final class Receiver {
     private void acceptLegacy(Message message, List<Skip> skipped) {
         node.members.heardLegacy(message, node.mono());
         warnIfRefused(message);
-        if (message.type() == Type.PING) {
+        if (message.type() == Message.Type.PING) {
             String pingId = message.body().pingId();
             byte[] pong = message.dialect()
                     .pong(node.config.nodeId(), pingId, node.wall().millis(), node.random.token());
             node.outbox.send(message.address(), pong);
-        } else if (message.type() == Type.GOSSIP) {
+        } else if (message.type() == Message.Type.GOSSIP) {
             merge(message, skipped);
         }
     }

@@ -5,7 +5,6 @@ import java.util.Map;
 import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.Message;
 import mumbai.gossip.wire.Message.Body;
-import mumbai.gossip.wire.Message.Type;
 
 /** Builds and sends probes (PROBE of chapter 1) and their answers. */
 final class Sender {
@@ -19,16 +18,20 @@ final class Sender {
     void sendProbe(String address, String pingId) {
         Member member = node.members.get(address);
         if (member != null && member.isLive() && !member.legacy) {
-            sendFull(address, Type.GOSSIP, Map.of(), (heartbeats, entries) -> Body.gossip(pingId, heartbeats, entries));
+            sendFull(
+                    address,
+                    Message.Type.GOSSIP,
+                    Map.of(),
+                    (heartbeats, entries) -> Body.gossip(pingId, heartbeats, entries));
         } else {
-            node.outbox.send(address, node.outbox.encode(Type.PING, Body.ping(pingId)));
+            node.outbox.send(address, node.outbox.encode(Message.Type.PING, Body.ping(pingId)));
         }
     }
 
     /** Answers a probe with this node's metadata only. */
     void sendShortPong(String to, Message probe) {
         Body body = Body.pong(probe.body().pingId(), node.config.metadata(), null, null);
-        node.outbox.send(to, node.outbox.encode(Type.PONG, body));
+        node.outbox.send(to, node.outbox.encode(Message.Type.PONG, body));
     }
 
     /** Answers a member's GOSSIP with the heartbeats that it lacks, and with recent entries. */
@@ -36,13 +39,13 @@ final class Sender {
         String pingId = probe.body().pingId();
         sendFull(
                 to,
-                Type.PONG,
+                Message.Type.PONG,
                 probe.body().heartbeats(),
                 (heartbeats, entries) -> Body.pong(pingId, node.config.metadata(), heartbeats, entries));
     }
 
     /** Sends recent entries, and the heartbeats that are missing or older in {@code received}. */
-    private void sendFull(String to, Type type, Map<String, Long> received, Outbox.Full body) {
+    private void sendFull(String to, Message.Type type, Map<String, Long> received, Outbox.Full body) {
         Mono now = node.mono();
         Outbox outbox = node.outbox;
         List<Entry> recent = node.broadcast.recent(node.store, now);
@@ -50,9 +53,10 @@ final class Sender {
         boolean separate = node.config.keyring() != null && !recent.isEmpty();
         outbox.send(
                 to, outbox.encode(type, node.members.fresher(received, now), separate ? List.of() : recent, now, body));
-        if (separate && (type == Type.GOSSIP || node.members.get(to).admitEntries(now, node.gossipInterval() / 2))) {
+        if (separate
+                && (type == Message.Type.GOSSIP || node.members.get(to).admitEntries(now, node.gossipInterval() / 2))) {
             Outbox.Full gossip = (none, entries) -> Body.gossip(null, none, entries);
-            outbox.send(to, outbox.encode(Type.GOSSIP, List.of(), recent, now, gossip));
+            outbox.send(to, outbox.encode(Message.Type.GOSSIP, List.of(), recent, now, gossip));
         }
     }
 }

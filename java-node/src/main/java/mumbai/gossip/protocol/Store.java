@@ -109,7 +109,7 @@ final class Store {
         // More than one, if an earlier run had a higher limit.
         while (entries.size() > 2 * config.get(Parameter.MAX_ENTRIES)) {
             Entry last = remove(entries.lastKey());
-            if (last == entry) {
+            if (entry.equals(last)) {
                 isDropped = true;
             } else {
                 counters.add(Reason.ENTRY_CAPACITY);

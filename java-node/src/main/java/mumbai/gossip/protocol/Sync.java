@@ -16,11 +16,12 @@ import mumbai.gossip.config.Parameter;
 import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.Message;
 import mumbai.gossip.wire.Message.Body;
-import mumbai.gossip.wire.Message.Type;
 
 /** Compares the store with one member's store at a time, and responds to requests (chapter 8). */
 final class Sync {
     private static final String DIGITS = "0123456789abcdef";
+    private static final List<String> EACH_DIGIT =
+            DIGITS.chars().mapToObj(Character::toString).toList();
     private static final int REQUESTS_AT_ONCE = 16;
     private static final int LONGEST_PREFIX = 63;
     /** An exchange is abandoned after this many sync intervals, whatever its partner responds. */
@@ -44,7 +45,11 @@ final class Sync {
 
         record Running() implements Progress {}
 
-        /** @param skippedFuture whether the partner's entries were skipped as future-dated (MGP1-REC-011) */
+        /**
+         * The exchange is complete.
+         *
+         * @param skippedFuture whether the partner's entries were skipped as future-dated (MGP1-REC-011)
+         */
         record Done(boolean skippedFuture) implements Progress {}
     }
 
@@ -215,13 +220,13 @@ final class Sync {
     }
 
     private void request(String prefix) {
-        outbox.send(exchange.partner, outbox.encode(Type.SYNC, Body.syncRequest(prefix, digests(prefix))));
+        outbox.send(exchange.partner, outbox.encode(Message.Type.SYNC, Body.syncRequest(prefix, digests(prefix))));
     }
 
     /** Returns the digest below each digit that follows a prefix. */
     Map<String, String> digests(String prefix) {
         Map<String, String> digests = new TreeMap<>();
-        for (String digit : DIGITS.split("")) {
+        for (String digit : EACH_DIGIT) {
             String digest = store.digest(prefix + digit);
             if (digest != null) {
                 digests.put(digit, digest);
@@ -234,7 +239,7 @@ final class Sync {
     byte[] response(Body request) {
         String prefix = request.prefix();
         List<String> differing = new ArrayList<>();
-        for (String digit : DIGITS.split("")) {
+        for (String digit : EACH_DIGIT) {
             String own = store.digest(prefix + digit);
             if (own != null && !own.equals(request.digests().get(digit))) {
                 differing.add(digit);

@@ -57,9 +57,8 @@ final class VisibleEntries {
 
     private void show(String key, Entry entry) {
         Entry before = entry == null ? visible.remove(key) : visible.put(key, entry);
-        boolean isSame = before == null || entry == null
-                ? before == entry
-                : before.valueText().equals(entry.valueText());
+        boolean isSame =
+                Objects.equals(before == null ? null : before.valueText(), entry == null ? null : entry.valueText());
         if (!isSame) {
             events.accept(new Event.KeyChanged(key, before, entry));
         }
