@@ -1,9 +1,10 @@
-/** A node of the Mumbai Gossip Protocol: members, failure detection and a shared key/value store. */
+/** A Mumbai Gossip node: membership, failure detection and an eventually consistent key/value store. */
 module mumbai.gossip {
-    requires com.fasterxml.jackson.databind;
+    requires transitive com.fasterxml.jackson.databind;
     requires java.logging;
     // Only the command line needs it.
     requires static com.fasterxml.jackson.dataformat.toml;
+    requires static org.jspecify;
 
     exports mumbai.gossip;
     exports mumbai.gossip.config;

@@ -1,14 +1,24 @@
 package mumbai.gossip;
 
-/** Gets changes, one after the other, in a thread of its own. */
+/**
+ * Receives changes one at a time and in order. A listener may block, write or stop the node.
+ *
+ * @param <T> the type of the changes
+ */
 @FunctionalInterface
 public interface ChangeListener<T> {
-    /** Handles the next change. An exception is logged and does not end the subscription. */
+    /**
+     * Handles a change. If this throws, the exception is logged and the subscription continues.
+     *
+     * @param change the change
+     */
     void changed(T change);
 
     /**
-     * Reports that this listener was too slow: changes are missing between the last one and the
-     * next. Read the members or keys again. Unless overridden, this is a warning in the log.
+     * Reports that this listener fell more than 10,000 changes behind. Read the keys or members again
+     * to catch up. The default implementation logs a warning.
+     *
+     * @param changes how many changes were dropped
      */
     default void missed(long changes) {
         System.getLogger(ChangeListener.class.getName())
@@ -16,8 +26,10 @@ public interface ChangeListener<T> {
     }
 
     /**
-     * Reports that the node has failed, which ends this subscription. Start the node again, and
-     * subscribe again. Unless overridden, this is a warning in the log.
+     * Reports that the node has failed, which ends the subscription. Start the node and subscribe
+     * again. The default implementation logs a warning.
+     *
+     * @param reason an exception whose cause is the node's failure
      */
     default void failed(IllegalStateException reason) {
         System.getLogger(ChangeListener.class.getName()).log(System.Logger.Level.WARNING, reason.getMessage());

@@ -1,35 +1,44 @@
 package mumbai.gossip;
 
+import static java.util.Objects.requireNonNull;
+
 import java.util.ArrayDeque;
 import java.util.Queue;
-import java.util.concurrent.ExecutorService;
-import java.util.concurrent.Executors;
+import java.util.concurrent.Executor;
 import java.util.concurrent.Flow;
 import java.util.function.Supplier;
+import mumbai.gossip.runtime.RateLimitedLog;
+import org.jspecify.annotations.Nullable;
 
 /**
- * Changes on their way to one listener, in order. A slow listener holds up nobody: it misses the
- * oldest changes, and is told how many.
+ * Delivers changes to one listener, in order. A slow listener delays no other thread. It misses the
+ * oldest changes instead, and is told how many.
  */
 final class ChangeQueue<T> {
     static final int CAPACITY = 10_000;
     private static final System.Logger LOGGER = System.getLogger(ChangeQueue.class.getName());
-    /** One thread for each listener that is busy. */
-    private static final ExecutorService THREADS = Executors.newCachedThreadPool(task -> {
-        Thread thread = new Thread(task, "mumbai-gossip-changes");
-        thread.setDaemon(true);
-        return thread;
-    });
 
+    private final RateLimitedLog rejections = new RateLimitedLog(LOGGER, 10);
+    private final Executor threads;
+    private final Executor executor;
     private final ChangeListener<? super T> listener;
     private final Queue<Supplier<T>> waiting = new ArrayDeque<>();
     private long requested;
     private long missed;
-    private IllegalStateException failure;
+    private @Nullable IllegalStateException failure;
     private boolean delivering;
     private boolean cancelled;
 
-    ChangeQueue(ChangeListener<? super T> listener) {
+    /**
+     * Creates a queue that delivers nothing until changes are requested.
+     *
+     * @param threads calls {@code executor}, which may block or run the listener on its caller's
+     *     thread, and so must not be called by the node's thread
+     * @param executor runs the listener
+     */
+    ChangeQueue(ChangeListener<? super T> listener, Executor threads, Executor executor) {
+        this.threads = threads;
+        this.executor = executor;
         this.listener = listener;
     }
 
@@ -61,28 +70,45 @@ final class ChangeQueue<T> {
     }
 
     private boolean isDue() {
-        return !cancelled && (missed > 0 || failure != null || requested > 0 && !waiting.isEmpty());
+        return !cancelled && (missed > 0 || failure != null || (requested > 0 && !waiting.isEmpty()));
     }
 
     private void deliverIfDue() {
         if (!delivering && isDue()) {
-            // It may be impossible to start a thread.
-            THREADS.execute(this::deliver);
+            // This throws if no thread can be started, so the flag is set afterward.
+            threads.execute(this::submit);
             delivering = true;
         }
     }
 
-    private void deliver() {
-        for (Runnable call = next(); call != null; call = next()) {
-            try {
-                call.run();
-            } catch (RuntimeException | Error e) {
-                LOGGER.log(System.Logger.Level.ERROR, "a listener has thrown an error; the node continues", e);
+    private void submit() {
+        try {
+            executor.execute(this::deliver);
+        } catch (RuntimeException e) {
+            synchronized (this) {
+                delivering = false;
             }
+            rejections.warn(() -> "the executor rejected a listener, so its changes wait for the next change: " + e);
         }
     }
 
-    private synchronized Runnable next() {
+    private void deliver() {
+        boolean wasInterrupted = false;
+        for (Runnable call = next(); call != null; call = next()) {
+            // An interrupt that one callback leaves behind must not abort the next callback.
+            wasInterrupted |= Thread.interrupted();
+            try {
+                call.run();
+            } catch (RuntimeException | Error e) {
+                LOGGER.log(System.Logger.Level.ERROR, "a listener could not handle a change; skipping the change", e);
+            }
+        }
+        if (wasInterrupted) {
+            Thread.currentThread().interrupt();
+        }
+    }
+
+    private synchronized @Nullable Runnable next() {
         delivering = isDue();
         if (!delivering) {
             return null;
@@ -92,7 +118,8 @@ final class ChangeQueue<T> {
             return () -> listener.missed(count);
         } else if (requested == 0 || waiting.isEmpty()) {
             cancel();
-            return () -> listener.failed(failure);
+            IllegalStateException reason = requireNonNull(failure);
+            return () -> listener.failed(reason);
         }
         requested--;
         Supplier<T> change = waiting.remove();
@@ -102,10 +129,11 @@ final class ChangeQueue<T> {
     /** Hands changes to a subscriber. The methods are synchronized, because signals must not overlap. */
     static final class ForSubscriber<T> implements ChangeListener<T>, Flow.Subscription {
         private final Flow.Subscriber<? super T> subscriber;
-        private final ChangeQueue<T> queue = new ChangeQueue<>(this);
-        private Runnable unsubscribe;
+        private final ChangeQueue<T> queue;
+        private volatile Runnable unsubscribe = () -> {};
 
-        ForSubscriber(Flow.Subscriber<? super T> subscriber) {
+        ForSubscriber(Flow.Subscriber<? super T> subscriber, Executor threads, Executor executor) {
+            this.queue = new ChangeQueue<>(this, threads, executor);
             this.subscriber = subscriber;
         }
 
@@ -115,7 +143,12 @@ final class ChangeQueue<T> {
 
         synchronized void start(Runnable atEnd) {
             unsubscribe = atEnd;
-            subscriber.onSubscribe(this);
+            try {
+                subscriber.onSubscribe(this);
+            } catch (RuntimeException | Error e) {
+                cancel();
+                throw e;
+            }
         }
 
         @Override

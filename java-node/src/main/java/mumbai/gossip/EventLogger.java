@@ -1,23 +1,27 @@
 package mumbai.gossip;
 
 import com.fasterxml.jackson.databind.node.TextNode;
+import java.util.Locale;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.protocol.Event;
 import mumbai.gossip.runtime.BackgroundLogger;
 import mumbai.gossip.wire.CanonicalJson;
+import org.jspecify.annotations.Nullable;
 
 /** Chooses the log level and message of each event. */
 final class EventLogger {
     private static final System.Logger LOGGER = new BackgroundLogger(MumbaiGossipProtocol.class);
+    /** A valid key is never longer than this, but a refused key can have any length. */
+    private static final int MAX_QUOTED_LENGTH = 256;
 
     private EventLogger() {}
 
     static void log(String nodeId, Event event) {
         System.Logger.Level level = level(event);
         if (LOGGER.isLoggable(level)) {
-            String text = describe(event);
-            if (text != null) {
-                LOGGER.log(level, nodeId + ": " + text);
+            String message = describe(event);
+            if (message != null) {
+                LOGGER.log(level, nodeId + ": " + message);
             }
         }
     }
@@ -34,35 +38,44 @@ final class EventLogger {
                 : System.Logger.Level.INFO;
     }
 
-    /** The log message of an event, or null. */
-    private static String describe(Event event) {
+    /** Returns the log message of an event, or null if the event is not logged. */
+    private static @Nullable String describe(Event event) {
         if (event instanceof Event.EntryChanged changed) {
-            return "entry " + CanonicalJson.printable(new TextNode(changed.key())) + " was "
-                    + (changed.deleted() ? "deleted" : "changed");
+            return "entry \"" + escape(changed.key()) + "\" was " + (changed.deleted() ? "deleted" : "changed");
         } else if (event instanceof Event.MemberChanged changed) {
             String member = "member " + changed.id() + " at " + changed.address();
             return changed.to() == null ? member + " was removed from the list" : member + " is " + changed.to();
         } else if (event instanceof Event.Restarted restarted) {
             return "member " + restarted.id() + " at " + restarted.address() + " has restarted";
         } else if (event instanceof Event.IdConflict conflict) {
-            return "the node at " + conflict.address() + " has the same id; give one of the two another id";
+            return "the node at " + conflict.address() + " has the same id as this node; give each node a unique id";
         } else if (event instanceof Event.ClockSkew clock) {
-            // The limit of that member is probably the default.
+            // The member's own limit is unknown, so assume the default.
             boolean isRefused = -clock.difference() > Parameter.MAX_FUTURE_SKEW.defaultValue();
             return String.format(
-                    "the clock of %s at %s differs by %+.1f seconds from the clock of this host%s; set the wrong one",
+                    Locale.ROOT,
+                    "the clock of %s at %s differs from this node's by %+.1f seconds%s; synchronize the clocks",
                     clock.id(),
                     clock.address(),
                     clock.difference() / 1_000.0,
-                    isRefused ? ", so it refuses what this node writes" : "");
-        }
-        if (event instanceof Event.SeedSilent seed) {
-            return "the seed " + seed.address()
-                    + " does not answer; check its address, cluster and keys, and the firewall";
-        }
-        if (event instanceof Event.NetworkWarning warning) {
+                    isRefused ? ", so it skips this node's writes" : "");
+        } else if (event instanceof Event.SeedSilent seed) {
+            return "no answer from " + seed.address() + ": check that a node is running there, "
+                    + "has the same cluster name and keys, and can reach this node";
+        } else if (event instanceof Event.NetworkWarning warning) {
             return warning.text();
         }
         return event instanceof Event.Synchronized ? "synchronized" : null;
+    }
+
+    /** Returns a key in quotes, for use in a message. */
+    static String quote(String key) {
+        return "'" + escape(key.length() > MAX_QUOTED_LENGTH ? key.substring(0, MAX_QUOTED_LENGTH) + "..." : key) + "'";
+    }
+
+    /** Escapes the characters that could forge a log line or control a terminal. */
+    static String escape(String text) {
+        String json = CanonicalJson.printable(new TextNode(text));
+        return json.substring(1, json.length() - 1);
     }
 }

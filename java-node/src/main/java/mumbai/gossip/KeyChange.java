@@ -1,10 +1,14 @@
 package mumbai.gossip;
 
+import org.jspecify.annotations.Nullable;
+
 /**
- * A change of a key as readers see it. The keys that a node registered disappear with it.
+ * A change to a key. The values are untyped, as from {@link MumbaiGossipProtocol#getClusterData}.
  *
- * @param oldValue the value before, as from {@link MumbaiGossipProtocol#getClusterData}; null for a new key
- * @param newValue the value now; null if there is none
- * @param deleted whether the key has disappeared; otherwise, null is a value of JSON
+ * @param key the key that changed
+ * @param oldValue the previous value, or null if the key is new
+ * @param newValue the current value, or null if the key was deleted or its value is JSON null
+ * @param deleted whether the key was deleted, or was a registration whose node is gone
  */
-public record KeyChange(String key, Object oldValue, Object newValue, boolean deleted) {}
+public record KeyChange(
+        String key, @Nullable Object oldValue, @Nullable Object newValue, boolean deleted) {}

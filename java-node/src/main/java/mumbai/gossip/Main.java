@@ -7,11 +7,15 @@ import java.nio.charset.StandardCharsets;
 import java.util.List;
 import mumbai.gossip.cli.CommandLine;
 
-/** The entry of the runnable jar. */
+/** The entry point of the runnable jar. */
 public final class Main {
     private Main() {}
 
-    /** Runs the command line and ends the process with its exit code. */
+    /**
+     * Runs a command, and exits with its status.
+     *
+     * @param arguments the command and its flags
+     */
     public static void main(String[] arguments) {
         // answers are UTF-8 whatever the locale, and flushed where a command says so
         PrintStream out = new PrintStream(new FileOutputStream(FileDescriptor.out), false, StandardCharsets.UTF_8);

@@ -6,10 +6,14 @@ import java.util.Map;
 import mumbai.gossip.MumbaiGossipProtocol.MumbaiNode.NodeState;
 
 /**
- * A member as the node saw it at one moment.
+ * A snapshot of a member.
  *
- * @param started when it started or changed its metadata, by its own clock
- * @param lastSeen the last sign of life, by the clock of this node
+ * @param id the member's node id
+ * @param address the member's address
+ * @param state the member's state
+ * @param started when the member started or changed its metadata, by its own clock
+ * @param lastSeen when the member was last heard from, by this node's clock
+ * @param metadata the metadata that the member publishes
  */
 public record Member(
         String id,

@@ -1,12 +1,18 @@
 package mumbai.gossip;
 
 import mumbai.gossip.MumbaiGossipProtocol.MumbaiNode.NodeState;
+import org.jspecify.annotations.Nullable;
 
 /**
- * A change of the state of a member.
+ * A change in a member's state.
  *
- * @param address host and port, such as {@code 127.0.0.1:9100}
- * @param oldState the state before; null for a new member
- * @param newState the state now; null for a member that was removed from the list
+ * @param id the member's node id
+ * @param address the member's address, such as {@code 127.0.0.1:9100}
+ * @param oldState the previous state, or null if the member is new
+ * @param newState the current state, or null if the member was removed from the list
  */
-public record MemberChange(String id, String address, NodeState oldState, NodeState newState) {}
+public record MemberChange(
+        String id,
+        String address,
+        @Nullable NodeState oldState,
+        @Nullable NodeState newState) {}

@@ -1,5 +1,7 @@
 package mumbai.gossip;
 
+import static java.util.Objects.requireNonNull;
+
 import java.io.IOException;
 import java.io.PrintStream;
 import java.util.ArrayList;
@@ -88,8 +90,8 @@ final class MumbaiEnterpriseDemo {
 
     private boolean failureIsNoticed(boolean dead) {
         return nodes.stream().filter(MumbaiGossipProtocol::isRunning).allMatch(node -> {
-            NodeState state = node.getMembers().get(OFFICES[FAILING]).state;
-            return state == NodeState.DEAD || !dead && state == NodeState.SUSPECT;
+            NodeState state = requireNonNull(node.getMembers().get(OFFICES[FAILING])).state;
+            return state == NodeState.DEAD || (!dead && state == NodeState.SUSPECT);
         });
     }
 

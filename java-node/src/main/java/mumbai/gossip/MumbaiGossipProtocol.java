@@ -1,9 +1,12 @@
 package mumbai.gossip;
 
+import static java.util.Objects.requireNonNull;
+
+import com.fasterxml.jackson.core.type.TypeReference;
 import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.node.JsonNodeFactory;
 import com.fasterxml.jackson.databind.node.ObjectNode;
-import com.fasterxml.jackson.databind.node.TextNode;
 import java.io.IOException;
 import java.net.InetAddress;
 import java.net.InetSocketAddress;
@@ -11,32 +14,33 @@ import java.net.UnknownHostException;
 import java.nio.file.Path;
 import java.security.SecureRandom;
 import java.time.Duration;
-import java.time.Instant;
 import java.util.ArrayList;
-import java.util.Comparator;
 import java.util.EnumMap;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
-import java.util.TreeMap;
+import java.util.concurrent.Executor;
 import java.util.concurrent.Flow;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Function;
 import mumbai.gossip.MumbaiGossipProtocol.MumbaiNode.NodeState;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.config.Plain;
 import mumbai.gossip.protocol.Config;
-import mumbai.gossip.protocol.State;
 import mumbai.gossip.protocol.Status.MemberStatus;
+import mumbai.gossip.runtime.UdpNode;
 import mumbai.gossip.wire.Address;
-import mumbai.gossip.wire.CanonicalJson;
 import mumbai.gossip.wire.Codec;
 import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.Keyring;
+import mumbai.gossip.wire.Reason;
 import mumbai.gossip.wire.RefusedException;
+import org.jspecify.annotations.Nullable;
 
 /**
- * A node of the Mumbai Gossip Protocol: it finds other nodes through seed addresses, detects failures,
- * and shares keys and values with them. All methods may be called from any thread.
+ * A node of the Mumbai Gossip Protocol. It joins a cluster through seed nodes, detects failed
+ * members, and replicates an eventually consistent key/value store. All methods are thread-safe, and
+ * reads never wait for the network.
  *
  * <pre>{@code
  * try (MumbaiGossipProtocol node = new MumbaiGossipProtocol("mumbai_bkc", "127.0.0.1", 9100)) {
@@ -45,244 +49,375 @@ import mumbai.gossip.wire.RefusedException;
  *     node.setLocalData("service_status", "operational");
  * }
  * }</pre>
+ *
+ * <p>While the node is not running, writes and deletions are validated and queued for the next
+ * {@link #start()}, and all reads show them. Once {@link #stop()} has been called, they also log a
+ * warning. A stopped node keeps its last view of the entries and members.
  */
 public class MumbaiGossipProtocol implements AutoCloseable {
     private final String nodeId;
+    private final ValueMapper values;
     private final Subscriptions subscriptions;
     private final NodeLifecycle lifecycle;
+    private final KeyValues store;
 
-    /** A node with the default configuration. Nothing is opened before {@link #start()}. */
+    /**
+     * Creates a node with the default configuration. No socket is opened until {@link #start()}.
+     *
+     * @param nodeId 1 to 64 characters from {@code A-Z a-z 0-9 . _ : -}, unique in the cluster
+     * @param host the IP address or host name to listen on
+     * @param port the UDP port to listen on, or 0 for any free port
+     * @throws IllegalArgumentException if an argument is invalid or the host does not resolve
+     */
     public MumbaiGossipProtocol(String nodeId, String host, int port) {
         this(nodeId, host, port, new GossipConfig());
     }
 
     /**
-     * A node.
+     * Creates a node. No socket is opened until {@link #start()}.
      *
-     * @param nodeId 1 to 64 characters of {@code A-Z a-z 0-9 . _ : -}
-     * @param host where to listen: an IP address or a name of this host
-     * @param port 1 to 65535, or 0 for any free port
-     * @throws IllegalArgumentException when one of these is not as described
+     * @param nodeId 1 to 64 characters from {@code A-Z a-z 0-9 . _ : -}, unique in the cluster
+     * @param host the IP address or host name to listen on
+     * @param port the UDP port to listen on, or 0 for any free port
+     * @param config the other settings
+     * @throws IllegalArgumentException if an argument is invalid or the host does not resolve
      */
     public MumbaiGossipProtocol(String nodeId, String host, int port, GossipConfig config) {
+        InetSocketAddress listen = resolve(host, port);
+        // Validates the id and the settings. The real address is not known until the start.
+        requireNonNull(config, "config").of(nodeId, "127.0.0.1:1", List.of(), null);
+        QueuedWrites queued = new QueuedWrites();
         this.nodeId = nodeId;
-        this.subscriptions = new Subscriptions(nodeId);
-        this.lifecycle = new NodeLifecycle(nodeId, resolve(host, port), config, subscriptions);
-        config.of(nodeId, "127.0.0.1:1", List.of(), null);
+        this.values = config.values;
+        this.subscriptions = new Subscriptions(nodeId, config.executor);
+        this.lifecycle = new NodeLifecycle(nodeId, listen, config, queued, subscriptions);
+        this.store = new KeyValues(nodeId, config, lifecycle, queued);
     }
 
     /**
-     * Starts the node. Does nothing if it runs. A node that was stopped starts again with the
-     * entries and members that it had, but without its registrations.
+     * Starts the node, unless it is already running. A stopped node restarts with its entries and
+     * members, but without its registrations. By default, a running node keeps the JVM alive; see
+     * {@link GossipConfig.Builder#daemon}.
      *
-     * @throws IOException when the port is in use, the address does not belong to this host, or the
-     *     key file or the state directory cannot be used
-     * @throws IllegalArgumentException when others cannot reach the address, the key file is missing
-     *     or invalid, or the state directory belongs to another cluster
+     * @throws IOException if the port is in use, the address does not belong to this host, or the
+     *     key file or state directory cannot be used
+     * @throws IllegalArgumentException if peers cannot reach the address, the key file is missing or
+     *     invalid, the state directory belongs to another cluster, or the restored store has no room
+     *     for a queued write
      */
     public void start() throws IOException {
         lifecycle.start();
     }
 
-    /** Leaves the cluster and stops, if the node runs. The port is free afterwards. */
+    /** Stops the node as {@link #stop(Duration)} does, with a timeout of five seconds. */
     public void stop() {
-        lifecycle.end(true);
+        lifecycle.stop(true, UdpNode.STOP_TIMEOUT);
     }
 
-    /** Stops without a leave message, as after a crash. */
+    /**
+     * Waits for a peer to acknowledge recent writes, leaves the cluster, saves the state and frees the
+     * port. Other threads can read and write in the meantime, but their writes are queued for the
+     * next start. Does nothing if the node is not running.
+     *
+     * @param timeout how long to wait for the acknowledgment. After the timeout, the node leaves
+     *     anyway and logs a warning. Saving the state and flushing the log take additional time
+     * @throws IllegalArgumentException if the timeout is negative
+     */
+    public void stop(Duration timeout) {
+        if (requireNonNull(timeout, "timeout").isNegative()) {
+            throw new IllegalArgumentException("timeout must not be negative, but is " + timeout);
+        }
+        lifecycle.stop(true, timeout);
+    }
+
+    /** Stops the node at once and without a leave message, so that its peers see a crash. */
     public void kill() {
-        lifecycle.end(false);
+        lifecycle.stop(false, UdpNode.STOP_TIMEOUT);
     }
 
-    /** The same as {@link #stop()}. */
+    /** Calls {@link #stop()}. */
     @Override
     public void close() {
         stop();
     }
 
-    /** Whether the node is started and has not failed. */
+    /** {@return whether the node has been started, and has neither stopped nor failed} */
     public boolean isRunning() {
         return lifecycle.isRunning();
     }
 
-    /** Whether the node has loaded the entries of the cluster. */
+    /** {@return whether the node has finished its initial sync} */
     public boolean isSynchronized() {
         return statistics().isSynchronized();
     }
 
     /**
-     * Waits until readers see all entries of the cluster, also registrations.
+     * Waits until reads see the cluster's entries, including registrations. A node without seeds
+     * starts a new cluster, so it is ready at once.
      *
-     * @return false after the timeout: a node whose seeds are all away may wait forever
-     * @throws IllegalStateException when the node is not running
+     * @param timeout how long to wait
+     * @return true if the node is ready, or false after the timeout, as when all seeds are down
+     * @throws IllegalStateException if the node is not running
+     * @throws InterruptedException if the calling thread is interrupted
      */
     public boolean awaitLoaded(Duration timeout) throws InterruptedException {
         return lifecycle.awaitLoaded(timeout);
     }
 
-    /** The address that the node listens on. */
+    /** {@return the address that the node listens on} If you asked for port 0, start the node first. */
     public InetSocketAddress getLocalAddress() {
-        return lifecycle.getLocalAddress();
+        return lifecycle.localAddress();
     }
 
     /**
-     * Adds the address of a node to join by. That node becomes a member, under its own id, when it
-     * answers.
+     * Adds a seed node, before or after the start. If a running node had neither seeds nor members,
+     * {@link #awaitLoaded} now waits for the entries of the seed's cluster.
      *
-     * @param expectedId documentation only; has no effect
-     * @param host an IP address or a name, as for {@link GossipConfig.Builder#seed}
-     * @throws IllegalArgumentException when the port is not 1 to 65535
+     * @param expectedId ignored, because the seed reports its own id
+     * @param host an IP address or a host name, as for {@link GossipConfig.Builder#seed}
+     * @param port the seed's UDP port
+     * @throws IllegalArgumentException if the port is not 1 to 65535
      */
-    public void addNode(String expectedId, String host, int port) {
+    public void addNode(@Nullable String expectedId, String host, int port) {
         lifecycle.addSeed(seed(host, port));
     }
 
     /**
-     * Probes a member at once, which shows soon whether it is there.
+     * Probes a member now, without waiting for its answer.
      *
-     * @return whether there is a member with this id
+     * @param memberId the member's node id
+     * @return whether the node is running and has a member with this id
      */
     public boolean pingNode(String memberId) {
-        return lifecycle.pingNode(memberId);
+        return lifecycle.probe(memberId);
     }
 
     /**
-     * Writes a key for the whole cluster. A node that is not started writes it when it starts.
+     * Writes a key for the whole cluster. The value is copied, so you can reuse the object. If nodes
+     * write the same key concurrently, the last writer wins.
      *
      * @param key 1 to 256 bytes of UTF-8
-     * @param value any value that Jackson converts to JSON; key and value together at most about 500
-     *     bytes
-     * @throws RefusedWriteException when the store is full or receivers would refuse the entry;
-     *     the store is unchanged then
-     * @throws IllegalStateException when the node has failed; {@link #start()} starts it again
+     * @param value any value that Jackson can serialize. The key, the value as JSON and the node id
+     *     must fit into 585 bytes together
+     * @throws RefusedWriteException if the store is full, the entry is too large, or the value cannot
+     *     be stored exactly. The store is unchanged in that case
+     * @throws IllegalStateException if the node has failed and has not been restarted
      */
-    public void setLocalData(String key, Object value) {
-        lifecycle.write(key, new QueuedWrites.Write(ValueMapper.json(value), false));
+    public void setLocalData(String key, @Nullable Object value) {
+        store.write(key, value, false);
     }
 
     /**
-     * Writes a key that is visible only while this node runs, such as the address of a service.
-     * The node renews the entry. {@link #deleteLocalData} ends the registration. Parameters and
-     * errors are those of {@link #setLocalData}.
-     */
-    public void register(String key, Object value) {
-        lifecycle.write(key, new QueuedWrites.Write(ValueMapper.json(value), true));
-    }
-
-    /**
-     * Deletes a key for the whole cluster.
+     * Writes a key that is visible only while this node is running, such as a service's address.
+     * {@link #deleteLocalData} ends the registration.
      *
-     * @return whether there was such a key
-     * @throws IllegalStateException when the node has failed
+     * @param key 1 to 256 bytes of UTF-8
+     * @param value as for {@link #setLocalData}, but with a limit of 567 bytes
+     * @throws RefusedWriteException as for {@link #setLocalData}
+     * @throws IllegalStateException if the node has failed and has not been restarted
+     */
+    public void register(String key, @Nullable Object value) {
+        store.write(key, value, true);
+    }
+
+    /**
+     * Deletes a key for the whole cluster, whichever node wrote it.
+     *
+     * @param key the key to delete
+     * @return true, or false if this node does not see the key, in which case nothing is deleted
+     * @throws IllegalStateException if the node has failed and has not been restarted
      */
     public boolean deleteLocalData(String key) {
-        return lifecycle.delete(key);
+        return store.delete(key);
     }
 
-    /** The value of a key as maps, lists, strings, numbers and booleans; null if absent. */
-    public Object getClusterData(String key) {
-        DataEntry entry = getClusterEntry(key);
-        return entry == null ? null : entry.value;
+    /**
+     * Reads a key as maps, lists, strings, numbers and booleans. A number's class depends on its
+     * value, so {@code 1.0} is read as an {@code Integer}. Prefer {@link #get(String, Class)}.
+     *
+     * @param key the key to read
+     * @return the value, or null if the key does not exist
+     */
+    public @Nullable Object getClusterData(String key) {
+        return ValueMapper.untyped(store.get(key));
     }
 
-    /** All keys that start with a prefix, with their values. */
-    public Map<String, Object> getAll(String prefix) {
-        Map<String, Object> found = new TreeMap<>();
-        for (Entry entry : lifecycle.visibleEntries().tailMap(prefix).values()) {
-            if (!entry.key().startsWith(prefix)) {
-                break;
-            }
-            found.put(entry.key(), ValueMapper.plain(entry));
-        }
-        return found;
+    /**
+     * Reads a key as a type.
+     *
+     * @param <T> the type of the value
+     * @param key the key to read
+     * @param type the class to convert the value to
+     * @return the value, or null if the key does not exist
+     * @throws ValueTypeException if the value cannot be converted
+     */
+    public <T> @Nullable T get(String key, Class<T> type) {
+        return read(key, values.<T>reader(type));
     }
 
-    /** The entry of a key, or null. */
-    public DataEntry getClusterEntry(String key) {
-        QueuedWrites.Write write = lifecycle.queued(key);
-        if (write != null) {
-            return new DataEntry(ValueMapper.plain(write.value()), 0, "", nodeId);
-        }
-        Entry entry = lifecycle.visibleEntries().get(key);
+    /**
+     * Reads a key as a generic type, such as {@code List<Long>}.
+     *
+     * @param <T> the type of the value
+     * @param key the key to read
+     * @param type the type to convert the value to
+     * @return the value, or null if the key does not exist
+     * @throws ValueTypeException if the value cannot be converted
+     */
+    public <T> @Nullable T get(String key, TypeReference<T> type) {
+        return read(key, values.<T>reader(type.getType()));
+    }
+
+    private <T> @Nullable T read(String key, Function<Entry, @Nullable T> reader) {
+        Entry entry = store.get(key);
+        return entry == null ? null : reader.apply(entry);
+    }
+
+    /**
+     * Reads all keys that start with a prefix, as {@link #getClusterData} does.
+     *
+     * @param prefix the prefix, or an empty string for all keys
+     * @return a copy of the keys and their values, sorted by key
+     */
+    public Map<String, @Nullable Object> getAll(String prefix) {
+        return store.getAll(prefix, ValueMapper::untyped);
+    }
+
+    /**
+     * Reads all keys that start with a prefix as a type.
+     *
+     * @param <T> the type of the values
+     * @param prefix the prefix, or an empty string for all keys
+     * @param type the class to convert the values to
+     * @return a copy of the keys and their values, sorted by key
+     * @throws ValueTypeException if any value cannot be converted
+     */
+    public <T> Map<String, @Nullable T> getAll(String prefix, Class<T> type) {
+        return store.getAll(prefix, values.<T>reader(type));
+    }
+
+    /**
+     * Reads all keys that start with a prefix as a generic type.
+     *
+     * @param <T> the type of the values
+     * @param prefix the prefix, or an empty string for all keys
+     * @param type the type to convert the values to
+     * @return a copy of the keys and their values, sorted by key
+     * @throws ValueTypeException if any value cannot be converted
+     */
+    public <T> Map<String, @Nullable T> getAll(String prefix, TypeReference<T> type) {
+        return store.getAll(prefix, values.<T>reader(type.getType()));
+    }
+
+    /**
+     * Reads a key together with its writer and timestamp.
+     *
+     * @param key the key to read
+     * @return the entry, or null if the key does not exist
+     */
+    public @Nullable DataEntry getClusterEntry(String key) {
+        Entry entry = store.get(key);
         return entry == null ? null : new DataEntry(entry);
     }
 
-    /** The other members, those that are DEAD included. */
+    /** {@return the other members of the cluster, including DEAD members} */
     public List<Member> members() {
-        return lifecycle.listedMembers().stream()
-                .map(member -> new Member(
-                        member.id(),
-                        Address.socket(member.address()),
-                        ValueMapper.state(member.state()),
-                        Instant.ofEpochMilli(member.updated()),
-                        Instant.ofEpochMilli(member.lastSeen()),
-                        ValueMapper.plain(member.metadata())))
-                .toList();
+        return lifecycle.members().stream().map(Reports::member).toList();
     }
 
-    /** The other members by id. Where two have one id, the one that started first. */
+    /** {@return the other members by id} If live members share an id, the oldest is returned. */
     public Map<String, MumbaiNode> getMembers() {
-        Map<String, MumbaiNode> members = new TreeMap<>();
-        lifecycle.listedMembers().stream()
-                .sorted(Comparator.comparing((MemberStatus member) -> member.state() == State.DEAD)
-                        .thenComparing(MemberStatus::updated)
-                        .thenComparing(MemberStatus::address))
-                .forEach(member -> members.putIfAbsent(member.id(), new MumbaiNode(member)));
-        return members;
+        return Reports.membersById(lifecycle.members());
     }
 
     /**
-     * Calls a listener for every change of a key that starts with a prefix, whichever node wrote it.
-     * To know all keys, subscribe first and then call {@link #getAll}. The subscription continues
-     * after a stop and a new start. If the node fails, it ends with {@link ChangeListener#failed}.
+     * Calls a listener for every change to a key that starts with a prefix, whichever node made the
+     * change. To see all keys, subscribe first and then call {@link #getAll(String)}. The subscription
+     * survives a stop and a restart. If the node fails, it ends with {@link ChangeListener#failed}.
      *
-     * @return closing it ends the subscription
+     * @param prefix the prefix, or an empty string for all keys
+     * @param listener receives the changes in order
+     * @return a handle that ends the subscription when you close it
      */
     public Subscription watchKeys(String prefix, ChangeListener<KeyChange> listener) {
-        return subscriptions.watch(listener, Subscriptions.keysBelow(prefix));
+        return subscriptions.watch(listener, Subscriptions.keys(prefix));
     }
 
     /**
-     * Calls a listener when the state of a member changes, as {@link #watchKeys} does for keys.
+     * Like {@link #watchKeys(String, ChangeListener)}, but converts the values to a type. A change
+     * whose new value cannot be converted is logged and skipped.
      *
-     * @return closing it ends the subscription
+     * @param <T> the type of the values
+     * @param prefix the prefix, or an empty string for all keys
+     * @param type the class to convert the values to
+     * @param listener receives the changes in order
+     * @return a handle that ends the subscription when you close it
+     */
+    public <T> Subscription watchKeys(String prefix, Class<T> type, ChangeListener<ValueChange<T>> listener) {
+        return subscriptions.watch(listener, Subscriptions.values(prefix, values.<T>reader(type)));
+    }
+
+    /**
+     * Like {@link #watchKeys(String, Class, ChangeListener)}, but for a generic type.
+     *
+     * @param <T> the type of the values
+     * @param prefix the prefix, or an empty string for all keys
+     * @param type the type to convert the values to
+     * @param listener receives the changes in order
+     * @return a handle that ends the subscription when you close it
+     */
+    public <T> Subscription watchKeys(String prefix, TypeReference<T> type, ChangeListener<ValueChange<T>> listener) {
+        return subscriptions.watch(listener, Subscriptions.values(prefix, values.<T>reader(type.getType())));
+    }
+
+    /**
+     * Calls a listener whenever a member's state changes. The subscription behaves like a
+     * subscription from {@link #watchKeys(String, ChangeListener)}.
+     *
+     * @param listener receives the changes in order
+     * @return a handle that ends the subscription when you close it
      */
     public Subscription watchMembers(ChangeListener<MemberChange> listener) {
-        return subscriptions.watch(listener, Subscriptions::memberChange);
+        return subscriptions.watch(listener, Subscriptions.members());
     }
 
     /**
-     * The same changes as {@link #watchKeys}. A subscriber that misses changes gets
-     * {@code onError}, and so do all when the node fails. The changes do not end when it stops.
+     * Publishes the same changes as {@link #watchKeys(String, ChangeListener)}. A subscriber gets
+     * {@code onError} if it misses changes or the node fails. A stop does not complete the stream.
+     *
+     * @param prefix the prefix, or an empty string for all keys
+     * @return a publisher for any number of subscribers
      */
     public Flow.Publisher<KeyChange> keyChanges(String prefix) {
-        return subscriptions.publisher(Subscriptions.keysBelow(prefix));
+        return subscriptions.publisher(Subscriptions.keys(prefix));
     }
 
-    /** The same changes as {@link #watchMembers}, published like {@link #keyChanges}. */
+    /** {@return a publisher of member changes, which behaves like {@link #keyChanges}} */
     public Flow.Publisher<MemberChange> memberChanges() {
-        return subscriptions.publisher(Subscriptions::memberChange);
+        return subscriptions.publisher(Subscriptions.members());
     }
 
-    /** Ends a subscription. */
+    /** A handle for a listener. */
     @FunctionalInterface
     public interface Subscription extends AutoCloseable {
+        /** Ends the subscription, and discards the changes that have not been delivered. */
         @Override
         void close();
     }
 
-    /** Figures for metrics; those of the last run while the node is stopped. */
+    /** {@return the node's statistics} A stopped node returns the counters of its last run. */
     public Statistics statistics() {
-        return Reports.statistics(lifecycle.current());
+        return Reports.statistics(lifecycle.current(), store.size());
     }
 
     /**
-     * The state of the node for display: {@code localNode}, {@code clusterNodes} with
-     * address, state, lastSeen and lastSeenAgo, {@code localData} as {@link DataEntry}, and
-     * {@code statistics}.
+     * Returns the node's state for display.
+     *
+     * @return a map with the keys {@code localNode}, {@code clusterNodes} (address, state, lastSeen
+     *     and lastSeenAgo by id), {@code localData} ({@link DataEntry} by key) and {@code statistics}
      */
     public Map<String, Object> getClusterStatus() {
-        return Reports.clusterStatus(nodeId, this, lifecycle.visibleEntries());
+        return Reports.clusterStatus(nodeId, this, store.getAll("", DataEntry::new));
     }
 
     private static InetSocketAddress resolve(String host, int port) {
@@ -295,64 +430,66 @@ public class MumbaiGossipProtocol implements AutoCloseable {
 
     private static InetSocketAddress seed(String host, int port) {
         if (port == 0) {
-            throw new IllegalArgumentException("the port of a seed must be 1 to 65535, not 0");
+            throw new IllegalArgumentException("a seed's port must be 1 to 65535, not 0");
         }
         return InetSocketAddress.createUnresolved(host, port);
     }
 
-    /** A write that this node or its receivers refuse. */
+    /** Thrown if a write cannot be stored. The message names the key and says what to do. */
     public static final class RefusedWriteException extends IllegalArgumentException {
         private static final long serialVersionUID = 1L;
 
+        /** The specification's reason code. */
         private final String reason;
 
         RefusedWriteException(String key, RefusedException cause) {
-            super(
-                    "the entry " + CanonicalJson.printable(new TextNode(key)) + " was refused: " + cause.getMessage()
-                            + advice(cause),
-                    cause);
+            super("cannot store " + EventLogger.quote(key) + ": " + explain(cause), cause);
             this.reason = cause.reason().code();
         }
 
-        private static String advice(RefusedException cause) {
-            return switch (cause.reason()) {
-                case ENTRY_KEY -> ": a key must have 1 to 256 bytes";
-                case ENTRY_SIZE ->
-                    ": key, value and the id of the node must fit into 585 bytes, or 567 in a registration; "
-                            + "keep large data elsewhere, and write its address";
-                case ENTRY_CAPACITY -> ": the store is full; delete keys, or raise --max-entries on all nodes";
-                default -> "";
-            };
+        private static String explain(RefusedException cause) {
+            return cause.reason() == Reason.ENTRY_CAPACITY
+                    ? "the store is full; delete keys, or raise Parameter.MAX_ENTRIES on all nodes"
+                    : cause.explanation();
         }
 
-        /** The reason code of the specification, such as {@code entry.size}. */
+        /** {@return the specification's reason code, such as {@code entry.size}} */
         public String reason() {
             return reason;
         }
     }
 
-    /** Parameters, cluster, seeds and metadata of a node. Immutable. */
+    /** A node's settings. A configuration is immutable, so nodes can share it. */
     public static class GossipConfig {
+        /** The value of {@link Parameter#GOSSIP_INTERVAL}. */
         public final long gossipIntervalMs;
+        /** The value of {@link Parameter#FAILURE_TIMEOUT}. */
         public final long failureTimeoutMs;
+        /** The value of {@link Parameter#SUSPECT_TIMEOUT}. */
         public final long suspectTimeoutMs;
+        /** The value of {@link Parameter#FANOUT}. */
         public final int fanout;
-        /** Without effect: the protocol needs no history of messages. */
+        /** Has no effect, because the protocol keeps no message history. */
         public final int maxMessageHistory;
 
+        /** The value of {@link Parameter#MAX_PACKET_SIZE}. */
         public final int maxPacketSize;
+
         private final Map<Parameter, Long> parameters;
         final String cluster;
         private final boolean legacy;
         private final ObjectNode metadata;
         final List<InetSocketAddress> seeds;
-        final InetSocketAddress advertised;
-        final Path keyFile;
+        final @Nullable InetSocketAddress advertised;
+        final @Nullable Path keyFile;
         final Plain plain;
-        final Path stateDir;
+        final @Nullable Path stateDir;
         final long leaseMs;
+        final ValueMapper values;
+        final @Nullable Executor executor;
+        final @Nullable Boolean daemon;
 
-        /** The defaults of the specification. */
+        /** Creates a configuration with the specification's defaults. */
         public GossipConfig() {
             this(new Builder());
         }
@@ -373,24 +510,31 @@ public class MumbaiGossipProtocol implements AutoCloseable {
             keyFile = builder.keyFile;
             plain = builder.plain == null ? Plain.REFUSE : builder.plain;
             stateDir = builder.stateDir;
+            values = builder.values;
+            executor = builder.executor;
+            daemon = builder.daemon;
             leaseMs = Config.checkLease(builder.leaseMs);
             if (keyFile == null && builder.plain != null) {
-                throw new IllegalArgumentException(
-                        "plain has no effect without a key file; name one or leave plain out");
+                throw new IllegalArgumentException("plain has no effect without a key file; set Builder.keyFile too");
             }
         }
 
-        /** Collects a configuration. */
+        /** {@return a builder that starts from the defaults} */
         public static Builder builder() {
             return new Builder();
         }
 
-        /** The value of a parameter; times in milliseconds. */
+        /**
+         * Returns the value of a parameter.
+         *
+         * @param parameter the parameter to read
+         * @return its value, in milliseconds if it is a timeout or an interval
+         */
         public final long get(Parameter parameter) {
-            return parameters.get(parameter);
+            return requireNonNull(parameters.get(requireNonNull(parameter, "parameter")));
         }
 
-        Config of(String nodeId, String address, List<String> allSeeds, Keyring keyring) {
+        Config of(String nodeId, String address, @Nullable List<String> allSeeds, @Nullable Keyring keyring) {
             return new Config(
                     nodeId,
                     address,
@@ -403,7 +547,7 @@ public class MumbaiGossipProtocol implements AutoCloseable {
                     parameters);
         }
 
-        /** Collects a configuration. Not thread-safe. */
+        /** Builds a configuration. A builder is not thread-safe. */
         public static final class Builder {
             private final Map<Parameter, Long> parameters = new EnumMap<>(Parameter.class);
             private final List<InetSocketAddress> seeds = new ArrayList<>();
@@ -411,57 +555,101 @@ public class MumbaiGossipProtocol implements AutoCloseable {
             private String cluster = "";
             private boolean legacy;
             private ObjectNode metadata = JsonNodeFactory.instance.objectNode();
-            private InetSocketAddress advertised;
-            private Path keyFile;
-            private Plain plain;
-            private Path stateDir;
+            private @Nullable InetSocketAddress advertised;
+            private @Nullable Path keyFile;
+            private @Nullable Plain plain;
+            private @Nullable Path stateDir;
             private long leaseMs;
+            private ValueMapper values = new ValueMapper(null);
+            private @Nullable Executor executor;
+            private @Nullable Boolean daemon;
 
             private Builder() {}
 
-            /** Sets a time; fractions of a millisecond are dropped. */
+            /**
+             * Sets a timeout or an interval.
+             *
+             * @param parameter the parameter to set
+             * @param value its value, which is truncated to milliseconds
+             * @return this builder
+             */
             public Builder set(Parameter parameter, Duration value) {
-                return set(parameter, value.toMillis());
+                return set(parameter, TimeUnit.MILLISECONDS.convert(value));
             }
 
-            /** Sets a parameter; times in milliseconds. */
+            /**
+             * Sets a parameter.
+             *
+             * @param parameter the parameter to set
+             * @param value its value, in milliseconds if it is a timeout or an interval
+             * @return this builder
+             */
             public Builder set(Parameter parameter, long value) {
                 parameters.put(parameter, value);
                 return this;
             }
 
-            /** Sets a value that has no effect: the protocol needs no history of messages. */
+            /**
+             * Has no effect, because the protocol keeps no message history.
+             *
+             * @param messages ignored
+             * @return this builder
+             */
             public Builder maxMessageHistory(int messages) {
                 maxMessageHistory = messages;
                 return this;
             }
 
-            /** Sets the cluster: 0 to 32 characters of the alphabet of node ids. */
+            /**
+             * Sets the cluster name. Nodes ignore peers that have a different name.
+             *
+             * @param name 0 to 32 characters from {@code A-Z a-z 0-9 . _ : -}
+             * @return this builder
+             */
             public Builder cluster(String name) {
                 cluster = name;
                 return this;
             }
 
-            /** Also receives the two formats of version 0, which can be forged. */
+            /**
+             * Sets whether the node also accepts version 0 messages, which anyone can forge.
+             *
+             * @param received true to accept them; the default is false
+             * @return this builder
+             */
             public Builder legacy(boolean received) {
                 legacy = received;
                 return this;
             }
 
-            /** Sets the metadata of the node: at most 512 bytes as JSON. */
-            public Builder metadata(Map<String, ?> members) {
+            /**
+             * Sets the metadata that the node publishes to its peers. The values are copied now, so
+             * call {@link #objectMapper} first if they need it.
+             *
+             * @param fields at most 512 bytes as JSON
+             * @return this builder
+             */
+            public Builder metadata(Map<String, ?> fields) {
                 ObjectNode object = JsonNodeFactory.instance.objectNode();
-                members.forEach((name, value) -> object.set(name, ValueMapper.json(value)));
+                fields.forEach((name, value) -> {
+                    try {
+                        object.set(requireNonNull(name, "metadata name"), values.toJson(value));
+                    } catch (RefusedException e) {
+                        throw new IllegalArgumentException(
+                                "cannot store metadata " + EventLogger.quote(name) + ": " + e.explanation(), e);
+                    }
+                });
                 metadata = object;
                 return this;
             }
 
             /**
-             * Adds the address of a node to join by.
+             * Adds a seed node to join through. A host name is resolved every minute, or every five
+             * seconds while the node has no live peer, and all its addresses are used.
              *
-             * @param host an IP address or a name. All addresses of a name are used. The node
-             *     resolves it every minute, and every 5 seconds while it has no live member
-             * @throws IllegalArgumentException when the port is not 1 to 65535
+             * @param host an IP address or a host name
+             * @param port the seed's UDP port, from 1 to 65535
+             * @return this builder
              */
             public Builder seed(String host, int port) {
                 seeds.add(MumbaiGossipProtocol.seed(host, port));
@@ -469,11 +657,11 @@ public class MumbaiGossipProtocol implements AutoCloseable {
             }
 
             /**
-             * Sets the address at which others reach the node, where it differs from the one
-             * listened on.
+             * Sets the address that peers use, if it differs from the listen address.
              *
-             * @param port 0 for the port listened on
-             * @throws IllegalArgumentException when the host is unknown
+             * @param host an IP address, or a host name, which is resolved now
+             * @param port the UDP port, or 0 for the port that the node listens on
+             * @return this builder
              */
             public Builder advertise(String host, int port) {
                 advertised = resolve(host, port);
@@ -481,34 +669,47 @@ public class MumbaiGossipProtocol implements AutoCloseable {
             }
 
             /**
-             * Encrypts and authenticates datagrams with the keys in a file: one of 64 hexadecimal
-             * digits per line. The node reads the file at the start, and follows its changes.
+             * Encrypts and authenticates datagrams. The node reads the key file at startup, and
+             * reloads it when it changes.
+             *
+             * @param file one key of 64 hexadecimal digits per line, or null for no encryption
+             * @return this builder
              */
-            public Builder keyFile(Path file) {
+            public Builder keyFile(@Nullable Path file) {
                 keyFile = file;
                 return this;
             }
 
-            /** Sets what a node with a key file does with plain datagrams; by default it refuses them. */
-            public Builder plain(Plain mode) {
+            /**
+             * Sets what a node with a key file does with plaintext datagrams.
+             *
+             * @param mode the mode, or null for the default, {@link Plain#REFUSE}
+             * @return this builder
+             */
+            public Builder plain(@Nullable Plain mode) {
                 plain = mode;
                 return this;
             }
 
             /**
-             * Sets a directory of this node alone, from which it continues after a restart or a
-             * crash: with its entries, but without registrations, and with the addresses of the
-             * members. The node creates the directory if it is missing.
+             * Saves the entries and member addresses, so that they survive a restart or a crash.
+             * Registrations are not saved.
+             *
+             * @param directory a directory that no other node uses, or null to save nothing. It is
+             *     created if necessary
+             * @return this builder
              */
-            public Builder stateDir(Path directory) {
+            public Builder stateDir(@Nullable Path directory) {
                 stateDir = directory;
                 return this;
             }
 
             /**
-             * Keeps this node's registrations visible for this long after it stops or crashes, so
-             * that they survive a restart. Use it for a node that registers services on behalf of
-             * other processes. The default is zero.
+             * Keeps this node's registrations visible after it stops or crashes, so that they survive
+             * a restart. Use it for a node that registers services on behalf of other processes.
+             *
+             * @param lease how long they stay visible; the default is zero
+             * @return this builder
              */
             public Builder lease(Duration lease) {
                 leaseMs = TimeUnit.MILLISECONDS.convert(lease);
@@ -516,9 +717,49 @@ public class MumbaiGossipProtocol implements AutoCloseable {
             }
 
             /**
-             * The configuration.
+             * Sets the mapper for writes and typed reads, for example to support {@code java.time}.
+             * The default mapper has no modules, ignores unknown fields, and does not truncate
+             * fractions to integers. Untyped reads never use your mapper.
              *
-             * @throws IllegalArgumentException when a value is out of its range
+             * @param mapper the application's mapper, which the node does not modify
+             * @return this builder
+             */
+            public Builder objectMapper(ObjectMapper mapper) {
+                values = new ValueMapper(requireNonNull(mapper, "mapper"));
+                return this;
+            }
+
+            /**
+             * Sets the executor that runs listeners and subscribers. Each listener still gets its
+             * changes one at a time and in order. If the executor rejects a task, the changes stay
+             * queued until the next change. By default, each busy listener has its own thread.
+             *
+             * @param listenerExecutor the application's executor, which the node never shuts down
+             * @return this builder
+             */
+            public Builder executor(Executor listenerExecutor) {
+                executor = requireNonNull(listenerExecutor, "executor");
+                return this;
+            }
+
+            /**
+             * Sets whether the node runs on a daemon thread. By default, the node inherits this from
+             * the thread that starts it. A node started by {@code main} then keeps the JVM alive and
+             * its registrations visible, even after {@code main} has thrown an exception.
+             *
+             * @param isDaemon true to let the JVM exit while the node is running
+             * @return this builder
+             */
+            public Builder daemon(boolean isDaemon) {
+                daemon = isDaemon;
+                return this;
+            }
+
+            /**
+             * Validates the settings.
+             *
+             * @return the configuration
+             * @throws IllegalArgumentException if a value is out of range
              */
             public GossipConfig build() {
                 return new GossipConfig(this);
@@ -526,22 +767,31 @@ public class MumbaiGossipProtocol implements AutoCloseable {
         }
     }
 
-    /** A member as the node saw it at one moment. */
+    /** A snapshot of a member. */
     public static class MumbaiNode {
+        /** The member's node id. */
         public final String nodeId;
+        /** The member's IP address. */
         public final String host;
+        /** The member's UDP port. */
         public final int port;
-        /** The last sign of life by the clock of this node: Unix time in milliseconds. */
+        /** When the member was last heard from, in Unix milliseconds by this node's clock. */
         public final long lastSeen;
 
+        /** The member's state. */
         public final NodeState state;
+        /** The metadata that the member publishes. */
         public final Map<String, Object> metadata;
+
         private final InetSocketAddress address;
 
         /** The state of a member. */
         public enum NodeState {
+            /** The member was heard from recently. */
             ALIVE,
+            /** The member has been silent for {@link Parameter#SUSPECT_TIMEOUT}. */
             SUSPECT,
+            /** The member has left, or has been silent for {@link Parameter#FAILURE_TIMEOUT}. */
             DEAD
         }
 
@@ -551,65 +801,78 @@ public class MumbaiGossipProtocol implements AutoCloseable {
             this.host = address.getAddress().getHostAddress();
             this.port = address.getPort();
             this.lastSeen = member.lastSeen();
-            this.state = ValueMapper.state(member.state());
-            this.metadata = ValueMapper.plain(member.metadata());
+            this.state = Reports.state(member.state());
+            this.metadata = ValueMapper.toMap(member.metadata());
         }
 
-        /** Where the member listens. */
+        /** {@return the member's address} */
         public InetSocketAddress getAddress() {
             return address;
         }
 
-        /** Whether the member is considered ALIVE. */
+        /** {@return whether the member is ALIVE} */
         public boolean isAlive() {
             return state == NodeState.ALIVE;
         }
+
+        @Override
+        public String toString() {
+            return "MumbaiNode[nodeId=" + nodeId + ", address=" + Address.of(address) + ", state=" + state + "]";
+        }
     }
 
-    /** One entry of the shared store as the node held it at one moment. */
+    /** A snapshot of an entry in the store. */
     public static class DataEntry {
-        public final Object value;
-        /** The writer's wall clock at the write, in milliseconds; 0 before the node has started. */
+        /** The value, as {@link MumbaiGossipProtocol#getClusterData} returns it. */
+        public final @Nullable Object value;
+        /** The writer's clock at the write, in Unix milliseconds, or 0 for a queued write. */
         public final long timestamp;
-        /** 16 hexadecimal digits that differ between writes; empty before the start. */
+        /** 16 hexadecimal digits that identify the write, or an empty string for a queued write. */
         public final String version;
 
+        /** The id of the node that wrote the entry. */
         public final String sourceNode;
 
         DataEntry(Entry entry) {
-            this(
-                    ValueMapper.plain(entry),
-                    entry.timestamp(),
-                    HexFormat.of().toHexDigits(entry.digest()),
-                    entry.sourceNode());
+            boolean isQueued = entry.timestamp() == 0 && entry.digest() == 0;
+            this.value = ValueMapper.untyped(entry);
+            this.timestamp = entry.timestamp();
+            this.version = isQueued ? "" : HexFormat.of().toHexDigits(entry.digest());
+            this.sourceNode = entry.sourceNode();
         }
 
-        DataEntry(Object value, long timestamp, String version, String sourceNode) {
-            this.value = value;
-            this.timestamp = timestamp;
-            this.version = version;
-            this.sourceNode = sourceNode;
+        @Override
+        public String toString() {
+            return "DataEntry[value=" + value + ", timestamp=" + timestamp + ", sourceNode=" + sourceNode + "]";
         }
     }
 
-    /** A message of the protocol, for tools that look at datagrams. */
+    /** A protocol message, for tools that inspect datagrams. */
     public static class GossipMessage {
+        /** The message type. */
         public final MessageType type;
+        /** The sender's node id. */
         public final String senderId;
+        /** The message body. */
         public final Map<String, Object> data;
         /** The sender's wall clock, in milliseconds. */
         public final long timestamp;
-        /** The {@code pingId} of a probe or an answer, otherwise an empty text. */
+        /** The {@code pingId} of a probe or its answer, or else an empty string. */
         public final String messageId;
 
         private final JsonNode meaning;
 
-        /** The types of message. */
+        /** The message types. */
         public enum MessageType {
+            /** Carries new entries. */
             GOSSIP,
+            /** Probes a node. */
             PING,
+            /** Answers a probe. */
             PONG,
+            /** Requests or returns entries in an anti-entropy exchange. */
             SYNC,
+            /** Announces that the sender is leaving. */
             MEMBERSHIP
         }
 
@@ -617,15 +880,17 @@ public class MumbaiGossipProtocol implements AutoCloseable {
             this.meaning = meaning;
             this.type = MessageType.valueOf(meaning.get("type").textValue());
             this.senderId = meaning.get("senderId").textValue();
-            this.data = ValueMapper.plain(meaning.get("data"), ValueMapper.JSON_OBJECT);
+            this.data = ValueMapper.toMap(meaning.get("data"));
             this.timestamp = meaning.get("timestamp").longValue();
             this.messageId = meaning.get("data").path("pingId").asText();
         }
 
         /**
-         * The meaning of a datagram.
+         * Decodes a datagram.
          *
-         * @throws IOException when the datagram is not a valid message; the text is the reason code
+         * @param datagram the UDP payload
+         * @return the message
+         * @throws IOException if the datagram is invalid. Its message is the reason code
          */
         public static GossipMessage fromDatagram(byte[] datagram) throws IOException {
             JsonNode answer = new Codec(null, false).answer(datagram);
@@ -636,9 +901,10 @@ public class MumbaiGossipProtocol implements AutoCloseable {
         }
 
         /**
-         * The message as one datagram of at most 1,400 bytes.
+         * Encodes the message.
          *
-         * @throws IOException when it does not fit
+         * @return the UDP payload
+         * @throws IOException if the message does not fit into 1,400 bytes
          */
         public byte[] toDatagram() throws IOException {
             try {
@@ -649,12 +915,23 @@ public class MumbaiGossipProtocol implements AutoCloseable {
         }
     }
 
-    /** Runs five offices on loopback that share data and notice when one fails. */
+    /**
+     * Runs a demo in which five nodes on loopback share data and detect a failure.
+     *
+     * @throws IOException if a node cannot start or the cluster does not converge
+     * @throws InterruptedException if the calling thread is interrupted
+     */
     public static void mumbaiEnterpriseDemo() throws IOException, InterruptedException {
         new MumbaiEnterpriseDemo(System.out).run();
     }
 
-    /** Runs the demonstration. */
+    /**
+     * Runs {@link #mumbaiEnterpriseDemo}.
+     *
+     * @param args ignored
+     * @throws IOException if the demo fails
+     * @throws InterruptedException if the calling thread is interrupted
+     */
     public static void main(String[] args) throws IOException, InterruptedException {
         mumbaiEnterpriseDemo();
     }

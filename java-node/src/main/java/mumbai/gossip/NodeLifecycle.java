@@ -1,5 +1,7 @@
 package mumbai.gossip;
 
+import static java.util.Objects.requireNonNull;
+
 import java.io.IOException;
 import java.net.InetAddress;
 import java.net.InetSocketAddress;
@@ -8,6 +10,8 @@ import java.util.Collections;
 import java.util.List;
 import java.util.Map;
 import java.util.NavigableMap;
+import java.util.concurrent.TimeUnit;
+import java.util.function.BooleanSupplier;
 import mumbai.gossip.MumbaiGossipProtocol.GossipConfig;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.protocol.Config;
@@ -22,109 +26,153 @@ import mumbai.gossip.runtime.StateFile;
 import mumbai.gossip.runtime.UdpNode;
 import mumbai.gossip.wire.Address;
 import mumbai.gossip.wire.Entry;
-import mumbai.gossip.wire.RefusedException;
+import org.jspecify.annotations.Nullable;
 
-/** Starts and stops a node, and routes writes to the node or to the queue. */
+/** Starts and stops a node. No lock is held while a stop waits for the peers. */
 final class NodeLifecycle {
     private static final System.Logger LOGGER = new BackgroundLogger(MumbaiGossipProtocol.class);
-    /** Pause of a caller that waits for the node, in milliseconds. */
-    private static final long LOOK_AGAIN = 10;
+    private static final long POLL_INTERVAL_MILLIS = 10;
+    /** How long a stop waits for listeners that are still running. */
+    private static final long LISTENER_GRACE_NANOS = TimeUnit.SECONDS.toNanos(1);
+
+    /** Held for a whole start, and to request a stop. It is taken before {@link #writeLock}. */
+    private final Object startLock = new Object();
+    /** Makes each write reach either the node before its stop, or the queue before the next start. */
+    private final Object writeLock = new Object();
 
     private final String nodeId;
     private final InetSocketAddress listen;
     private final GossipConfig config;
     private final Seeds seeds;
-    private final Subscriptions subscriptions;
     private final QueuedWrites queued;
-    /** The node that runs or ran last. */
-    private volatile UdpNode node;
+    private final Subscriptions subscriptions;
+    /** The current or most recent run, or null before the first start. */
+    private volatile @Nullable UdpNode node;
 
-    NodeLifecycle(String nodeId, InetSocketAddress listen, GossipConfig config, Subscriptions subscriptions) {
+    NodeLifecycle(
+            String nodeId,
+            InetSocketAddress listen,
+            GossipConfig config,
+            QueuedWrites queued,
+            Subscriptions subscriptions) {
         this.nodeId = nodeId;
         this.listen = listen;
         this.config = config;
+        this.queued = queued;
         this.subscriptions = subscriptions;
-        this.queued = new QueuedWrites(nodeId);
         this.seeds = new Seeds(listen.getAddress(), InetAddress::getAllByName);
         config.seeds.forEach(seeds::add);
     }
 
-    UdpNode current() {
-        return node;
-    }
-
-    QueuedWrites.Write queued(String key) {
-        return queued.get(key);
-    }
-
-    synchronized void start() throws IOException {
-        if (isRunning()) {
-            return;
-        }
-        if (node != null) {
-            // After a failure, it may still write its last state.
-            node.stop(false);
-        }
-        KeyFile keyFile = config.keyFile == null ? null : new KeyFile(config.keyFile, config.plain);
-        StateFile stateFile = config.stateDir == null ? null : new StateFile(config.stateDir, config.cluster);
-        UdpNode started = null;
-        try {
-            Snapshot earlier = earlierSnapshot(stateFile);
-            Map<String, Entry> seen = visibleEntries();
-            started = new UdpNode(
-                    listen,
-                    (port, now) -> {
-                        Machine machine = new Machine(machineConfig(port, keyFile), now, earlier, seen);
-                        machine.inheritRegistrations(config.leaseMs);
-                        queued.applyTo(machine, now);
-                        return machine;
-                    },
-                    seeds,
-                    keyFile,
-                    stateFile,
-                    new UdpNode.Observer() {
-                        @Override
-                        public void observe(Event event) {
-                            EventLogger.log(nodeId, event);
-                            subscriptions.publish(event);
-                        }
-
-                        @Override
-                        public void failed(Throwable cause) {
-                            subscriptions.fail(cause);
-                        }
-                    });
-        } finally {
-            if (started == null && stateFile != null) {
-                stateFile.close();
+    void start() throws IOException {
+        synchronized (startLock) {
+            UdpNode previous = node;
+            if (previous != null) {
+                if (isActive(previous)) {
+                    return;
+                }
+                // The previous run may still be leaving, or saving its state after a failure.
+                previous.awaitStop();
             }
+            KeyFile keyFile = config.keyFile == null ? null : new KeyFile(config.keyFile, config.plain);
+            StateFile stateFile = config.stateDir == null ? null : new StateFile(config.stateDir, config.cluster);
+            UdpNode started = null;
+            try {
+                Snapshot earlier = earlierSnapshot(previous, stateFile);
+                synchronized (writeLock) {
+                    started = launch(earlier, keyFile, stateFile);
+                    node = started;
+                    queued.clear();
+                }
+            } finally {
+                if (started == null && stateFile != null) {
+                    stateFile.close();
+                }
+            }
+            LOGGER.log(System.Logger.Level.INFO, nodeId + ": started at " + Address.of(localAddress()));
         }
-        node = started;
-        queued.clear();
-        LOGGER.log(System.Logger.Level.INFO, nodeId + ": started at " + Address.of(node.localAddress()));
     }
 
-    private Snapshot earlierSnapshot(StateFile stateFile) throws IOException {
-        if (node != null) {
-            return node.call((machine, now) -> machine.snapshot());
+    private @Nullable Snapshot earlierSnapshot(@Nullable UdpNode previous, @Nullable StateFile stateFile)
+            throws IOException {
+        if (previous != null) {
+            return previous.call((machine, now) -> machine.snapshot());
         }
-        Snapshot earlier = stateFile == null ? null : stateFile.read();
+        if (stateFile == null) {
+            return null;
+        }
+        Snapshot earlier = stateFile.read();
         if (earlier != null) {
             stateFile.checkAge(earlier, config.get(Parameter.TOMBSTONE_RETENTION));
         }
         return earlier;
     }
 
-    synchronized void end(boolean leave) {
-        if (node == null || !node.isRunning() && !node.hasFailed()) {
-            return;
+    private UdpNode launch(@Nullable Snapshot earlier, @Nullable KeyFile keyFile, @Nullable StateFile stateFile)
+            throws IOException {
+        Map<String, Entry> seen = visibleEntries();
+        return new UdpNode(
+                listen,
+                (port, now) -> {
+                    Machine machine = new Machine(machineConfig(port, keyFile), now, earlier, seen);
+                    machine.inheritRegistrations(config.leaseMs);
+                    queued.applyTo(machine, now);
+                    return machine;
+                },
+                seeds,
+                keyFile,
+                stateFile,
+                new UdpNode.Observer() {
+                    @Override
+                    public void observe(Event event) {
+                        EventLogger.log(nodeId, event);
+                        subscriptions.publish(event);
+                    }
+
+                    @Override
+                    public void failed(Throwable cause) {
+                        subscriptions.fail(cause);
+                    }
+                },
+                config.daemon == null ? Thread.currentThread().isDaemon() : config.daemon);
+    }
+
+    private Config machineConfig(int port, @Nullable KeyFile keyFile) {
+        InetSocketAddress advertised = config.advertised == null ? listen : config.advertised;
+        String address = Address.of(
+                advertised.getAddress(),
+                config.advertised == null || advertised.getPort() == 0 ? port : advertised.getPort());
+        // The machine gets the seeds' addresses later, once they have been resolved.
+        return config.of(
+                nodeId, address, seeds.isEmpty() ? List.of() : null, keyFile == null ? null : keyFile.keyring());
+    }
+
+    /** Stops the node. If it leaves, it first waits up to {@code timeout} for acknowledgments. */
+    void stop(boolean leave, Duration timeout) {
+        long begin = System.nanoTime();
+        UdpNode current;
+        boolean wasActive;
+        synchronized (startLock) {
+            current = node;
+            if (current == null) {
+                return;
+            }
+            synchronized (writeLock) {
+                wasActive = isActive(current);
+                current.requestStop(leave, timeout);
+            }
         }
-        boolean wasRunning = isRunning();
-        node.stop(leave);
-        if (wasRunning) {
+        current.awaitStop();
+        if (wasActive) {
             LOGGER.log(System.Logger.Level.INFO, nodeId + ": stopped");
         }
+        long remaining = TimeUnit.NANOSECONDS.convert(timeout) - (System.nanoTime() - begin);
+        subscriptions.awaitIdle(Math.min(remaining, LISTENER_GRACE_NANOS));
         BackgroundLogger.flush();
+    }
+
+    private static boolean isActive(UdpNode node) {
+        return node.isRunning() && !node.isStopping();
     }
 
     boolean isRunning() {
@@ -132,75 +180,68 @@ final class NodeLifecycle {
         return current != null && current.isRunning();
     }
 
+    /** Runs {@code onMachine} if the node accepts writes, and {@code onQueue} otherwise. */
+    boolean write(UdpNode.Call<Boolean, RuntimeException> onMachine, BooleanSupplier onQueue) {
+        synchronized (writeLock) {
+            UdpNode current = node;
+            if (current != null && isActive(current)) {
+                return current.call(onMachine);
+            }
+            if (current != null && current.hasFailed()) {
+                throw new IllegalStateException(
+                        "cannot write because node " + nodeId + " has failed; check the log, and start the node again");
+            }
+            return onQueue.getAsBoolean();
+        }
+    }
+
     boolean awaitLoaded(Duration timeout) throws InterruptedException {
-        long end = System.nanoTime() + timeout.toNanos();
+        long begin = System.nanoTime();
+        long limit = TimeUnit.NANOSECONDS.convert(requireNonNull(timeout, "timeout"));
         while (true) {
             UdpNode current = node;
             if (current == null || !current.isRunning()) {
-                throw new IllegalStateException("the node " + nodeId + " is not running: start it before you wait");
+                throw new IllegalStateException(
+                        "node " + nodeId + " is not running; call start() before awaitLoaded()");
             }
             if (current.call((machine, now) -> machine.isLoaded())) {
                 return true;
             }
-            if (System.nanoTime() - end >= 0) {
+            if (System.nanoTime() - begin >= limit) {
                 return false;
             }
-            Thread.sleep(LOOK_AGAIN);
+            Thread.sleep(POLL_INTERVAL_MILLIS);
         }
     }
 
-    InetSocketAddress getLocalAddress() {
+    void addSeed(InetSocketAddress seed) {
+        synchronized (writeLock) {
+            UdpNode current = node;
+            if (current != null && isActive(current)) {
+                current.addSeed(seed);
+            } else {
+                seeds.add(seed);
+            }
+        }
+    }
+
+    boolean probe(String memberId) {
+        UdpNode current = node;
+        return current != null && isActive(current) && current.call((machine, now) -> machine.probe(now, memberId));
+    }
+
+    /** Returns the current or most recent run, or null before the first start. */
+    @Nullable
+    UdpNode current() {
+        return node;
+    }
+
+    InetSocketAddress localAddress() {
         UdpNode current = node;
         return current == null ? listen : current.localAddress();
     }
 
-    void addSeed(InetSocketAddress seed) {
-        seeds.add(seed);
-        UdpNode current = node;
-        if (current != null && current.isRunning()) {
-            current.resolveSeeds();
-        }
-    }
-
-    synchronized boolean pingNode(String memberId) {
-        return isRunning() && node.call((machine, now) -> machine.probe(now, memberId));
-    }
-
-    synchronized void write(String key, QueuedWrites.Write write) {
-        if (isRunning()) {
-            node.call((machine, now) -> {
-                QueuedWrites.write(machine, now, key, write);
-                return null;
-            });
-            return;
-        }
-        requireNoFailure();
-        queued.add(key, write);
-    }
-
-    private void requireNoFailure() {
-        if (node != null && node.hasFailed()) {
-            throw new IllegalStateException(
-                    "the node " + nodeId + " has failed, and its log says why; start it again before you write");
-        }
-    }
-
-    synchronized boolean delete(String key) {
-        if (!isRunning()) {
-            requireNoFailure();
-            return queued.remove(key);
-        }
-        return node.call((machine, now) -> {
-            try {
-                machine.delete(now, key);
-                return true;
-            } catch (RefusedException e) {
-                return false;
-            }
-        });
-    }
-
-    List<MemberStatus> listedMembers() {
+    List<MemberStatus> members() {
         UdpNode current = node;
         return current == null ? List.of() : current.status().members();
     }
@@ -208,15 +249,5 @@ final class NodeLifecycle {
     NavigableMap<String, Entry> visibleEntries() {
         UdpNode current = node;
         return current == null ? Collections.emptyNavigableMap() : current.visibleEntries();
-    }
-
-    private Config machineConfig(int port, KeyFile keyFile) {
-        InetSocketAddress advertised = config.advertised == null ? listen : config.advertised;
-        String address = Address.of(
-                advertised.getAddress(),
-                config.advertised == null || advertised.getPort() == 0 ? port : advertised.getPort());
-        // The addresses of seeds follow when the name service answers.
-        return config.of(
-                nodeId, address, seeds.isEmpty() ? List.of() : null, keyFile == null ? null : keyFile.keyring());
     }
 }

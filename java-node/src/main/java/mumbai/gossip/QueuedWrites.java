@@ -1,61 +1,72 @@
 package mumbai.gossip;
 
-import com.fasterxml.jackson.databind.JsonNode;
-import java.util.Map;
+import java.util.Collections;
+import java.util.NavigableMap;
 import java.util.concurrent.ConcurrentSkipListMap;
 import mumbai.gossip.MumbaiGossipProtocol.RefusedWriteException;
 import mumbai.gossip.protocol.Machine;
 import mumbai.gossip.protocol.Now;
 import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.RefusedException;
+import org.jspecify.annotations.Nullable;
 
-/** Writes that wait for the next start. */
+/**
+ * The writes and deletions that wait for the next start. Reads take no lock.
+ */
 final class QueuedWrites {
-    private final String nodeId;
-    private final Map<String, Write> waiting = new ConcurrentSkipListMap<>();
+    /** A deletion is queued as a tombstone. */
+    private final NavigableMap<String, Entry> entries = new ConcurrentSkipListMap<>();
 
-    record Write(JsonNode value, boolean registered) {}
+    /** How many keys the queue adds to the store, which is negative if it deletes more. */
+    private volatile int growth;
 
-    QueuedWrites(String nodeId) {
-        this.nodeId = nodeId;
+    /** Queues an entry. {@code wasVisible} is whether readers saw its key until now. */
+    synchronized void add(Entry entry, boolean wasVisible) {
+        entries.put(entry.key(), entry);
+        growth += (entry.deleted() ? 0 : 1) - (wasVisible ? 1 : 0);
     }
 
-    void add(String key, Write write) {
+    int growth() {
+        return growth;
+    }
+
+    /** Returns the queued entry or tombstone of a key, or null. */
+    @Nullable
+    Entry get(String key) {
+        return entries.get(key);
+    }
+
+    NavigableMap<String, Entry> all() {
+        return Collections.unmodifiableNavigableMap(entries);
+    }
+
+    /** Applies the deletions first, because they can make room for the writes. */
+    void applyTo(Machine machine, Now now) {
+        entries.values().stream().filter(Entry::deleted).forEach(entry -> delete(machine, now, entry.key()));
+        entries.values().stream().filter(entry -> !entry.deleted()).forEach(entry -> write(machine, now, entry));
+    }
+
+    synchronized void clear() {
+        entries.clear();
+        growth = 0;
+    }
+
+    /** Writes an entry's value now, with a new timestamp. */
+    static void write(Machine machine, Now now, Entry entry) {
         try {
-            Entry.of(
-                    key,
-                    Entry.checked(key, write.value()),
-                    System.currentTimeMillis(),
-                    nodeId,
-                    false,
-                    write.registered());
-            waiting.put(key, write);
+            machine.write(now, entry.key(), entry.value(), entry.registered());
         } catch (RefusedException e) {
-            throw new RefusedWriteException(key, e);
+            throw new RefusedWriteException(entry.key(), e);
         }
     }
 
-    Write get(String key) {
-        return waiting.get(key);
-    }
-
-    boolean remove(String key) {
-        return waiting.remove(key) != null;
-    }
-
-    void clear() {
-        waiting.clear();
-    }
-
-    void applyTo(Machine machine, Now now) {
-        waiting.forEach((key, write) -> write(machine, now, key, write));
-    }
-
-    static void write(Machine machine, Now now, String key, Write write) {
+    /** Deletes a key now, and returns whether it existed. */
+    static boolean delete(Machine machine, Now now, String key) {
         try {
-            machine.write(now, key, write.value(), write.registered());
+            machine.delete(now, key);
+            return true;
         } catch (RefusedException e) {
-            throw new RefusedWriteException(key, e);
+            return false;
         }
     }
 }

@@ -1,22 +1,27 @@
 package mumbai.gossip;
 
+import java.time.Instant;
+import java.util.Comparator;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
 import mumbai.gossip.MumbaiGossipProtocol.DataEntry;
+import mumbai.gossip.MumbaiGossipProtocol.MumbaiNode.NodeState;
 import mumbai.gossip.protocol.State;
 import mumbai.gossip.protocol.Status;
+import mumbai.gossip.protocol.Status.MemberStatus;
 import mumbai.gossip.runtime.UdpNode;
 import mumbai.gossip.wire.Address;
-import mumbai.gossip.wire.Entry;
+import org.jspecify.annotations.Nullable;
 
-/** Builds a node's statistics and its status for display. */
+/** Converts a node's status to the types of the public API. */
 final class Reports {
     private Reports() {}
 
-    static Statistics statistics(UdpNode current) {
+    static Statistics statistics(@Nullable UdpNode current, int entries) {
         if (current == null) {
-            return new Statistics(0, 0, 0, 0, 0, false, 0, 0, 0, 0, 0, Map.of(), Map.of());
+            return new Statistics(0, 0, 0, entries, 0, false, 0, 0, 0, 0, 0, Map.of(), Map.of());
         }
         Status status = current.status();
         UdpNode.Traffic traffic = current.traffic();
@@ -24,7 +29,7 @@ final class Reports {
                 count(status, State.ALIVE),
                 count(status, State.SUSPECT),
                 count(status, State.DEAD),
-                current.visibleEntries().size(),
+                entries,
                 status.freeEntries(),
                 status.isSynchronized(),
                 traffic.sentDatagrams(),
@@ -36,13 +41,38 @@ final class Reports {
                 status.acceptedByKey());
     }
 
+    static NodeState state(State state) {
+        return NodeState.valueOf(state.name());
+    }
+
+    static Member member(MemberStatus member) {
+        return new Member(
+                member.id(),
+                Address.socket(member.address()),
+                state(member.state()),
+                Instant.ofEpochMilli(member.updated()),
+                Instant.ofEpochMilli(member.lastSeen()),
+                ValueMapper.toMap(member.metadata()));
+    }
+
+    /** If members share an id, prefers a member that is not DEAD, and then the oldest. */
+    static Map<String, MumbaiGossipProtocol.MumbaiNode> membersById(List<MemberStatus> listed) {
+        Map<String, MumbaiGossipProtocol.MumbaiNode> members = new TreeMap<>();
+        listed.stream()
+                .sorted(Comparator.comparing((MemberStatus member) -> member.state() == State.DEAD)
+                        .thenComparing(MemberStatus::updated)
+                        .thenComparing(MemberStatus::address))
+                .forEach(member -> members.putIfAbsent(member.id(), new MumbaiGossipProtocol.MumbaiNode(member)));
+        return members;
+    }
+
     private static long count(Status status, State wanted) {
         return status.members().stream()
                 .filter(member -> member.state() == wanted)
                 .count();
     }
 
-    static Map<String, Object> clusterStatus(String nodeId, MumbaiGossipProtocol node, Map<String, Entry> entries) {
+    static Map<String, Object> clusterStatus(String nodeId, MumbaiGossipProtocol node, Map<String, DataEntry> data) {
         Map<String, Object> local = new LinkedHashMap<>();
         local.put("nodeId", nodeId);
         local.put("address", Address.of(node.getLocalAddress()));
@@ -56,8 +86,6 @@ final class Reports {
             view.put("lastSeenAgo", Math.max(0, System.currentTimeMillis() - member.lastSeen));
             nodes.put(id, view);
         });
-        Map<String, DataEntry> data = new TreeMap<>();
-        entries.forEach((key, entry) -> data.put(key, new DataEntry(entry)));
         Map<String, Object> status = new LinkedHashMap<>();
         status.put("localNode", local);
         status.put("clusterNodes", nodes);

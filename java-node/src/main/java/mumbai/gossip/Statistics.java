@@ -3,17 +3,21 @@ package mumbai.gossip;
 import java.util.Map;
 
 /**
- * Figures of a node for metrics. Counters start at 0 with the node.
+ * A node's gauges and counters. The counters restart from 0 whenever the node starts.
  *
- * @param alive members that are ALIVE, without the node itself
- * @param suspect members that are SUSPECT
- * @param dead members that are DEAD
- * @param entries keys that a reader sees
- * @param freeEntries new keys that fit into the store
- * @param isSynchronized whether the node has loaded the entries of the cluster
- * @param failedSends datagrams that were not sent because of an error
- * @param refused rejected datagrams and skipped items by reason code
- * @param accepted accepted datagrams by the id of their key; empty for a node without keys
+ * @param alive the number of ALIVE members, excluding this node
+ * @param suspect the number of SUSPECT members
+ * @param dead the number of DEAD members
+ * @param entries the number of keys that reads see
+ * @param freeEntries how many more keys fit into the store
+ * @param isSynchronized whether the node has finished its initial sync
+ * @param sentDatagrams datagrams sent
+ * @param sentBytes bytes sent
+ * @param failedSends datagrams that could not be sent
+ * @param receivedDatagrams datagrams received
+ * @param receivedBytes bytes received
+ * @param refused rejected datagrams and skipped items, by reason code
+ * @param accepted accepted datagrams by encryption key id, or an empty map without a key file
  */
 public record Statistics(
         long alive,

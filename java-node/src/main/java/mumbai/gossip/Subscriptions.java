@@ -1,28 +1,50 @@
 package mumbai.gossip;
 
+import static java.util.Objects.requireNonNull;
+
 import java.util.List;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.Executor;
 import java.util.concurrent.Flow;
-import java.util.function.Consumer;
 import java.util.function.Function;
 import java.util.function.Supplier;
 import mumbai.gossip.MumbaiGossipProtocol.Subscription;
 import mumbai.gossip.protocol.Event;
+import mumbai.gossip.wire.Entry;
+import org.jspecify.annotations.Nullable;
 
-/** Passes a node's events to its listeners and subscribers. */
+/** Passes a node's events to its listeners and subscribers, each through its own queue. */
 final class Subscriptions {
+    private final List<Subscriber<?>> subscribers = new CopyOnWriteArrayList<>();
+    private final ListenerThreads threads = new ListenerThreads();
     private final String nodeId;
-    private final List<Subscriber> subscribers = new CopyOnWriteArrayList<>();
+    private final Executor executor;
 
-    /** A queue, and what puts selected events into it. */
-    private record Subscriber(ChangeQueue<?> queue, Consumer<Event> events) {}
-
-    Subscriptions(String nodeId) {
-        this.nodeId = nodeId;
+    /** Picks the events that a subscriber gets. */
+    @FunctionalInterface
+    interface Selection<T> {
+        /** Returns null to skip the event. The supplier runs later, on the listener's thread. */
+        @Nullable
+        Supplier<T> select(Event event);
     }
 
-    <T> Subscription watch(ChangeListener<T> listener, Function<Event, Supplier<T>> selection) {
-        ChangeQueue<T> queue = new ChangeQueue<>(listener);
+    private record Subscriber<T>(ChangeQueue<T> queue, Selection<T> selection) {
+        void offer(Event event) {
+            Supplier<T> change = selection.select(event);
+            if (change != null) {
+                queue.add(change);
+            }
+        }
+    }
+
+    /** {@code executor} is the application's executor for listeners, or null. */
+    Subscriptions(String nodeId, @Nullable Executor executor) {
+        this.nodeId = nodeId;
+        this.executor = executor == null ? Runnable::run : executor;
+    }
+
+    <T> Subscription watch(ChangeListener<T> listener, Selection<T> selection) {
+        ChangeQueue<T> queue = new ChangeQueue<>(requireNonNull(listener, "listener"), threads, executor);
         queue.request(Long.MAX_VALUE);
         Runnable unsubscribe = subscribe(queue, selection);
         return () -> {
@@ -31,59 +53,84 @@ final class Subscriptions {
         };
     }
 
-    <T> Flow.Publisher<T> publisher(Function<Event, Supplier<T>> selection) {
+    <T> Flow.Publisher<T> publisher(Selection<T> selection) {
         return subscriber -> {
-            ChangeQueue.ForSubscriber<T> subscription = new ChangeQueue.ForSubscriber<>(subscriber);
+            ChangeQueue.ForSubscriber<T> subscription =
+                    new ChangeQueue.ForSubscriber<>(requireNonNull(subscriber, "subscriber"), threads, executor);
             subscription.start(subscribe(subscription.queue(), selection));
         };
     }
 
-    /** Adds what is selected from each event to a queue, until the result is called. */
-    private <T> Runnable subscribe(ChangeQueue<T> queue, Function<Event, Supplier<T>> selection) {
-        Subscriber subscriber = new Subscriber(queue, event -> {
-            Supplier<T> change = selection.apply(event);
-            if (change != null) {
-                queue.add(change);
-            }
-        });
+    /** Adds the selected events to a queue until the returned action runs. */
+    private <T> Runnable subscribe(ChangeQueue<T> queue, Selection<T> selection) {
+        Subscriber<T> subscriber = new Subscriber<>(queue, selection);
         subscribers.add(subscriber);
         return () -> subscribers.remove(subscriber);
     }
 
-    static Function<Event, Supplier<KeyChange>> keysBelow(String prefix) {
-        return event ->
-                event instanceof Event.KeyChanged changed && changed.key().startsWith(prefix)
-                        ? () -> new KeyChange(
-                                changed.key(),
-                                ValueMapper.plain(changed.before()),
-                                ValueMapper.plain(changed.after()),
-                                changed.after() == null)
-                        : null;
+    void publish(Event event) {
+        subscribers.forEach(subscriber -> subscriber.offer(event));
     }
 
-    static Supplier<MemberChange> memberChange(Event event) {
-        return event instanceof Event.MemberChanged changed
-                ? () -> new MemberChange(
-                        changed.id(),
-                        changed.address(),
-                        ValueMapper.state(changed.from()),
-                        ValueMapper.state(changed.to()))
+    /** Ends all subscriptions because the node has failed. */
+    void fail(Throwable cause) {
+        String message =
+                "node " + nodeId + " has failed, which ends this subscription; start the node and subscribe again";
+        for (Subscriber<?> subscriber : List.copyOf(subscribers)) {
+            subscriber.queue().fail(new IllegalStateException(message, cause));
+            subscribers.remove(subscriber);
+        }
+    }
+
+    void awaitIdle(long timeoutNanos) {
+        threads.awaitIdle(timeoutNanos);
+    }
+
+    static Selection<KeyChange> keys(String prefix) {
+        return below(
+                prefix,
+                change -> new KeyChange(
+                        change.key(),
+                        ValueMapper.untyped(change.before()),
+                        ValueMapper.untyped(change.after()),
+                        change.after() == null));
+    }
+
+    /** A new value of another type throws, which makes the queue log the change and skip it. */
+    static <T> Selection<ValueChange<T>> values(String prefix, Function<Entry, @Nullable T> reader) {
+        return below(prefix, change -> {
+            Entry after = change.after();
+            return new ValueChange<T>(
+                    change.key(),
+                    oldValue(change.before(), reader),
+                    after == null ? null : reader.apply(after),
+                    after == null ? null : after.sourceNode());
+        });
+    }
+
+    /** An old value of another type must not hide the write that corrects it. */
+    private static <T> @Nullable T oldValue(@Nullable Entry before, Function<Entry, @Nullable T> reader) {
+        try {
+            return before == null ? null : reader.apply(before);
+        } catch (ValueTypeException e) {
+            return null;
+        }
+    }
+
+    private static <T> Selection<T> below(String prefix, Function<Event.KeyChanged, T> convert) {
+        requireNonNull(prefix, "prefix");
+        return event -> event instanceof Event.KeyChanged change && change.key().startsWith(prefix)
+                ? () -> convert.apply(change)
                 : null;
     }
 
-    void publish(Event event) {
-        subscribers.forEach(subscriber -> subscriber.events().accept(event));
-    }
-
-    void fail(Throwable cause) {
-        for (Subscriber subscriber : subscribers) {
-            subscriber
-                    .queue()
-                    .fail(new IllegalStateException(
-                            "the node " + nodeId
-                                    + " has failed, which ends this subscription; start it again, and subscribe again",
-                            cause));
-            subscribers.remove(subscriber);
-        }
+    static Selection<MemberChange> members() {
+        return event -> event instanceof Event.MemberChanged change
+                ? () -> new MemberChange(
+                        change.id(),
+                        change.address(),
+                        change.from() == null ? null : Reports.state(change.from()),
+                        change.to() == null ? null : Reports.state(change.to()))
+                : null;
     }
 }

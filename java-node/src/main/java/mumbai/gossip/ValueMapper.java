@@ -1,54 +1,189 @@
 package mumbai.gossip;
 
+import static java.util.Objects.requireNonNull;
+
+import com.fasterxml.jackson.core.JsonProcessingException;
 import com.fasterxml.jackson.core.type.TypeReference;
+import com.fasterxml.jackson.databind.DeserializationFeature;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.ObjectReader;
+import com.fasterxml.jackson.databind.cfg.JsonNodeFeature;
+import com.fasterxml.jackson.databind.exc.InvalidDefinitionException;
 import com.fasterxml.jackson.databind.json.JsonMapper;
+import com.fasterxml.jackson.databind.node.ArrayNode;
+import com.fasterxml.jackson.databind.node.DoubleNode;
+import com.fasterxml.jackson.databind.node.JsonNodeFactory;
+import com.fasterxml.jackson.databind.node.NullNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
+import com.fasterxml.jackson.databind.node.TextNode;
+import com.fasterxml.jackson.databind.util.TokenBuffer;
 import java.io.IOException;
 import java.io.UncheckedIOException;
+import java.math.BigDecimal;
 import java.util.Map;
-import mumbai.gossip.MumbaiGossipProtocol.MumbaiNode.NodeState;
-import mumbai.gossip.protocol.State;
+import java.util.function.Function;
 import mumbai.gossip.wire.CanonicalJson;
 import mumbai.gossip.wire.Entry;
+import mumbai.gossip.wire.Json;
+import mumbai.gossip.wire.Reason;
+import mumbai.gossip.wire.RefusedException;
+import org.jspecify.annotations.Nullable;
 
-/** Converts between Java values and JSON. */
+/** Converts between the application's values and JSON. */
 final class ValueMapper {
-    static final TypeReference<Map<String, Object>> JSON_OBJECT = new TypeReference<>() {};
-    private static final TypeReference<Object> JSON_VALUE = new TypeReference<>() {};
+    /** Prices and ids have at most this many digits, while the expansion of a double is longer. */
+    private static final int MAX_DECIMAL_DIGITS = 34;
 
-    private ValueMapper() {}
+    private static final TypeReference<Map<String, Object>> JSON_OBJECT = new TypeReference<>() {};
 
-    /** Loaded on first use: a node that gets and returns only JSON starts much faster without it. */
-    private static final class Mapper {
-        private static final ObjectMapper INSTANCE = JsonMapper.builder().build();
+    private final @Nullable ObjectMapper custom;
+
+    /** Loaded on first use, because a node that only handles JSON trees starts faster without it. */
+    private static final class Default {
+        static final ObjectMapper MAPPER = JsonMapper.builder()
+                // Map keys become strings, so 1 and "1" can collide.
+                .enable(DeserializationFeature.FAIL_ON_READING_DUP_TREE_KEY)
+                // A newer version of the application may have added fields.
+                .disable(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES)
+                .disable(DeserializationFeature.ACCEPT_FLOAT_AS_INT)
+                .disable(JsonNodeFeature.STRIP_TRAILING_BIGDECIMAL_ZEROES)
+                .build();
     }
 
-    static JsonNode json(Object value) {
-        return value instanceof JsonNode json ? json : Mapper.INSTANCE.valueToTree(value);
+    /** {@code custom} is the application's mapper, or null for the default. */
+    ValueMapper(@Nullable ObjectMapper custom) {
+        this.custom = custom;
     }
 
-    static Object plain(Entry entry) {
-        return entry == null ? null : plain(entry.value());
+    private ObjectMapper mapper() {
+        return custom == null ? Default.MAPPER : custom;
     }
 
-    static Map<String, Object> plain(ObjectNode object) {
-        return plain(object, JSON_OBJECT);
+    /**
+     * Returns a value as a JSON tree that shares no mutable state with the value.
+     *
+     * @throws RefusedException if JSON cannot represent the value
+     */
+    JsonNode toJson(@Nullable Object value) throws RefusedException {
+        if (value == null) {
+            return NullNode.instance;
+        }
+        return copy(value instanceof JsonNode tree ? tree : serialize(value), Json.MAX_DEPTH);
     }
 
-    static NodeState state(State state) {
-        return state == null ? null : NodeState.valueOf(state.name());
+    private JsonNode serialize(Object value) throws RefusedException {
+        try (TokenBuffer tokens = new TokenBuffer(mapper(), false)) {
+            mapper().writeValue(tokens, value);
+            // The application's settings for reading must not change the numbers that it wrote.
+            return Default.MAPPER.readTree(tokens.asParser());
+        } catch (InvalidDefinitionException e) {
+            String type = e.getType() == null
+                    ? value.getClass().getName()
+                    : e.getType().toCanonical();
+            throw refusal(
+                    type + " is not JSON serializable; pass an ObjectMapper that supports it to Builder.objectMapper",
+                    e);
+        } catch (IOException e) {
+            throw refusal(value.getClass().getName() + " is not JSON serializable: " + describe(e), e);
+        } catch (StackOverflowError e) {
+            throw refusal(value.getClass().getName() + " contains itself or is nested too deeply");
+        }
     }
 
-    static Object plain(JsonNode value) {
-        return plain(value, JSON_VALUE);
+    /** Copies a tree, and replaces floats, decimals and bytes with what Jackson would write. */
+    private static JsonNode copy(JsonNode value, int depthLeft) throws RefusedException {
+        if (depthLeft < 0) {
+            throw Entry.tooDeep();
+        }
+        return switch (value.getNodeType()) {
+            case OBJECT -> {
+                ObjectNode object = JsonNodeFactory.instance.objectNode();
+                for (Map.Entry<String, JsonNode> field : value.properties()) {
+                    object.set(field.getKey(), copy(field.getValue(), depthLeft - 1));
+                }
+                yield object;
+            }
+            case ARRAY -> {
+                ArrayNode array = JsonNodeFactory.instance.arrayNode();
+                for (JsonNode element : value) {
+                    array.add(copy(element, depthLeft - 1));
+                }
+                yield array;
+            }
+            case NUMBER -> number(value);
+            case BINARY -> new TextNode(value.asText());
+            case STRING, BOOLEAN, NULL -> value;
+            case POJO, MISSING -> throw refusal(value.getClass().getSimpleName() + " is not JSON serializable");
+        };
     }
 
-    /** The value as plain Java, the same on every node, its writer included. */
-    static <T> T plain(JsonNode value, TypeReference<T> type) {
+    private static JsonNode number(JsonNode number) throws RefusedException {
+        String type = number.numberValue().getClass().getSimpleName();
+        if (!Double.isFinite(number.doubleValue())) {
+            throw new RefusedException(
+                    Reason.JSON_NUMBER,
+                    "the " + type + " " + number.asText()
+                            + " is outside the range of JSON numbers; write it as a string");
+        }
+        if (number.isFloat()) {
+            // Widening would turn 0.1f into 0.10000000149011612.
+            return new DoubleNode(Double.parseDouble(Float.toString(number.floatValue())));
+        }
+        if (number.isBigDecimal()) {
+            if (!isExactAsDouble(number.decimalValue())) {
+                throw Entry.tooManyDigits(number);
+            }
+            return new DoubleNode(number.doubleValue());
+        }
+        return number;
+    }
+
+    /** Returns whether a decimal keeps its value as a JSON number. */
+    private static boolean isExactAsDouble(BigDecimal number) {
+        double stored = number.doubleValue();
+        // new BigDecimal(0.1) has 55 digits, but stands for the double 0.1.
+        boolean isFromDouble = number.precision() > MAX_DECIMAL_DIGITS && new BigDecimal(stored).compareTo(number) == 0;
+        return isFromDouble || new BigDecimal(CanonicalJson.text(new DoubleNode(stored))).compareTo(number) == 0;
+    }
+
+    private static RefusedException refusal(String why) {
+        return new RefusedException(Reason.ENTRY_SHAPE, why);
+    }
+
+    private static RefusedException refusal(String why, IOException cause) {
+        return new RefusedException(Reason.ENTRY_SHAPE, why, cause);
+    }
+
+    private static String describe(IOException e) {
+        return String.valueOf(e instanceof JsonProcessingException json ? json.getOriginalMessage() : e.getMessage());
+    }
+
+    /** Returns a function that reads an entry's value as a type, or throws {@link ValueTypeException}. */
+    <T> Function<Entry, @Nullable T> reader(java.lang.reflect.Type type) {
+        ObjectReader reader = mapper().readerFor(mapper().constructType(requireNonNull(type, "type")));
+        return entry -> {
+            try {
+                return reader.readValue(entry.valueText());
+            } catch (IOException e) {
+                throw new ValueTypeException(entry.key(), type.getTypeName(), describe(e), e);
+            }
+        };
+    }
+
+    /** Returns a value as maps, lists, strings, numbers and booleans, which is the same on every node. */
+    static @Nullable Object untyped(@Nullable Entry entry) {
         try {
-            return Mapper.INSTANCE.readValue(CanonicalJson.bytes(value), type);
+            return entry == null ? null : Default.MAPPER.readValue(entry.valueText(), Object.class);
+        } catch (IOException e) {
+            throw new UncheckedIOException(e);
+        }
+    }
+
+    /** Returns a JSON object as a map of untyped values. */
+    static Map<String, Object> toMap(JsonNode object) {
+        try {
+            return Default.MAPPER.readValue(CanonicalJson.bytes(object), JSON_OBJECT);
         } catch (IOException e) {
             throw new UncheckedIOException(e);
         }

@@ -5,14 +5,18 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import java.util.List;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Executor;
 import java.util.concurrent.Flow;
 import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
 @Timeout(value = 60, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class ChangeQueueTest {
+    private final Executor threads = new ListenerThreads();
     private final BlockingQueue<String> calls = new LinkedBlockingQueue<>();
 
     private void assertCalls(String... wanted) throws InterruptedException {
@@ -24,22 +28,25 @@ class ChangeQueueTest {
     @Test
     void aSlowListenerLearnsHowManyChangesItMissed() throws Exception {
         CountDownLatch slow = new CountDownLatch(1);
-        ChangeQueue<Integer> queue = new ChangeQueue<>(new ChangeListener<>() {
-            @Override
-            public void changed(Integer change) {
-                calls.add("changed " + change);
-                try {
-                    slow.await();
-                } catch (InterruptedException e) {
-                    Thread.currentThread().interrupt();
-                }
-            }
+        ChangeQueue<Integer> queue = new ChangeQueue<>(
+                new ChangeListener<>() {
+                    @Override
+                    public void changed(Integer change) {
+                        calls.add("changed " + change);
+                        try {
+                            slow.await();
+                        } catch (InterruptedException e) {
+                            Thread.currentThread().interrupt();
+                        }
+                    }
 
-            @Override
-            public void missed(long changes) {
-                calls.add("missed " + changes);
-            }
-        });
+                    @Override
+                    public void missed(long changes) {
+                        calls.add("missed " + changes);
+                    }
+                },
+                threads,
+                Runnable::run);
         queue.request(Long.MAX_VALUE);
         queue.add(() -> 0);
         assertCalls("changed 0");
@@ -50,38 +57,76 @@ class ChangeQueueTest {
 
     @Test
     void aListenerThatThrowsAnErrorGetsTheNextChange() throws Exception {
-        ChangeQueue<Integer> queue = new ChangeQueue<>(change -> {
-            calls.add("changed " + change);
-            throw new AssertionError("thrown by a test");
-        });
+        ChangeQueue<Integer> queue = new ChangeQueue<>(
+                change -> {
+                    calls.add("changed " + change);
+                    throw new AssertionError("thrown by a test");
+                },
+                threads,
+                Runnable::run);
         queue.request(Long.MAX_VALUE);
         List.of(1, 2).forEach(change -> queue.add(() -> change));
         assertCalls("changed 1", "changed 2");
     }
 
+    @Test
+    void anInterruptDoesNotReachTheNextCallback() throws Exception {
+        ChangeQueue<Integer> queue = new ChangeQueue<>(
+                change -> {
+                    calls.add("interrupted " + Thread.currentThread().isInterrupted());
+                    Thread.currentThread().interrupt();
+                },
+                threads,
+                Runnable::run);
+        List.of(1, 2).forEach(change -> queue.add(() -> change));
+        queue.request(2);
+        assertCalls("interrupted false", "interrupted false");
+    }
+
+    @Test
+    void changesThatTheExecutorRejectedArriveWithTheNextChange() throws Exception {
+        AtomicInteger attempts = new AtomicInteger();
+        Executor rejectsOnce = task -> {
+            if (attempts.getAndIncrement() == 0) {
+                throw new RejectedExecutionException();
+            }
+            task.run();
+        };
+        ListenerThreads own = new ListenerThreads();
+        ChangeQueue<Integer> queue = new ChangeQueue<>(change -> calls.add("changed " + change), own, rejectsOnce);
+        queue.request(2);
+        queue.add(() -> 1);
+        own.awaitIdle(Long.MAX_VALUE);
+        queue.add(() -> 2);
+        assertCalls("changed 1", "changed 2");
+    }
+
     /** A subscription that requests one change. */
     private ChangeQueue.ForSubscriber<Integer> subscribe() {
-        ChangeQueue.ForSubscriber<Integer> subscription = new ChangeQueue.ForSubscriber<>(new Flow.Subscriber<>() {
-            @Override
-            public void onSubscribe(Flow.Subscription given) {
-                given.request(1);
-            }
+        ChangeQueue.ForSubscriber<Integer> subscription = new ChangeQueue.ForSubscriber<>(
+                new Flow.Subscriber<>() {
+                    @Override
+                    public void onSubscribe(Flow.Subscription given) {
+                        given.request(1);
+                    }
 
-            @Override
-            public void onNext(Integer change) {
-                calls.add("next " + change);
-            }
+                    @Override
+                    public void onNext(Integer change) {
+                        calls.add("next " + change);
+                    }
 
-            @Override
-            public void onError(Throwable error) {
-                calls.add(error.getMessage());
-            }
+                    @Override
+                    public void onError(Throwable error) {
+                        calls.add(error.getMessage());
+                    }
 
-            @Override
-            public void onComplete() {
-                calls.add("complete");
-            }
-        });
+                    @Override
+                    public void onComplete() {
+                        calls.add("complete");
+                    }
+                },
+                threads,
+                Runnable::run);
         subscription.start(() -> calls.add("unsubscribed"));
         return subscription;
     }

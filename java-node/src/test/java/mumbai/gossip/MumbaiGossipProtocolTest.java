@@ -107,7 +107,8 @@ class MumbaiGossipProtocolTest {
                 RefusedWriteException refused =
                         assertThrows(RefusedWriteException.class, () -> node.setLocalData("id", value));
                 assertTrue(
-                        refused.getMessage().endsWith("has more digits than a JSON number keeps; write it as text"),
+                        refused.getMessage()
+                                .endsWith("has more digits than a JSON number can hold; write it as a string"),
                         refused::getMessage);
             }
             Map<String, Object> metadata = Map.of("id", Long.MAX_VALUE);
@@ -236,7 +237,7 @@ class MumbaiGossipProtocolTest {
             // The node writes its metadata when it answers.
             metadata.failNext(1);
             await(() -> !a.isRunning());
-            String ended = "the node a has failed, which ends this subscription; start it again, and subscribe again";
+            String ended = "node a has failed, which ends this subscription; start the node and subscribe again";
             assertEquals(ended, errors.take());
             await(() -> log.contains(ended));
         }
@@ -365,7 +366,7 @@ class MumbaiGossipProtocolTest {
         assertEquals(65_536, b.getAll("").size());
         IllegalArgumentException full =
                 assertThrows(IllegalArgumentException.class, () -> b.setLocalData("one more", 1));
-        assertTrue(full.getMessage().contains("entry.capacity"));
+        assertTrue(full.getMessage().contains("the store is full"));
     }
 
     @Test
@@ -411,8 +412,9 @@ class MumbaiGossipProtocolTest {
             MumbaiGossipProtocol b = started("b");
             await(() -> log.contains(
                     "a: member b at 127.0.0.1:" + b.getLocalAddress().getPort() + " is ALIVE"));
-            await(() -> log.contains("the seed 127.0.0.1:" + silent.getLocalPort() + " does not answer"));
-            assertFalse(log.contains("the seed 127.0.0.1:" + a.getLocalAddress().getPort()));
+            await(() -> log.contains("no answer from 127.0.0.1:" + silent.getLocalPort()));
+            assertFalse(log.contains(
+                    "no answer from 127.0.0.1:" + a.getLocalAddress().getPort()));
             assertTrue(a.pingNode("b"));
             assertFalse(a.pingNode("c"));
         }

@@ -45,10 +45,10 @@ public final class CommandLine {
             dispatch(arguments, in, out);
             return 0;
         } catch (UsageException e) {
-            err.println("mumbai-gossip: " + e.getMessage());
+            err.println("mumbai-gossip: " + FlagNames.translate(e.getMessage()));
             return WRONG_USAGE;
         } catch (IOException e) {
-            err.println("mumbai-gossip: " + e.getMessage());
+            err.println("mumbai-gossip: " + FlagNames.translate(e.getMessage()));
             return FAILURE;
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
@@ -58,7 +58,12 @@ public final class CommandLine {
 
     private static void dispatch(List<String> arguments, InputStream in, PrintStream out)
             throws UsageException, IOException, InterruptedException {
-        String command = arguments.contains("--help") ? "--help" : arguments.isEmpty() ? "" : arguments.get(0);
+        // After a flag such as --id, -h is a value.
+        int shortHelp = arguments.indexOf("-h");
+        boolean wantsHelp = arguments.contains("--help")
+                || shortHelp == 0
+                || (shortHelp > 0 && !Options.needsValue(arguments.get(shortHelp - 1)));
+        String command = wantsHelp ? "--help" : arguments.isEmpty() ? "" : arguments.get(0);
         List<String> rest = arguments.isEmpty() ? arguments : arguments.subList(1, arguments.size());
         boolean legacy = command.equals("decode") && rest.equals(List.of("--legacy"));
         if (!rest.isEmpty() && !legacy && !command.equals("run") && !command.equals("--help")) {

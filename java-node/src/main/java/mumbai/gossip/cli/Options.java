@@ -3,6 +3,9 @@ package mumbai.gossip.cli;
 import com.fasterxml.jackson.core.JsonProcessingException;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.node.ArrayNode;
+import com.fasterxml.jackson.databind.node.DoubleNode;
+import com.fasterxml.jackson.databind.node.ObjectNode;
 import com.fasterxml.jackson.databind.node.TextNode;
 import com.fasterxml.jackson.dataformat.toml.TomlMapper;
 import com.fasterxml.jackson.dataformat.toml.TomlReadFeature;
@@ -75,6 +78,11 @@ final class Options {
         return help.toString();
     }
 
+    /** Returns whether an argument is a flag that takes the next argument as its value. */
+    static boolean needsValue(String argument) {
+        return argument.startsWith("--") && !argument.equals("--legacy") && TABLE.containsKey(argument.substring(2));
+    }
+
     /** Reads flags, environment and file; the first of these that has an option wins. */
     static Options parse(List<String> arguments, Map<String, String> environment) throws UsageException, IOException {
         // The JVM has replaced what it could not read.
@@ -133,6 +141,18 @@ final class Options {
         return isOne;
     }
 
+    /** A TOML float is a double, but Jackson reads it as a decimal, which the node would not round. */
+    private static JsonNode withDoubles(JsonNode value) {
+        if (value instanceof ObjectNode object) {
+            object.properties().forEach(field -> field.setValue(withDoubles(field.getValue())));
+        } else if (value instanceof ArrayNode array) {
+            for (int i = 0; i < array.size(); i++) {
+                array.set(i, withDoubles(array.get(i)));
+            }
+        }
+        return value.isBigDecimal() ? new DoubleNode(value.doubleValue()) : value;
+    }
+
     private static String place(String path, String text, String key) {
         Matcher found = Pattern.compile("(?m)^[ \t\\[]*([\"']?)" + Pattern.quote(key) + "\\1[ \t]*[=.\\]]")
                 .matcher(text);
@@ -182,7 +202,7 @@ final class Options {
                     }
                     options.tables
                             .computeIfAbsent(name, any -> new LinkedHashMap<>())
-                            .put(pair.getKey(), pair.getValue());
+                            .put(pair.getKey(), withDoubles(pair.getValue()));
                 }
                 for (JsonNode element : value.isArray() ? value : List.of(value)) {
                     // Such as the cluster 1.10, which would become 1.1.

@@ -45,6 +45,10 @@ public final class ProcessLog {
         root.setLevel(level);
         for (Handler handler : root.getHandlers()) {
             handler.setLevel(level);
+            handler.setFilter(line -> {
+                line.setMessage(FlagNames.translate(line.getMessage()));
+                return true;
+            });
             if (format.equalsIgnoreCase("json")) {
                 handler.setFormatter(new JsonFormatter(nodeId));
                 handler.setEncoding("UTF-8");

@@ -24,7 +24,8 @@ import mumbai.gossip.wire.Address;
 
 /** {@code run}: one node until SIGINT or SIGTERM. */
 final class RunCommand {
-    private static final long LOOK_AGAIN = 1_000;
+    private static final int MAX_PORT = 65_535;
+    private static final long POLL_INTERVAL_MILLIS = 1_000;
     /** A name, an IPv4 address, or an IPv6 address with or without brackets. */
     private static final Pattern HOST =
             Pattern.compile("[^\\s:/,\\[\\]]+|\\[?[0-9A-Fa-f]*:[0-9A-Fa-f]*:[0-9A-Fa-f:.]*(%\\w+)?]?");
@@ -59,8 +60,7 @@ final class RunCommand {
         ProcessLog.start(id, options.text("log", "info"), options.text("log-format", "text"));
         MumbaiGossipProtocol node;
         try {
-            node = new MumbaiGossipProtocol(
-                    id, options.text("host", "127.0.0.1"), (int) options.number("port", 0), config(options));
+            node = new MumbaiGossipProtocol(id, options.text("host", "127.0.0.1"), port(options), config(options));
             options.pairs("set").forEach(node::setLocalData);
             options.pairs("register").forEach(node::register);
         } catch (IllegalArgumentException e) {
@@ -87,7 +87,7 @@ final class RunCommand {
             out.println("mumbai-gossip " + id + " listening on " + Address.of(node.getLocalAddress()));
             out.flush();
             while (node.isRunning() || isLeaving.get()) {
-                Thread.sleep(LOOK_AGAIN);
+                Thread.sleep(POLL_INTERVAL_MILLIS);
             }
             // Completes the log and the state file.
             node.stop();
@@ -95,6 +95,24 @@ final class RunCommand {
         } finally {
             removeHook(leave);
         }
+    }
+
+    private static int port(Options options) throws UsageException {
+        long port = options.number("port", 0);
+        if (port < 0 || port > MAX_PORT) {
+            throw new UsageException("--port must be 0 to " + MAX_PORT + ", not " + port);
+        }
+        return (int) port;
+    }
+
+    /** Tolerates port 0, as the Rust and Python nodes do, although no node can listen there. */
+    private static GossipConfig.Builder seed(GossipConfig.Builder config, String host, int port) {
+        if (port != 0) {
+            return config.seed(host, port);
+        }
+        System.getLogger(RunCommand.class.getName())
+                .log(System.Logger.Level.WARNING, "ignoring seed " + host + ":0 because no node can listen on port 0");
+        return config;
     }
 
     private static void start(MumbaiGossipProtocol node) throws UsageException, IOException {
@@ -131,7 +149,7 @@ final class RunCommand {
             config.stateDir(Path.of(options.text("state-dir", null)));
         }
         for (String seed : options.all("seed")) {
-            address(seed, config::seed);
+            address(seed, (host, port) -> seed(config, host, port));
         }
         if (options.has("advertise")) {
             String advertised = options.text("advertise", null);

@@ -2,26 +2,45 @@ package mumbai.gossip.config;
 
 import java.util.Locale;
 
-/** The parameters of chapter 11. */
+/** The protocol's timeouts, intervals and limits (chapter 11 of the specification). */
 public enum Parameter {
+    /** Time between two rounds of gossip. */
     GOSSIP_INTERVAL(Unit.MILLISECONDS, 1_000, 20, "time between two rounds of gossip"),
+    /** Silence after which a member is SUSPECT. */
     SUSPECT_TIMEOUT(Unit.MILLISECONDS, 3_500, 0, "silence after which a member is SUSPECT"),
+    /** Silence after which a member is DEAD. */
     FAILURE_TIMEOUT(Unit.MILLISECONDS, 6_000, 0, "silence after which a member is DEAD"),
+    /** Time for a member to answer after it leaves or restarts. */
     VERIFY_TIMEOUT(Unit.MILLISECONDS, 2_000, 0, "time for a member to answer after it leaves or restarts"),
+    /** Time between probes of lost members. */
     RECONNECT_INTERVAL(Unit.MILLISECONDS, 10_000, 0, "time between probes of lost members"),
+    /** How long a DEAD member stays listed. */
     DEAD_RETENTION(Unit.MILLISECONDS, 60_000, 0, "how long a DEAD member stays listed"),
+    /** How long the address of a removed member is still probed. */
     REMEMBERED_RETENTION(Unit.MILLISECONDS, 86_400_000, 0, "how long the address of a removed member is still probed"),
+    /** Time between anti-entropy exchanges. */
     SYNC_INTERVAL(Unit.MILLISECONDS, 10_000, 0, "time between anti-entropy exchanges"),
+    /** Minimum time between two broadcasts. */
     BROADCAST_INTERVAL(Unit.MILLISECONDS, 10, 1, "minimum time between two broadcasts"),
+    /** Number of random members that receive a broadcast. */
     FANOUT(Unit.NONE, 3, 1, 32, "number of random members that receive a broadcast"),
+    /** Largest datagram sent, in bytes; 1400 stands for 1232. */
     MAX_PACKET_SIZE(Unit.NONE, 1_400, 1_150, 65_507, "largest datagram sent, in bytes; 1400 stands for 1232"),
+    /** Longest text sent without trying to compress it, in bytes. */
     COMPRESSION_THRESHOLD(Unit.NONE, 200, 0, 16_384, "longest text sent without trying to compress it, in bytes"),
+    /** Maximum number of members. */
     MAX_MEMBERS(Unit.NONE, 1_024, 1, "maximum number of members"),
+    /** Number of entries at which writes of new keys are refused. */
     MAX_ENTRIES(Unit.NONE, 65_536, 1, "number of entries at which writes of new keys are refused"),
+    /** Maximum number of tombstones. */
     MAX_TOMBSTONES(Unit.NONE, 1_048_576, 1, "maximum number of tombstones"),
+    /** How far ahead an entry may be dated. */
     MAX_FUTURE_SKEW(Unit.MILLISECONDS, 86_400_000, 0, "how far ahead an entry may be dated"),
+    /** How long deletions and registrations are kept. */
     TOMBSTONE_RETENTION(Unit.MILLISECONDS, 86_400_000, 0, "how long deletions and registrations are kept"),
+    /** Clock skew at which encrypted datagrams are rejected. */
     SEAL_WINDOW(Unit.MILLISECONDS, 300_000, 0, "clock skew at which encrypted datagrams are rejected"),
+    /** Clock skew that causes a warning. */
     CLOCK_WARNING(Unit.MILLISECONDS, 5_000, 0, "clock skew that causes a warning");
 
     private enum Unit {
@@ -47,35 +66,36 @@ public enum Parameter {
         this.meaning = meaning;
     }
 
-    /** The name of chapter 11, such as {@code gossipInterval}. */
+    /** {@return the specification's name, such as {@code gossipInterval}} */
     public String code() {
         StringBuilder code = new StringBuilder();
-        for (String word : name().split("_")) {
+        for (String word : name().split("_", -1)) {
             String lower = word.toLowerCase(Locale.ROOT);
             code.append(code.isEmpty() ? lower : word.charAt(0) + lower.substring(1));
         }
         return code.toString();
     }
 
-    /** The name on the command line without dashes in front, such as {@code gossip-interval-ms}. */
+    /** {@return the flag without its leading dashes, such as {@code gossip-interval-ms}} */
     public String flag() {
         return name().toLowerCase(Locale.ROOT).replace('_', '-') + (unit == Unit.MILLISECONDS ? "-ms" : "");
     }
 
-    /** The default value. */
+    /** {@return the default value, in milliseconds for a timeout or an interval} */
     public long defaultValue() {
         return defaultValue;
     }
 
-    /** A short description. */
+    /** {@return a short description} */
     public String meaning() {
         return meaning;
     }
 
     /**
-     * Checks a value.
+     * Checks that a value is in this parameter's range.
      *
-     * @throws IllegalArgumentException when it is out of range; the message says which range
+     * @param value the value to check
+     * @throws IllegalArgumentException if the value is out of range
      */
     public void check(long value) {
         if (value < least || value > most) {

@@ -1,11 +1,11 @@
 package mumbai.gossip.config;
 
-/** What a node with keys does with plain datagrams. */
+/** What a node with encryption keys does with plaintext datagrams. */
 public enum Plain {
-    /** It sends and accepts them. */
+    /** Sends plaintext, and accepts both plaintext and encrypted datagrams. */
     SEND,
-    /** It accepts them. */
+    /** Encrypts what it sends, but still accepts plaintext. */
     ACCEPT,
-    /** It rejects them. */
+    /** Encrypts what it sends, and rejects plaintext. */
     REFUSE
 }

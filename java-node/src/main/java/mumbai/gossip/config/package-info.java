@@ -1,2 +1,5 @@
 /** The settings of a node. */
+@NullMarked
 package mumbai.gossip.config;
+
+import org.jspecify.annotations.NullMarked;

@@ -55,6 +55,6 @@ sealed interface Bootstrap {
         }
     }
 
-    /** The node is ready to serve reads, and stays so. */
+    /** The node is ready to serve reads. It stays so, unless it is alone and gets its first seed. */
     record Ready(Mono since) implements Synchronized {}
 }

@@ -167,6 +167,19 @@ public final class Machine {
         }
     }
 
+    /**
+     * Announces a seed that {@link #setSeeds} will name later. A node without seeds and members is no
+     * longer the first of its cluster then, so it waits for an initial sync again.
+     */
+    public void expectSeed(Now now) {
+        beginStep(now);
+        if (!node.hasSeeds && node.members.isAlone() && node.isSynchronized()) {
+            node.bootstrap = new Bootstrap.Loading(node.mono().plus(node.config.halfInterval()), node.mono());
+            node.sync.restart(node.mono());
+        }
+        node.hasSeeds = true;
+    }
+
     /** Counts a datagram from a non-member that was dropped unread. */
     public void dropUnread() {
         node.counters.add(Reason.SENDER_UNKNOWN);
@@ -260,8 +273,9 @@ public final class Machine {
     }
 
     /**
-     * Returns whether the node is synchronized and has had time to find all members. It then stays
-     * true. Readers do not see a registration until its writer is a member.
+     * Returns whether the node is synchronized and has had time to find all members. Only
+     * {@link #expectSeed} makes it false again. Readers do not see a registration until its writer is
+     * a member.
      */
     public boolean isLoaded() {
         return node.bootstrap instanceof Bootstrap.Ready;

@@ -3,16 +3,16 @@ package mumbai.gossip.protocol;
 /** A problem that the operator should know about, with the template of its message. */
 enum Warning {
     UNREACHABLE("peers ignore this node because they cannot reach it at %s: "
-            + "check --advertise, port mappings and firewalls; "
-            + "if the address is reachable, upgrade the peers or raise their --max-members"),
+            + "check Builder.advertise, port mappings and firewalls; "
+            + "if the address is reachable, upgrade the peers or raise their Parameter.MAX_MEMBERS"),
     SYNC_STALLED("the initial sync is not finishing: the network may be dropping large datagrams; "
-            + "start all nodes with --max-packet-size 1150"),
+            + "start all nodes with Parameter.MAX_PACKET_SIZE 1150"),
     WRONG_SOURCE("ignored entries from %s because they came from %s instead of %s: "
             + "upgrade that node to a release that supports NAT"),
     MEMBER_LIST_FULL("the member list is full with %s members, so %s at %s was refused: "
-            + "start all nodes with a larger --max-members"),
+            + "start all nodes with a larger Parameter.MAX_MEMBERS"),
     STORE_FULL("the store is full with %s entries, so new keys are refused: "
-            + "delete some, or start all nodes with a larger --max-entries"),
+            + "delete some, or start all nodes with a larger Parameter.MAX_ENTRIES"),
     UNACKNOWLEDGED_WRITES("recent writes may be lost: no peer acknowledged them before shutdown"),
     WRITE_AFTER_LEAVE("a write will not be sent because this node has already left the cluster");
 

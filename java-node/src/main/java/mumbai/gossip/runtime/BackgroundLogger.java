@@ -14,13 +14,14 @@ import java.util.concurrent.atomic.AtomicLong;
  */
 public final class BackgroundLogger implements System.Logger {
     private static final int CAPACITY = 10_000;
+    private static final long IDLE_MILLIS = 20;
     private static final AtomicLong MISSING = new AtomicLong();
     /** One for all nodes, which ends when there is nothing to write. */
     private static final ThreadPoolExecutor THREAD = new ThreadPoolExecutor(
             1,
             1,
-            1,
-            TimeUnit.SECONDS,
+            IDLE_MILLIS,
+            TimeUnit.MILLISECONDS,
             new LinkedBlockingQueue<>(CAPACITY),
             BackgroundLogger::thread,
             (line, full) -> MISSING.incrementAndGet());
@@ -42,10 +43,10 @@ public final class BackgroundLogger implements System.Logger {
         return thread;
     }
 
-    /** Waits until all is written, but at most a second. */
+    /** Waits up to a second for the queued lines to be written, and briefly for the thread to exit. */
     public static void flush() {
         try {
-            THREAD.submit(() -> {}).get(1, TimeUnit.SECONDS);
+            THREAD.submit(Thread::currentThread).get(1, TimeUnit.SECONDS).join(10 * IDLE_MILLIS);
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
         } catch (ExecutionException | TimeoutException e) {

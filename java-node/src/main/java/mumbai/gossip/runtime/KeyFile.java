@@ -95,7 +95,8 @@ public final class KeyFile {
                 LOGGER.log(
                         System.Logger.Level.WARNING,
                         "accepted " + more
-                                + " plain datagrams in the last minute; the cluster is protected when all nodes run with --plain refuse");
+                                + " plaintext datagrams in the last minute; "
+                                + "the cluster is not protected until all nodes run with Plain.REFUSE");
             } else if (more > 0 && !key.equals(first) && !isNew) {
                 LOGGER.log(
                         System.Logger.Level.INFO,

@@ -4,25 +4,31 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.Supplier;
 
 /** Logs warnings that any host can cause: one per pause, with the number of those omitted. */
-final class RateLimitedLog {
+public final class RateLimitedLog {
     private final System.Logger logger;
     private final long pause;
     private long last;
     private long omitted;
 
-    RateLimitedLog(System.Logger logger, int pauseSeconds) {
+    /** Creates a log that writes at most one warning every {@code pauseSeconds}. */
+    public RateLimitedLog(System.Logger logger, int pauseSeconds) {
         this.logger = logger;
         this.pause = TimeUnit.SECONDS.toNanos(pauseSeconds);
         this.last = System.nanoTime() - pause;
     }
 
-    synchronized void warn(Supplier<String> message) {
+    /** Logs a warning unless the last warning was too recent. */
+    public void warn(Supplier<String> message) {
+        warn(message, null);
+    }
+
+    synchronized void warn(Supplier<String> message, Throwable cause) {
         if (System.nanoTime() - last < pause) {
             omitted++;
             return;
         }
         String more = omitted == 0 ? "" : " (" + omitted + " similar warnings omitted before)";
-        logger.log(System.Logger.Level.WARNING, message.get() + more);
+        logger.log(System.Logger.Level.WARNING, message.get() + more, cause);
         last = System.nanoTime();
         omitted = 0;
     }

@@ -4,6 +4,9 @@ import java.io.IOException;
 import java.net.InetSocketAddress;
 import java.nio.ByteBuffer;
 import java.nio.channels.Selector;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
 import java.util.NavigableMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Semaphore;
@@ -44,8 +47,10 @@ public final class UdpNode {
     private static final long LONGEST_STATE_PAUSE = 10_000;
 
     private static final int STATE_SHARE = 20;
-    /** How long a node sends the last entries before it leaves, in milliseconds. */
-    private static final long LAST_ENTRIES = 5_000;
+    /** How long a stop waits by default for peers to acknowledge the last writes. */
+    public static final Duration STOP_TIMEOUT = Duration.ofSeconds(5);
+    /** How long a stop waits for a DNS lookup or a read of the key file that is in progress. */
+    private static final long WORKER_GRACE_MILLIS = 200;
 
     private final long start = System.nanoTime();
     private final Seeds seeds;
@@ -67,6 +72,7 @@ public final class UdpNode {
     /** Writes the last state when the node has ended; null without a state file. */
     private final Thread stateThread;
 
+    private final List<Thread> workers = new ArrayList<>();
     private final CountDownLatch ended = new CountDownLatch(1);
     /** Has a permit when there is a seed that was not looked up. */
     private final Semaphore newSeeds = new Semaphore(1);
@@ -79,10 +85,12 @@ public final class UdpNode {
     private final Runnable reporting = this::reportFailure;
     private final Runnable notifying = this::notifyObserver;
     private volatile boolean stopping;
-    /** Whether the node leaves when it stops. */
-    private volatile boolean leaves;
-    /** When it leaves at the latest; 0 before it stops. */
-    private long leavesBy;
+    /** Whether the node sends a leave message when it stops. */
+    private volatile boolean leaves = true;
+    /** When the node leaves, even if its writes are unacknowledged. */
+    private volatile long leavesBy = Long.MAX_VALUE;
+    /** Whether the node's thread has begun to hand over the last writes. */
+    private boolean isHandingOver;
     /** What ended the node; null unless it has failed. */
     private volatile Throwable failure;
     /** When the machine wants its next tick. */
@@ -141,6 +149,7 @@ public final class UdpNode {
      * @param keyFile the file with the keys of the configuration, or null
      * @param stateFile the file that keeps the state for the next start, or null; closed when the
      *     node has ended
+     * @param daemon whether the node's thread lets the JVM exit
      * @throws IOException when the port is taken, the address is not one of this host, or the state
      *     cannot be written
      */
@@ -150,7 +159,8 @@ public final class UdpNode {
             Seeds seeds,
             KeyFile keyFile,
             StateFile stateFile,
-            Observer observer)
+            Observer observer,
+            boolean daemon)
             throws IOException, E {
         this.seeds = seeds;
         this.observer = observer;
@@ -166,6 +176,7 @@ public final class UdpNode {
             }
             status = machine.status();
             thread = new NodeThread(this::run, "mumbai-gossip-" + local.getPort());
+            thread.setDaemon(daemon);
             thread.start();
             // Threads of their own, because file systems and name services can block.
             startThread("seeds", this::followSeeds, () -> {});
@@ -182,6 +193,7 @@ public final class UdpNode {
             started = true;
         } finally {
             if (!started) {
+                leaves = false;
                 stopping = true;
                 close();
             }
@@ -239,20 +251,48 @@ public final class UdpNode {
         }
     }
 
-    /** Looks up the seeds soon, because one was added. Does not wait for the name service. */
-    public void resolveSeeds() {
+    /** Adds a seed, and resolves it in the background. */
+    public void addSeed(InetSocketAddress seed) {
+        call((node, now) -> {
+            node.expectSeed(now);
+            seeds.add(seed);
+            status = node.status();
+            return null;
+        });
+        resolveSeeds();
+    }
+
+    /** Resolves the seeds in the background. */
+    void resolveSeeds() {
         newSeeds.release();
     }
 
-    /**
-     * Stops. If {@code leave} is true, the node first sends the entries that others lack, for a
-     * limited time, and leaves the cluster. Afterwards, the port is free and the last state is
-     * saved, also if the node has failed.
-     */
+    /** Returns whether a stop has been requested. */
+    public boolean isStopping() {
+        return stopping;
+    }
+
+    /** Requests a stop with the default timeout, and waits for it. */
     public void stop(boolean leave) {
-        leaves = leave;
+        requestStop(leave, STOP_TIMEOUT);
+        awaitStop();
+    }
+
+    /**
+     * Makes the node stop, without waiting. If {@code leave} is true, the node first waits up to
+     * {@code timeout} for a peer to acknowledge its last writes, and then leaves the cluster. A later
+     * request can shorten a stop, but cannot extend it.
+     */
+    public synchronized void requestStop(boolean leave, Duration timeout) {
+        long millis = Math.min(TimeUnit.MILLISECONDS.convert(timeout), Long.MAX_VALUE / 2);
+        leavesBy = Math.min(leavesBy, now().mono() + millis);
+        leaves &= leave;
         stopping = true;
         selector.wakeup();
+    }
+
+    /** Waits until the port is free and the state is saved, even if the node has failed. */
+    public void awaitStop() {
         boolean interrupted = false;
         while (thread.isAlive() || stateThread != null && stateThread.isAlive()) {
             try {
@@ -266,6 +306,13 @@ public final class UdpNode {
         }
         // The thread may have had no memory for it.
         close();
+        try {
+            for (Thread worker : workers) {
+                worker.join(WORKER_GRACE_MILLIS);
+            }
+        } catch (InterruptedException e) {
+            interrupted = true;
+        }
         if (interrupted) {
             Thread.currentThread().interrupt();
         }
@@ -277,7 +324,7 @@ public final class UdpNode {
                 try {
                     step();
                 } catch (IOException | RuntimeException e) {
-                    errors.warn(() -> "the node continues after an unexpected error: " + e);
+                    errors.warn(() -> "the node continues after an unexpected error: " + e, e);
                     pause(PAUSE_AFTER_ERROR);
                 }
             }
@@ -301,9 +348,11 @@ public final class UdpNode {
 
     /** Whether the loop ends. A node that leaves sends its last entries before. */
     private boolean isDone() {
-        if (stopping && leaves) {
-            if (leavesBy == 0) {
-                leavesBy = now().mono() + LAST_ENTRIES;
+        // A request that arrives during this method must not skip the leave message.
+        boolean isStopping = stopping;
+        if (isStopping && leaves) {
+            if (!isHandingOver) {
+                isHandingOver = true;
                 underLock(() -> machine.endRegistrations(now()));
                 underLock(() -> machine.confirmEntries(now()));
             }
@@ -313,7 +362,7 @@ public final class UdpNode {
             }
             underLock(() -> machine.leave(now()));
         }
-        return stopping;
+        return isStopping;
     }
 
     private void reportFailure() {
@@ -340,7 +389,7 @@ public final class UdpNode {
     }
 
     private void step() throws IOException {
-        long wake = leavesBy == 0 ? due : Math.min(due, leavesBy);
+        long wake = Math.min(due, leavesBy);
         selector.select(Math.max(1, wake - now().mono()));
         selector.selectedKeys().clear();
         for (int i = 0; i < BATCH && receive() && now().mono() < due; i++) {
@@ -384,21 +433,24 @@ public final class UdpNode {
                                 + "so its datagrams are rejected; set the wrong one",
                         source, seconds));
             } else if (outcome.rejected() != null) {
-                rejections.warn(() -> "rejected " + datagram.length + " bytes from " + source + ": "
-                        + outcome.rejected().code() + remedy(outcome.rejected(), datagram));
+                rejections.warn(() -> describe(outcome.rejected(), datagram) + " ("
+                        + outcome.rejected().code() + ", " + datagram.length + " bytes from " + source + ")");
             }
         });
         return true;
     }
 
-    /** What to do where nodes have different keys. */
-    private static String remedy(Reason reason, byte[] datagram) {
+    /** Describes a rejection, with advice if the two nodes are configured differently. */
+    private static String describe(Reason reason, byte[] datagram) {
+        if (reason == Reason.FRAME_UNKNOWN && Keyring.isSealed(datagram)) {
+            return "rejected an encrypted datagram; start this node with Builder.keyFile";
+        }
         return switch (reason) {
-            case SEAL_MISSING -> "; if it is a node of this cluster, start it with --key-file";
-            case SEAL_KEY -> "; if it is a node of this cluster, give both the same key file";
-            case FRAME_UNKNOWN ->
-                Keyring.isSealed(datagram) ? "; that node has keys, so start this one with --key-file" : "";
-            default -> "";
+            case SEAL_MISSING -> "rejected a plaintext datagram; start its sender with Builder.keyFile";
+            case SEAL_KEY -> "rejected a datagram encrypted with an unknown key; give its sender this node's key file";
+            case CLUSTER_MISMATCH ->
+                "rejected a datagram from another cluster; all nodes of a cluster need the same Builder.cluster";
+            default -> "rejected a datagram";
         };
     }
 
@@ -439,6 +491,7 @@ public final class UdpNode {
                 "mumbai-gossip-" + name + "-" + local.getPort());
         worker.setDaemon(true);
         worker.start();
+        workers.add(worker);
         return worker;
     }
 
@@ -536,7 +589,7 @@ public final class UdpNode {
         boolean isForThisHost = local.getAddress().isLoopbackAddress()
                 && !Address.socket(to).getAddress().isLoopbackAddress();
         return isForThisHost
-                ? "this node listens only on loopback: start it with --host"
+                ? "this node listens only on loopback: start it with a non-loopback host"
                 : "check this host's addresses, routes and firewall";
     }
 

@@ -61,12 +61,65 @@ public record Entry(
         return new Entry(key, valueText, timestamp, sourceNode, deleted, registered, digest);
     }
 
+    /**
+     * Returns the entry for a local write.
+     *
+     * @throws RefusedException with an explanation, if peers would skip the entry
+     */
+    public static Entry local(String key, JsonNode value, long timestamp, String nodeId, boolean registered)
+            throws RefusedException {
+        JsonNode checked = checked(key, value);
+        try {
+            return of(key, checked, timestamp, nodeId, false, registered);
+        } catch (RefusedException e) {
+            throw switch (e.reason()) {
+                case ENTRY_KEY ->
+                    new RefusedException(
+                            e.reason(),
+                            "the key is " + key.getBytes(StandardCharsets.UTF_8).length + " bytes, but must be 1 to "
+                                    + MAX_KEY);
+                case ENTRY_SIZE ->
+                    tooLarge(new Entry(key, CanonicalJson.text(checked), timestamp, nodeId, false, registered, 0));
+                default -> e;
+            };
+        }
+    }
+
+    /** Reports sizes without the fixed part of the entry, which the application cannot shorten. */
+    private static RefusedException tooLarge(Entry entry) {
+        Entry empty = new Entry("", "", entry.timestamp, "", false, entry.registered, 0);
+        return new RefusedException(
+                Reason.ENTRY_SIZE,
+                "the entry is " + (entry.size() - empty.size()) + " bytes, but the limit is "
+                        + (MAX_SIZE - empty.size()) + "; store a reference instead");
+    }
+
+    /** Returns the bytes of the canonical form, which has no braces around it. */
+    private int size() {
+        return CanonicalJson.bytes(JsonNodeFactory.instance.objectNode().set(key, json(false))).length - 2;
+    }
+
+    /** Returns the refusal of a value that is nested too deeply. */
+    public static RefusedException tooDeep() {
+        return new RefusedException(
+                Reason.ENTRY_SHAPE,
+                "the value is nested more than " + (Json.MAX_DEPTH - DEPTH_AROUND_VALUE) + " levels deep; flatten it");
+    }
+
+    /** Returns the refusal of a number that readers would see rounded. */
+    public static RefusedException tooManyDigits(JsonNode number) {
+        return new RefusedException(
+                Reason.ENTRY_SHAPE,
+                "the " + number.numberValue().getClass().getSimpleName() + " " + number.asText()
+                        + " has more digits than a JSON number can hold; write it as a string");
+    }
+
     /** The value, read from its text. */
     public JsonNode value() {
         try {
             return Json.value(valueText, Json.MAX_DEPTH);
         } catch (RefusedException e) {
-            throw new IllegalStateException("the text of the value is canonical", e);
+            throw new IllegalStateException("stored value is not valid canonical JSON", e);
         }
     }
 
@@ -85,10 +138,10 @@ public record Entry(
             return read;
         } catch (RefusedException e) {
             throw switch (e.reason()) {
-                case JSON_DEPTH -> new RefusedException(Reason.ENTRY_SHAPE);
+                case JSON_DEPTH -> tooDeep();
                 case JSON_SURROGATE ->
                     new RefusedException(
-                            e.reason(), "it has half a surrogate pair, which is not a character; remove it");
+                            e.reason(), "a string has half a surrogate pair, which is not valid Unicode; remove it");
                 default -> e;
             };
         }
@@ -106,9 +159,7 @@ public record Entry(
             String text = CanonicalJson.text(value);
             BigDecimal read = text.indexOf('e') < 0 ? new BigDecimal(text) : new BigDecimal(Double.parseDouble(text));
             if (read.compareTo(value.decimalValue()) != 0) {
-                throw new RefusedException(
-                        Reason.ENTRY_SHAPE,
-                        value.asText() + " has more digits than a JSON number keeps; write it as text");
+                throw tooManyDigits(value);
             }
         }
         for (JsonNode item : value) {

@@ -2,19 +2,19 @@ package mumbai.gossip.wire;
 
 import java.nio.ByteBuffer;
 import java.util.Arrays;
+import java.util.Queue;
+import java.util.concurrent.ArrayBlockingQueue;
 import java.util.zip.DataFormatException;
 import java.util.zip.Deflater;
 import java.util.zip.Inflater;
 
-/**
- * Datagrams and the text in each (chapter 2). One instance for each thread, because zlib keeps
- * buffers.
- */
+/** Converts between datagrams and their JSON text (chapter 2). An instance holds zlib buffers. */
 final class Frame {
     /** The longest text that is sent or inflated, in bytes (MGP1-FRM-002, MGP1-FRM-010). */
     static final int MAX_TEXT = 16_384;
 
-    private static final ThreadLocal<Frame> OF_THREAD = ThreadLocal.withInitial(Frame::new);
+    /** Not a ThreadLocal, which would pin the class loader to every thread that has written a key. */
+    private static final Queue<Frame> IDLE = new ArrayBlockingQueue<>(8);
 
     private final Inflater inflater = new Inflater();
     private final Deflater deflater = new Deflater();
@@ -23,7 +23,19 @@ final class Frame {
 
     private Frame() {}
 
-    /** The text in a datagram, valid until the next call on this thread. */
+    private static Frame borrow() {
+        Frame frame = IDLE.poll();
+        return frame == null ? new Frame() : frame;
+    }
+
+    private void release() {
+        if (!IDLE.offer(this)) {
+            inflater.end();
+            deflater.end();
+        }
+    }
+
+    /** Returns the JSON text in a datagram. */
     static ByteBuffer text(byte[] datagram) throws RefusedException {
         if (datagram.length == 0) {
             throw new RefusedException(Reason.SIZE_EMPTY);
@@ -34,7 +46,12 @@ final class Frame {
         if (!isZlib(datagram)) {
             throw new RefusedException(Reason.FRAME_UNKNOWN);
         }
-        return OF_THREAD.get().inflate(datagram);
+        Frame frame = borrow();
+        try {
+            return frame.inflate(datagram);
+        } finally {
+            frame.release();
+        }
     }
 
     /** A text as datagram: compressed where it is longer than the threshold and gets smaller. */
@@ -45,7 +62,7 @@ final class Frame {
 
     /** A text as zlib stream. */
     static byte[] deflate(byte[] text) {
-        Frame frame = OF_THREAD.get();
+        Frame frame = borrow();
         Deflater deflater = frame.deflater;
         deflater.reset();
         deflater.setInput(text);
@@ -57,6 +74,7 @@ final class Frame {
             stream = Arrays.copyOf(stream, length + count);
             System.arraycopy(frame.buffer, 0, stream, length, count);
         }
+        frame.release();
         return stream;
     }
 
@@ -90,6 +108,6 @@ final class Frame {
         if (inflater.getRemaining() != 0) {
             throw new RefusedException(Reason.INFLATE_INVALID);
         }
-        return ByteBuffer.wrap(buffer, 0, length);
+        return ByteBuffer.wrap(Arrays.copyOf(buffer, length));
     }
 }

@@ -9,16 +9,28 @@ public final class RefusedException extends Exception {
 
     private final Reason reason;
 
-    /** A refusal for a reason. */
+    private final String explanation;
+
+    /** Creates a refusal that has only a reason code. */
     public RefusedException(Reason reason) {
-        super(reason.code(), null, false, false);
-        this.reason = reason;
+        this(reason, null, null);
     }
 
-    /** A refusal that says what to do. */
-    RefusedException(Reason reason, String advice) {
-        super(reason.code() + ": " + advice, null, false, false);
+    /** Creates a refusal of a local write that says what is wrong and what to do. */
+    public RefusedException(Reason reason, String explanation) {
+        this(reason, explanation, null);
+    }
+
+    /** Creates a refusal of a local write whose value could not be serialized. */
+    public RefusedException(Reason reason, String explanation, Throwable cause) {
+        super(explanation == null ? reason.code() : reason.code() + ": " + explanation, cause, false, false);
         this.reason = reason;
+        this.explanation = explanation;
+    }
+
+    /** Returns what is wrong in words, or the reason code if there is no explanation. */
+    public String explanation() {
+        return explanation == null ? reason.code() : explanation;
     }
 
     /** The rule that was broken. */

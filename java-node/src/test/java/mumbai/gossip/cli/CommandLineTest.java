@@ -70,7 +70,7 @@ class CommandLineTest {
                 "run --id a --plain accept",
                 "run --id a --key-file /dev/null --plain maybe",
                 "decode --legacy me",
-                "run --id a --seed 127.0.0.1:0",
+                "run --id a --port 4294967296",
                 "run --id a --seed a:1,b:2",
                 "run --id a --seed http://h:1",
                 "run --id a --seed a:1:2"
@@ -134,6 +134,35 @@ class CommandLineTest {
     void decodeReadsVersion0WithLegacy() {
         assertEquals(0, run("7b7d", "decode", "--legacy"));
         assertEquals(List.of("{\"reason\":\"legacy.invalid\",\"verdict\":\"rejected\"}"), answers());
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"-h", "run -h", "run --id a -h"})
+    void theShortFlagPrintsHelp(String line) {
+        assertEquals(0, run("", line.split(" ")));
+        assertTrue(out.toString(StandardCharsets.UTF_8).contains("--seed"));
+    }
+
+    @Test
+    void aSeedWithPort0IsNotAUsageError() throws IOException {
+        try (DatagramSocket taken = new DatagramSocket(0, InetAddress.getLoopbackAddress())) {
+            assertEquals(1, run("", "run", "--id", "a", "--seed", "127.0.0.1:0", "--port=" + taken.getLocalPort()));
+            assertTrue(err.toString(StandardCharsets.UTF_8).contains("cannot listen"));
+        }
+    }
+
+    @Test
+    void libraryErrorsNameFlagsOnTheCommandLine() {
+        assertEquals(2, run("", "run", "--id=a", "--max-entries=1", "--set=a=1", "--set=b=2"));
+        assertTrue(err.toString(StandardCharsets.UTF_8).contains("raise --max-entries on all nodes"));
+    }
+
+    @Test
+    void aTomlFloatIsRoundedToADouble(@TempDir Path folder) throws Exception {
+        Path file = Files.writeString(folder.resolve("node.toml"), "set.k = {pi = [3.14159265358979323846]}");
+        MumbaiGossipProtocol node = new MumbaiGossipProtocol("a", "127.0.0.1", 0);
+        Options.parse(List.of("--config=" + file), Map.of()).pairs("set").forEach(node::setLocalData);
+        assertEquals(Map.of("pi", List.of(Math.PI)), node.getClusterData("k"));
     }
 
     @Test
@@ -220,7 +249,8 @@ class CommandLineTest {
             String fault = assertThrows(IllegalArgumentException.class, () -> pairs.forEach(node::setLocalData), flag)
                     .getMessage();
             assertTrue(
-                    fault.contains("1234567890123456789 has more digits than a JSON number keeps; write it as text"),
+                    fault.contains(
+                            "1234567890123456789 has more digits than a JSON number can hold; write it as a string"),
                     fault);
         }
         assertThrows(
@@ -287,7 +317,7 @@ class CommandLineTest {
     void wrongInputIsStatus2WithAdvice(@TempDir Path folder) throws IOException {
         Path file = folder.resolve("file");
         assertAdvises("has a name twice", "--set", "k={\"a\":1,\"a\":2}");
-        assertAdvises("must fit into 585 bytes", "--set", "k=" + "x".repeat(590));
+        assertAdvises("the entry is 594 bytes, but the limit is 585", "--set", "k=" + "x".repeat(590));
         assertAdvises("`seed` must be a list such as", "--config", Files.writeString(file, "seed = 'x:1'"));
         assertAdvises(
                 "in single quotes", "--config", Files.writeString(file, "id = 'a'\nkey_file = \"C:\\Users\\a\"\n"));

@@ -213,7 +213,7 @@ class ProcessTest {
             assertTrue(messages.contains("info member here at " + address() + " is ALIVE"), messages::toString);
             assertTrue(messages.contains("debug entry \"color\" was changed"), messages::toString);
             assertTrue(
-                    messages.stream().anyMatch(line -> line.startsWith("warn the seed " + seed + " does not answer")),
+                    messages.stream().anyMatch(line -> line.startsWith("warn no answer from " + seed)),
                     messages::toString);
         }
     }

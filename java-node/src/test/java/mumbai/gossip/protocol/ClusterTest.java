@@ -66,7 +66,7 @@ class ClusterTest {
             String text = ((Event.NetworkWarning) warnings.get(0)).text();
             assertTrue(
                     text.matches(
-                            "the member list is full with 3 members, so n\\d at 10.* was refused: .* --max-members"),
+                            "the member list is full with 3 members, so n\\d at 10.* was refused: .* Parameter.MAX_MEMBERS"),
                     text);
         }
     }

@@ -136,7 +136,7 @@ class KeyFileTest {
             assertFalse(log.contains("accepted"));
             file.reportOtherSeals(Map.of(Keyring.PLAIN, 7L));
             file.reportOtherSeals(Map.of(Keyring.PLAIN, 12L));
-            assertTrue(log.contains("accepted 5 plain datagrams"));
+            assertTrue(log.contains("accepted 5 plaintext datagrams"));
         }
     }
 }

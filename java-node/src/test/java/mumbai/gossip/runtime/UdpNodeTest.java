@@ -51,7 +51,8 @@ class UdpNodeTest {
                 seeds,
                 null,
                 null,
-                events::accept);
+                events::accept,
+                false);
     }
 
     private static Config config(int port, Seeds seeds) {
@@ -113,7 +114,8 @@ class UdpNodeTest {
                 none,
                 null,
                 new StateFile(folder, ""),
-                event -> {});
+                event -> {},
+                false);
         value.failNext(2);
         write(node, "next");
         while (!Files.readString(folder.resolve("state.json")).contains("next")) {

@@ -1,0 +1,126 @@
+package mumbai.gossip;
+
+import static java.util.Objects.requireNonNull;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.NavigableMap;
+import java.util.TreeMap;
+import java.util.function.Function;
+import mumbai.gossip.MumbaiGossipProtocol.GossipConfig;
+import mumbai.gossip.MumbaiGossipProtocol.RefusedWriteException;
+import mumbai.gossip.config.Parameter;
+import mumbai.gossip.runtime.BackgroundLogger;
+import mumbai.gossip.runtime.RateLimitedLog;
+import mumbai.gossip.wire.Entry;
+import mumbai.gossip.wire.Reason;
+import mumbai.gossip.wire.RefusedException;
+import org.jspecify.annotations.Nullable;
+
+/** The store as the application sees it: the node's entries, overlaid with the queued writes. */
+final class KeyValues {
+    private static final System.Logger LOGGER = new BackgroundLogger(MumbaiGossipProtocol.class);
+
+    private final RateLimitedLog lateWrites = new RateLimitedLog(LOGGER, 10);
+    private final String nodeId;
+    private final GossipConfig config;
+    private final NodeLifecycle lifecycle;
+    private final QueuedWrites queued;
+
+    KeyValues(String nodeId, GossipConfig config, NodeLifecycle lifecycle, QueuedWrites queued) {
+        this.nodeId = nodeId;
+        this.config = config;
+        this.lifecycle = lifecycle;
+        this.queued = queued;
+    }
+
+    void write(String key, @Nullable Object value, boolean registered) {
+        Entry entry = checkedEntry(requireNonNull(key, "key"), value, registered);
+        lifecycle.write(
+                (machine, now) -> {
+                    QueuedWrites.write(machine, now, entry);
+                    return true;
+                },
+                () -> {
+                    boolean exists = get(key) != null;
+                    if (!exists && size() >= config.get(Parameter.MAX_ENTRIES)) {
+                        throw new RefusedWriteException(key, new RefusedException(Reason.ENTRY_CAPACITY));
+                    }
+                    enqueue(entry, exists);
+                    return true;
+                });
+    }
+
+    /** Runs the application's serializers, so it must be called without a lock. */
+    private Entry checkedEntry(String key, @Nullable Object value, boolean registered) {
+        try {
+            return Entry.local(key, config.values.toJson(value), System.currentTimeMillis(), nodeId, registered);
+        } catch (RefusedException e) {
+            throw new RefusedWriteException(key, e);
+        }
+    }
+
+    boolean delete(String key) {
+        requireNonNull(key, "key");
+        return lifecycle.write((machine, now) -> QueuedWrites.delete(machine, now, key), () -> {
+            if (get(key) == null) {
+                return false;
+            }
+            enqueue(new Entry(key, "null", 0, nodeId, true, false, 0), true);
+            return true;
+        });
+    }
+
+    private void enqueue(Entry entry, boolean wasVisible) {
+        // The node assigns the timestamp and the digest when it starts.
+        queued.add(
+                new Entry(entry.key(), entry.valueText(), 0, nodeId, entry.deleted(), entry.registered(), 0),
+                wasVisible);
+        if (lifecycle.current() != null) {
+            lateWrites.warn(() -> nodeId + ": the write to " + EventLogger.quote(entry.key())
+                    + " will not be sent unless the node is started again; finish writing before you stop the node");
+        }
+    }
+
+    /** Reads the queue first, because a start moves entries from the queue to the node. */
+    @Nullable
+    Entry get(String key) {
+        Entry entry = queued.get(requireNonNull(key, "key"));
+        if (entry == null) {
+            return lifecycle.visibleEntries().get(key);
+        }
+        return entry.deleted() ? null : entry;
+    }
+
+    /** Returns the converted entries whose keys start with a prefix, sorted by key. */
+    <T extends @Nullable Object> Map<String, T> getAll(String prefix, Function<Entry, T> convert) {
+        List<Entry> overlay = below(queued.all(), requireNonNull(prefix, "prefix"));
+        Map<String, Entry> entries = new TreeMap<>();
+        below(lifecycle.visibleEntries(), prefix).forEach(entry -> entries.put(entry.key(), entry));
+        overlay.forEach(entry -> entries.put(entry.key(), entry));
+        Map<String, T> found = new TreeMap<>();
+        for (Entry entry : entries.values()) {
+            if (!entry.deleted()) {
+                found.put(entry.key(), convert.apply(entry));
+            }
+        }
+        return found;
+    }
+
+    private static List<Entry> below(NavigableMap<String, Entry> entries, String prefix) {
+        List<Entry> below = new ArrayList<>();
+        for (Entry entry : entries.tailMap(prefix).values()) {
+            if (!entry.key().startsWith(prefix)) {
+                break;
+            }
+            below.add(entry);
+        }
+        return below;
+    }
+
+    /** Returns how many keys readers see. */
+    int size() {
+        return lifecycle.visibleEntries().size() + queued.growth();
+    }
+}

@@ -1,0 +1,19 @@
+package mumbai.gossip;
+
+/** Thrown by a typed read if the stored value cannot be converted to the requested type. */
+public final class ValueTypeException extends RuntimeException {
+    private static final long serialVersionUID = 1L;
+
+    /** The key that was read. */
+    private final String key;
+
+    ValueTypeException(String key, String type, String why, Throwable cause) {
+        super("cannot read " + EventLogger.quote(key) + " as " + type + ": " + EventLogger.escape(why), cause);
+        this.key = key;
+    }
+
+    /** {@return the key whose value has another type} */
+    public String key() {
+        return key;
+    }
+}

@@ -1,0 +1,274 @@
+package mumbai.gossip;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.lang.ref.WeakReference;
+import java.net.URL;
+import java.net.URLClassLoader;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.time.temporal.ChronoUnit;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.stream.Collectors;
+import mumbai.gossip.MumbaiGossipProtocol.GossipConfig;
+import mumbai.gossip.MumbaiGossipProtocol.RefusedWriteException;
+import mumbai.gossip.config.Parameter;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
+
+/** Calls before the start, during a stop and after it, and the isolation of listeners. */
+@Timeout(value = 120, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+class LifecycleTest {
+    private static final Duration FOREVER = ChronoUnit.FOREVER.getDuration();
+
+    private final List<MumbaiGossipProtocol> nodes = new ArrayList<>();
+
+    @AfterEach
+    void stopAll() {
+        nodes.forEach(MumbaiGossipProtocol::kill);
+    }
+
+    private MumbaiGossipProtocol node(GossipConfig.Builder config) {
+        MumbaiGossipProtocol node = new MumbaiGossipProtocol("n" + nodes.size(), "127.0.0.1", 0, config.build());
+        nodes.add(node);
+        return node;
+    }
+
+    private MumbaiGossipProtocol node() {
+        return node(GossipConfig.builder());
+    }
+
+    private static Set<Thread> libraryThreads() {
+        return Thread.getAllStackTraces().keySet().stream()
+                .filter(thread -> thread.getName().startsWith("mumbai-gossip"))
+                .collect(Collectors.toSet());
+    }
+
+    @Test
+    void everyReadShowsQueuedWrites() {
+        MumbaiGossipProtocol node = node();
+        node.setLocalData("k", 1);
+        node.setLocalData("gone", 1);
+        assertTrue(node.deleteLocalData("gone"));
+        assertFalse(node.deleteLocalData("gone"));
+        assertEquals(Map.of("k", 1), node.getAll(""));
+        assertEquals(1, node.statistics().entries());
+        assertEquals("", node.getClusterEntry("k").version);
+        assertEquals(Set.of("k"), ((Map<?, ?>) node.getClusterStatus().get("localData")).keySet());
+    }
+
+    @Test
+    void deletionsWhileStoppedTakeEffectAtTheNextStart() throws Exception {
+        MumbaiGossipProtocol node = node();
+        node.start();
+        node.setLocalData("a", "old");
+        node.setLocalData("b", "old");
+        node.stop();
+        try (RecordedLog log = new RecordedLog(MumbaiGossipProtocol.class)) {
+            node.setLocalData("a", "new");
+            while (!log.contains("the write to 'a' will not be sent unless the node is started again")) {
+                Thread.sleep(5);
+            }
+        }
+        assertTrue(node.deleteLocalData("a"));
+        assertTrue(node.deleteLocalData("b"));
+        assertEquals(Map.of(), node.getAll(""));
+        node.start();
+        assertEquals(Map.of(), node.getAll(""));
+    }
+
+    @Test
+    void aWriteThatWouldFailTheStartIsRefusedAtTheCall() throws Exception {
+        MumbaiGossipProtocol node = node(GossipConfig.builder().set(Parameter.MAX_ENTRIES, 1));
+        node.setLocalData("z", 1);
+        node.setLocalData("z", 2);
+        RefusedWriteException full = assertThrows(RefusedWriteException.class, () -> node.setLocalData("a", 1));
+        assertEquals("entry.capacity", full.reason());
+        assertTrue(full.getMessage().contains("Parameter.MAX_ENTRIES"), full::getMessage);
+        node.start();
+        node.stop();
+        node.deleteLocalData("z");
+        node.setLocalData("a", 1);
+        node.start();
+        assertEquals(Map.of("a", 1), node.getAll(""));
+    }
+
+    @Test
+    void aLoneNodeThatGetsASeedWaitsForTheClustersEntries() throws Exception {
+        MumbaiGossipProtocol first = node();
+        for (int i = 0; i < 500; i++) {
+            first.setLocalData("k" + i, i);
+        }
+        first.start();
+        MumbaiGossipProtocol second = node();
+        second.start();
+        assertTrue(second.awaitLoaded(Duration.ZERO));
+        second.addNode("first", "127.0.0.1", first.getLocalAddress().getPort());
+        assertTrue(second.awaitLoaded(FOREVER));
+        assertEquals(500, second.getAll("").size());
+    }
+
+    @Test
+    void loneNodesThatAddEachOtherOrThemselvesBecomeReady() throws Exception {
+        List<MumbaiGossipProtocol> all = List.of(node(), node(), node());
+        for (MumbaiGossipProtocol node : all) {
+            node.start();
+        }
+        int[] seeds = {1, 0, 2};
+        for (int i = 0; i < seeds.length; i++) {
+            all.get(i)
+                    .addNode(
+                            "seed",
+                            "127.0.0.1",
+                            all.get(seeds[i]).getLocalAddress().getPort());
+        }
+        for (MumbaiGossipProtocol node : all) {
+            assertTrue(node.awaitLoaded(FOREVER));
+        }
+    }
+
+    @Test
+    void aWaitingStopBlocksNoOtherCallAndAShorterTimeoutEndsIt() throws Exception {
+        MumbaiGossipProtocol peer = node();
+        peer.start();
+        // The peer stays a live member after its crash, so the first stop would wait for an hour.
+        MumbaiGossipProtocol node = node(GossipConfig.builder()
+                .set(Parameter.SUSPECT_TIMEOUT, Duration.ofHours(1))
+                .set(Parameter.FAILURE_TIMEOUT, Duration.ofHours(2))
+                .seed("127.0.0.1", peer.getLocalAddress().getPort()));
+        node.start();
+        assertTrue(node.awaitLoaded(FOREVER));
+        peer.kill();
+        node.setLocalData("k", 1);
+        Thread stop = new Thread(() -> node.stop(FOREVER));
+        stop.start();
+        // A queued write has no version, which shows that the stop has begun.
+        do {
+            node.setLocalData("k", 2);
+            Thread.sleep(5);
+        } while (!node.getClusterEntry("k").version.isEmpty());
+        assertFalse(node.pingNode("n0"));
+        assertTrue(node.isRunning());
+        node.stop(Duration.ZERO);
+        stop.join();
+        assertFalse(node.isRunning());
+        node.start();
+        assertEquals(2, node.getClusterData("k"));
+    }
+
+    @Test
+    void invalidArgumentsAreRefusedAtTheCall() {
+        MumbaiGossipProtocol node = node();
+        assertThrows(NullPointerException.class, () -> node.watchKeys(null, change -> {}));
+        assertThrows(NullPointerException.class, () -> node.watchKeys("", null));
+        assertThrows(NullPointerException.class, () -> node.watchMembers(null));
+        assertThrows(NullPointerException.class, () -> node.keyChanges(null));
+        assertThrows(NullPointerException.class, () -> node.memberChanges().subscribe(null));
+        assertThrows(NullPointerException.class, () -> node.setLocalData(null, 1));
+        assertThrows(IllegalArgumentException.class, () -> node.stop(Duration.ofSeconds(-1)));
+        assertThrows(IllegalArgumentException.class, () -> GossipConfig.builder()
+                .set(Parameter.DEAD_RETENTION, FOREVER)
+                .build());
+    }
+
+    @Test
+    void aStopBeforeTheStartKeepsSubscriptionsAndListenersRunOnTheExecutor() throws Exception {
+        ExecutorService executor = Executors.newSingleThreadExecutor(task -> new Thread(task, "application"));
+        try {
+            MumbaiGossipProtocol node = node(GossipConfig.builder().executor(executor));
+            BlockingQueue<String> threads = new LinkedBlockingQueue<>();
+            node.watchKeys("", change -> threads.add(Thread.currentThread().getName()));
+            node.stop();
+            node.start();
+            node.setLocalData("k", 1);
+            assertEquals("application", threads.take());
+            node.close();
+            assertFalse(executor.isShutdown());
+        } finally {
+            executor.shutdown();
+        }
+    }
+
+    @Test
+    void aListenerCanStopTheNodeEvenOnADirectExecutor() throws Exception {
+        MumbaiGossipProtocol node = node(GossipConfig.builder().executor(Runnable::run));
+        CountDownLatch stopped = new CountDownLatch(1);
+        node.watchKeys("", change -> {
+            node.stop();
+            stopped.countDown();
+        });
+        node.start();
+        node.setLocalData("k", 1);
+        stopped.await();
+        assertFalse(node.isRunning());
+    }
+
+    @Test
+    void theBuilderDecidesWhetherTheNodeKeepsTheJvmAlive() throws Exception {
+        for (boolean daemon : List.of(true, false)) {
+            MumbaiGossipProtocol node = node(GossipConfig.builder().daemon(daemon));
+            node.start();
+            String name = "mumbai-gossip-" + node.getLocalAddress().getPort();
+            assertEquals(
+                    List.of(daemon),
+                    libraryThreads().stream()
+                            .filter(thread -> thread.getName().equals(name))
+                            .map(Thread::isDaemon)
+                            .toList());
+        }
+    }
+
+    @Test
+    void noThreadOutlivesClose(@TempDir Path folder) throws Exception {
+        Set<Thread> before = libraryThreads();
+        MumbaiGossipProtocol node = node(GossipConfig.builder().stateDir(folder));
+        CountDownLatch called = new CountDownLatch(1);
+        node.watchKeys("", change -> called.countDown());
+        node.start();
+        node.setLocalData("k", 1);
+        called.await();
+        node.close();
+        for (Thread thread : libraryThreads()) {
+            if (!before.contains(thread)) {
+                // The wait in close() is bounded, so a busy machine may need longer.
+                thread.join(Duration.ofSeconds(30).toMillis());
+                assertFalse(thread.isAlive(), thread::getName);
+            }
+        }
+    }
+
+    @Test
+    void aThreadThatCompressedADatagramDoesNotPinTheClassLoader() throws Exception {
+        WeakReference<ClassLoader> loader = compressInOwnClassLoader();
+        for (int i = 0; i < 100 && loader.get() != null; i++) {
+            System.gc();
+            Thread.sleep(20);
+        }
+        assertNull(loader.get());
+    }
+
+    private static WeakReference<ClassLoader> compressInOwnClassLoader() throws Exception {
+        URL classes =
+                MumbaiGossipProtocol.class.getProtectionDomain().getCodeSource().getLocation();
+        try (URLClassLoader loader = new URLClassLoader(new URL[] {classes}, ClassLoader.getPlatformClassLoader())) {
+            var deflate = loader.loadClass("mumbai.gossip.wire.Frame").getDeclaredMethod("deflate", byte[].class);
+            deflate.setAccessible(true);
+            deflate.invoke(null, (Object) new byte[300]);
+            return new WeakReference<>(loader);
+        }
+    }
+}

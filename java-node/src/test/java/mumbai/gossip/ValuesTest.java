@@ -1,0 +1,230 @@
+package mumbai.gossip;
+
+import static org.junit.jupiter.api.Assertions.assertArrayEquals;
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import com.fasterxml.jackson.core.type.TypeReference;
+import com.fasterxml.jackson.databind.DeserializationFeature;
+import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.PropertyNamingStrategies;
+import com.fasterxml.jackson.databind.json.JsonMapper;
+import com.fasterxml.jackson.databind.node.JsonNodeFactory;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.math.BigDecimal;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.Random;
+import java.util.TreeMap;
+import java.util.UUID;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.LinkedBlockingQueue;
+import mumbai.gossip.MumbaiGossipProtocol.GossipConfig;
+import mumbai.gossip.MumbaiGossipProtocol.RefusedWriteException;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+
+/** What an application writes is what it reads back, or else the write is refused. */
+@Timeout(value = 120, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+class ValuesTest {
+    private final MumbaiGossipProtocol node = new MumbaiGossipProtocol("a", "127.0.0.1", 0);
+
+    record Flag(String flagName, double rollout) {}
+
+    record Sample(
+            long id,
+            double ratio,
+            float weight,
+            BigDecimal price,
+            String name,
+            List<Boolean> flags,
+            Map<Integer, String> labels) {}
+
+    @AfterEach
+    void stop() {
+        node.kill();
+    }
+
+    private static String string(Random random) {
+        int[] limits = {0x20, 0x80, 0xD800, 0x110000};
+        StringBuilder text = new StringBuilder();
+        for (int i = random.nextInt(10); i > 0; i--) {
+            int point = random.nextInt(limits[random.nextInt(limits.length)]);
+            text.appendCodePoint(Character.getType(point) == Character.SURROGATE ? '"' : point);
+        }
+        return text.toString();
+    }
+
+    private static Sample sample(Random random) {
+        double ratio = Double.longBitsToDouble(random.nextLong());
+        float weight = Float.intBitsToFloat(random.nextInt());
+        return new Sample(
+                random.nextLong() >> (11 + random.nextInt(53)),
+                Double.isFinite(ratio) ? ratio : 1,
+                Float.isFinite(weight) ? weight : 1,
+                BigDecimal.valueOf(10L * random.nextInt() + 1, random.nextInt(6)),
+                string(random),
+                List.of(random.nextBoolean()),
+                Map.of(random.nextInt(), string(random)));
+    }
+
+    @Test
+    void randomValuesSurviveEveryReadBeforeAndAfterTheStart() throws Exception {
+        Random random = new Random(1);
+        Map<String, Sample> written = new TreeMap<>();
+        BlockingQueue<ValueChange<Sample>> changes = new LinkedBlockingQueue<>();
+        node.watchKeys("", Sample.class, changes::add);
+        for (int i = 0; i < 400; i++) {
+            if (i == 200) {
+                assertEquals(written, node.getAll("", Sample.class));
+                node.start();
+            }
+            String key = i + "/" + string(random);
+            Sample value = sample(random);
+            written.put(key, value);
+            if (random.nextBoolean()) {
+                node.setLocalData(key, value);
+            } else {
+                node.register(key, value);
+            }
+            assertEquals(value, node.get(key, Sample.class));
+        }
+        assertEquals(written, node.getAll("", Sample.class));
+        for (int i = 0; i < written.size(); i++) {
+            ValueChange<Sample> change = changes.take();
+            assertEquals(written.get(change.key()), change.newValue());
+        }
+    }
+
+    @Test
+    void randomValuesReachAPeerUnchanged() throws Exception {
+        Random random = new Random(2);
+        Map<String, Sample> written = new TreeMap<>();
+        for (int i = 0; i < 50; i++) {
+            written.put("k" + i, sample(random));
+        }
+        written.forEach(node::setLocalData);
+        node.start();
+        try (MumbaiGossipProtocol peer = new MumbaiGossipProtocol("b", "127.0.0.1", 0)) {
+            peer.addNode("a", "127.0.0.1", node.getLocalAddress().getPort());
+            peer.start();
+            assertTrue(peer.awaitLoaded(Duration.ofSeconds(60)));
+            assertEquals(written, peer.getAll("", Sample.class));
+            assertEquals(node.getAll(""), peer.getAll(""));
+        }
+    }
+
+    @Test
+    void aRandomNumberIsStoredExactlyOrRefused() {
+        Random random = new Random(3);
+        int stored = 0;
+        for (int i = 0; i < 1_000; i++) {
+            long digits = random.nextLong() >> random.nextInt(24);
+            BigDecimal exact = BigDecimal.valueOf(digits, i % 2 == 0 ? 0 : random.nextInt(12) - 4);
+            try {
+                node.setLocalData("k", i % 2 == 0 ? (Object) digits : exact);
+                assertEquals(0, exact.compareTo(node.get("k", BigDecimal.class)), exact::toString);
+                stored++;
+            } catch (RefusedWriteException e) {
+                assertTrue(exact.precision() > 15, e::getMessage);
+            }
+        }
+        assertTrue(stored > 100 && stored < 900, "both outcomes occur");
+    }
+
+    @Test
+    void floatsAndBytesAreStoredAsJacksonWritesThem() {
+        node.setLocalData("k", List.of(0.1f, new byte[] {1, 2}));
+        assertEquals(List.of(0.1, "AQI="), node.getClusterData("k"));
+        node.setLocalData("k", new byte[] {1, 2});
+        assertArrayEquals(new byte[] {1, 2}, node.get("k", byte[].class));
+        UUID id = new UUID(1, 2);
+        node.setLocalData("k", id);
+        assertEquals(id.toString(), node.getClusterData("k"));
+    }
+
+    private void assertRefused(Object value, String why) {
+        String message = assertThrows(RefusedWriteException.class, () -> node.setLocalData("flag/y", value))
+                .getMessage();
+        assertTrue(message.startsWith("cannot store 'flag/y': ") && message.contains(why), message);
+        assertNull(node.getClusterEntry("flag/y"));
+    }
+
+    @Test
+    void aRefusalNamesTheKeyAndTheTypeOrTheSizes() {
+        assertRefused(new BigDecimal("1234567890123456780"), "BigDecimal 1234567890123456780 has more digits");
+        assertRefused(new BigDecimal("12345678901234567.89"), "BigDecimal 12345678901234567.89 has more digits");
+        assertRefused(Map.of("at", Instant.EPOCH), "java.time.Instant is not JSON serializable");
+        assertRefused(Double.NaN, "Double NaN");
+        assertRefused(Map.of(1, "a", "1", "b"), "Duplicate field");
+        List<Object> cycle = new ArrayList<>();
+        cycle.add(cycle);
+        assertRefused(cycle, "ArrayList");
+        assertRefused("x".repeat(577), "the entry is 586 bytes, but the limit is 585; store a reference instead");
+        node.setLocalData("flag/y", "x".repeat(576));
+    }
+
+    @Test
+    void valuesAreCopiedAtTheCall() throws Exception {
+        ObjectNode service = JsonNodeFactory.instance.objectNode();
+        node.register("web", service.put("port", 80));
+        node.register("db", service.put("port", 5432));
+        GossipConfig.Builder config = GossipConfig.builder().metadata(Map.of("service", service));
+        service.put("port", "x".repeat(600));
+        node.start();
+        assertEquals(Map.of("web", Map.of("port", 80), "db", Map.of("port", 5432)), node.getAll(""));
+        assertDoesNotThrow(() -> new MumbaiGossipProtocol("b", "127.0.0.1", 0, config.build()));
+    }
+
+    @Test
+    void aTypedReadDoesNotDependOnTheValue() {
+        node.setLocalData("rollout", 1.0);
+        node.setLocalData("ids", List.of(5L));
+        node.setLocalData("flag", Map.of("flagName", "x", "rollout", 1, "addedLater", true));
+        assertEquals(1.0, node.get("rollout", Double.class));
+        assertEquals(List.of(5L), node.get("ids", new TypeReference<List<Long>>() {}));
+        assertEquals(Map.of("ids", List.of(5L)), node.getAll("ids", new TypeReference<List<Long>>() {}));
+        assertEquals(new Flag("x", 1), node.get("flag", Flag.class));
+        assertNull(node.get("missing", Flag.class));
+        node.setLocalData("rollout", 0.5);
+        assertEquals(
+                "rollout",
+                assertThrows(ValueTypeException.class, () -> node.get("rollout", Integer.class))
+                        .key());
+    }
+
+    @Test
+    void aTypedListenerSkipsAValueOfAnotherTypeAndSeesItsCorrection() throws Exception {
+        BlockingQueue<ValueChange<Double>> changes = new LinkedBlockingQueue<>();
+        node.watchKeys("k", Double.class, changes::add);
+        node.start();
+        node.setLocalData("k", "half");
+        node.setLocalData("k", 1);
+        node.deleteLocalData("k");
+        assertEquals(
+                "ValueChange[key=k, oldValue=null, newValue=1.0, writer=a]",
+                changes.take().toString());
+        ValueChange<Double> deletion = changes.take();
+        assertEquals(List.of(1.0, true), List.of(deletion.oldValue(), deletion.deleted()));
+    }
+
+    @Test
+    void theApplicationsMapperConvertsWritesAndTypedReads() {
+        ObjectMapper mapper = JsonMapper.builder()
+                .propertyNamingStrategy(PropertyNamingStrategies.SNAKE_CASE)
+                .enable(DeserializationFeature.USE_BIG_DECIMAL_FOR_FLOATS)
+                .build();
+        MumbaiGossipProtocol custom = new MumbaiGossipProtocol(
+                "a", "127.0.0.1", 0, GossipConfig.builder().objectMapper(mapper).build());
+        custom.setLocalData("k", new Flag("x", 0.5));
+        assertEquals(Map.of("flag_name", "x", "rollout", 0.5), custom.getClusterData("k"));
+        assertEquals(new Flag("x", 0.5), custom.get("k", Flag.class));
+    }
+}
