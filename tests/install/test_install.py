@@ -80,17 +80,11 @@ def test_the_java_library_installs_and_its_example_runs(url: str, at: Path) -> N
         <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding></properties>
         <dependencies>{dependency}</dependencies></project>"""
     )
-    services = 'node.getAll("service/")'
-    lines = example("java-node/README.md", "java").replace(services, f"System.out.println({services})")
-    (project / "src/main/java/Example.java").write_text(
-        "import java.util.Map;\nimport mumbai.gossip.MumbaiGossipProtocol;\n"
-        f"class Example {{ public static void main(String[] arguments) throws Exception {{ {lines} }} }}",
-        "utf-8",
-    )
+    (project / "src/main/java/Example.java").write_text(example("java-node/README.md", "java"), "utf-8")
     run(*maven, "compile", at=project)
     run(*maven, "dependency:build-classpath", "-Dmdep.outputFile=classpath", at=project)
     classpath = f"target/classes:{(project / 'classpath').read_text()}"
-    expect("service/worli=", run("java", "-cp", classpath, "Example", at=project))
+    expect(example("java-node/README.md", "text"), run("java", "-cp", classpath, "Example", at=project))
 
 
 @pytest.mark.programs
