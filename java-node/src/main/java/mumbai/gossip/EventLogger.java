@@ -48,17 +48,19 @@ final class EventLogger {
         } else if (event instanceof Event.Restarted restarted) {
             return "member " + restarted.id() + " at " + restarted.address() + " has restarted";
         } else if (event instanceof Event.IdConflict conflict) {
-            return "the node at " + conflict.address() + " has the same id as this node; give each node a unique id";
+            return "another node has this node's id; give each node a unique id (the node at " + conflict.address()
+                    + " has the same id)";
         } else if (event instanceof Event.ClockSkew clock) {
             // The member's own limit is unknown, so assume the default.
             boolean isRefused = -clock.difference() > Parameter.MAX_FUTURE_SKEW.defaultValue();
             return String.format(
                     Locale.ROOT,
-                    "the clock of %s at %s differs from this node's by %+.1f seconds%s; synchronize the clocks",
+                    "a member's clock differs from this node's%s; synchronize the clocks "
+                            + "(the clock of %s at %s is off by %+.1f seconds)",
+                    isRefused ? ", so the member skips this node's writes" : "",
                     clock.id(),
                     clock.address(),
-                    clock.difference() / 1_000.0,
-                    isRefused ? ", so it skips this node's writes" : "");
+                    clock.difference() / 1_000.0);
         } else if (event instanceof Event.SeedSilent seed) {
             return "no answer from " + seed.address() + ": check that a node is running there, "
                     + "has the same cluster name and keys, and can reach this node";

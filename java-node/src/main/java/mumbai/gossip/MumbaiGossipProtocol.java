@@ -515,7 +515,8 @@ public class MumbaiGossipProtocol implements AutoCloseable {
             daemon = builder.daemon;
             leaseMs = Config.checkLease(builder.leaseMs);
             if (keyFile == null && builder.plain != null) {
-                throw new IllegalArgumentException("plain has no effect without a key file; set Builder.keyFile too");
+                throw new IllegalArgumentException(
+                        "the plain mode has no effect without a key file; set Builder.keyFile too");
             }
         }
 

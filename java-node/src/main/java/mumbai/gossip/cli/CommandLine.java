@@ -39,7 +39,15 @@ public final class CommandLine {
 
     private CommandLine() {}
 
-    /** Runs one command and returns its exit code. */
+    /**
+     * Runs one command.
+     *
+     * @param arguments the command and its flags
+     * @param in standard input
+     * @param out standard output
+     * @param err standard error
+     * @return the exit status
+     */
     public static int run(List<String> arguments, InputStream in, PrintStream out, PrintStream err) {
         try {
             dispatch(arguments, in, out);

@@ -89,7 +89,7 @@ final class Options {
         boolean isUtf8 = System.getProperty("native.encoding", "UTF-8").equals("UTF-8");
         if (!isUtf8 && arguments.stream().anyMatch(argument -> argument.indexOf('\uFFFD') >= 0)) {
             throw new UsageException(
-                    "an argument has letters that this locale lacks; set LC_ALL=C.UTF-8, or use --config");
+                    "an argument has characters that this locale cannot represent; set LC_ALL=C.UTF-8, or use --config");
         }
         Options flags = new Options();
         for (int i = 0; i < arguments.size(); i++) {
@@ -209,7 +209,7 @@ final class Options {
                     if (element.isFloatingPointNumber()
                             && TABLE.get(name).value().length() > 1
                             && !name.equals("port")) {
-                        throw new UsageException(place(path, text, setting.getKey()) + " must be text in quotes");
+                        throw new UsageException(place(path, text, setting.getKey()) + " must be a quoted string");
                     }
                     if (!value.isObject()) {
                         options.add(name, element.asText());
@@ -301,7 +301,7 @@ final class Options {
                 }
             } catch (RefusedException | JsonProcessingException e) {
                 if (e instanceof RefusedException refused && refused.reason() == Reason.JSON_DUPLICATE) {
-                    throw new UsageException("--" + name + " `" + value + "` has a name twice; keep one of them");
+                    throw new UsageException("--" + name + " `" + value + "` has a duplicate field; remove one");
                 }
                 json = new TextNode(value);
                 if (value.startsWith("{") || value.startsWith("[")) {
@@ -309,7 +309,7 @@ final class Options {
                     System.getLogger(Options.class.getName())
                             .log(
                                     System.Logger.Level.WARNING,
-                                    CanonicalJson.printable(json) + " is stored as text: it is not JSON");
+                                    CanonicalJson.printable(json) + " is not JSON, so it is stored as a string");
                 }
             }
             pairs.put(key, json);

@@ -47,7 +47,7 @@ final class RunCommand {
         try {
             return InetAddress.getLocalHost().getHostName();
         } catch (UnknownHostException e) {
-            throw new UsageException("this host does not tell its name; give one with --id");
+            throw new UsageException("cannot determine this host's name; pass an explicit --id");
         }
     }
 
@@ -91,7 +91,7 @@ final class RunCommand {
             }
             // Completes the log and the state file.
             node.stop();
-            throw new IOException("the node has failed; the log says why");
+            throw new IOException("the node has failed; see the log for the cause");
         } finally {
             removeHook(leave);
         }

@@ -52,13 +52,15 @@ public record Config(
         require(
                 Names.isCluster(cluster),
                 "the cluster must be 0 to 32 characters of A-Z a-z 0-9 . _ : -, not " + cluster);
-        require(Address.isValid(address), "other nodes cannot reach " + address + ": advertise another address");
+        require(
+                Address.isValid(address),
+                "peers cannot reach " + address + "; set a reachable address with Builder.advertise");
         require(Codec.isMetadata(metadata), "the metadata is longer than " + Codec.MAX_METADATA + " bytes");
         try {
             Json.value(CanonicalJson.text(metadata), Json.MAX_DEPTH - DEPTH_AROUND_METADATA);
             Entry.checkIntegers(metadata);
         } catch (RefusedException e) {
-            throw new IllegalArgumentException("the metadata is refused: " + e.getMessage(), e);
+            throw new IllegalArgumentException("cannot store the metadata: " + e.explanation(), e);
         }
         for (String seed : seeds == null ? List.<String>of() : seeds) {
             require(Address.isValid(seed), "the seed " + seed + " is not an address such as 127.0.0.1:9100");
@@ -67,7 +69,7 @@ public record Config(
         if (keyring != null) {
             require(
                     !legacy || keyring.plain() != Plain.REFUSE,
-                    "version 0 messages are plain datagrams: let plain be accept, or legacy false");
+                    "version 0 messages are plaintext, so either set plain to accept or turn legacy off");
             long most = parameters.get(Parameter.TOMBSTONE_RETENTION) / 3;
             require(
                     parameters.get(Parameter.SEAL_WINDOW) <= most,

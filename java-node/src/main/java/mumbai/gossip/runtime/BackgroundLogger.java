@@ -93,7 +93,7 @@ public final class BackgroundLogger implements System.Logger {
         public void run() {
             long missing = MISSING.getAndSet(0);
             if (missing > 0) {
-                logger.log(Level.WARNING, missing + " lines are missing here, because the log was too slow");
+                logger.log(Level.WARNING, "dropped " + missing + " log lines because the log handler was too slow");
             }
             if (thrown == null) {
                 logger.log(level, bundle, text, parameters);

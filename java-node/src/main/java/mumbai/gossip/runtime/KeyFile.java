@@ -41,7 +41,7 @@ public final class KeyFile {
         if (KEY.matcher(path.toString()).find() && !Files.exists(path)) {
             // The message must not show the key.
             throw new IllegalArgumentException(
-                    "the name of the key file is a key: write the key into a file, and name that file");
+                    "the key file's path looks like a key; save the key in a file, and pass that file's path");
         }
         try {
             last = read();
@@ -73,10 +73,10 @@ public final class KeyFile {
             if (last.equals(before) && !last.equals(used)) {
                 keyring.replace(last);
                 used = last;
-                LOGGER.log(System.Logger.Level.INFO, path + " has changed: the node uses the " + keyring);
+                LOGGER.log(System.Logger.Level.INFO, "loaded encryption keys from " + path + ": " + keyring);
             }
         } catch (IOException | RuntimeException e) {
-            warnings.warn(() -> describe(e) + "; until then, the node keeps its keys");
+            warnings.warn(() -> describe(e) + "; keeping the current keys");
         }
     }
 
@@ -100,8 +100,8 @@ public final class KeyFile {
             } else if (more > 0 && !key.equals(first) && !isNew) {
                 LOGGER.log(
                         System.Logger.Level.INFO,
-                        "accepted " + more + " datagrams in the last minute that are sealed with key " + key
-                                + " instead of " + first);
+                        "accepted datagrams that are not encrypted with key " + first + ": " + more + " with key " + key
+                                + " in the last minute");
             }
         });
         reported = accepted;
@@ -114,14 +114,14 @@ public final class KeyFile {
         byte[] text = TextFile.read(path.toString());
         if (TextFile.hasMark(text)) {
             throw new IllegalArgumentException(
-                    "it is UTF-16, or begins with a byte-order mark; save it as plain UTF-8");
+                    "the file is UTF-16 or starts with a byte-order mark; save it as plain UTF-8");
         }
         return new String(text, StandardCharsets.UTF_8);
     }
 
     private String describe(Exception e) {
         return e instanceof IOException
-                ? e.getMessage() + "; provide a key file that this node can read"
+                ? e.getMessage() + "; check that the key file exists and is readable"
                 : path + ": " + e.getMessage();
     }
 
@@ -133,7 +133,8 @@ public final class KeyFile {
         if (openToAll && !wasOpen) {
             LOGGER.log(
                     System.Logger.Level.WARNING,
-                    path + ": every user of this host can read or write the keys; run chmod o= " + path);
+                    path + ": every user on this host can read or write the encryption keys; run `chmod o= " + path
+                            + "`");
         }
     }
 }

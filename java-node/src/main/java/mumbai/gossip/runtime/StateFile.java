@@ -77,10 +77,10 @@ public final class StateFile implements Closeable {
         try {
             Files.createDirectories(directory);
         } catch (FileAlreadyExistsException e) {
-            throw new IllegalArgumentException(directory + " is not a directory; name one that this node can write", e);
+            throw new IllegalArgumentException(directory + " is not a directory; use a writable state directory", e);
         } catch (IOException e) {
             throw new IOException(
-                    "cannot create the directory " + e.getMessage() + "; name one that this node can write", e);
+                    "cannot create the directory " + e.getMessage() + "; use a writable state directory", e);
         }
         this.directory = directory.toRealPath();
         long lastRun = directory.resolve("lock").toFile().lastModified();
@@ -114,7 +114,7 @@ public final class StateFile implements Closeable {
             channel = FileChannel.open(
                     file, StandardOpenOption.CREATE, StandardOpenOption.WRITE, LinkOption.NOFOLLOW_LINKS);
         } catch (IOException e) {
-            throw new IOException("cannot write " + e.getMessage() + "; name a directory that this node can write", e);
+            throw new IOException("cannot write " + e.getMessage() + "; check that the state directory is writable", e);
         }
         boolean isFree;
         try {
@@ -134,7 +134,7 @@ public final class StateFile implements Closeable {
     }
 
     private static IOException inUse(Path directory) {
-        return new IOException("another node uses the state directory " + directory + "; name another one");
+        return new IOException(directory + ": state directory is locked by another node; give each node its own");
     }
 
     private static void close(FileChannel channel) {
@@ -198,8 +198,8 @@ public final class StateFile implements Closeable {
             JsonNode version = json.path("version");
             if (version.isLong() && version.longValue() > VERSION) {
                 throw new IllegalArgumentException(
-                        path + " has version " + version + " of the format, and this node reads " + VERSION
-                                + "; start a newer version of the node, or name another directory");
+                        path + ": the file has format version " + version + ", but this node reads only version "
+                                + VERSION + "; upgrade the node, or use another state directory");
             }
             String found = json.path("cluster").textValue();
             boolean isValid = version.isLong()
@@ -213,7 +213,7 @@ public final class StateFile implements Closeable {
             }
             if (!found.equals(cluster)) {
                 throw new IllegalArgumentException(
-                        path + " belongs to the cluster '" + found + "'; name another directory");
+                        path + ": the state belongs to cluster `" + found + "`; use another state directory");
             }
             List<String> members = new ArrayList<>();
             for (JsonNode member : json.path("members")) {
@@ -227,7 +227,7 @@ public final class StateFile implements Closeable {
         } catch (RefusedException | CharacterCodingException e) {
             return null;
         } catch (IOException e) {
-            throw new IOException("cannot read " + e.getMessage() + "; let this node read it", e);
+            throw new IOException("cannot read " + e.getMessage() + "; check its owner and mode", e);
         }
     }
 
@@ -242,13 +242,14 @@ public final class StateFile implements Closeable {
             Files.copy(path, copy, StandardCopyOption.REPLACE_EXISTING);
         } catch (IOException e) {
             throw new IOException(
-                    "cannot copy the file " + path + ", which has invalid entries, to " + copy + "; make room for it",
+                    "cannot copy the file " + path + ", which has invalid entries, to " + copy
+                            + "; check that the disk is not full",
                     e);
         }
         LOGGER.log(
                 System.Logger.Level.WARNING,
-                path + " has invalid entries or members: the node skips " + skipped.size() + ", the first is "
-                        + skipped.get(0) + ", and " + copy + " is a copy of the file");
+                path + " has invalid entries or members: skipping " + skipped.size() + ", starting with "
+                        + skipped.get(0) + "; saved a copy of the file as " + copy);
     }
 
     private Snapshot setAside() throws IOException {
@@ -260,7 +261,7 @@ public final class StateFile implements Closeable {
         }
         LOGGER.log(
                 System.Logger.Level.WARNING,
-                path + " is invalid: it is now " + invalid + ", and the node begins without it");
+                path + " is invalid; renamed it to " + invalid + " and starting without it");
         return null;
     }
 
@@ -273,9 +274,10 @@ public final class StateFile implements Closeable {
         if (away > retention && !snapshot.entries().isEmpty()) {
             LOGGER.log(
                     System.Logger.Level.WARNING,
-                    "this node was away for " + TimeUnit.MILLISECONDS.toHours(away)
-                            + " hours: if other nodes ran, keys that were deleted meanwhile are back on all nodes; delete them again, and empty "
-                            + path.getParent() + " before such a start");
+                    "this node was down for " + TimeUnit.MILLISECONDS.toHours(away)
+                            + " hours, so it may bring back keys that were deleted in the meantime; "
+                            + "delete them again, and empty "
+                            + path.getParent() + " after a long downtime");
         }
     }
 

@@ -24,7 +24,7 @@ public final class TextFile {
         try (InputStream in = new FileInputStream(path)) {
             byte[] bytes = in.readNBytes(MAX_BYTES + 1);
             if (bytes.length > MAX_BYTES) {
-                throw new IllegalArgumentException("it has more than 1 MB, so it is probably another file");
+                throw new IllegalArgumentException("the file is larger than 1 MB; check the path");
             }
             return bytes;
         }

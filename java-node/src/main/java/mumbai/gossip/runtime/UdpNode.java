@@ -7,6 +7,7 @@ import java.nio.channels.Selector;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Locale;
 import java.util.NavigableMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Semaphore;
@@ -335,14 +336,14 @@ public final class UdpNode {
             reserve = null;
         }
         boolean wasStopping = stopping;
-        insist(closing);
+        retry(closing);
         ended.countDown();
         newSeeds.release();
         if (failure != null) {
-            insist(reporting);
+            retry(reporting);
         }
         if (failure != null && !wasStopping) {
-            insist(notifying);
+            retry(notifying);
         }
     }
 
@@ -368,7 +369,7 @@ public final class UdpNode {
     private void reportFailure() {
         LOGGER.log(
                 System.Logger.Level.ERROR,
-                "the node at " + Address.of(local) + " has failed and sends nothing any more; start it again",
+                "the node at " + Address.of(local) + " has failed and stopped sending; start it again",
                 failure);
     }
 
@@ -377,7 +378,7 @@ public final class UdpNode {
     }
 
     /** Tries again after an error, because memory can be short for a moment. */
-    private static void insist(Runnable work) {
+    private static void retry(Runnable work) {
         for (int i = 0; i < LAST_TRIES; i++) {
             try {
                 work.run();
@@ -429,9 +430,11 @@ public final class UdpNode {
                 }
                 double seconds = (Keyring.time(datagram) - System.currentTimeMillis()) / 1_000.0;
                 clocks.warn(() -> String.format(
-                        "the clock of %s differs by %+.1f seconds from the clock of this host, "
-                                + "so its datagrams are rejected; set the wrong one",
-                        source, seconds));
+                        Locale.ROOT,
+                        "rejected a datagram because its sender's clock differs from this node's; "
+                                + "synchronize the clocks (the clock of %s differs by %+.1f seconds)",
+                        source,
+                        seconds));
             } else if (outcome.rejected() != null) {
                 rejections.warn(() -> describe(outcome.rejected(), datagram) + " ("
                         + outcome.rejected().code() + ", " + datagram.length + " bytes from " + source + ")");
@@ -484,9 +487,9 @@ public final class UdpNode {
         Thread worker = new NodeThread(
                 () -> {
                     while (ended.getCount() > 0) {
-                        attempt(work, name, failures, "; the node continues and tries again");
+                        attempt(work, name, failures, "; retrying");
                     }
-                    attempt(last, name, lastFailure, "; the last changes are not saved");
+                    attempt(last, name, lastFailure, "; the latest changes were not saved");
                 },
                 "mumbai-gossip-" + name + "-" + local.getPort());
         worker.setDaemon(true);

@@ -78,9 +78,7 @@ public final class Keyring {
                 require(
                         read.stream().noneMatch(other -> other.number == key.number),
                         line + " has a second key with the id " + key.id() + "; remove one of them");
-                require(
-                        read.size() < MAX_KEYS,
-                        line + " has one key more than the " + MAX_KEYS + " allowed; remove old keys");
+                require(read.size() < MAX_KEYS, line + " exceeds the limit of " + MAX_KEYS + " keys; remove old keys");
                 read.add(key);
             }
         }

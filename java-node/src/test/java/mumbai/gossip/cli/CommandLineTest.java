@@ -105,7 +105,7 @@ class CommandLineTest {
         Files.writeString(folder.resolve("state.json"), "{\"version\":2}");
         assertEquals(2, run("", "run", "--id", "a", "--log", "off", "--state-dir", folder.toString()));
         assertTrue(
-                err.toString(StandardCharsets.UTF_8).contains("start a newer version of the node"),
+                err.toString(StandardCharsets.UTF_8).contains("upgrade the node"),
                 err.toString(StandardCharsets.UTF_8));
     }
 
@@ -262,7 +262,7 @@ class CommandLineTest {
         try (RecordedLog log = new RecordedLog(Options.class)) {
             Options options = Options.parse(List.of("--set", "b={port: 8080}", "--set", "c=text"), Map.of());
             assertEquals("{port: 8080}", options.pairs("set").get("b").textValue());
-            assertTrue(log.contains("\"{port: 8080}\" is stored as text: it is not JSON"));
+            assertTrue(log.contains("\"{port: 8080}\" is not JSON, so it is stored as a string"));
             assertFalse(log.contains("\"text\""));
         }
     }
@@ -293,7 +293,7 @@ class CommandLineTest {
         "fan = 1, `fan` is unknown; see --help",
         "port = \"1s\", '`port` must be a number, not 1s'",
         "k = {a = [2026-12-22]}, '`k` needs quotes: JSON has no dates, inf or nan'",
-        "cluster = 1.10, `cluster` must be text in quotes",
+        "cluster = 1.10, `cluster` must be a quoted string",
         "http = \"7100\", `http` is unknown; only the Rust node has it",
         "state-dir = \"a\", `state-dir` is unknown; write `state_dir`"
     })
@@ -316,7 +316,7 @@ class CommandLineTest {
     @Test
     void wrongInputIsStatus2WithAdvice(@TempDir Path folder) throws IOException {
         Path file = folder.resolve("file");
-        assertAdvises("has a name twice", "--set", "k={\"a\":1,\"a\":2}");
+        assertAdvises("has a duplicate field", "--set", "k={\"a\":1,\"a\":2}");
         assertAdvises("the entry is 594 bytes, but the limit is 585", "--set", "k=" + "x".repeat(590));
         assertAdvises("`seed` must be a list such as", "--config", Files.writeString(file, "seed = 'x:1'"));
         assertAdvises(
@@ -328,8 +328,8 @@ class CommandLineTest {
                 "--key-file",
                 Files.writeString(file, Keyring.generate(), StandardCharsets.UTF_16));
         Files.write(file, new byte[2 << 20]);
-        assertAdvises("more than 1 MB", "--config", file);
-        assertAdvises("more than 1 MB", "--key-file", file);
+        assertAdvises("larger than 1 MB", "--config", file);
+        assertAdvises("larger than 1 MB", "--key-file", file);
     }
 
     @Test

@@ -84,7 +84,7 @@ class KeyFileTest {
     void aNameThatIsAKeyIsNotRepeated() {
         String key = OLD.substring(0, 64);
         Exception error = assertThrows(IllegalArgumentException.class, () -> new KeyFile(Path.of(key), Plain.REFUSE));
-        assertTrue(error.getMessage().startsWith("the name of the key file is a key"));
+        assertTrue(error.getMessage().startsWith("the key file's path looks like a key"));
         assertNull(error.getCause());
     }
 
@@ -125,7 +125,7 @@ class KeyFileTest {
             file.reportOtherSeals(Map.of(id(OLD), 9L));
             assertFalse(log.contains("accepted"));
             file.reportOtherSeals(Map.of(id(OLD), 12L));
-            assertTrue(log.contains("accepted 3 datagrams"));
+            assertTrue(log.contains(": 3 with key "));
         }
     }
 

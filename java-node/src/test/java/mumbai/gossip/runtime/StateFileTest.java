@@ -67,7 +67,7 @@ class StateFileTest {
         file("c");
         String error = assertThrows(IOException.class, () -> new StateFile(path.getParent(), "c"))
                 .getMessage();
-        assertEquals("another node uses the state directory " + path.getParent() + "; name another one", error);
+        assertEquals(path.getParent() + ": state directory is locked by another node; give each node its own", error);
         Path locks = Path.of("/proc/locks");
         if (Files.exists(locks)) {
             Object inode = Files.getAttribute(path.resolveSibling("lock"), "unix:ino");
@@ -82,12 +82,12 @@ class StateFileTest {
         try (RecordedLog log = new RecordedLog(StateFile.class)) {
             file("c").checkAge(snapshot, day);
             file("c").checkAge(snapshot, day);
-            assertFalse(log.contains("away"));
+            assertFalse(log.contains("was down"));
             assertTrue(path.resolveSibling("lock")
                     .toFile()
                     .setLastModified(System.currentTimeMillis() - TimeUnit.HOURS.toMillis(49)));
             file("c").checkAge(snapshot, day);
-            assertTrue(log.contains("this node was away for 49 hours"));
+            assertTrue(log.contains("this node was down for 49 hours"));
         }
     }
 
@@ -146,7 +146,7 @@ class StateFileTest {
             Files.writeString(path, text);
             try (RecordedLog log = new RecordedLog(StateFile.class)) {
                 assertNull(file("c").read(), text);
-                assertTrue(log.contains("state.json.invalid, and the node begins without it"));
+                assertTrue(log.contains("state.json.invalid and starting without it"));
             }
             assertEquals(text, Files.readString(path.resolveSibling("state.json.invalid")));
             assertTrue(Files.notExists(path));
@@ -165,7 +165,8 @@ class StateFileTest {
                     .getMessage();
             assertEquals(
                     path
-                            + " has version 2 of the format, and this node reads 1; start a newer version of the node, or name another directory",
+                            + ": the file has format version 2, but this node reads only version 1; "
+                            + "upgrade the node, or use another state directory",
                     error);
             assertEquals(text, Files.readString(path));
             assertTrue(Files.notExists(path.resolveSibling("state.json.invalid")));
@@ -236,8 +237,9 @@ class StateFileTest {
         try (RecordedLog log = new RecordedLog(StateFile.class)) {
             assertEquals(4_999, file("c").read().entries().size());
             assertTrue(log.contains(path
-                    + " has invalid entries or members: the node skips 1, the first is \"k2500\" (entry.shape), and "
-                    + path + ".invalid is a copy of the file"));
+                    + " has invalid entries or members: skipping 1, starting with \"k2500\" (entry.shape); "
+                    + "saved a copy of the file as "
+                    + path + ".invalid"));
         }
     }
 
@@ -246,10 +248,10 @@ class StateFileTest {
         file("c").write(snapshot);
         String other =
                 assertThrows(IllegalArgumentException.class, file("d")::read).getMessage();
-        assertEquals(path + " belongs to the cluster 'c'; name another directory", other);
+        assertEquals(path + ": the state belongs to cluster `c`; use another state directory", other);
         Path taken = Files.createFile(folder.resolve("file"));
         String error = assertThrows(IllegalArgumentException.class, () -> new StateFile(taken, "c"))
                 .getMessage();
-        assertEquals(taken + " is not a directory; name one that this node can write", error);
+        assertEquals(taken + " is not a directory; use a writable state directory", error);
     }
 }
