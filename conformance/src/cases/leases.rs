@@ -104,6 +104,8 @@ fn check_items(runner: &mut TimelineRunner<'_>, what: &str) -> Result<(), CaseEr
 
 /// Everything has its greatest length, so that without compression the entry fits only alone.
 fn single_entry(adapter: &mut dyn Adapter, seed: Seed) -> Result<(), CaseError> {
+    /// A wall clock with 16 digits.
+    const LATE: u64 = 1 << 52;
     const NETWORK: &str = "2001:db8:1111:2222:3333:4444:5555";
     let (id, cluster) = (path("writer"), &path("cluster")[..32]);
     let address = format!("[{NETWORK}:7777]:9001");
@@ -112,12 +114,12 @@ fn single_entry(adapter: &mut dyn Adapter, seed: Seed) -> Result<(), CaseError> 
         "maxPacketSize": 1_150, "compressionThreshold": 16_384, "seeds": [address],
     }));
     let frame =
-        format!(r#""k":{{"registered":true,"sourceNode":"{id}","timestamp":{WALL},"value":""}}"#);
+        format!(r#""k":{{"registered":true,"sourceNode":"{id}","timestamp":{LATE},"value":""}}"#);
     let value = noise(&mut seed.rng("single entry"), 640 - frame.len());
-    let entries = json!({"k": registration(json!(value), WALL, &id)});
+    let entries = json!({"k": registration(json!(value), LATE, &id)});
     let answer = json!({"pingId": {"$pingId": [address, 1]}, "heartbeats": {}});
-    let request = json!({"prefix": path("k")[..62], "digests": {}});
-    run_timeline(adapter, "MGP1-SYN-004", &settings, WALL, &[], |runner| {
+    let request = json!({"prefix": path("k")[..63], "digests": {}});
+    run_timeline(adapter, "MGP1-SYN-004", &settings, LATE, &[], |runner| {
         for (kind, data) in
             [("PONG", answer), ("GOSSIP", json!({"localData": entries})), ("SYNC", request)]
         {

@@ -28,7 +28,7 @@ pub(super) struct Audit {
     /// Break only this node over UDP [default: both]
     #[arg(long, value_enum, conflicts_with = "adapter")]
     node: Option<Base>,
-    /// Also test the Python node through its adapter, and in clusters what nothing else finds
+    /// Also test the Python node through its adapter, and try faults that survive in clusters
     #[arg(long)]
     adapter: bool,
     /// Run only the cases of the requirement that a fault breaks

@@ -181,6 +181,10 @@ fn countdown(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
         let item = item_of(&reader, &long)?;
         let elapsed = wall_ms() - left;
         match item {
+            Some(item) if item.cutoff != long.started => {
+                let expected = format!("a running lease with its member's cutoff {}", long.started);
+                fail("MGP1-LEA-001", expected, shown(Some(item)))
+            }
             Some(item) if item.time + elapsed + 10 >= HOUR => Ok(item.time + removed <= HOUR),
             _ => {
                 let expected =

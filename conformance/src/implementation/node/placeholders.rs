@@ -16,13 +16,13 @@ pub const PLACEHOLDERS: [(&str, &str); 25] = [
     ("host", "IP address to listen on; default 127.0.0.1"),
     ("seed", "HOST:PORT of a seed; none, one or several"),
     ("cluster", "name of the cluster; none or one"),
-    ("advertise", "HOST:PORT at which others reach the node; none or one"),
+    ("advertise", "HOST:PORT that peers use to reach the node; none or one"),
     ("legacy", "true if the node must accept version 0 (chapter 9), else none"),
     ("set", "KEY=JSON, an entry that the node writes at its start; none or several"),
     ("register", "KEY=JSON, a registration; none or several"),
     ("metadata", "KEY=JSON, a field of the node's metadata; none or several"),
     ("key_file", "path of a key file (chapter 15); none or one"),
-    ("plain", "send or accept if a node with keys must do this with plain datagrams, else none"),
+    ("plain", "the mode for plaintext datagrams, send or accept; omitted for refuse"),
     ("lease_ms", "the node's own lease in milliseconds (chapter 18); none or one"),
     ("gossip_interval_ms", "gossipInterval in milliseconds"),
     ("suspect_timeout_ms", "suspectTimeout"),
@@ -31,18 +31,18 @@ pub const PLACEHOLDERS: [(&str, &str); 25] = [
     ("reconnect_interval_ms", "reconnectInterval"),
     ("dead_retention_ms", "deadRetention"),
     ("sync_interval_ms", "syncInterval"),
-    ("max_members", "maxMembers; none or one, like the following"),
-    ("max_entries", "maxEntries"),
-    ("max_tombstones", "maxTombstones"),
-    ("remembered_retention_ms", "rememberedRetention"),
-    ("tombstone_retention_ms", "tombstoneRetention"),
+    ("max_members", "maxMembers, the size of the member list; none or one"),
+    ("max_entries", "maxEntries, the size of the store; none or one"),
+    ("max_tombstones", "maxTombstones, how many deletions it keeps; none or one"),
+    ("remembered_retention_ms", "rememberedRetention in milliseconds; none or one"),
+    ("tombstone_retention_ms", "tombstoneRetention in milliseconds; none or one"),
 ];
 
 /// The table of [`PLACEHOLDERS`] for `--help`.
 pub fn help() -> String {
     let mut text = String::from(
         "Placeholders in the command of a node. Without a value, a placeholder and the flag before it are omitted; with several \
-         values, both are repeated. Flags for more times make the run faster.\n",
+         values, both are repeated. Timing placeholders make the run faster.\n",
     );
     for (name, meaning) in PLACEHOLDERS {
         text.push_str(&format!("  {:<26}{meaning}\n", format!("{{{name}}}")));
