@@ -1,6 +1,8 @@
 //! Chapter 18 over UDP. A peer cannot see what the node's readers see, but the node says so itself
 //! in the `leases` of its messages.
 //!
+//! MGP1-LEA-003 matters only when the clock of the node goes back, so it needs an adapter.
+//!
 //! Leases that must not expire last an hour, so that a busy machine cannot change a result.
 
 use std::sync::Arc;
@@ -44,14 +46,8 @@ pub(super) fn cases() -> Vec<Case> {
             cutoff_after_restart,
         ),
         Case::udp(
-            "MGP1-LEA-003/registration-at-start",
-            &[],
-            "dates the registrations of its command line before its `updated`",
-            registration_at_start,
-        ),
-        Case::udp(
-            "MGP1-LEA-003/own-lease",
-            &["MGP1-LEA-001", "MGP1-LEA-004"],
+            "MGP1-LEA-001/own-lease",
+            &["MGP1-LEA-004"],
             "does not announce its lease, or does not keep its previous registrations for that long",
             own_lease,
         ),
@@ -283,21 +279,6 @@ fn cutoff_after_restart(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
     Ok(())
 }
 
-fn registration_at_start(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
-    let register = vec![("service".to_owned(), json!(1))];
-    let node = harness.start_node(NodeSettings { register, ..NodeSettings::patient() })?;
-    let reader = harness.member("reader", &node)?;
-    let updated = reader.heartbeats()?.get("updated").as_u64();
-    // A node may answer before it has written the entries of its command line.
-    harness.wait_until(|| Ok(reader.read("service")?.is_some()))?;
-    let held = reader.read("service")?;
-    if held.as_ref().is_some_and(|entry| entry["timestamp"].as_u64() >= updated) {
-        return Ok(());
-    }
-    let expected = format!("a registration dated {} or later", updated.unwrap_or_default());
-    fail("MGP1-LEA-003", expected, held.map_or("no entry".to_owned(), |entry| entry.to_string()))
-}
-
 fn own_lease(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
     // Starts a node with this lease, and gives it a registration of its previous run.
     let restarted = |lease: u64| {
@@ -389,7 +370,8 @@ fn new_node(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
         return fail("MGP1-LEA-005", expected, "the node names that writer");
     }
     if !harness.claims("anti-entropy") {
-        return Ok(());
+        let reason = "the deadline for `leases` needs the profile anti-entropy";
+        return Err(CaseError::Skipped(reason.to_owned()));
     }
     seed.change(|behaviour| behaviour.sync = Some(json!({})));
     let has_stopped =
