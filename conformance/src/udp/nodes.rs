@@ -15,7 +15,8 @@ use crate::oracle::{Plain, Sender, TrafficChecker};
 use crate::spec::parameters;
 
 /// One process starts at a time: a virtual machine that starts takes a whole processor, and the
-/// running nodes need the other.
+/// running nodes need the other. The lock is process-wide because all implementations of a run
+/// share those processors. It guards no data.
 static STARTING: Mutex<()> = Mutex::new(());
 
 /// Shared nodes with the default settings. A node that already runs can stand for them.

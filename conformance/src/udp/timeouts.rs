@@ -9,6 +9,8 @@ const TICK: Duration = Duration::from_millis(5);
 /// A delay that changes when a node sends.
 const DELAY: Duration = Duration::from_millis(25);
 
+// These statics are process-wide because they measure the machine, not a run: one thread observes
+// the scheduler for all runs. They hold no setting and no result.
 static STARTED: LazyLock<Instant> = LazyLock::new(|| {
     std::thread::spawn(|| {
         loop {
