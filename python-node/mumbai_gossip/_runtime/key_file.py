@@ -41,7 +41,7 @@ class KeyFile:
                 return False
             self.keyring.replace(last)
         except (ConfigError, OSError) as why:
-            self._warn(f"{why}; the node keeps its keys")
+            self._warn(f"{why}; keeping the current keys")
             return False
         self._used = last
         return True
