@@ -74,7 +74,7 @@ fn reference(name: &str) -> Result<Implementation, String> {
 }
 
 fn check_warnings(kind: &Implementation) -> Result<(), String> {
-    const SAME_ID: [&str; 3] = ["the id of this one", "uses this id too", "has the same id"];
+    const SAME_ID: [&str; 2] = ["this node's id", "has the same id"];
     let first = Node::start(kind, Vec::new())?;
     let second = Node::start(kind, vec![first.process.address()])?;
     first.peer.change(|peer| peer.clock = 60_000);
@@ -92,7 +92,7 @@ fn check_warnings(kind: &Implementation) -> Result<(), String> {
     };
     logs(&first, second.process.address(), &SAME_ID)?;
     logs(&second, first.process.address(), &SAME_ID)?;
-    logs(&first, first.peer.address(), &["the clock of"])?;
+    logs(&first, first.peer.address(), &["clock differs", "the clock of"])?;
     Ok(())
 }
 
