@@ -232,22 +232,28 @@ pub fn attempt_verdict(attempt: Attempt) -> Verdict {
         return Verdict::fail("MGP1-SEA-016", expected, "a key");
     }
     let result = match (attempt.result, &attempt.ended) {
-        (Err(error @ CaseError::Violated(_)), Some(exit)) => {
+        (Err(error), Some(exit)) if violates_a_must(&error) => {
             Err(error.map_actual(|actual| format!("{actual}; {exit}")))
         }
         // The remaining errors are about the suite or its command.
-        (Err(CaseError::Inconclusive(_) | CaseError::Skipped(_)), Some(exit)) => {
-            Err(CaseError::violated("MGP1-ERR-004", "a node that keeps running", exit))
-        }
+        (
+            Err(CaseError::Violated(_) | CaseError::Inconclusive(_) | CaseError::Skipped(_)),
+            Some(exit),
+        ) => Err(CaseError::violated("MGP1-ERR-004", "a node that keeps running", exit)),
         (result, _) => result,
     };
     let is_detail = |id: &str| ANSWER_RULES.contains(&id) || RATE_LIMITS.contains(&id);
+    let explains_it = result.as_ref().is_err_and(violates_a_must);
     verdict_of(match attempt.violation {
-        Some(violation) if result.is_ok() || !is_detail(&violation.requirement) => {
+        Some(violation) if !(explains_it && is_detail(&violation.requirement)) => {
             Err(violation.into())
         }
         _ => result,
     })
+}
+
+fn violates_a_must(error: &CaseError) -> bool {
+    matches!(error, CaseError::Violated(it) if it.requirement.requirement().keyword.is_absolute())
 }
 
 #[cfg(test)]
@@ -333,6 +339,14 @@ mod tests {
         assert_eq!(named(Ok(()), Some("MGP1-JSN-009"), false), "MGP1-JSN-009");
         assert_eq!(named(failure(), Some("MGP1-JSN-009"), false), "MGP1-JSN-009");
         assert_eq!(named(failure(), Some("MGP1-LIV-001"), false), "MGP1-SYN-003");
+    }
+
+    #[test]
+    fn a_violated_should_hides_neither_a_crash_nor_a_violated_must() {
+        let warning = || Err(CaseError::violated("MGP1-FRM-003", "x", "y"));
+        assert_eq!(named(warning(), None, false), "MGP1-FRM-003");
+        assert_eq!(named(warning(), None, true), "MGP1-ERR-004");
+        assert_eq!(named(warning(), Some("MGP1-LIV-001"), false), "MGP1-LIV-001");
     }
 
     #[test]

@@ -156,12 +156,21 @@ fn evidence_of(outcome: &Outcome) -> Evidence {
         Verdict::Fail(violation) if violation.requirement.requirement().keyword.is_absolute() => {
             Evidence::Undecided(format!("{case} failed"))
         }
+        // A case about a MUST that stops at a violated SHOULD has not finished its own check.
+        Verdict::Fail(_) if is_about_a_must(outcome) => {
+            Evidence::Undecided(format!("{case} stopped at a warning"))
+        }
         Verdict::Fail(_) => Evidence::Skipped(format!("{case} stopped at a warning")),
         Verdict::Inconclusive(_) => Evidence::Undecided(format!("{case} was inconclusive")),
         Verdict::Error(_) => Evidence::Undecided(format!("{case} had an error")),
         Verdict::Skipped(reason) if outcome.is_blocked => Evidence::Undecided(reason.clone()),
         Verdict::Skipped(reason) => Evidence::Skipped(reason.clone()),
     }
+}
+
+fn is_about_a_must(outcome: &Outcome) -> bool {
+    let own = outcome.requirements.first().and_then(|id| requirements::find(id));
+    own.is_some_and(|requirement| requirement.keyword.is_absolute())
 }
 
 /// Explains why a test case has no outcome.

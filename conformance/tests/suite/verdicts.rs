@@ -168,6 +168,13 @@ fn a_violated_should_is_named_but_does_not_prevent_conformance() {
     assert!(core.detail.ends_with("warning for MGP1-FRM-003"), "{}", core.detail);
 }
 
+#[test]
+fn a_case_about_a_must_that_stops_at_a_warning_prevents_conformance() {
+    let mut results = all_pass(&["core"]);
+    outcome_of(&mut results, "MGP1-JSN-004").verdict = Verdict::fail("MGP1-FRM-003", "x", "y");
+    assert_eq!(assessed(results).profiles[0].verdict, Partial);
+}
+
 fn about() -> About {
     About {
         jdk: Some("17.0.99".to_owned()),
