@@ -232,7 +232,7 @@ fn messages_say_how_to_get_a_capture() {
     assert!(why(b"12:00:01.5 IP a.9100 > b.9100: UDP").contains("`tcpdump -w` writes one"));
     assert_eq!(
         fault(&["observe", "a.pcap", "b.pcap"]),
-        "one file at a time: join them with `mergecap -w all.pcapng a.pcap b.pcap`"
+        "observe reads one capture; merge the files with `mergecap -w all.pcapng a.pcap b.pcap`"
     );
 }
 
