@@ -212,7 +212,8 @@
             <executions>
               <execution>
                 <id>error-prone</id>
-                <phase>verify</phase>
+                <!-- Before packaging, because compiling makes its output the artifact that gets installed. -->
+                <phase>process-test-classes</phase>
                 <goals>
                   <goal>compile</goal>
                 </goals>
