@@ -65,6 +65,11 @@ final class NodeLifecycle {
     }
 
     void start() throws IOException {
+        UdpNode leaving = node;
+        if (leaving != null && leaving.isStopping()) {
+            // Waits without the lock, so that another thread can still shorten this stop.
+            leaving.awaitStop();
+        }
         synchronized (startLock) {
             UdpNode previous = node;
             if (previous != null) {

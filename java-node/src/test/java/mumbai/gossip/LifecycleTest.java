@@ -1,5 +1,6 @@
 package mumbai.gossip;
 
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNull;
@@ -163,10 +164,15 @@ class LifecycleTest {
         } while (!node.getClusterEntry("k").version.isEmpty());
         assertFalse(node.pingNode("n0"));
         assertTrue(node.isRunning());
+        Thread restart = new Thread(() -> assertDoesNotThrow(node::start));
+        restart.start();
+        while (restart.getState() != Thread.State.WAITING) {
+            Thread.sleep(5);
+        }
         node.stop(Duration.ZERO);
         stop.join();
-        assertFalse(node.isRunning());
-        node.start();
+        restart.join();
+        assertTrue(node.isRunning());
         assertEquals(2, node.getClusterData("k"));
     }
 
