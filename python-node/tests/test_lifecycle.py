@@ -117,6 +117,24 @@ def test_other_threads_can_write_to_and_kill_a_stopping_node(stranded: Productio
     assert not stopping.is_alive()
 
 
+def test_a_second_stop_with_a_shorter_timeout_ends_the_first(stranded: ProductionGossipProtocol) -> None:
+    stranded.register("service", 1)
+    patient = threading.Thread(target=stranded.stop, args=(600,), daemon=True)
+    patient.start()
+    eventually(lambda: stranded.get_cluster_data("service") is None, "the stop has begun")
+    threading.Thread(target=stranded.stop, args=(0,), daemon=True).start()
+    patient.join(30)
+    assert not patient.is_alive()
+
+
+def test_a_key_or_lease_of_the_wrong_type_is_refused_at_the_call(stranded: ProductionGossipProtocol) -> None:
+    for call in (stranded.get_cluster_data, stranded.delete_local_data):
+        with pytest.raises(TypeError, match="key must be a string, not int"):
+            call(5)  # type: ignore[arg-type]
+    with pytest.raises(ValueError, match="lease_ms"):
+        ProductionGossipProtocol("a", "127.0.0.1", 0, lease_ms=-1)
+
+
 def test_no_thread_outlives_stop(tmp_path: Path) -> None:
     before = set(threading.enumerate())
     with (

@@ -113,3 +113,9 @@ def check_listener(name: str, listener: object) -> None:
         raise TypeError(f"{name} must be callable, not {listener!r}")
     if inspect.iscoroutinefunction(listener) or inspect.iscoroutinefunction(type(listener).__call__):
         raise TypeError(f"{name} is an async function, which would never run; use `async for` on a subscription")
+
+
+def check_key(key: object) -> None:
+    """Raises TypeError unless the key of a read or a deletion is a string."""
+    if not isinstance(key, str):
+        raise TypeError(f"key must be a string, not {type(key).__name__}")

@@ -111,6 +111,8 @@ class ProductionGossipProtocol:
             arguments.check_listener("on_event", on_event)
         if parameters and not isinstance(parameters, Parameters):
             raise ConfigError(f"parameters must be a Parameters object, not {type(parameters).__name__}")
+        if isinstance(lease_ms, bool) or not isinstance(lease_ms, int) or lease_ms < 0:
+            raise ConfigError(f"lease_ms must be a non-negative integer, not {lease_ms!r}")
         self.node_id = node_id
         self.host = arguments.host("host", host)
         self.port = arguments.port("port", port)
@@ -319,6 +321,9 @@ class ProductionGossipProtocol:
                 node logs a warning and leaves anyway.
         """
         seconds = arguments.seconds(timeout)
+        # Another thread may be stopping the node with a longer timeout, and hold the lock.
+        if (runtime := self._runtime) is not None and runtime.is_running:
+            runtime.limit_leave(seconds)
         with self._lifecycle:
             if self._runtime is None:
                 return
@@ -482,16 +487,19 @@ class ProductionGossipProtocol:
 
         Raises:
             Refused: There is no such key. The reason is `entry.unknown`.
+            TypeError: The key is not a string.
             NodeStopped: The node is not running.
         """
+        arguments.check_key(key)
         try:
             self._call(lambda machine: machine.delete(read_clocks(), key))
         except Refused as why:
-            why.key = key if isinstance(key, str) else None
+            why.key = key
             raise
 
     def get_cluster_data(self, key: str) -> Any:
         """Returns a copy of a key's value, or None if there is no such key. Never waits."""
+        arguments.check_key(key)
         self._check_process()
         entry = self._queued.get(key)
         if entry is None and (runtime := self._runtime) is not None:

@@ -63,6 +63,8 @@ class Runtime:
         self._blocked_until = 0.0
         self._has_reported_sync = False
         self._is_leave_cancelled = False
+        # The deadline of each call of `stop`. The earliest one applies.
+        self._leave_deadlines: list[float] = []
         self._seeds = seeds
         self._state_file = state_file
         self._look_up = threading.Event()
@@ -111,15 +113,19 @@ class Runtime:
             machine.end_registrations(read_clocks())
             machine.confirm_entries(read_clocks())
 
-        deadline = time.monotonic() + seconds
+        self.limit_leave(seconds)
         self.call(begin)
-        while not self._is_leave_cancelled and time.monotonic() < deadline:
+        while not self._is_leave_cancelled and time.monotonic() < min(self._leave_deadlines):
             with self._lock:
                 if not self.machine.has_unsent_entries:
                     break
             time.sleep(0.005)
         if not self._is_leave_cancelled:
             self.call(lambda machine: machine.leave(read_clocks()))
+
+    def limit_leave(self, seconds: float) -> None:
+        """Makes `leave` wait for at most `seconds` from now, even if it is already waiting."""
+        self._leave_deadlines.append(time.monotonic() + seconds)
 
     def cancel_leave(self) -> None:
         """Makes `leave` return at once, without sending the leave message."""
