@@ -18,7 +18,7 @@ pub struct ClusterNode {
     pub address: SocketAddr,
     /// Its wall clock minus true time, in milliseconds.
     pub clock: i64,
-    /// Its wall clock at its latest start.
+    /// The `updated` that it must announce since its latest start.
     pub updated: u64,
     /// The state of each member, from this node's events.
     pub members: BTreeMap<SocketAddr, String>,

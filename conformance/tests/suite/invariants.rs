@@ -227,3 +227,27 @@ fn a_state_directory_leaves_no_excuse_for_losing_a_write_in_a_crash() {
     });
     assert_eq!(violated(&forgetful), [(Invariant::Survival, "MGP1-STO-006")]);
 }
+
+#[test]
+fn a_write_with_a_timestamp_in_the_wrong_unit_is_not_excused_as_clock_skew() {
+    let result = run(WRITE_AND_DELETE, |node, mut body| {
+        if body["op"] == "set" {
+            body["now"]["wall"] = json!(body["now"]["wall"].as_u64().unwrap() * 1_000);
+        }
+        node.request(body)
+    });
+    assert_eq!(violated(&result)[0], (Invariant::LocalWrite, "MGP1-STO-008"));
+}
+
+#[test]
+fn nodes_on_the_same_side_of_a_permanent_partition_must_converge() {
+    let file = r#"
+        nodes = 3
+        duration = "5s"
+        events = [{ at = "2s", cut = [2] }, { at = "3s", write = { node = 0, key = "k", value = 1 } }]"#;
+    let has_key = |message: &Value| message["data"]["localData"]["k"].is_object();
+    let result = run(file, |node, body| {
+        node.request(dropping(body, |it| it["type"] == "SYNC" || has_key(it)))
+    });
+    assert!(violated(&result).contains(&(Invariant::Convergence, "MGP1-SYN-001")), "{result}");
+}

@@ -73,6 +73,7 @@ fn no_schedule_violates_an_invariant_with_correct_nodes() {
         (Invariant::Survival, 35),
         (Invariant::Registration, 20),
         (Invariant::InitialSync, 20),
+        (Invariant::Lease, 10),
     ] {
         let checked = found.coverage.checked(invariant);
         let exempted: u64 = found.coverage.exempted(invariant).values().sum();

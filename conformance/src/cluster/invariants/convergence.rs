@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use simulation::time::Micros;
 
-use super::history::{Store, store_of};
+use super::history::{MARGIN, Store, store_of};
 use super::{Exemption, FinalState, Invariant, InvariantChecker, Outcome, describe};
 use crate::cluster::Cluster;
+use crate::oracle::store::Entry;
 use crate::verdict::CaseError;
 
 impl InvariantChecker<'_> {
@@ -31,14 +32,14 @@ impl InvariantChecker<'_> {
 
         let mut stores = Vec::new();
         for node in cluster.up() {
-            stores.push((cluster.nodes()[node].id.clone(), store_of(cluster, node)?));
+            stores.push((node, store_of(cluster, node)?));
         }
-        let Some((first_id, first)) = stores.first() else {
+        let Some((_, first)) = stores.first() else {
             let keys = self.history.writes.keys();
             let disputed = keys.map(|key| (key.clone(), Some(Exemption::PermanentFault)));
-            return Ok(FinalState { store: Store::new(), disputed: disputed.collect(), split });
+            return Ok(FinalState { store: Store::new(), disputed: disputed.collect() });
         };
-        let mut state = FinalState { store: first.clone(), split, ..FinalState::default() };
+        let mut state = FinalState { store: first.clone(), ..FinalState::default() };
         // A node that is paused for good keeps to itself what only it holds.
         let mut paused = Vec::new();
         for node in cluster.running() {
@@ -49,19 +50,17 @@ impl InvariantChecker<'_> {
         let all = stores.iter().map(|(_, store)| store).chain(&paused);
         for key in all.flat_map(Store::keys).collect::<BTreeSet<_>>() {
             let ours = first.get(key);
-            let Some((id, theirs)) = stores.iter().find(|(_, store)| store.get(key) != ours) else {
+            if stores.iter().all(|(_, store)| store.get(key) == ours) {
                 self.record(now, Invariant::Convergence, Some(key), Outcome::Held);
                 let mut frozen = paused.iter().filter_map(|store| store.get(key));
                 if frozen.any(|it| ours.is_none_or(|ours| it.order(ours, key).is_gt())) {
                     state.disputed.insert(key.clone(), Some(Exemption::PermanentFault));
                 }
                 continue;
-            };
-            let (ours, theirs) = (describe(key, ours), describe(key, theirs.get(key)));
-            let actual = format!("{first_id} holds {ours}, but {id} holds {theirs}");
-            let outcome = match split {
-                Some(exemption) => Outcome::Exempt(exemption),
-                None => self.explain_dispute(cluster, key, &stores, actual),
+            }
+            let outcome = match self.dispute(cluster, key, &stores, split.is_some()) {
+                Some(actual) => self.explain_dispute(cluster, key, &stores, actual),
+                None => split.map_or(Outcome::Held, Outcome::Exempt),
             };
             let exemption = match &outcome {
                 Outcome::Exempt(exemption) => Some(*exemption),
@@ -76,6 +75,35 @@ impl InvariantChecker<'_> {
         Ok(state)
     }
 
+    /// Describes two nodes that should agree on a key but do not. In a split cluster, these must be
+    /// nodes on the same side.
+    fn dispute(
+        &self,
+        cluster: &Cluster<'_>,
+        key: &str,
+        stores: &[(usize, Store)],
+        is_split: bool,
+    ) -> Option<String> {
+        // A split cluster is examined at a fixed time, when a renewal or an expiry can be under way.
+        let is_changing = |entry: &Entry| {
+            self.history.may_have_expired(key, entry, cluster.now())
+                || entry.registered && entry.timestamp + MARGIN > cluster.wall()
+        };
+        let mut pairs = stores.iter().flat_map(|a| stores.iter().map(move |b| (a, b)));
+        pairs.find_map(|((a, ours), (b, theirs))| {
+            let (a, b) = (&cluster.nodes()[*a], &cluster.nodes()[*b]);
+            let (ours, theirs) = (ours.get(key), theirs.get(key));
+            let must_agree = !is_split
+                || a.lists_as_alive(b.address)
+                    && b.lists_as_alive(a.address)
+                    && !ours.into_iter().chain(theirs).any(is_changing);
+            (must_agree && ours != theirs).then(|| {
+                let (ours, theirs) = (describe(key, ours), describe(key, theirs));
+                format!("{} holds {ours}, but {} holds {theirs}", a.id, b.id)
+            })
+        })
+    }
+
     /// Whether clocks are too far apart for encrypted datagrams at that time.
     pub(super) fn has_sealed_partition(&self, cluster: &Cluster<'_>, since: Micros) -> bool {
         self.scenario.encrypted
@@ -87,11 +115,15 @@ impl InvariantChecker<'_> {
         &self,
         cluster: &Cluster<'_>,
         key: &str,
-        stores: &[(String, Store)],
+        stores: &[(usize, Store)],
         actual: String,
     ) -> Outcome {
         let (history, now) = (&self.history, cluster.now());
-        let held = || stores.iter().filter_map(|(id, store)| Some((id, store.get(key)?)));
+        let held = || {
+            stores
+                .iter()
+                .filter_map(|(node, store)| Some((&cluster.nodes()[*node].id, store.get(key)?)))
+        };
         let spread = history.clock_spread(now, now);
         let latest_valid = history.earliest_clock(now, now).saturating_add(history.max_future_skew);
         let future: Vec<_> = held().filter(|(_, entry)| entry.timestamp > latest_valid).collect();

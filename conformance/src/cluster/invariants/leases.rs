@@ -99,7 +99,7 @@ impl InvariantChecker<'_> {
             writes.iter().any(|other| is_newer(&other.entry))
                 || history.may_be_crossed(key, own, now)
         });
-        let since = exited_at.since(cluster.detection_time());
+        let has_restarted = cluster.nodes()[watch.writer.0].starts != watch.writer.1;
         let exemption = if cluster.has_shared_id(watch.writer.0) {
             Some(Exemption::SharedId)
         } else if history.is_skewed(key, now) {
@@ -108,7 +108,8 @@ impl InvariantChecker<'_> {
             Some(Exemption::Expired)
         } else if is_contested {
             Some(Exemption::RenewalCrossedWrite)
-        } else if !watch.was_known_to_all || history.was_disrupted(since, *exited_at) {
+        } else if has_restarted && !watch.was_known_to_all {
+            // That peer can tell the new run that its earlier registrations are hidden.
             Some(Exemption::LeaseUnknownToPeer)
         } else {
             history.eviction(key)
@@ -116,7 +117,6 @@ impl InvariantChecker<'_> {
         if let Some(exemption) = exemption {
             return Outcome::Exempt(exemption);
         }
-        let has_restarted = cluster.nodes()[watch.writer.0].starts != watch.writer.1;
         let actual = format!(
             "{} stopped showing {} only {:.3} s after its writer exited; the lease is {}",
             cluster.nodes()[watch.observer.0].id,

@@ -60,7 +60,7 @@ impl InvariantChecker<'_> {
             let outcome = match &refusal {
                 Some(reason) => check_refusal(&key, &wanted, old, is_full, reason),
                 None if new.is_none() && wanted.deleted && may_drop_tombstone => Outcome::Held,
-                None => self.check_stored(&key, &wanted, old, new, wall),
+                None => self.check_stored(&key, &wanted, old, new, wall, node.updated),
             };
             self.record(cluster.now(), Invariant::LocalWrite, Some(&key), outcome);
             if refusal.is_none() {
@@ -80,6 +80,7 @@ impl InvariantChecker<'_> {
         old: Option<&Entry>,
         new: Option<&Entry>,
         wall: u64,
+        updated: u64,
     ) -> Outcome {
         let id = &wanted.source_node;
         if wanted.deleted && old.is_none_or(|old| old.deleted) {
@@ -96,11 +97,13 @@ impl InvariantChecker<'_> {
         }
         let latest_valid = wall.saturating_add(self.history.max_future_skew);
         let replaced = old.filter(|old| old.timestamp <= latest_valid);
-        let least = replaced.map_or(wall, |old| wall.max(old.timestamp + 1));
-        // A node need not write a registration again that it already has.
-        if wanted.timestamp < least && !(wanted.registered && old == new) {
-            let actual =
-                format!("{id} stored {}; the timestamp must be {least}", describe(key, new));
+        let due = replaced.map_or(wall, |old| wall.max(old.timestamp + 1));
+        // MGP1-LEA-003 dates a registration at its writer's start or later. A node also need not
+        // write a registration again that it already has.
+        let is_allowed = wanted.timestamp == due
+            || wanted.registered && (wanted.timestamp == due.max(updated) || old == new);
+        if !is_allowed {
+            let actual = format!("{id} stored {}; the timestamp must be {due}", describe(key, new));
             return Outcome::Violated("MGP1-STO-008", actual);
         }
         Outcome::Held

@@ -1,7 +1,7 @@
 //! The invariants that a cluster must keep whatever faults it meets.
 //!
 //! The [`InvariantChecker`] compares the nodes with a [`History`] of what the scenario requested. It
-//! takes only timestamps from the nodes. A check covers one write, key or event, and ends in one of
+//! takes only timestamps from the nodes, and checks those too. A check covers one write, key or event, and ends in one of
 //! three ways: it holds, a named [`Exemption`] applies, or a requirement is violated.
 
 mod convergence;
@@ -285,8 +285,8 @@ impl<'s> InvariantChecker<'s> {
         let has_converged = cluster.all_alive() && cluster.all_equal()?;
         if has_converged {
             self.check_quiet(cluster)?;
-            self.wait_for_registrations_to_end(cluster)?;
         }
+        self.wait_for_registrations_to_end(cluster)?;
         self.check_deaths(cluster);
         let state = self.check_convergence(cluster, has_lost_seeds)?;
         self.check_provenance(cluster, &state);
@@ -330,8 +330,6 @@ struct FinalState {
     store: Store,
     /// Keys on which the nodes disagree, with the exemption that allows this, if any.
     disputed: BTreeMap<String, Option<Exemption>>,
-    /// Why the nodes need not list each other, if they do not.
-    split: Option<Exemption>,
 }
 
 /// Describes the entry of a key in a message.

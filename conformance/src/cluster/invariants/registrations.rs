@@ -20,14 +20,15 @@ fn is_same_registration(held: &Entry, write: &Accepted) -> bool {
     held.source_node == write.entry.source_node && same_content(held, &write.entry)
 }
 
-/// The ids of the nodes whose readers see a key (`is_visible`) or do not.
+/// The ids of those `nodes` whose readers see a key (`is_visible`) or do not.
 fn readers(
     cluster: &mut Cluster<'_>,
+    nodes: Vec<usize>,
     key: &str,
     is_visible: bool,
 ) -> Result<Vec<String>, CaseError> {
     let mut ids = Vec::new();
-    for node in cluster.up() {
+    for node in nodes {
         if cluster.get(node, key)?.is_null() != is_visible {
             ids.push(cluster.nodes()[node].id.clone());
         }
@@ -77,11 +78,10 @@ impl InvariantChecker<'_> {
             }
         }
         for (key, outcome) in outcomes {
-            let outcome = match (state.disputed.get(&key), state.split) {
-                (Some(None), _) => continue,
-                (Some(Some(exemption)), _) => Outcome::Exempt(*exemption),
-                (None, Some(exemption)) => Outcome::Exempt(exemption),
-                (None, None) => outcome,
+            let outcome = match state.disputed.get(&key) {
+                Some(None) => continue,
+                Some(Some(exemption)) => Outcome::Exempt(*exemption),
+                None => outcome,
             };
             self.record(cluster.now(), Invariant::Registration, Some(&key), outcome);
         }
@@ -99,7 +99,11 @@ impl InvariantChecker<'_> {
         let (history, now, held) = (&self.history, cluster.now(), store.get(key));
         let own = write.entry.canonical(key);
         if held.is_some_and(|held| is_same_registration(held, write)) {
-            let blind = readers(cluster, key, false)?;
+            // A node on the other side of a partition is right to hide the registration.
+            let (writer, mut peers) = (write.run.0, cluster.up());
+            let address = cluster.nodes()[writer].address;
+            peers.retain(|node| *node == writer || cluster.nodes()[*node].lists_as_alive(address));
+            let blind = readers(cluster, peers, key, false)?;
             return Ok(Some(match blind.is_empty() {
                 true => Outcome::Held,
                 false if cluster.has_shared_id(write.run.0) => Outcome::Exempt(Exemption::SharedId),
@@ -179,7 +183,7 @@ impl InvariantChecker<'_> {
                 }
             });
         }
-        let seeing = readers(cluster, key, true)?;
+        let seeing = readers(cluster, cluster.up(), key, true)?;
         if seeing.is_empty() {
             return Ok(Outcome::Held);
         }
