@@ -84,7 +84,7 @@ final class ChangeQueue<T> {
     private void submit() {
         try {
             executor.execute(this::deliver);
-        } catch (RuntimeException e) {
+        } catch (Throwable e) {
             synchronized (this) {
                 delivering = false;
             }
@@ -99,7 +99,8 @@ final class ChangeQueue<T> {
             wasInterrupted |= Thread.interrupted();
             try {
                 call.run();
-            } catch (RuntimeException | Error e) {
+            } catch (Throwable e) {
+                // Code written in Kotlin or with Lombok can throw undeclared checked exceptions.
                 LOGGER.log(System.Logger.Level.ERROR, "a listener could not handle a change; skipping the change", e);
             }
         }
@@ -145,7 +146,7 @@ final class ChangeQueue<T> {
             unsubscribe = atEnd;
             try {
                 subscriber.onSubscribe(this);
-            } catch (RuntimeException | Error e) {
+            } catch (Throwable e) {
                 cancel();
                 throw e;
             }
@@ -170,7 +171,7 @@ final class ChangeQueue<T> {
         public synchronized void changed(T change) {
             try {
                 subscriber.onNext(change);
-            } catch (RuntimeException | Error e) {
+            } catch (Throwable e) {
                 cancel();
                 throw e;
             }

@@ -2,6 +2,7 @@ package mumbai.gossip;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
+import java.io.IOException;
 import java.util.List;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CountDownLatch;
@@ -10,6 +11,7 @@ import java.util.concurrent.Flow;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.Consumer;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -69,6 +71,34 @@ class ChangeQueueTest {
         assertCalls("changed 1", "changed 2");
     }
 
+    /** Throws a checked exception without declaring it, as Kotlin code can. */
+    @SuppressWarnings("unchecked")
+    private static <E extends Throwable> void throwUndeclared(Throwable exception) throws E {
+        throw (E) exception;
+    }
+
+    @Test
+    void aListenerThatThrowsACheckedExceptionGetsTheNextChange() throws Exception {
+        ChangeQueue<Integer> queue = new ChangeQueue<>(
+                change -> {
+                    calls.add("changed " + change);
+                    throwUndeclared(new IOException("thrown by a test"));
+                },
+                threads,
+                threads);
+        List.of(1, 2).forEach(change -> queue.add(() -> change));
+        queue.request(2);
+        assertCalls("changed 1", "changed 2");
+    }
+
+    @Test
+    void aSubscriberThatThrowsACheckedExceptionIsUnsubscribed() throws Exception {
+        ChangeQueue.ForSubscriber<Integer> subscription =
+                subscribe(change -> throwUndeclared(new IOException("thrown by a test")));
+        subscription.queue().add(() -> 1);
+        assertCalls("unsubscribed");
+    }
+
     @Test
     void anInterruptDoesNotReachTheNextCallback() throws Exception {
         ChangeQueue<Integer> queue = new ChangeQueue<>(
@@ -103,6 +133,10 @@ class ChangeQueueTest {
 
     /** A subscription that requests one change. */
     private ChangeQueue.ForSubscriber<Integer> subscribe() {
+        return subscribe(change -> calls.add("next " + change));
+    }
+
+    private ChangeQueue.ForSubscriber<Integer> subscribe(Consumer<Integer> onNext) {
         ChangeQueue.ForSubscriber<Integer> subscription = new ChangeQueue.ForSubscriber<>(
                 new Flow.Subscriber<>() {
                     @Override
@@ -112,7 +146,7 @@ class ChangeQueueTest {
 
                     @Override
                     public void onNext(Integer change) {
-                        calls.add("next " + change);
+                        onNext.accept(change);
                     }
 
                     @Override
