@@ -184,6 +184,15 @@ class ValuesTest {
     }
 
     @Test
+    void aTypedReadCoercesScalars() {
+        node.setLocalData("string", "5");
+        node.setLocalData("number", 7);
+        assertEquals(5, node.get("string", Integer.class));
+        assertEquals(true, node.get("number", Boolean.class));
+        assertEquals("7", node.get("number", String.class));
+    }
+
+    @Test
     void aTypedReadDoesNotDependOnTheValue() {
         node.setLocalData("rollout", 1.0);
         node.setLocalData("ids", List.of(5L));
