@@ -2,8 +2,11 @@ package mumbai.gossip.cli;
 
 import java.util.Map;
 import mumbai.gossip.config.Parameter;
+import org.jspecify.annotations.NullMarked;
+import org.jspecify.annotations.Nullable;
 
 /** Rewrites the library's messages for the command line, where options have other names. */
+@NullMarked
 final class FlagNames {
     private static final Map<String, String> FLAGS = Map.of(
             "Builder.keyFile",
@@ -20,7 +23,7 @@ final class FlagNames {
     private FlagNames() {}
 
     /** Replaces each library option in a message with its flag. */
-    static String translate(String message) {
+    static String translate(@Nullable String message) {
         String translated = String.valueOf(message);
         for (Map.Entry<String, String> name : FLAGS.entrySet()) {
             translated = translated.replace(name.getKey(), name.getValue());

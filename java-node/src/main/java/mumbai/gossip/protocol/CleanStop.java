@@ -1,5 +1,7 @@
 package mumbai.gossip.protocol;
 
+import static java.util.Objects.requireNonNull;
+
 import mumbai.gossip.protocol.Broadcast.Source;
 import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.Message;
@@ -68,7 +70,7 @@ final class CleanStop {
         if (hasUnsentEntries() || node.pendingWrites.hasDataAtRisk()) {
             node.warnings.warn(Warning.UNACKNOWLEDGED_WRITES, node.mono());
         }
-        byte[] message = node.outbox.encode(Message.Type.MEMBERSHIP, Body.EMPTY);
+        byte[] message = requireNonNull(node.outbox.encode(Message.Type.MEMBERSHIP, Body.EMPTY));
         node.members.live().forEach(member -> node.outbox.send(member.address, message));
         node.shutdown = new Shutdown.Left();
     }

@@ -1,5 +1,7 @@
 package mumbai.gossip.protocol;
 
+import static java.util.Objects.requireNonNull;
+
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.util.EnumMap;
 import java.util.List;
@@ -14,6 +16,7 @@ import mumbai.gossip.wire.Json;
 import mumbai.gossip.wire.Keyring;
 import mumbai.gossip.wire.Names;
 import mumbai.gossip.wire.RefusedException;
+import org.jspecify.annotations.Nullable;
 
 /**
  * The configuration of a node.
@@ -31,9 +34,9 @@ public record Config(
         String address,
         String cluster,
         ObjectNode metadata,
-        List<String> seeds,
+        @Nullable List<String> seeds,
         boolean legacy,
-        Keyring keyring,
+        @Nullable Keyring keyring,
         long randomSeed,
         Map<Parameter, Long> parameters) {
     /** Fits with its headers into 1,280 bytes, the least that an IPv6 network carries. */
@@ -70,9 +73,9 @@ public record Config(
             require(
                     !legacy || keyring.plain() != Plain.REFUSE,
                     "version 0 messages are plaintext, so either set plain to accept or turn legacy off");
-            long most = parameters.get(Parameter.TOMBSTONE_RETENTION) / 3;
+            long most = requireNonNull(parameters.get(Parameter.TOMBSTONE_RETENTION)) / 3;
             require(
-                    parameters.get(Parameter.SEAL_WINDOW) <= most,
+                    requireNonNull(parameters.get(Parameter.SEAL_WINDOW)) <= most,
                     "sealWindow must be at most " + most + ", a third of tombstoneRetention, not "
                             + parameters.get(Parameter.SEAL_WINDOW));
         }
@@ -87,7 +90,7 @@ public record Config(
         Map<Parameter, Long> all = new EnumMap<>(Parameter.class);
         for (Parameter parameter : Parameter.values()) {
             all.put(parameter, given.getOrDefault(parameter, parameter.defaultValue()));
-            parameter.check(all.get(parameter));
+            parameter.check(requireNonNull(all.get(parameter)));
         }
         requireGreater(all, Parameter.SUSPECT_TIMEOUT, Parameter.GOSSIP_INTERVAL);
         requireGreater(all, Parameter.FAILURE_TIMEOUT, Parameter.SUSPECT_TIMEOUT);
@@ -111,7 +114,7 @@ public record Config(
 
     /** The value of a parameter. */
     public long get(Parameter parameter) {
-        return parameters.get(parameter);
+        return requireNonNull(parameters.get(parameter));
     }
 
     /** The largest datagram: the default is more than all networks carry (MGP1-NET-005). */
@@ -137,14 +140,14 @@ public record Config(
 
     private static void requireGreater(Map<Parameter, Long> all, Parameter parameter, Parameter other) {
         require(
-                all.get(parameter) > all.get(other),
+                requireNonNull(all.get(parameter)) > requireNonNull(all.get(other)),
                 parameter.code() + " must be greater than " + other.code() + " (" + all.get(other) + "), not "
                         + all.get(parameter));
     }
 
     private static void requireAtLeast(Map<Parameter, Long> all, Parameter parameter, Parameter other) {
         require(
-                all.get(parameter) >= all.get(other),
+                requireNonNull(all.get(parameter)) >= requireNonNull(all.get(other)),
                 parameter.code() + " must be at least " + other.code() + " (" + all.get(other) + "), not "
                         + all.get(parameter));
     }

@@ -1,11 +1,16 @@
 package mumbai.gossip.protocol;
 
 import mumbai.gossip.wire.Entry;
+import org.jspecify.annotations.Nullable;
 
 /** What a node reports. */
 public sealed interface Event {
     /** A member is new ({@code from} is null), changed, or was removed ({@code to} is null). */
-    record MemberChanged(String id, String address, State from, State to) implements Event {}
+    record MemberChanged(
+            String id,
+            String address,
+            @Nullable State from,
+            @Nullable State to) implements Event {}
 
     /** A member answered that had restarted or changed its metadata. */
     record Restarted(String id, String address) implements Event {}
@@ -14,7 +19,8 @@ public sealed interface Event {
     record EntryChanged(String key, boolean deleted) implements Event {}
 
     /** A reader sees another value of a key than before; null stands for none. */
-    record KeyChanged(String key, Entry before, Entry after) implements Event {}
+    record KeyChanged(
+            String key, @Nullable Entry before, @Nullable Entry after) implements Event {}
 
     /** A member at another address has the id of this node. */
     record IdConflict(String address) implements Event {}

@@ -8,6 +8,7 @@ import mumbai.gossip.wire.Message;
 import mumbai.gossip.wire.Message.Body;
 import mumbai.gossip.wire.Message.Skip;
 import mumbai.gossip.wire.Reason;
+import org.jspecify.annotations.Nullable;
 
 /** Runs anti-entropy exchanges (chapter 8), and the rules of chapter 16 that depend on them. */
 final class Exchanges {
@@ -43,7 +44,7 @@ final class Exchanges {
      *
      * @param before the member's state before the answer, or null if the member is new
      */
-    boolean mayHaveMoreEntries(String address, State before) {
+    boolean mayHaveMoreEntries(String address, @Nullable State before) {
         if (before != null) {
             return before != State.ALIVE;
         }

@@ -1,5 +1,7 @@
 package mumbai.gossip.protocol;
 
+import static java.util.Objects.requireNonNull;
+
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -10,6 +12,7 @@ import mumbai.gossip.config.Parameter;
 import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.Message;
 import mumbai.gossip.wire.Message.Lease;
+import org.jspecify.annotations.Nullable;
 
 /**
  * Whose registrations readers see, and for how long without their writer (chapter 18). This class
@@ -26,7 +29,7 @@ final class Leases {
     /** By node id. */
     private final Map<String, Remainder> remainders = new HashMap<>();
     /** The cached result of {@link #visibleFrom}, or null after a change. */
-    private Map<String, Wall> visibleFrom;
+    private @Nullable Map<String, Wall> visibleFrom;
     /** The {@code lease} in this node's answers. */
     private long advertised;
     /** Until then, this node keeps its previous run's registrations, so that they can be renewed. */
@@ -121,7 +124,7 @@ final class Leases {
      * previous run's registrations stay visible only if its lease has lasted until now, at whatever
      * address it ran.
      */
-    private Wall carriedOver(Message answer, Writer before) {
+    private Wall carriedOver(Message answer, @Nullable Writer before) {
         if (answer.lease() == 0) {
             return ALL;
         }
@@ -143,7 +146,7 @@ final class Leases {
 
     /** Keeps a DEAD member's registrations visible for its lease (MGP1-LEA-001). */
     void memberDied(String address, Mono now) {
-        Writer writer = writers.get(address);
+        Writer writer = requireNonNull(writers.get(address));
         put(address, writer.dead());
         if (writer.lease() > 0 && (remainders.containsKey(writer.id()) || hasRoom())) {
             remainders.merge(writer.id(), remainder(writer.lease(), writer.visibleFrom(), now), Remainder::merge);
@@ -202,7 +205,9 @@ final class Leases {
                 .filter(id -> remaining.getOrDefault(id, 0L) > 0)
                 .collect(Collectors.toMap(
                         id -> id,
-                        id -> new Lease(remaining.get(id), visibleFrom().get(id).millis())));
+                        id -> new Lease(
+                                requireNonNull(remaining.get(id)),
+                                requireNonNull(visibleFrom().get(id)).millis())));
     }
 
     /** Makes a new node show the same registrations as the peer that it loads (MGP1-LEA-005). */

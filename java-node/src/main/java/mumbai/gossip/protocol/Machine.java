@@ -11,6 +11,7 @@ import mumbai.gossip.wire.Json;
 import mumbai.gossip.wire.Message.Skip;
 import mumbai.gossip.wire.Reason;
 import mumbai.gossip.wire.RefusedException;
+import org.jspecify.annotations.Nullable;
 
 /**
  * One node as a state machine. After each call, send what {@link #takeEffects} returns, and call
@@ -27,9 +28,9 @@ public final class Machine {
     private final Receiver receiver;
     private final Ticker ticker;
     private final CleanStop cleanStop;
-    private Snapshot snapshot;
+    private @Nullable Snapshot snapshot;
     /** The digest of the store when {@link #snapshot} was made. */
-    private String snapshotDigest;
+    private @Nullable String snapshotDigest;
 
     /** Starts a new node. {@link #takeEffects} returns its first probes. */
     public Machine(Config config, Now now) {
@@ -43,7 +44,7 @@ public final class Machine {
      * @param seen the entries that readers of the previous run still see; only differences from
      *     them are reported
      */
-    public Machine(Config config, Now now, Snapshot earlier, Map<String, Entry> seen) {
+    public Machine(Config config, Now now, @Nullable Snapshot earlier, Map<String, Entry> seen) {
         // Peers detect a restart by a new value, even if the clock has been set back.
         Wall updated = new Wall(earlier == null ? now.wall() : Math.max(now.wall(), earlier.updated() + 1));
         List<String> remembered = earlier == null
@@ -160,7 +161,7 @@ public final class Machine {
      * @param isComplete whether all seed names have been resolved. If the list is complete and names
      *     no other node, this node is the first of its cluster
      */
-    public void setSeeds(Now now, List<String> addresses, boolean isComplete) {
+    public void setSeeds(Now now, @Nullable List<String> addresses, boolean isComplete) {
         beginStep(now);
         if (addresses != null && !node.hasLeft()) {
             ticker.setSeeds(addresses, !isComplete);
@@ -268,7 +269,7 @@ public final class Machine {
     }
 
     /** Returns the digest of a prefix (chapter 8), or null if there is no entry below it. */
-    public String digest(String prefix) {
+    public @Nullable String digest(String prefix) {
         return node.store.digest(prefix);
     }
 

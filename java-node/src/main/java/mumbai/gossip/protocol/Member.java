@@ -1,5 +1,7 @@
 package mumbai.gossip.protocol;
 
+import static java.util.Objects.requireNonNull;
+
 import com.fasterxml.jackson.databind.node.JsonNodeFactory;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.util.HashMap;
@@ -7,6 +9,7 @@ import java.util.Map;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.protocol.Status.MemberStatus;
 import mumbai.gossip.wire.Message;
+import org.jspecify.annotations.Nullable;
 
 /** An address that has answered a probe, and what its last answer said. */
 final class Member {
@@ -20,14 +23,14 @@ final class Member {
     private String id;
     private Wall updated;
     /** The {@code run} of the last answer, or null. */
-    private String run;
+    private @Nullable String run;
 
     private ObjectNode metadata = JsonNodeFactory.instance.objectNode();
     private State state = State.ALIVE;
     /** The member's last sign of life. */
     private Mono heard;
     /** When the member left, restarted or changed. Null while it is verified. */
-    private Mono unverifiedSince;
+    private @Nullable Mono unverifiedSince;
     /** Whether the member has sent a leave message since its last answer. */
     private boolean hasDeparted;
 
@@ -80,7 +83,7 @@ final class Member {
     }
 
     /** Returns whether the member is live and sent this {@code run} in its last answer. */
-    boolean hasRun(String token) {
+    boolean hasRun(@Nullable String token) {
         return isLive() && run != null && run.equals(token);
     }
 
@@ -145,7 +148,7 @@ final class Member {
     void postpone(long pause, Mono now) {
         heard = heard.plus(pause).min(now);
         if (isUnverified()) {
-            unverifiedSince = unverifiedSince.plus(pause).min(now);
+            unverifiedSince = requireNonNull(unverifiedSince).plus(pause).min(now);
         }
     }
 
@@ -154,7 +157,8 @@ final class Member {
         if (!isLive()) {
             return;
         }
-        boolean isUnanswered = isUnverified() && now.since(unverifiedSince) > config.get(Parameter.VERIFY_TIMEOUT);
+        boolean isUnanswered =
+                isUnverified() && now.since(requireNonNull(unverifiedSince)) > config.get(Parameter.VERIFY_TIMEOUT);
         if (isUnanswered || silence(now) > config.get(Parameter.FAILURE_TIMEOUT)) {
             state = State.DEAD;
             deadSince = now;

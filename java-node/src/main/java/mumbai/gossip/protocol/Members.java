@@ -1,5 +1,7 @@
 package mumbai.gossip.protocol;
 
+import static java.util.Objects.requireNonNull;
+
 import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Collections;
@@ -17,6 +19,7 @@ import mumbai.gossip.config.Parameter;
 import mumbai.gossip.protocol.Status.MemberStatus;
 import mumbai.gossip.wire.Address;
 import mumbai.gossip.wire.Message;
+import org.jspecify.annotations.Nullable;
 
 /** The members, and the addresses of removed members (chapters 1 and 5). */
 final class Members {
@@ -40,7 +43,7 @@ final class Members {
     /** The members that have not had their turn in this cycle of gossip rounds. */
     private final Deque<Member> turns = new ArrayDeque<>();
     /** The cached result of {@link #live}, or null after a change. */
-    private List<Member> live;
+    private @Nullable List<Member> live;
 
     /** {@code leases} is told when members come and go. */
     Members(Config config, Run run, Randomness random, Consumer<Event> events, Leases leases) {
@@ -52,11 +55,13 @@ final class Members {
     }
 
     /** Returns the member at an address, or null. */
+    @Nullable
     Member get(String address) {
         return members.get(address);
     }
 
     /** Returns the state of the member at an address, or null. */
+    @Nullable
     State state(String address) {
         Member member = members.get(address);
         return member == null ? null : member.state();
@@ -72,7 +77,7 @@ final class Members {
     }
 
     /** Returns whether the live member at an address sent this {@code run} in its last answer. */
-    boolean hasRun(String address, String token) {
+    boolean hasRun(String address, @Nullable String token) {
         return members.containsKey(address) && members.get(address).hasRun(token);
     }
 
@@ -241,6 +246,7 @@ final class Members {
     }
 
     /** Returns a random live member, or null. Each gets a turn before any gets a second (MGP1-DIS-001). */
+    @Nullable
     Member nextInTurn() {
         turns.removeIf(member -> !member.isLive() || members.get(member.address) != member);
         if (turns.isEmpty()) {
@@ -254,13 +260,15 @@ final class Members {
     }
 
     /** Returns a random ALIVE member, or null. It is {@code avoid} only if there is no other. */
-    Member randomAlive(String avoid) {
+    @Nullable
+    Member randomAlive(@Nullable String avoid) {
         List<Member> choice = alive(avoid);
         return choice.isEmpty() ? null : choice.get(random.below(choice.size()));
     }
 
     /** Returns the oldest ALIVE member, or null. It is {@code avoid} only if there is no other. */
-    Member oldestAlive(String avoid) {
+    @Nullable
+    Member oldestAlive(@Nullable String avoid) {
         return alive(avoid).stream().min(Comparator.comparing(Member::updated)).orElse(null);
     }
 
@@ -277,11 +285,12 @@ final class Members {
         }
         return live().stream()
                 .filter(other -> other != member && other.state() == State.ALIVE)
-                .allMatch(other -> other.started().isAfter(member.started()));
+                .allMatch(
+                        other -> other.started().isAfter(requireNonNull(member).started()));
     }
 
     /** Returns the ALIVE members. They include {@code avoid} only if there is no other. */
-    List<Member> alive(String avoid) {
+    List<Member> alive(@Nullable String avoid) {
         List<Member> alive =
                 live().stream().filter(member -> member.state() == State.ALIVE).toList();
         List<Member> others =
@@ -290,6 +299,7 @@ final class Members {
     }
 
     /** Returns the address of a random DEAD or removed member, or null. */
+    @Nullable
     String randomDeadOrRemembered() {
         List<String> gone = deadOrRemembered();
         return gone.isEmpty() ? null : gone.get(random.below(gone.size()));
@@ -358,7 +368,7 @@ final class Members {
     }
 
     /** Adds a member, if necessary in place of a DEAD member. Returns null if there is no room. */
-    private Member add(Message first, Mono now) {
+    private @Nullable Member add(Message first, Mono now) {
         long most = config.get(Parameter.MAX_MEMBERS);
         if (members.size() >= most) {
             members.values().stream()
@@ -391,7 +401,7 @@ final class Members {
         events.accept(new Event.MemberChanged(member.id(), member.address, member.state(), null));
     }
 
-    private void changed(Member member, State before) {
+    private void changed(Member member, @Nullable State before) {
         if (member.state() != before) {
             if (before == null || before == State.DEAD || !member.isLive()) {
                 live = null;

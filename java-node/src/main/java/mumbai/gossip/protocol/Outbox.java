@@ -1,5 +1,7 @@
 package mumbai.gossip.protocol;
 
+import static java.util.Objects.requireNonNull;
+
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.LinkedHashMap;
@@ -13,6 +15,7 @@ import mumbai.gossip.wire.Codec;
 import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.Message;
 import mumbai.gossip.wire.Message.Body;
+import org.jspecify.annotations.Nullable;
 
 /** Encodes this node's messages, and queues their datagrams for the runtime. */
 final class Outbox {
@@ -46,17 +49,17 @@ final class Outbox {
     }
 
     /** The datagram of a message, or null when it is too long. */
-    byte[] encode(Message.Type type, Body body) {
+    byte @Nullable [] encode(Message.Type type, Body body) {
         return encode(type, body, Map.of(), config.packetSize());
     }
 
     /** Encodes a SYNC response. A single entry goes without its lease if that is the only way it fits. */
-    byte[] response(Body body) {
+    byte @Nullable [] response(Body body) {
         byte[] datagram = encode(Message.Type.SYNC, body, leases.apply(body.localData()), config.packetSize());
         return datagram == null && body.localData().size() == 1 ? encode(Message.Type.SYNC, body) : datagram;
     }
 
-    private byte[] encode(Message.Type type, Body body, Map<String, Message.Lease> named, long maxSize) {
+    private byte @Nullable [] encode(Message.Type type, Body body, Map<String, Message.Lease> named, long maxSize) {
         Message message = new Message(
                 null,
                 config.cluster(),
@@ -105,7 +108,7 @@ final class Outbox {
             datagram[0] = longer == null ? datagram[0] : longer;
             return longer != null;
         });
-        return datagram[0] == null ? encode(type, body.of(Map.of(), List.of())) : datagram[0];
+        return datagram[0] == null ? requireNonNull(encode(type, body.of(Map.of(), List.of()))) : datagram[0];
     }
 
     private static Map<String, Long> ages(List<Member> members, Mono now) {

@@ -10,6 +10,7 @@ import java.util.function.Predicate;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.wire.Address;
 import mumbai.gossip.wire.Message;
+import org.jspecify.annotations.Nullable;
 
 /** Decides which addresses to probe, and keeps the probes that wait for an answer. */
 final class Probes {
@@ -81,6 +82,7 @@ final class Probes {
     }
 
     /** The probe that a PONG answers, or null; each has one answer (MGP1-LIV-004). */
+    @Nullable
     Probe take(String pingId, String source, Mono now) {
         Probe probe = unanswered.remove(pingId);
         return probe != null && probe.address().equals(source) && !isExpired(probe, now) ? probe : null;

@@ -1,5 +1,7 @@
 package mumbai.gossip.protocol;
 
+import static java.util.Objects.requireNonNull;
+
 import java.util.ArrayList;
 import java.util.List;
 import mumbai.gossip.config.Parameter;
@@ -70,7 +72,7 @@ final class Receiver {
             onUnverified(message, origin, udpSource);
             return;
         }
-        applyHeartbeats(message, sender, origin);
+        applyHeartbeats(message, requireNonNull(sender), origin);
         adoptLeases(message);
         boolean hasChanges = merge(message, skipped);
         if (message.type() == Message.Type.SYNC) {

@@ -6,6 +6,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import mumbai.gossip.wire.Entry;
+import org.jspecify.annotations.Nullable;
 
 /** The registrations of this run, and received entries that carry this node's id (chapter 6). */
 final class Registrations {
@@ -33,6 +34,7 @@ final class Registrations {
     }
 
     /** Returns this run's registration of a key, or null. */
+    @Nullable
     Entry own(String key) {
         return own.get(key);
     }

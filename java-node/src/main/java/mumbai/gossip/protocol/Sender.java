@@ -1,5 +1,7 @@
 package mumbai.gossip.protocol;
 
+import static java.util.Objects.requireNonNull;
+
 import java.util.List;
 import java.util.Map;
 import mumbai.gossip.wire.Entry;
@@ -24,14 +26,14 @@ final class Sender {
                     Map.of(),
                     (heartbeats, entries) -> Body.gossip(pingId, heartbeats, entries));
         } else {
-            node.outbox.send(address, node.outbox.encode(Message.Type.PING, Body.ping(pingId)));
+            node.outbox.send(address, requireNonNull(node.outbox.encode(Message.Type.PING, Body.ping(pingId))));
         }
     }
 
     /** Answers a probe with this node's metadata only. */
     void sendShortPong(String to, Message probe) {
         Body body = Body.pong(probe.body().pingId(), node.config.metadata(), null, null);
-        node.outbox.send(to, node.outbox.encode(Message.Type.PONG, body));
+        node.outbox.send(to, requireNonNull(node.outbox.encode(Message.Type.PONG, body)));
     }
 
     /** Answers a member's GOSSIP with the heartbeats that it lacks, and with recent entries. */
@@ -54,7 +56,8 @@ final class Sender {
         outbox.send(
                 to, outbox.encode(type, node.members.fresher(received, now), separate ? List.of() : recent, now, body));
         if (separate
-                && (type == Message.Type.GOSSIP || node.members.get(to).admitEntries(now, node.gossipInterval() / 2))) {
+                && (type == Message.Type.GOSSIP
+                        || requireNonNull(node.members.get(to)).admitEntries(now, node.gossipInterval() / 2))) {
             Outbox.Full gossip = (none, entries) -> Body.gossip(null, none, entries);
             outbox.send(to, outbox.encode(Message.Type.GOSSIP, List.of(), recent, now, gossip));
         }

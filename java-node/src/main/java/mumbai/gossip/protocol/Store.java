@@ -17,6 +17,7 @@ import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.Reason;
 import mumbai.gossip.wire.RefusedException;
 import mumbai.gossip.wire.Sha256;
+import org.jspecify.annotations.Nullable;
 
 /** The entries, ordered by the paths of their keys (chapter 6), with the digests of chapter 8. */
 final class Store {
@@ -59,11 +60,12 @@ final class Store {
     }
 
     /** What is held for a key, tombstones included, or null. */
+    @Nullable
     Entry get(String key) {
         return get(Sha256.of(key));
     }
 
-    private Entry get(byte[] path) {
+    private @Nullable Entry get(byte[] path) {
         Entry entry = entries.get(path);
         return entry != null ? entry : tombstones.get(path);
     }
@@ -151,7 +153,8 @@ final class Store {
         return stamp(held.key(), held.value(), held.deleted(), false, held, wall);
     }
 
-    private Entry stamp(String key, JsonNode value, boolean deleted, boolean registered, Entry held, Wall wall)
+    private Entry stamp(
+            String key, JsonNode value, boolean deleted, boolean registered, @Nullable Entry held, Wall wall)
             throws RefusedException {
         Wall timestamp = held == null || isAhead(held, wall)
                 ? wall
@@ -174,6 +177,7 @@ final class Store {
     }
 
     /** The digest of a prefix (chapter 8), or null where nothing lies below it. */
+    @Nullable
     String digest(String prefix) {
         Below below = below(prefix);
         return below.count() == 0 ? null : HEX.toHexDigits(below.digest());
@@ -218,13 +222,13 @@ final class Store {
         }
     }
 
-    private Entry remove(byte[] path) {
+    private @Nullable Entry remove(byte[] path) {
         Entry held = take(path);
         visible.replace(held, null);
         return held;
     }
 
-    private Entry take(byte[] path) {
+    private @Nullable Entry take(byte[] path) {
         Entry held = get(path);
         if (held != null) {
             (held.deleted() ? tombstones : entries).remove(path);

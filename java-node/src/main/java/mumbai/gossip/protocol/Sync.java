@@ -1,5 +1,7 @@
 package mumbai.gossip.protocol;
 
+import static java.util.Objects.requireNonNull;
+
 import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Comparator;
@@ -16,6 +18,7 @@ import mumbai.gossip.config.Parameter;
 import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.Message;
 import mumbai.gossip.wire.Message.Body;
+import org.jspecify.annotations.Nullable;
 
 /** Compares the store with one member's store at a time, and responds to requests (chapter 8). */
 final class Sync {
@@ -81,11 +84,11 @@ final class Sync {
     /** The next partners, which may have entries that no other member has (MGP1-REC-001). */
     private final Deque<String> preferred = new ArrayDeque<>();
     /** Null between exchanges. */
-    private Exchange exchange;
+    private @Nullable Exchange exchange;
 
     private Mono nextExchange = Mono.ALWAYS;
     /** The last partner, if its exchange did not count. Otherwise null. */
-    private String avoided;
+    private @Nullable String avoided;
     /** Until then, a request with different digests does not make its sender a preferred partner. */
     private Mono ignoreDifferencesUntil = Mono.ALWAYS;
 
@@ -144,12 +147,13 @@ final class Sync {
 
     /** Returns whether the running exchange must be abandoned (MGP1-SYN-006). */
     private boolean isStalled(Mono now) {
+        requireNonNull(exchange);
         return now.since(exchange.lastResponse) > config.get(Parameter.SUSPECT_TIMEOUT)
                 || now.since(exchange.started) > MAX_INTERVALS * config.get(Parameter.SYNC_INTERVAL)
                 || !members.isLive(exchange.partner);
     }
 
-    private void start(Partner choice, String avoid, Mono now) {
+    private void start(Partner choice, @Nullable String avoid, Mono now) {
         Member partner = choice == Partner.OLDEST ? members.oldestAlive(avoid) : preferredOrRandom(avoid);
         if (partner != null) {
             exchange = new Exchange(partner.address, now);
@@ -160,7 +164,7 @@ final class Sync {
     }
 
     /** An avoided member keeps its place in the queue for the exchange after this one. */
-    private Member preferredOrRandom(String avoid) {
+    private @Nullable Member preferredOrRandom(@Nullable String avoid) {
         Set<Member> eligible = new HashSet<>(members.alive(avoid));
         Optional<String> next = preferred.stream()
                 .filter(address -> !address.equals(avoid) || eligible.contains(members.get(address)))
@@ -187,7 +191,7 @@ final class Sync {
         } else if (prefix.length() < LONGEST_PREFIX) {
             DIGITS.chars()
                     .filter(digit -> more.indexOf(digit) >= 0)
-                    .forEach(digit -> exchange.waiting.push(prefix + (char) digit));
+                    .forEach(digit -> requireNonNull(exchange).waiting.push(prefix + (char) digit));
         }
         requestMore(now);
         if (!exchange.requested.isEmpty()) {
@@ -203,6 +207,7 @@ final class Sync {
     }
 
     private void retryRequests(Mono now) {
+        requireNonNull(exchange);
         for (Map.Entry<String, Mono> request : exchange.requested.entrySet()) {
             if (now.since(request.getValue()) >= config.halfInterval()) {
                 request.setValue(now);
@@ -212,6 +217,7 @@ final class Sync {
     }
 
     private void requestMore(Mono now) {
+        requireNonNull(exchange);
         while (exchange.requested.size() < REQUESTS_AT_ONCE && !exchange.waiting.isEmpty()) {
             String prefix = exchange.waiting.pop();
             exchange.requested.put(prefix, now);
@@ -220,7 +226,10 @@ final class Sync {
     }
 
     private void request(String prefix) {
-        outbox.send(exchange.partner, outbox.encode(Message.Type.SYNC, Body.syncRequest(prefix, digests(prefix))));
+        requireNonNull(exchange);
+        outbox.send(
+                exchange.partner,
+                requireNonNull(outbox.encode(Message.Type.SYNC, Body.syncRequest(prefix, digests(prefix)))));
     }
 
     /** Returns the digest below each digit that follows a prefix. */
@@ -255,11 +264,11 @@ final class Sync {
         for (int i = 1; i < differing.size() && response[0] == null; i++) {
             response[0] = encode(prefix, differing, differing.subList(i, i + 1));
         }
-        return response[0] == null ? encode(prefix, differing, List.of()) : response[0];
+        return response[0] == null ? requireNonNull(encode(prefix, differing, List.of())) : response[0];
     }
 
     /** A response that holds all entries below some of the digits, or null when they do not fit. */
-    private byte[] encode(String prefix, List<String> differing, List<String> whole) {
+    private byte @Nullable [] encode(String prefix, List<String> differing, List<String> whole) {
         int count =
                 whole.stream().mapToInt(digit -> store.count(prefix + digit)).sum();
         if (count > MAX_RESPONSE_ENTRIES) {

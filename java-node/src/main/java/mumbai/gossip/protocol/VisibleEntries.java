@@ -1,5 +1,7 @@
 package mumbai.gossip.protocol;
 
+import static java.util.Objects.requireNonNull;
+
 import java.util.Collections;
 import java.util.HashMap;
 import java.util.Map;
@@ -8,6 +10,7 @@ import java.util.Objects;
 import java.util.concurrent.ConcurrentSkipListMap;
 import java.util.function.Consumer;
 import mumbai.gossip.wire.Entry;
+import org.jspecify.annotations.Nullable;
 
 /**
  * The entries that readers see: no tombstones, and registrations only with their writer
@@ -42,9 +45,9 @@ final class VisibleEntries {
     }
 
     /** Follows a change of what the store holds for a key; either entry can be null. */
-    void replace(Entry before, Entry after) {
+    void replace(@Nullable Entry before, @Nullable Entry after) {
         if (before != null && before.registered()) {
-            registrations.get(before.sourceNode()).remove(before.key());
+            requireNonNull(registrations.get(before.sourceNode())).remove(before.key());
         }
         if (after != null && after.registered()) {
             registrations
@@ -52,10 +55,10 @@ final class VisibleEntries {
                     .put(after.key(), after);
         }
         boolean hidden = after == null || after.deleted() || (after.registered() && !isShown(after, writers));
-        show(after == null ? before.key() : after.key(), hidden ? null : after);
+        show(after == null ? requireNonNull(before).key() : after.key(), hidden ? null : after);
     }
 
-    private void show(String key, Entry entry) {
+    private void show(String key, @Nullable Entry entry) {
         Entry before = entry == null ? visible.remove(key) : visible.put(key, entry);
         boolean isSame =
                 Objects.equals(before == null ? null : before.valueText(), entry == null ? null : entry.valueText());
