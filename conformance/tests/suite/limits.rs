@@ -35,7 +35,7 @@ fn restless(options: &[&str]) -> Output {
 }
 
 #[test]
-fn a_node_that_wants_to_be_woken_every_millisecond_does_not_stall_the_run() {
+fn a_python_node_that_wants_to_be_woken_every_millisecond_does_not_stall_the_run() {
     let output = restless(&["--case-timeout", "1"]);
     let report = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(3), "{report}");
@@ -43,7 +43,7 @@ fn a_node_that_wants_to_be_woken_every_millisecond_does_not_stall_the_run() {
 }
 
 #[test]
-fn no_case_begins_after_the_time_for_the_run() {
+fn no_case_of_a_slow_python_node_begins_after_the_time_for_the_run() {
     let output = restless(&["--case-timeout", "1", "--run-timeout", "1"]);
     let report = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(3), "{report}");

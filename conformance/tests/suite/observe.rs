@@ -529,7 +529,7 @@ const VISIBLE: [&str; 9] = [
 ];
 
 #[test]
-fn faults_that_show_in_traffic_are_named() {
+fn faults_of_the_python_node_that_show_in_traffic_are_named() {
     let faults = audit::read(&checkout().expect("a checkout")).expect("a collection of faults");
     let wrong = in_parallel(&VISIBLE, 2, |name| {
         let fault = faults.iter().find(|fault| fault.name == *name).expect("a fault of that name");

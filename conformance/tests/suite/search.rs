@@ -257,7 +257,7 @@ fn a_node_without_anti_entropy_is_found_and_its_schedule_gets_small() {
 }
 
 #[test]
-fn a_node_that_keeps_an_old_clock_difference_loses_members_when_a_link_breaks() {
+fn a_python_node_that_keeps_an_old_clock_difference_loses_members_when_a_link_breaks() {
     let scenario: Scenario = toml::from_str(
         r#"
         nodes = 3
@@ -278,7 +278,7 @@ fn a_node_that_keeps_an_old_clock_difference_loses_members_when_a_link_breaks() 
 }
 
 #[test]
-fn an_agent_that_restarts_at_a_new_address_keeps_its_services() {
+fn a_python_agent_that_restarts_at_a_new_address_keeps_its_services() {
     let file = include_str!("../../scenarios/leases/new-address.toml");
     let correct = replay(file);
     assert_eq!(correct.failed, []);
