@@ -379,6 +379,46 @@ mod tests {
         assert_eq!(implementation.name, "their-node");
     }
 
+    const REFERENCE: &str = include_str!("../../../docs/implementation-file.md");
+
+    /// An error that keeps the field names which serde offers instead of an unknown field.
+    #[derive(Debug, thiserror::Error)]
+    #[error("expected one of {0:?}")]
+    struct ExpectedFields(&'static [&'static str]);
+
+    impl serde::de::Error for ExpectedFields {
+        fn custom<T: fmt::Display>(_: T) -> Self {
+            Self(&[])
+        }
+
+        fn unknown_field(_: &str, expected: &'static [&'static str]) -> Self {
+            Self(expected)
+        }
+    }
+
+    fn field_names<T: serde::de::DeserializeOwned + fmt::Debug>() -> &'static [&'static str] {
+        let unknown = serde::de::value::MapDeserializer::new([("?", "")].into_iter());
+        let ExpectedFields(names) = T::deserialize(unknown).unwrap_err();
+        names
+    }
+
+    #[test]
+    fn the_reference_has_a_row_for_each_field() {
+        let rows = REFERENCE.lines().filter_map(|line| line.strip_prefix("| `")?.split_once('`'));
+        assert_eq!(
+            rows.map(|(name, _)| name).collect::<Vec<_>>(),
+            [field_names::<Fields>(), field_names::<Known>()].concat(),
+            "update the tables in docs/implementation-file.md"
+        );
+    }
+
+    #[test]
+    fn the_examples_of_the_reference_form_a_valid_file() {
+        let blocks = REFERENCE.split("```toml").skip(1).filter_map(|rest| rest.split("```").next());
+        let implementation = parsed(&blocks.collect::<String>()).unwrap();
+        assert!(implementation.wire_command.is_some() && !implementation.known_failures.is_empty());
+    }
+
     #[test]
     fn a_file_can_have_many_known_failures_with_or_without_patterns() {
         for case in ["x", "*x"] {

@@ -11,38 +11,39 @@ use crate::oracle::Plain;
 
 /// All placeholders and their meanings.
 pub const PLACEHOLDERS: [(&str, &str); 25] = [
-    ("id", "node id; required"),
-    ("port", "UDP port to listen on; required"),
-    ("host", "IP address to listen on; default 127.0.0.1"),
-    ("seed", "HOST:PORT of a seed; none, one or several"),
-    ("cluster", "name of the cluster; none or one"),
-    ("advertise", "HOST:PORT that peers use to reach the node; none or one"),
-    ("legacy", "true if the node must accept version 0 (chapter 9), else none"),
-    ("set", "KEY=JSON, an entry that the node writes at its start; none or several"),
-    ("register", "KEY=JSON, a registration; none or several"),
-    ("metadata", "KEY=JSON, a field of the node's metadata; none or several"),
-    ("key_file", "path of a key file (chapter 15); none or one"),
-    ("plain", "the mode for plaintext datagrams, send or accept; omitted for refuse"),
-    ("lease_ms", "the node's own lease in milliseconds (chapter 18); none or one"),
-    ("gossip_interval_ms", "gossipInterval in milliseconds"),
+    ("id", "the node id; required"),
+    ("port", "the UDP port to listen on; required"),
+    ("host", "the IP address to listen on; without it, listen on 127.0.0.1"),
+    ("seed", "HOST:PORT of a seed node; any number"),
+    ("cluster", "the cluster name; none or one"),
+    ("advertise", "HOST:PORT at which peers reach the node; none or one"),
+    ("legacy", "true to accept version 0 (chapter 9); otherwise omitted"),
+    ("set", "KEY=JSON, an entry to write at startup; any number"),
+    ("register", "KEY=JSON, a registration to write at startup; any number"),
+    ("metadata", "KEY=JSON, a field of the node's metadata; any number"),
+    ("key_file", "the path of a key file (chapter 15); none or one"),
+    ("plain", "the plaintext mode, send or accept; omitted for refuse"),
+    ("lease_ms", "the node's own lease (chapter 18); none or one"),
+    ("gossip_interval_ms", "gossipInterval"),
     ("suspect_timeout_ms", "suspectTimeout"),
     ("failure_timeout_ms", "failureTimeout"),
     ("verify_timeout_ms", "verifyTimeout"),
     ("reconnect_interval_ms", "reconnectInterval"),
     ("dead_retention_ms", "deadRetention"),
     ("sync_interval_ms", "syncInterval"),
-    ("max_members", "maxMembers, the size of the member list; none or one"),
-    ("max_entries", "maxEntries, the size of the store; none or one"),
-    ("max_tombstones", "maxTombstones, how many deletions it keeps; none or one"),
-    ("remembered_retention_ms", "rememberedRetention in milliseconds; none or one"),
-    ("tombstone_retention_ms", "tombstoneRetention in milliseconds; none or one"),
+    ("max_members", "maxMembers; none or one"),
+    ("max_entries", "maxEntries; none or one"),
+    ("max_tombstones", "maxTombstones; none or one"),
+    ("remembered_retention_ms", "rememberedRetention; none or one"),
+    ("tombstone_retention_ms", "tombstoneRetention; none or one"),
 ];
 
 /// The table of [`PLACEHOLDERS`] for `--help`.
 pub fn help() -> String {
     let mut text = String::from(
-        "Placeholders in the command of a node. Without a value, a placeholder and the flag before it are omitted; with several \
-         values, both are repeated. Timing placeholders make the run faster.\n",
+        "Placeholders in a node's command. Without a value, a placeholder and the flag before it \
+         are omitted; with several values, both are repeated. Names such as gossipInterval are the \
+         parameters of chapter 11. `mumbai-conformance spec placeholders` has examples.\n",
     );
     for (name, meaning) in PLACEHOLDERS {
         text.push_str(&format!("  {:<26}{meaning}\n", format!("{{{name}}}")));
