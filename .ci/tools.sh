@@ -28,7 +28,7 @@ install_missing() {
   command -v apt-get >/dev/null || fail "install these packages first (Debian's names): ${missing[*]}"
   echo "installing ${missing[*]}"
   as_root apt-get update -qq
-  as_root apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
+  as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
 }
 
 # Unpacks one binary of a Debian package into $TOOLS. Installing the package would start a server.
