@@ -1,4 +1,4 @@
-"""The commands of the README and of the two quick starts work, and print what the pages show.
+"""The commands of the README and of the quick start work, and print what the pages show.
 
 The commands run as written, except that prebuilt binaries stand in for `cargo run` and `cargo install`, the Rust node
 stands in for the reader's node, and the suite runs only a few cases. The pages use fixed ports, so the clusters run in
@@ -20,7 +20,6 @@ STAND_INS = {
     "cargo run -p mumbai-gossip --": "mumbai-gossip",
     "cargo run -p conformance --": "mumbai-conformance",
     "/path/to/my-node": "mumbai-gossip run",
-    "./my-node": "mumbai-gossip run",
     "mumbai-conformance run --": "mumbai-conformance run --case 'MGP1-LIV-001/*' --",
 }
 
@@ -102,18 +101,10 @@ def test_running_a_cluster(tutorial):
     run_isolated(tutorial)
 
 
-@pytest.mark.parametrize(
-    ("page", "heading"),
-    [
-        ("README.md", "Test your implementation"),
-        ("docs/test-your-node.md", "Install and run"),
-        ("docs/test-your-node.md", "Make the run faster"),
-    ],
-)
-def test_testing_a_node(page, heading):
+def test_the_readme_tests_a_node():
     built(NODE)
     built(SUITE)
-    [command] = [command for command, _ in steps(page, heading) if "my-node" in command and " run " in command][:1]
+    [(command, _)] = steps("README.md", "Test your implementation")
     suite = start(command)
     report = suite.communicate()[0]
     assert suite.returncode == 0, report

@@ -1,0 +1,83 @@
+"""The commands of docs/test-your-node.md run as written, and print the verdicts that the page shows.
+
+The Rust node, which starts fastest, stands in for the reader's node. The Python node's adapter stands in for the
+reader's adapter, because the Rust adapter exists only inside the suite.
+"""
+
+import json
+import os
+import re
+import shlex
+import sys
+import tomllib
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+
+from support import NODE, ROOT, SUITE, built, require, run
+
+PAGE = (ROOT / "docs/test-your-node.md").read_text("utf-8")
+ADAPTER = "import adapter, sys; adapter.PROFILES = {profiles}; adapter.serve(sys.stdin.buffer, sys.stdout.buffer)"
+
+
+@dataclass
+class Stage:
+    """One version of the reader's file, and the commands that use it, each with the output that the page shows."""
+
+    file: dict[str, object]
+    commands: list[tuple[str, str]]
+
+
+def read_stages():
+    """A TOML block adds or replaces fields of the file, and so begins a new stage."""
+    stages, file = [], {}
+    for language, block in re.findall(r"```(toml|console)\n(.*?)```", PAGE, re.DOTALL):
+        if language == "toml":
+            file = file | tomllib.loads(block)
+            stages.append(Stage(file, []))
+        else:
+            stages[-1].commands += [part.split("\n", 1) for part in re.split(r"^\$ ", block, flags=re.MULTILINE)[1:]]
+    return stages
+
+
+def write_project(file, directory):
+    adapter = shlex.join([sys.executable, "-c", ADAPTER.format(profiles=file["profiles"])])
+    directory.mkdir()
+    node = directory / "my-node"
+    node.write_text(f'#!/bin/sh\n[ "$1" = adapter ] && exec {adapter}\nexec {shlex.quote(built(NODE))} run "$@"\n')
+    node.chmod(0o755)
+    (directory / "my-node.toml").write_text("".join(f"{name} = {json.dumps(value)}\n" for name, value in file.items()))
+
+
+def follow(stage, directory):
+    path = f"{SUITE.parent}{os.pathsep}{os.environ['PATH']}"
+    variables = {"PATH": path, "PYTHONPATH": str(ROOT / "python-node"), "NO_COLOR": "1"}
+    for command, shown in stage.commands:
+        printed = run("sh", "-c", command, cwd=directory, **variables).stdout
+        assert is_shown(shown, printed), f"`{command}` printed\n{printed}\nbut the page shows\n{shown}"
+
+
+def is_shown(shown, printed):
+    """Whether the shown lines are printed in that order. `…` stands for any text within a line."""
+    lines = (" ".join(line.split()) for line in printed.splitlines())
+    patterns = [".*".join(map(re.escape, " ".join(line.split()).split("…"))) for line in shown.splitlines()]
+    return all(any(re.fullmatch(pattern, line) for line in lines) for pattern in patterns if pattern != ".*")
+
+
+def test_the_tutorial_leads_from_partial_to_conformant(tmp_path):
+    built(SUITE)
+    require("jq")
+    stages = read_stages()
+    promised = [shown for stage in stages for _, shown in stage.commands]
+    assert re.findall(r"^  core +(\w+)", "".join(promised), re.MULTILINE) == ["partial", "conformant"]
+    directories = [tmp_path / f"stage-{number}" for number in range(len(stages))]
+    for stage, directory in zip(stages, directories, strict=True):
+        write_project(stage.file, directory)
+    # The stages run at the same time, because test cases over UDP mostly wait.
+    with ThreadPoolExecutor(len(stages)) as pool:
+        list(pool.map(follow, stages, directories))
+
+
+def test_missing_and_reordered_lines_are_noticed():
+    assert is_shown("a …\n…\nc\n", "a  1\nb\nc\n")
+    assert not is_shown("core conformant …\n", "core partial 69 of 81\n")
+    assert not is_shown("c\na\n", "a\nc\n")
