@@ -50,7 +50,7 @@ def test_missing_files_and_headings_are_found(tmp_path):
     assert list(broken_links(page)) == ["gone.md: no such file", "page.md#code: no such heading"]
 
 
-def test_every_page_of_the_manual_is_listed_in_the_readme():
-    readme = (ROOT / "README.md").read_text("utf-8")
-    manual = [page for page in pages() if page.startswith("docs/")]
-    assert [page for page in manual if f"]({page})" not in readme] == []
+def test_the_index_lists_every_page_of_the_manual():
+    index = (ROOT / "docs/README.md").read_text("utf-8")
+    manual = [page.removeprefix("docs/") for page in pages() if page.startswith("docs/") and page != "docs/README.md"]
+    assert [page for page in manual if f"]({page})" not in index] == []

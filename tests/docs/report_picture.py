@@ -1,0 +1,64 @@
+"""Writes docs/report.png: the HTML report of a real run on a Python node that accepts duplicate field names.
+
+Needs Chromium, and a suite that has been built:
+
+    PYTHONPATH=tests target/venv/bin/python tests/docs/report_picture.py
+"""
+
+import os
+import shutil
+import sys
+import tempfile
+from pathlib import Path
+
+from playwright.sync_api import sync_playwright
+
+from support import ROOT, SUITE, built, run
+
+PICTURE = ROOT / "docs/report.png"
+WIDTH = 1100
+DUPLICATE_CHECK = "if len(members) != len(pairs):"
+NODE = "python3 -m mumbai_gossip run --id {id} --port {port} --seed {seed}"
+
+
+def write_broken_node(directory: Path) -> None:
+    """Copies the Python node, and removes its check for duplicate field names."""
+    package = shutil.copytree(ROOT / "python-node/mumbai_gossip", directory / "mumbai_gossip")
+    parser = package / "_wire/json_text.py"
+    source = parser.read_text("utf-8")
+    if DUPLICATE_CHECK not in source:
+        sys.exit(f"the Python node's {parser.name} no longer has `{DUPLICATE_CHECK}`; update DUPLICATE_CHECK")
+    parser.write_text(source.replace(DUPLICATE_CHECK, "if False:"), "utf-8")
+
+
+def write_report(directory: Path) -> Path:
+    """Runs the test cases of two chapters, and expects a failure."""
+    options = ["--name", "my-node", "--profile", "core", "--case", "MGP1-FRM-*", "--case", "MGP1-JSN-*"]
+    path = f"{Path(built(SUITE)).parent}{os.pathsep}{os.environ['PATH']}"
+    run(SUITE.name, "run", *options, "--html", "report.html", "--wire", NODE, status=1, cwd=directory, PATH=path)
+    return directory / "report.html"
+
+
+def take_picture(report: Path) -> None:
+    """Saves the page from its top to the end of the failures."""
+    with sync_playwright() as driver:
+        browser = driver.chromium.launch(executable_path=os.environ.get("CHROMIUM") or shutil.which("chromium"))
+        page = browser.new_page(viewport={"width": WIDTH, "height": 600}, color_scheme="light")
+        page.goto(report.as_uri())
+        page.wait_for_selector("#problems")
+        height = page.evaluate("document.querySelector('#problems').getBoundingClientRect().bottom + 24")
+        page.screenshot(path=PICTURE, full_page=True, clip={"x": 0, "y": 0, "width": WIDTH, "height": height})
+        browser.close()
+
+
+def main() -> None:
+    """Regenerates the picture."""
+    with tempfile.TemporaryDirectory() as name:
+        directory = Path(name)
+        write_broken_node(directory)
+        take_picture(write_report(directory))
+    print(f"wrote {PICTURE}")
+
+
+if __name__ == "__main__":
+    main()
