@@ -9,7 +9,7 @@ use crate::implementation::{Needs, check_profiles};
 use crate::oracle;
 use crate::spec::message;
 
-const REQUESTS: &str = "`mumbai-conformance spec adapter`, section requests and answers";
+const REQUESTS: &str = "`mumbai-conformance spec adapter`, section requests and responses";
 const STDIO: &str = "`mumbai-conformance spec adapter`, section stdio";
 const CODEC: &str = "`mumbai-conformance spec adapter`, section codec";
 const CORE: &str = "`mumbai-conformance spec adapter`, section core";
