@@ -6,7 +6,7 @@ from urllib.parse import unquote
 
 import pytest
 
-from support import ROOT
+from support import ROOT, SUITE, built, run
 
 FENCED = re.compile(r"^ *(`{3,}).*?^ *\1 *$", re.MULTILINE | re.DOTALL)
 
@@ -42,6 +42,13 @@ def broken_links(page):
 @pytest.mark.parametrize("page", pages())
 def test_links_and_anchors_exist(page):
     assert list(broken_links(ROOT / page)) == []
+
+
+def test_links_and_anchors_exist_in_the_exported_pages(tmp_path):
+    run(built(SUITE), "export", tmp_path)
+    exported = sorted(tmp_path.rglob("*.md"))
+    assert tmp_path / "docs/suite-commands.md" in exported
+    assert [f"{page.relative_to(tmp_path)}: {link}" for page in exported for link in broken_links(page)] == []
 
 
 def test_missing_files_and_headings_are_found(tmp_path):
