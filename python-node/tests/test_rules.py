@@ -146,8 +146,8 @@ class Exchanges(unittest.TestCase):
 
 def test_a_renewal_does_not_fill_the_store_beyond_twice_its_limit() -> None:
     store = Store(Parameters(max_entries=1), lambda _before, _after: None)
-    for key in "abc":
-        store.write(local_entry(key, 1, timestamp=Wall(1), source_node="own", registered=True))
+    entries = [local_entry(key, 1, timestamp=Wall(1), source_node="own", registered=True) for key in "abc"]
+    assert [store.write(entry) for entry in entries] == [False, False, True]
     assert store.entry_count == 2
 
 

@@ -125,12 +125,17 @@ class Store:
         """Replaces the entry of a key."""
         self._put(entry, _bucket(entry.key))
 
-    def write(self, entry: Entry) -> None:
-        """Stores a local write. Renewing an evicted registration can overfill the store (MGP1-STO-012)."""
+    def write(self, entry: Entry) -> bool:
+        """Stores a local write, and returns whether that evicted an entry.
+
+        Renewing an evicted registration can overfill the store (MGP1-STO-012).
+        """
         before = self._count
         self.put(entry)
-        if self._count > max(before, 2 * self._limits.max_entries):
+        is_overfull = self._count > max(before, 2 * self._limits.max_entries)
+        if is_overfull:
             self.drop(self._last())
+        return is_overfull
 
     def _put(self, entry: Entry, number: int) -> None:
         held = self._buckets[number].get(entry.key)

@@ -51,7 +51,9 @@ def write_at(
         deleted=deleted,
         registered=registered,
     )
-    node.store.write(entry)
+    has_evicted = node.store.write(entry)
+    if has_evicted:
+        node.counters["entry.capacity"] += 1
     if isinstance(node.shutdown, Left):
         node.warnings.warn(WarningKind.WRITE_AFTER_LEAVE, node.now.mono)
     node.registrations.wrote(entry)
