@@ -3,6 +3,7 @@ package mumbai.gossip.protocol;
 import static java.util.Objects.requireNonNull;
 
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.Comparator;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -19,6 +20,9 @@ import org.jspecify.annotations.Nullable;
 
 /** Encodes this node's messages, and queues their datagrams for the runtime. */
 final class Outbox {
+    private static final Comparator<Entry> BY_LENGTH = Comparator.comparingInt(
+            entry -> entry.key().length() + entry.valueText().length());
+
     private final Config config;
     private final Wall updated;
     private final String run;
@@ -103,7 +107,15 @@ final class Outbox {
             List<Entry> first = entries.subList(0, most);
             return encode(type, body.of(ages, first), leases.apply(first), size);
         });
-        byte[] datagram = withEntries.count() > 0 ? withEntries.datagram() : withHeartbeats.datagram();
+        byte[] datagram = withEntries.datagram();
+        if (withEntries.count() == 0 && entries.size() > 1) {
+            // A small entry may fit even though the first entry does not (MGP1-DIS-002).
+            List<Entry> smallest = List.of(Collections.min(entries, BY_LENGTH));
+            datagram = encode(type, body.of(ages, smallest), leases.apply(smallest), size);
+        }
+        if (datagram == null) {
+            datagram = withHeartbeats.datagram();
+        }
         return requireNonNull(datagram == null ? encode(type, body.of(Map.of(), List.of())) : datagram);
     }
 
