@@ -19,6 +19,7 @@ pub fn declare(id: &str, fault: &str) -> Declaration {
         level: Level::Behaviour,
         runs_last: false,
         is_optional: false,
+        is_conditional: false,
     }
 }
 
@@ -34,6 +35,7 @@ pub struct Declaration {
     level: Level,
     runs_last: bool,
     is_optional: bool,
+    is_conditional: bool,
 }
 
 impl Declaration {
@@ -71,6 +73,11 @@ impl Declaration {
         Self { is_optional: true, ..self }
     }
 
+    /// Sets [`Case::is_conditional`].
+    pub fn conditional(self) -> Self {
+        Self { is_conditional: true, ..self }
+    }
+
     /// Completes a case that talks to node processes.
     pub fn over_udp(
         self,
@@ -98,8 +105,18 @@ impl Declaration {
     }
 
     pub(crate) fn complete(self, needs: Needs, procedure: Procedure) -> Case {
-        let Self { id, requirements, fault, profiles, level, runs_last, is_optional, .. } = self;
-        Case { id, requirements, fault, profiles, needs, level, runs_last, is_optional, procedure }
+        Case {
+            id: self.id,
+            requirements: self.requirements,
+            fault: self.fault,
+            profiles: self.profiles,
+            needs,
+            level: self.level,
+            runs_last: self.runs_last,
+            is_optional: self.is_optional,
+            is_conditional: self.is_conditional,
+            procedure,
+        }
     }
 }
 

@@ -188,7 +188,11 @@ fn completion_of(case: &Case, outcome: &Outcome) -> Option<Completion> {
         Verdict::Inconclusive(_) => undecided("was inconclusive"),
         Verdict::Error(_) | Verdict::ClusterFailed(_) => undecided("had an error"),
         Verdict::Skipped(reason) if outcome.is_blocked => Completion::Undecided(reason.clone()),
-        Verdict::Skipped(_) if case.is_optional || outcome.relies_on_unclaimed => return None,
+        Verdict::Skipped(_)
+            if case.is_optional || case.is_conditional || outcome.relies_on_unclaimed =>
+        {
+            return None;
+        }
         Verdict::Skipped(reason) => Completion::Skipped(reason.clone()),
     })
 }

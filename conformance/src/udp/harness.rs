@@ -29,7 +29,11 @@ fn can_send_from(host: IpAddr) -> io::Result<bool> {
 
 /// The host from which peers reach a node.
 fn host_for(node: SocketAddr) -> IpAddr {
-    if node.ip().is_loopback() { LOCALHOST } else { host_toward(node) }
+    match node.ip() {
+        IpAddr::V4(host) if host.is_loopback() => LOCALHOST,
+        IpAddr::V6(host) if host.is_loopback() => host.into(),
+        _ => host_toward(node),
+    }
 }
 
 /// What the suite observed in one attempt at a case.
@@ -241,6 +245,11 @@ impl<'a> UdpHarness<'a> {
         self.keep(self.nodes.start(settings))
     }
 
+    /// Works like [`Self::start_node`], but lets the case decide what a failed start means.
+    pub fn try_to_start(&self, settings: NodeSettings) -> Result<Arc<Node>, NotLaunched> {
+        self.nodes.start(settings).inspect(|node| lock(&self.used).push(Arc::clone(node)))
+    }
+
     /// Starts a node with settings that it may refuse: then its process ends before it answers.
     ///
     /// # Errors
@@ -334,7 +343,7 @@ impl<'a> UdpHarness<'a> {
         if host.is_loopback() && !node.ip().is_loopback() {
             return Err(CaseError::Skipped("the node must be on the host of the suite".to_owned()));
         }
-        if host.is_loopback() && host != LOCALHOST && !can_send_from(host).unwrap_or(false) {
+        if host.is_loopback() && host != host_for(node) && !can_send_from(host).unwrap_or(false) {
             return Err(CaseError::Skipped(format!("this system does not send from {host}")));
         }
         self.bind(host, id, node, self.log.clone())

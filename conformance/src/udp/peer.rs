@@ -114,6 +114,11 @@ impl ReceivedDatagram {
         self.get("data/heartbeats").get(address.to_string())?.as_u64()
     }
 
+    /// Whether it is a GOSSIP without a `pingId`.
+    pub fn is_broadcast(&self) -> bool {
+        self.kind() == "GOSSIP" && !self.is_probe()
+    }
+
     /// Whether it is a probe: a PING, or a GOSSIP with a `pingId`.
     pub fn is_probe(&self) -> bool {
         matches!(self.kind(), "PING" | "GOSSIP") && !self.get("data/pingId").is_null()

@@ -35,15 +35,10 @@ fn canonical_form() -> Case {
                 let sent = with(sent.clone(), "timestamp", json!(wall_ms()));
                 let Ok(entry) = Entry::check(&key, &sent) else { continue };
                 hold(harness, &peer, &key, || send_reversed(&peer, &key, &sent))?;
-                let texts = entry.likely_texts(&key);
-                let mut hashed = None;
-                for (attempt, text) in texts.iter().enumerate() {
-                    if hashed.is_none() && has_digest(&peer, &key, &digest(text), attempt)? {
-                        hashed = Some(text);
-                    }
-                }
-                let actual = match hashed {
-                    Some(text) if *text == texts[0] => None,
+                let (canonical, hashed) =
+                    (entry.canonical(&key), hashed_text(&peer, &key, &entry)?);
+                let actual = match &hashed {
+                    Some(text) if *text == canonical => None,
                     Some(text) => Some(format!("{}, because the node hashed {text}", digest(text))),
                     // A node may return all entries, whatever the digests in the request.
                     None if !has_digests => None,
@@ -52,8 +47,7 @@ fn canonical_form() -> Case {
                     ),
                 };
                 has_digests |= hashed.is_some();
-                let (canonical, id, fault) = (&texts[0], &vector.id, &vector.fault);
-                let digest = digest(canonical);
+                let (id, fault, digest) = (&vector.id, &vector.fault, digest(&canonical));
                 let expected = format!(
                     "the digest {digest} of the canonical form {canonical} (vector {id}: a node \
                      that {fault})"
@@ -69,6 +63,25 @@ fn canonical_form() -> Case {
 fn send_reversed(peer: &UdpPeer, key: &str, entry: &Value) {
     let message = peer.message("GOSSIP", json!({"localData": {key: entry}}));
     peer.send_bytes(REVERSED.text(&message).as_bytes());
+}
+
+/// Returns the text that the node has hashed for an entry that it holds, if that text is the
+/// canonical form or a common mistake.
+pub(super) fn hashed_text(
+    peer: &UdpPeer,
+    key: &str,
+    entry: &Entry,
+) -> Result<Option<String>, CaseError> {
+    // The other texts take long to compute, and a correct node does not need them.
+    if has_digest(peer, key, &entry.digest(key), 0)? {
+        return Ok(Some(entry.canonical(key)));
+    }
+    for (attempt, text) in entry.likely_texts(key).into_iter().enumerate().skip(1) {
+        if has_digest(peer, key, &digest(&text), attempt)? {
+            return Ok(Some(text));
+        }
+    }
+    Ok(None)
 }
 
 /// Returns whether the node has this digest for an entry, in which case its SYNC response lacks the

@@ -22,7 +22,15 @@ use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
 pub(super) fn cases() -> Vec<Case> {
-    vec![live_writer(), countdown(), last_answer(), cutoff_after_restart(), own_lease(), new_node()]
+    vec![
+        live_writer(),
+        countdown(),
+        last_answer(),
+        cutoff_after_restart(),
+        new_address(),
+        own_lease(),
+        new_node(),
+    ]
 }
 
 /// A member with a lease and one registration, whose key is the member's id.
@@ -62,7 +70,7 @@ impl Agent {
 }
 
 /// A node that removes DEAD members at once, and a member that reads from it.
-fn node_and_reader(harness: &UdpHarness<'_>) -> Result<(Arc<Node>, UdpPeer), CaseError> {
+pub(super) fn node_and_reader(harness: &UdpHarness<'_>) -> Result<(Arc<Node>, UdpPeer), CaseError> {
     let settings = NodeSettings { dead_retention_ms: Some(100), ..NodeSettings::patient() };
     let node = harness.shared_node_with("leases", settings)?;
     let reader = harness.member("reader", &node)?;
@@ -255,6 +263,36 @@ fn cutoff_after_restart() -> Case {
             agent.restart(harness, json!(HOUR))?;
         }
         Ok(())
+    })
+}
+
+fn new_address() -> Case {
+    let case = declare(
+        "MGP1-LEA-002/new-address",
+        "hides the registrations of an agent that restarts at another address",
+    )
+    .also(&["MGP1-LEA-004"]);
+    case.over_udp(|harness| {
+        let (node, reader) = node_and_reader(harness)?;
+        let agent = Agent::join(harness, &node, json!(HOUR))?;
+        check_named(item_of(&reader, &agent)?, &agent, "a SYNC response")?;
+        let moved = harness.peer(&agent.id, node.address)?;
+        moved.change(|it| (it.updated, it.lease) = (it.updated + 1, json!(2 * HOUR)));
+        harness.join(&moved)?;
+        let check = |when: &str| {
+            let item = item_of(&reader, &agent)?;
+            expect("MGP1-LEA-004", format!("the longest lease of the writer's id {when}"))
+                .that(item.is_some_and(|item| item.time == 2 * HOUR), shown(item))?;
+            expect("MGP1-LEA-002", format!("a cutoff of at most {} {when}", agent.started))
+                .that(item.is_some_and(|item| item.cutoff <= agent.started), shown(item))
+        };
+        check("while the writer is a member at two addresses")?;
+        // Once the first member is DEAD, its short running lease no longer hides a wrong cutoff.
+        let times = node.timing;
+        agent.restart(harness, json!(1))?;
+        agent.leave();
+        harness.pacer(&node)?.wait(times.verify_timeout + 2 * times.gossip_interval)?;
+        check("after the member at the writer's first address has left")
     })
 }
 

@@ -8,24 +8,29 @@
 //! [`CaseError::Disturbed`](crate::verdict::CaseError::Disturbed) instead of trying again.
 
 mod basic_messages;
+mod contents;
 mod defaults;
 mod digests;
 mod dissemination;
 mod edges;
 mod envelope;
+mod exchanges;
 mod failure_detection;
 mod forged_datagrams;
+mod ipv6;
 mod joining;
 mod leases;
 mod legacy;
 mod limits;
 mod networks;
+mod operations;
 mod probes;
 mod recovery;
 mod sealed;
 mod silent_member;
 mod store;
 mod sync;
+mod takeovers;
 mod vectors;
 
 use super::seed::Seed;
@@ -44,6 +49,7 @@ pub(super) fn cases(seed: Seed) -> Vec<Case> {
         failure_detection::cases(),
         sealed::cases(),
         limits::cases(),
+        exchanges::cases(),
         dissemination::cases(),
         joining::cases(),
         forged_datagrams::cases(),
@@ -56,6 +62,10 @@ pub(super) fn cases(seed: Seed) -> Vec<Case> {
         recovery::cases(),
         networks::cases(seed),
         leases::cases(),
+        operations::cases(seed),
+        takeovers::cases(),
+        contents::cases(seed),
+        ipv6::cases(),
     ]
     .into_iter()
     .flatten()

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::leases::{accepts_item, unsynchronized_node};
+use super::leases::{accepts_item, node_and_reader, unsynchronized_node};
 use super::sync::{hold, starts_exchange};
 use super::vectors::HOUR;
 use super::{Case, declare};
@@ -303,12 +303,11 @@ fn repeats_until_answered() -> Case {
     })
 }
 
-/// Starts a node that holds at most two tombstones, and a member of it.
-fn small_store(harness: &UdpHarness<'_>) -> Result<(Arc<Node>, UdpPeer), CaseError> {
+/// The node that holds at most two tombstones. Cases take turns with it, and the newer tombstones
+/// of each case evict those of the previous case.
+fn small_store(harness: &UdpHarness<'_>) -> Result<Arc<Node>, CaseError> {
     let limits = vec![("max_tombstones", 2)];
-    let node = harness.start_node(NodeSettings { limits, ..NodeSettings::patient() })?;
-    let member = harness.member("member", &node)?;
-    Ok((node, member))
+    harness.shared_node_with("two tombstones", NodeSettings { limits, ..NodeSettings::patient() })
 }
 
 fn dropped_at_once() -> Case {
@@ -317,20 +316,27 @@ fn dropped_at_once() -> Case {
         "passes on a tombstone that it has dropped at once",
     );
     case.over_udp(|harness| {
-        let (node, sender) = small_store(harness)?;
+        let node = small_store(harness)?;
+        let (_exclusive, sender) = (node.exclusive(), harness.member("member", &node)?);
         let (other, now) = (harness.member("other", &node)?, wall_ms());
         for key in ["kept-1", "kept-2"] {
             hold(harness, &sender, key, || {
                 sender.send_entries(json!({key: tombstone(now, "member")}))
             })?;
         }
-        sender.send_entries(json!({"dropped": tombstone(now - 1_000, "member")}));
+        let replaced = json!({"replaced": entry(json!(1), now - 2_000, "member")});
+        hold(harness, &sender, "replaced", || sender.send_entries(replaced.clone()))?;
+        let old = tombstone(now - 1_000, "member");
+        sender.send_entries(json!({"dropped": old, "replaced": old}));
         other.heartbeats()?;
         // A later entry shows that the node has broadcast what it considers new.
         let marker = json!({"marker": entry(json!(1), now, "member")});
         hold(harness, &sender, "marker", || sender.send_entries(marker.clone()))?;
         let broadcast = other.wait_since(0, |message| message.entry("marker").is_some());
         expect("MGP1-DIS-003", "a broadcast of a new entry").some(broadcast, "none")?;
+        let value = sender.read("replaced")?.filter(|held| held["deleted"] == false);
+        expect("MGP1-REC-003", "a tombstone that is dropped at once to delete an older value")
+            .none(value, |held| held.to_string())?;
         let relayed = other.received_since(0).into_iter().find(|it| it.entry("dropped").is_some());
         expect("MGP1-REC-003", "a tombstone that is older than a full list not to be passed on")
             .showing(&relayed)
@@ -344,7 +350,8 @@ fn equal_timestamps() -> Case {
         "breaks a tie between tombstones by key or by arrival",
     );
     case.over_udp(|harness| {
-        let (_node, member) = small_store(harness)?;
+        let node = small_store(harness)?;
+        let (_exclusive, member) = (node.exclusive(), harness.member("member", &node)?);
         let (keys, now): (Vec<String>, _) =
             ((0..8).map(|n| format!("key-{n}")).collect(), wall_ms());
         let mut wanted = keys.clone();
@@ -375,8 +382,7 @@ fn backdated_tombstone() -> Case {
         "dates the deletion of a previous registration with its wall clock",
     );
     case.over_udp(|harness| {
-        let node = harness.start_node(NodeSettings::patient())?;
-        let member = harness.member("member", &node)?;
+        let (_node, member) = node_and_reader(harness)?;
         for (key, written) in [("past", wall_ms() - HOUR), ("ahead", wall_ms() + HOUR)] {
             let mut held = Value::Null;
             let is_deleted = harness.wait_until(|| {

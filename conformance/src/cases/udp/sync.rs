@@ -25,15 +25,23 @@ pub(super) fn cases(seed: Seed) -> Vec<Case> {
 }
 
 /// The store of a peer, as the specification describes it and without any index.
-struct PeerStore(BTreeMap<String, Held>);
+#[derive(Default)]
+pub(super) struct PeerStore(pub(super) BTreeMap<String, Held>);
 
 /// An entry with its path and digest, which are too slow to compute for each request.
 #[derive(Clone)]
-struct Held {
-    entry: Entry,
-    path: String,
+pub(super) struct Held {
+    pub(super) entry: Entry,
+    pub(super) path: String,
     /// Its digest as a number.
     digest: u64,
+}
+
+impl Held {
+    pub(super) fn new(key: &str, entry: Entry) -> Self {
+        let digest = u64::from_str_radix(&entry.digest(key), 16).expect("16 hex digits");
+        Self { entry, path: path(key), digest }
+    }
 }
 
 impl PeerStore {
@@ -48,8 +56,7 @@ impl PeerStore {
                 _ => entry(json!(value), wall_ms(), "p"),
             };
             let entry = Entry::check(&key, &sent).expect("a valid entry");
-            let digest = u64::from_str_radix(&entry.digest(&key), 16).expect("16 hex digits");
-            (key.clone(), Held { entry, path: path(&key), digest })
+            (key.clone(), Held::new(&key, entry))
         });
         Self(entries.collect())
     }
@@ -60,7 +67,7 @@ impl PeerStore {
     }
 
     /// The `digests` of a request for a prefix.
-    fn digests(&self, prefix: &str) -> Map<String, Value> {
+    pub(super) fn digests(&self, prefix: &str) -> Map<String, Value> {
         let digest = |digit: char| {
             let longer = format!("{prefix}{digit}");
             let below = self.0.values().filter(|held| held.path.starts_with(&longer));
@@ -172,7 +179,7 @@ fn responses(seed: Seed) -> Case {
                 peer.response(prefix, mark, harness.timeout() / 4)
             })
         };
-        let mut loaded = PeerStore(BTreeMap::new());
+        let mut loaded = PeerStore::default();
         let mut prefixes = vec![String::new()];
         // Responses that pass the checks lead to the whole store.
         while let Some(prefix) = prefixes.pop() {

@@ -349,15 +349,23 @@ pub(super) fn winner(key: &str, held: Option<Value>, sent: &Value) -> Option<Val
     let Ok(sent) = Entry::check(key, sent) else {
         return held;
     };
-    let now = wall_ms();
-    let is_expired = (sent.deleted || sent.registered) && sent.timestamp + 24 * HOUR < now;
     let is_beaten = held.as_ref().is_some_and(|held| {
         Entry::check(key, held).is_ok_and(|held| sent.order(&held, key).is_le())
     });
-    if sent.timestamp > now + 24 * HOUR || is_expired || is_beaten {
+    if reason_to_skip(&sent).is_some() || is_beaten {
         return held;
     }
     Some(sent.to_value())
+}
+
+/// Returns why a node with the default parameters skips a valid entry that arrives now.
+pub(super) fn reason_to_skip(entry: &Entry) -> Option<&'static str> {
+    let now = wall_ms();
+    if entry.timestamp > now + 24 * HOUR {
+        return Some("entry.future");
+    }
+    let can_expire = entry.deleted || entry.registered;
+    (can_expire && entry.timestamp + 24 * HOUR < now).then_some("entry.expired")
 }
 
 /// A time within the last hour, later than all earlier results.

@@ -1,0 +1,344 @@
+//! Chapter 8: the course of an exchange. The suite is the node's partner, and chooses each response
+//! so that only certain requests may follow.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::{Map, Value, json};
+
+use super::sync::{Held, PeerStore, is_request, starts_exchange};
+use super::{Case, declare};
+use crate::checks::expect;
+use crate::implementation::{NodeSettings, Timing};
+use crate::oracle::store::{Entry, path};
+use crate::spec::message::{entry, tombstone, wall_ms};
+use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
+use crate::verdict::{CaseError, LoggedDatagram};
+
+/// The `syncInterval` of [`often_syncing_node`], in `gossipInterval`s.
+const SYNC_INTERVALS: u64 = 5;
+
+pub(super) fn cases() -> Vec<Case> {
+    vec![another_partner(), endless_exchange(), next_requests(), only_requests()]
+}
+
+/// Returns a key whose path begins with this short prefix.
+fn key_below(prefix: &str) -> String {
+    let mut keys = (0..1_000_000).map(|number| format!("key-{number}"));
+    keys.find(|key| path(key).starts_with(prefix)).expect("a prefix of a few digits")
+}
+
+fn prefix_of(request: &ReceivedDatagram) -> &str {
+    request.get("data/prefix").as_str().unwrap_or_default()
+}
+
+/// Waits for the request with which the node starts an exchange with a member.
+fn first_request(
+    harness: &UdpHarness<'_>,
+    member: &UdpPeer,
+    times: Timing,
+) -> Result<ReceivedDatagram, CaseError> {
+    let timeout = Duration::from_millis(times.sync_interval) + harness.timeout();
+    let expected = format!("a SYNC request every {} ms (syncInterval)", times.sync_interval);
+    expect("MGP1-SYN-001", expected).some(member.wait_within(0, timeout, starts_exchange), "none")
+}
+
+/// A response that the partner gives once.
+struct ScriptedResponse {
+    prefix: &'static str,
+    entries: Value,
+    /// Whether the entries change the node's store.
+    is_new: bool,
+    more: &'static str,
+}
+
+fn script() -> Vec<ScriptedResponse> {
+    let now = wall_ms();
+    let value = |below: &str, time: u64| json!({key_below(below): entry(json!(1), time, "w")});
+    let response =
+        |prefix, entries, is_new, more| ScriptedResponse { prefix, entries, is_new, more };
+    vec![
+        response("", value("1", now), true, "3a"),
+        response("", json!({key_below("2"): tombstone(now, "w")}), true, "3a"),
+        response("", value("1", now + 1), true, "3a"),
+        response("", value("1", now), false, "3a"),
+        response("3", value("30", now), true, "7"),
+        response("3", value("30", now), false, "7"),
+        response("37", value("37", now), true, ""),
+        response("a", json!({}), false, "0f"),
+        response("a0", json!({}), false, ""),
+        response("af", value("af", now), true, ""),
+    ]
+}
+
+fn next_requests() -> Case {
+    let case = declare(
+        "MGP1-SYN-005/next-requests",
+        "does not ask for the same prefix again after a new entry, or follows the wrong response",
+    )
+    .also(&["MGP1-SYN-001"]);
+    case.over_udp(|harness| {
+        let settings = NodeSettings { sync_intervals: Some(30), ..NodeSettings::patient() };
+        let node = harness.start_node(settings)?;
+        let partner = harness.member("partner", &node)?;
+        let started = first_request(harness, &partner, node.timing)?.sent();
+        let mut exchange = Exchange {
+            harness,
+            times: node.timing,
+            started,
+            partner,
+            open: BTreeSet::from([String::new()]),
+            loaded: PeerStore::default(),
+            last_response: None,
+            cause: "its first request".to_owned(),
+        };
+        let (other, mut script) = (harness.member("other", &node)?, script());
+        // Each round takes one response from the script, in the order of the node's requests.
+        while !exchange.open.is_empty() {
+            let prefix = exchange.check_next_request()?;
+            if prefix == "3" {
+                exchange.check_stray_responses_are_ignored(&other, &prefix)?;
+            }
+            let place = script.iter().position(|response| response.prefix == prefix);
+            exchange.respond(script.remove(place.expect("a response for each open prefix")));
+        }
+        Ok(())
+    })
+}
+
+/// An exchange from the partner's side.
+struct Exchange<'a> {
+    harness: &'a UdpHarness<'a>,
+    times: Timing,
+    /// The `timestamp` of the first request.
+    started: u64,
+    partner: UdpPeer,
+    /// The prefixes that the node has to request.
+    open: BTreeSet<String>,
+    /// The entries that the node has received.
+    loaded: PeerStore,
+    last_response: Option<LoggedDatagram>,
+    /// Describes `last_response`.
+    cause: String,
+}
+
+impl Exchange<'_> {
+    fn respond(&mut self, ScriptedResponse { prefix, entries, is_new, more }: ScriptedResponse) {
+        self.partner.send("SYNC", json!({"prefix": prefix, "localData": entries, "more": more}));
+        self.last_response = self.partner.last_sent();
+        let news = if is_new { "a new entry" } else { "no new entry" };
+        self.cause = format!("a response for {prefix:?} with {news} and the `more` {more:?}");
+        for (key, sent) in entries.as_object().into_iter().flat_map(Map::iter).filter(|_| is_new) {
+            self.loaded.0.extend(Entry::read(sent).map(|it| (key.clone(), Held::new(key, it))));
+        }
+        if more.is_empty() || !is_new {
+            self.open.remove(prefix);
+            self.open.extend(more.chars().map(|digit| format!("{prefix}{digit}")));
+        }
+    }
+
+    /// Checks the next request, and returns its prefix.
+    ///
+    /// A request that crossed the last response would look wrong. So this waits for a PONG first,
+    /// and then takes a request that the node repeats because it still has no response.
+    fn check_next_request(&self) -> Result<String, CaseError> {
+        self.partner.probe("PING", json!({}))?;
+        let request = self.partner.wait_since(self.partner.mark(), is_request);
+        let prefix = request.as_ref().map(prefix_of);
+        let is_open = prefix.is_some_and(|prefix| self.open.contains(prefix));
+        // A node may start its next exchange while this exchange is still running.
+        let next_exchange = self.started + self.times.sync_interval - self.times.gossip_interval;
+        if !is_open && request.as_ref().is_some_and(|it| it.sent() > next_exchange) {
+            return Err(CaseError::disturbed("an exchange that ends within syncInterval"));
+        }
+        let open = Vec::from_iter(&self.open);
+        let expected = format!("repeated requests for the prefixes {open:?} after {}", self.cause);
+        let actual = prefix.map_or("no request".to_owned(), |it| format!("a request for {it:?}"));
+        let request = expect("MGP1-SYN-005", expected)
+            .showing(&self.last_response)
+            .showing(&request)
+            .some(request.as_ref().filter(|_| is_open), actual)?;
+
+        let (prefix, digests) = (prefix_of(request), request.get("data/digests"));
+        let wanted = Value::Object(self.loaded.digests(prefix));
+        let expected = format!("the digests {wanted} of its entries in a request for {prefix:?}");
+        expect("MGP1-SYN-001", expected)
+            .showing(&self.last_response)
+            .showing(request)
+            .that(*digests == wanted, digests.to_string())?;
+        Ok(prefix.to_owned())
+    }
+
+    /// Sends responses that do not belong to the exchange. The request for `prefix` must stay open.
+    fn check_stray_responses_are_ignored(
+        &mut self,
+        other: &UdpPeer,
+        prefix: &str,
+    ) -> Result<(), CaseError> {
+        other.send("SYNC", json!({"prefix": prefix, "more": "c"}));
+        self.last_response = other.last_sent();
+        self.cause = "a response from a member that is not the partner".to_owned();
+        self.check_all_requests_are_open()?;
+        self.partner.send("SYNC", json!({"prefix": "5", "more": "c"}));
+        self.last_response = self.partner.last_sent();
+        self.cause = "a response for a prefix that the node did not request".to_owned();
+        self.check_all_requests_are_open()
+    }
+
+    /// Checks that the node keeps repeating its requests, and ignores the `more` of a stray response.
+    fn check_all_requests_are_open(&self) -> Result<(), CaseError> {
+        let mark = self.partner.mark();
+        self.check_next_request()?;
+        self.harness.sleep_until(wall_ms() + self.times.gossip_interval / 4);
+        let is_stray = |it: &ReceivedDatagram| is_request(it) && prefix_of(it).ends_with('c');
+        let stray = self.partner.received_since(mark).into_iter().find(is_stray);
+        expect("MGP1-SYN-005", format!("no new request after {}", self.cause))
+            .showing(&self.last_response)
+            .showing(&stray)
+            .none(stray.as_ref(), |it| format!("a request for {:?}", prefix_of(it)))
+    }
+}
+
+/// Returns a node whose `syncInterval` is a little longer than its `suspectTimeout`. Cases take turns
+/// with it, because each case must be the node's only partner.
+fn often_syncing_node(harness: &UdpHarness<'_>) -> Result<Arc<Node>, CaseError> {
+    let settings = NodeSettings { sync_intervals: Some(SYNC_INTERVALS), ..Default::default() };
+    harness.shared_node_with("exchanges", settings)
+}
+
+fn another_partner() -> Case {
+    let case = declare(
+        "MGP1-SYN-006/another-partner",
+        "may choose the same partner again after it has given up an exchange",
+    );
+    case.over_udp(|harness| {
+        /// A node that chooses at random passes so many exchanges once in 500 runs.
+        const EXCHANGES: usize = 10;
+        let node = often_syncing_node(harness)?;
+        let _exclusive = node.exclusive();
+        let (times, members) = (node.timing, harness.members(&["one", "other"], &node)?);
+        // The partner of another case must not be ALIVE, or the node could choose it in between.
+        harness.sleep_until(wall_ms() + times.suspect_timeout.min(4 * times.gossip_interval));
+        let (joined, period) = (wall_ms(), times.sync_interval.max(times.suspect_timeout));
+        let longest = times.suspect_timeout + 3 * times.gossip_interval / 2;
+        // Without the timing placeholders, the case settles for fewer exchanges.
+        let end = joined + (70 * times.gossip_interval).min(20_000).max(3 * period);
+        let mut turns = Vec::new();
+        while turns.len() < EXCHANGES && wall_ms() < end {
+            // Both members stay ALIVE, but never respond to a request.
+            members.iter().for_each(|member| member.send("GOSSIP", json!({})));
+            harness.sleep_until(wall_ms() + times.gossip_interval);
+            turns = turns_since(&members, joined);
+            let too_long = turns.iter().find(|(first, last)| last.sent() > first.sent() + longest);
+            let expected = format!(
+                "a change of partner after {} ms (suspectTimeout) without a response",
+                times.suspect_timeout
+            );
+            expect("MGP1-SYN-006", expected)
+                .showing(&too_long.map(|(first, last)| vec![first, last]))
+                .none(too_long, |(first, last)| {
+                    format!("requests to the same member for {} ms", last.sent() - first.sent())
+                })?;
+        }
+        expect("MGP1-SYN-001", format!("a SYNC exchange every {} ms", times.sync_interval))
+            .that(turns.len() >= 2, format!("{} in {} ms", turns.len(), end - joined))
+    })
+}
+
+/// Returns the first and the last request of each series of requests to one member.
+fn turns_since(members: &[UdpPeer], time: u64) -> Vec<(ReceivedDatagram, ReceivedDatagram)> {
+    let mut requests = Vec::new();
+    for member in members {
+        let received = member.received_since(0).into_iter().filter(is_request);
+        requests.extend(received.filter(|it| it.sent() > time).map(|it| (member.address(), it)));
+    }
+    requests.sort_by_key(|(_, request)| request.sent());
+    let turns = requests.chunk_by(|one, next| one.0 == next.0);
+    turns.map(|turn| (turn[0].1.clone(), turn[turn.len() - 1].1.clone())).collect()
+}
+
+fn endless_exchange() -> Case {
+    let case = declare(
+        "MGP1-SYN-006/endless-exchange",
+        "never gives up an exchange whose partner responds, or gives it up too early",
+    )
+    .also(&["MGP1-SYN-005"]);
+    case.over_udp(|harness| {
+        let node = often_syncing_node(harness)?;
+        let (_exclusive, times) = (node.exclusive(), node.timing);
+        if times.sync_interval > SYNC_INTERVALS * times.gossip_interval {
+            return Err(CaseError::Skipped("the command has no {sync_interval_ms}".to_owned()));
+        }
+        let partner = harness.member("partner", &node)?;
+        let first = first_request(harness, &partner, times)?;
+        partner.send("SYNC", json!({"prefix": "", "more": "0"}));
+
+        // Each response has a new entry, so the node has to request the prefix "0" again. Later
+        // exchanges get no response, so they never reach that prefix.
+        let (key, limit) = (key_below("0"), 10 * times.sync_interval);
+        let (mut responded, mut longest_pause) = (wall_ms(), wall_ms() - first.sent());
+        while responded < first.sent() + limit + 6 * times.gossip_interval {
+            harness.sleep_until(responded + times.gossip_interval / 2);
+            let entries = json!({&key: entry(json!(1), wall_ms(), "partner")});
+            partner.send("SYNC", json!({"prefix": "0", "localData": entries, "more": "f"}));
+            longest_pause = longest_pause.max(wall_ms() - responded);
+            responded = wall_ms();
+        }
+        let is_further = |it: &ReceivedDatagram| is_request(it) && !prefix_of(it).is_empty();
+        let last = partner.received_since(0).into_iter().rfind(is_further);
+        let lasted = last.as_ref().map_or(0, |last| last.sent().saturating_sub(first.sent()));
+        let is_early = lasted < limit - 6 * times.gossip_interval;
+        if is_early && longest_pause > times.suspect_timeout / 2 {
+            return Err(CaseError::disturbed("responses well within suspectTimeout"));
+        }
+        let actual = format!("its last request after {lasted} ms");
+        let expected = format!("an exchange to continue for {limit} ms while its partner responds");
+        expect("MGP1-SYN-005", expected).showing(&first).showing(&last).that(!is_early, &actual)?;
+        let expected = format!("an exchange to be given up after {limit} ms (ten syncInterval)");
+        expect("MGP1-SYN-006", expected)
+            .showing(&first)
+            .showing(&last)
+            .that(lasted <= limit + 3 * times.gossip_interval, actual)
+    })
+}
+
+fn only_requests() -> Case {
+    let case = declare(
+        "MGP1-SYN-002/only-requests",
+        "responds twice, to a response, or to a member that has left or restarted",
+    );
+    case.over_udp(|harness| {
+        let node = harness.shared_node()?;
+        let members = harness.members(&["verified", "restarted", "left"], &node)?;
+        let (verified, restarted, left) = (&members[0], &members[1], &members[2]);
+        restarted.stop_answering();
+        restarted.change(|behaviour| behaviour.updated += 1);
+        left.stop_answering();
+        left.send("MEMBERSHIP", json!({}));
+        let request = |prefix: &str| json!({"prefix": prefix, "digests": {}});
+        // Each message has a prefix of its own, and this many responses at most.
+        let messages = [
+            (verified, request("aaaa"), 1, "one response to a request"),
+            (verified, json!({"prefix": "bbbb", "more": "0"}), 0, "no response to a response"),
+            (restarted, request("cccc"), 0, "no response to a member with a new `updated`"),
+            (left, request("dddd"), 0, "no response to a member after its MEMBERSHIP message"),
+        ];
+        let sent = messages.each_ref().map(|(member, data, ..)| {
+            member.send("SYNC", data.clone());
+            member.last_sent()
+        });
+        // This response shows that the node has read the earlier messages.
+        verified.read("any key")?;
+        harness.sleep_until(wall_ms() + node.timing.gossip_interval);
+        for ((member, data, most, expected), sent) in messages.iter().zip(sent) {
+            let mut responses = member.received_since(0);
+            responses.retain(|it| !is_request(it) && *it.get("data/prefix") == data["prefix"]);
+            expect("MGP1-SYN-002", *expected)
+                .showing(&sent)
+                .showing(&responses)
+                .that(responses.len() <= *most, format!("{} of them", responses.len()))?;
+        }
+        Ok(())
+    })
+}
