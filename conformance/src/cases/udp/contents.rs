@@ -104,16 +104,15 @@ fn join_crowd(
 
 fn recent_entries(seed: Seed) -> Case {
     let case = declare(
-        "MGP1-LIV-002/recent-entries",
+        "MGP1-LIV-002/kinds-and-sizes",
         "does not repeat some kind of entry, or sends no entry because a large one does not fit",
     )
     .also(&["MGP1-DIS-002"]);
     case.over_udp(move |harness| {
         let mut random = seed.rng("recent entries");
-        // With the longest id and metadata, an answer has no room for an entry of the largest size.
-        let id = (0..64).map(|_| char::from(random.sample(rand::distr::Alphanumeric))).collect();
+        // With the largest metadata, an answer of 1,232 bytes has no room for the largest entry.
         let metadata = vec![("m".to_owned(), json!(dense_noise(&mut random, 504)))];
-        let node = harness.start_node(NodeSettings { id, metadata, ..NodeSettings::patient() })?;
+        let node = harness.start_node(NodeSettings { metadata, ..NodeSettings::patient() })?;
         let member = harness.member("member", &node)?;
         let recent = RecentEntries { harness, node: &node, member };
 
