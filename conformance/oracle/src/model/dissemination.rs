@@ -67,10 +67,12 @@ impl Model {
                 self.note_new_entry(entry, is_new, if is_synced { Duty::MustNot } else { is_new });
             }
         }
-        // Freedom: a node need not broadcast an entry that it has dropped.
-        for (key, queued) in &mut self.gossip.queue {
-            queued.due = queued.due.filter(|_| actual.contains_key(key));
+        // Freedom: a node need not broadcast an entry that it has dropped, or that has expired.
+        let mut queue = std::mem::take(&mut self.gossip.queue);
+        for (key, queued) in &mut queue {
+            queued.due.take_if(|_| actual.get(key).is_none_or(|held| self.is_expired(held)));
         }
+        self.gossip.queue = queue;
     }
 
     /// Whether the node treats an entry that changed its store as new. Freedom: it has the choice if
@@ -199,6 +201,24 @@ impl Model {
         self.check_lease_items(message)
     }
 
+    /// The greatest age that a heartbeat of the member can have.
+    fn greatest_age(&self, member: &Member) -> Time {
+        (self.now - member.last_sign) / 100 + 1
+    }
+
+    /// Whether a probe, or the answer to `probe`, needs a heartbeat of the address if there is room.
+    /// Freedom: a member that is due to become SUSPECT may count as SUSPECT.
+    pub(super) fn needs_heartbeat(&self, address: &str, probe: Option<&Received>) -> bool {
+        let theirs = probe.and_then(|probe| probe.message.heartbeats.get(address));
+        [&self.step.members_before, &self.members.list].iter().all(|list| {
+            list.get(address).is_some_and(|member| {
+                member.status == Status::Alive
+                    && !self.may_be_suspect(member)
+                    && theirs.is_none_or(|theirs| *theirs > self.greatest_age(member))
+            })
+        })
+    }
+
     /// Freedom: an answer may show the state from before or after the node applied the probe, and
     /// an age may be rounded up in either way.
     fn check_heartbeats(&self, message: &Message, probe: Option<&Received>) -> Checked {
@@ -213,11 +233,10 @@ impl Model {
                 continue;
             };
             let least = ((self.now - heard.max + 99) / 100).max(1);
-            let most = (self.now - heard.min + self.timers.pause) / 100 + 1;
+            let most = versions.iter().flatten().map(|it| self.greatest_age(it)).fold(1, Time::max);
             let theirs = probe.and_then(|probe| probe.message.heartbeats.get(address));
             let Some(age) = message.heartbeats.get(address) else {
-                let is_needed = versions.iter().all(|it| it.is_some_and(is_alive))
-                    && theirs.is_none_or(|theirs| *theirs > most);
+                let is_needed = self.needs_heartbeat(address, probe);
                 // Freedom: a node may keep a part of the datagram for entries that do not all fit.
                 let has_room = self.fits(message, self.unsent_recent_entries(message))
                     || message.heartbeats.is_empty() && self.fits(message, []);
@@ -313,7 +332,7 @@ impl Model {
             self.check_broadcast_entry(entry, targets)?;
         }
         for (entry, _) in targets.values() {
-            let is_last = self.entries.get(&*entry.key).is_none_or(|held| held == *entry);
+            let is_last = self.entries.get(&*entry.key) == Some(entry);
             let queued = self.gossip.queue.get_mut(&*entry.key);
             if queued.is_some_and(|it| {
                 it.versions.remove(&entry.digest) && (is_last || it.versions.is_empty())

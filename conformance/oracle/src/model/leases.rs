@@ -208,7 +208,8 @@ impl Model {
         let members = || named(&self.members.list, writer);
         let lease = self.running(&self.leases, writer);
         let has_lease = members().any(|member| member.lease > 0);
-        if members().any(|member| timestamp >= member.cutoff.max) {
+        // Freedom: readers may see that a member is DEAD before the node's next tick reports it.
+        if members().any(|member| timestamp >= member.cutoff.max && !self.may_die(member)) {
             return (Duty::Must, if has_lease { "LEA-002/shown" } else { "STO-014/shown" });
         }
         if let Some(lease) =
@@ -320,7 +321,7 @@ impl Model {
     }
 
     /// Whether this step's input is a response, which can have made the node synchronized.
-    fn came_as_response(&self) -> bool {
+    pub(super) fn came_as_response(&self) -> bool {
         self.step.received.as_ref().is_some_and(|received| received.message.kind == Kind::Response)
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
+use serde_json::Value;
 
 use super::checks::{Checked, Finding, Name};
 use super::observation::Listed;
@@ -21,7 +22,9 @@ pub(super) type List = BTreeMap<String, Member>;
 pub(super) struct Members {
     pub list: List,
     /// When the node last made each kind of report about an address.
-    reported: BTreeMap<(&'static str, String), Time>,
+    reported: BTreeMap<(Report, String), Time>,
+    /// The reasons for reports that the node may still make.
+    causes: Vec<Cause>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -40,9 +43,12 @@ pub(super) struct Member {
     pub status: Status,
     /// Since when the member has had its status.
     pub since: Time,
-    /// Its last sign of life, and when the node learned of that sign.
+    /// Its last sign of life with the node's pauses added, and when the node learned of that sign.
     pub heard: Span,
     learned: Time,
+    /// The true time of that sign. Freedom: a node may use it for heartbeats and probes, because
+    /// MGP1-LIV-013 applies only to the timeouts.
+    pub last_sign: Time,
     pub unverified: Option<Span>,
     /// The time of the last answered probe minus the `timestamp` of the answer.
     pub clock: Time,
@@ -71,20 +77,35 @@ impl Member {
 }
 
 /// Whether a node has to do something.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Duty {
-    #[default]
     MustNot,
     May,
     Must,
 }
 
-/// The reports that the answer of this step causes.
-#[derive(Clone, Default)]
-pub(super) struct Reports {
+/// A kind of report.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Report {
+    event: &'static str,
+    /// The checks that the node makes the report, and that it does not repeat the report too soon.
+    reports: Name,
+    repeats: Name,
+}
+
+const ID_CONFLICT: Report =
+    Report { event: "idConflict", reports: "LIV-021/reports", repeats: "LIV-021/repeats" };
+const CLOCK_SKEW: Report =
+    Report { event: "clockSkew", reports: "LIV-023/reports", repeats: "LIV-023/repeats" };
+
+/// An answer that causes a report. Freedom: the node may make the report in its next tick.
+#[derive(Clone)]
+struct Cause {
+    report: Report,
     address: String,
-    id_conflict: Duty,
-    clock_skew: Duty,
+    at: Time,
+    /// Whether the node has to make the report, and has never made one about this address.
+    is_owed: bool,
     /// The clock difference, unless the node's clock was stepped since the probe.
     difference: Option<Span>,
 }
@@ -144,6 +165,7 @@ impl Model {
             since: old.as_ref().filter(|it| it.is_sound()).map_or(self.now, |it| it.since),
             heard: Span::at(self.now),
             learned: self.now,
+            last_sign: self.now,
             unverified: None,
             clock: probe.sent - answer.timestamp,
             answered: self.now,
@@ -213,27 +235,35 @@ impl Model {
         }
     }
 
+    /// Freedom: a node that learns of a sign of life only after a pause may leave that pause out of
+    /// the silence too.
+    fn with_pauses(&self, sign: Time) -> Time {
+        self.now.min(sign + self.timers.paused_since(sign))
+    }
+
     pub(super) fn note_sign_of_life(&mut self, address: &str, time: Time) {
-        // A node that notices a pause only in its tick adds the pause to this sign too.
-        let latest = self.now.min(time + self.timers.pause);
+        let latest = self.with_pauses(time);
         let Some(member) = self.members.list.get_mut(address) else { return };
         if time > member.heard.min {
             member.learned = self.now;
         }
+        member.last_sign = member.last_sign.max(time);
         member.heard = Span { min: member.heard.min.max(time), max: member.heard.max.max(latest) };
     }
 
     pub(super) fn receive_heartbeats(&mut self, message: &Message, sent: Time) {
         for (address, tenths) in &message.heartbeats {
             let seen = sent - 100 * tenths;
+            let latest = self.with_pauses(seen);
             match self.members.list.get_mut(address) {
                 _ if *address == self.config.address => {}
                 None if message.kind == Kind::Pong => self.add_candidate(address),
-                None => {}
+                // Freedom: a node may probe an unknown address that a verified sender's GOSSIP names.
+                None => self.want_probe(address, None),
                 Some(member) if !member.is_live() => self.probe_dead_member(address, seen),
                 // Freedom: a node may use the heartbeat of a sender that names itself.
                 Some(member) if *address == message.address => {
-                    member.heard.max = member.heard.max.max(self.now.min(seen + self.timers.pause));
+                    member.heard.max = member.heard.max.max(latest);
                 }
                 Some(member) if member.unverified.is_some() => {}
                 Some(_) => self.note_sign_of_life(address, seen),
@@ -249,7 +279,11 @@ impl Model {
         }
     }
 
-    fn may_die(&self, member: &Member) -> bool {
+    pub(super) fn may_be_suspect(&self, member: &Member) -> bool {
+        self.now - member.heard.min > self.config.suspect_timeout
+    }
+
+    pub(super) fn may_die(&self, member: &Member) -> bool {
         self.now - member.heard.min > self.config.failure_timeout
             || member.unverified.is_some_and(|it| self.now - it.min >= self.config.verify_timeout)
     }
@@ -266,18 +300,20 @@ impl Model {
         }
     }
 
-    /// The members that the node reports as DEAD, or with `None` as removed, if that was already
-    /// due before the input.
+    /// The members that the node reports as SUSPECT or DEAD, or with `None` as removed, if that was
+    /// already due before the input.
     pub(super) fn reported_losses(&self, response: &Response) -> Vec<(String, Option<Status>)> {
         let events = response.events.iter().filter(|event| event["event"] == "member");
-        let loss = |event: &serde_json::Value| {
+        let loss = |event: &Value| {
             let (address, member) = self.members.list.get_key_value(event["address"].as_str()?)?;
-            let is_due = match (member.is_live(), event["to"].as_str()) {
-                (true, Some("DEAD")) => self.may_die(member),
+            let status = Option::<Status>::deserialize(&event["to"]).ok()?;
+            let is_due = match (member.is_live(), status) {
+                (true, Some(Status::Suspect)) => self.may_be_suspect(member),
+                (true, Some(Status::Dead)) => self.may_die(member),
                 (false, None) => self.now - member.since >= self.config.dead_retention,
                 _ => false,
             };
-            is_due.then(|| (address.clone(), member.is_live().then_some(Status::Dead)))
+            is_due.then(|| (address.clone(), status))
         };
         events.filter_map(loss).collect()
     }
@@ -392,6 +428,12 @@ impl Model {
                 )?;
             }
         }
+        for Cause { report, address, is_owed, .. } in self.members.causes.clone() {
+            if is_owed {
+                let what = format!("the report {} about {address}", report.event);
+                self.due(report.reports, what, self.config.tick(), NEVER)?;
+            }
+        }
         Ok(())
     }
 
@@ -408,39 +450,57 @@ impl Model {
         // Freedom: if the wall clock was stepped since the probe, the node may use either clock.
         let is_steady = self.wall - probe.wall == self.now - probe.sent;
         let is_skewed = difference.min > warning || difference.max < -warning;
-        self.step.reports = Reports {
-            address: answer.address.clone(),
-            id_conflict: duty(answer.id == self.config.id),
-            clock_skew: if is_steady { duty(is_skewed) } else { Duty::May },
-            difference: is_steady.then_some(difference),
-        };
+        for (report, duty) in [
+            (ID_CONFLICT, duty(answer.id == self.config.id)),
+            (CLOCK_SKEW, if is_steady { duty(is_skewed) } else { Duty::May }),
+        ] {
+            if duty != Duty::MustNot {
+                let (address, difference) =
+                    (answer.address.clone(), is_steady.then_some(difference));
+                let is_owed = duty == Duty::Must
+                    && !self.members.reported.contains_key(&(report, address.clone()));
+                self.members.causes.push(Cause {
+                    report,
+                    address,
+                    at: self.now,
+                    is_owed,
+                    difference,
+                });
+            }
+        }
     }
 
     pub(super) fn compare_reports(&mut self, response: &Response) -> Checked {
-        let Reports { address, id_conflict, clock_skew, difference } = self.step.reports.clone();
-        for (kind, duty, [reports, repeats]) in [
-            ("idConflict", id_conflict, ["LIV-021/reports", "LIV-021/repeats"]),
-            ("clockSkew", clock_skew, ["LIV-023/reports", "LIV-023/repeats"]),
-        ] {
-            let key = (kind, address.clone());
-            for event in response.events.iter().filter(|event| event["event"] == kind) {
-                require!(self, reports => duty != Duty::MustNot && event["address"] == *address,
-                    expected "no such report", got "{event}");
-                let pause = self.now - self.members.reported.get(&key).unwrap_or(&NEVER);
-                require!(self, repeats => pause >= MINUTE,
-                    expected "one {kind} report per minute and address", got "two within {pause} ms");
-                self.members.reported.insert(key.clone(), self.now);
-                if let Some((Span { min, max }, actual)) =
-                    difference.zip(event["difference"].as_f64())
-                {
-                    require!(self, "LIV-023/difference" => (min as f64..=max as f64).contains(&actual),
-                        expected "a clock difference from {min} to {max} ms", got "{actual}");
-                }
+        let earliest = self.now - self.config.tick() - self.timers.pause;
+        self.members.causes.retain(|cause| cause.is_owed || cause.at >= earliest);
+        for report in [ID_CONFLICT, CLOCK_SKEW] {
+            for event in response.events.iter().filter(|event| event["event"] == report.event) {
+                self.check_report(report, event)?;
             }
-            if duty == Duty::Must {
-                require!(self, reports => self.members.reported.contains_key(&key),
-                    expected "a {kind} report about {address}", got "none");
+        }
+        Ok(())
+    }
+
+    fn check_report(&mut self, report: Report, event: &Value) -> Checked {
+        let (kind, address) = (report.event, event["address"].as_str().unwrap_or_default());
+        let mut differences = Vec::new();
+        for cause in &mut self.members.causes {
+            if cause.report == report && cause.address == address {
+                cause.is_owed = false;
+                differences.push(cause.difference);
             }
+        }
+        require!(self, report.reports => !differences.is_empty(),
+            expected "no such report", got "{event}");
+        let last = self.members.reported.insert((report, address.to_owned()), self.now);
+        let pause = self.now - last.unwrap_or(NEVER);
+        require!(self, report.repeats => pause >= MINUTE,
+            expected "one {kind} report per minute and address", got "two within {pause} ms");
+        let known: Option<Vec<Span>> = differences.into_iter().collect();
+        let difference = known.into_iter().flatten().reduce(Span::or);
+        if let Some((Span { min, max }, actual)) = difference.zip(event["difference"].as_f64()) {
+            require!(self, "LIV-023/difference" => (min as f64..=max as f64).contains(&actual),
+                expected "a clock difference from {min} to {max} ms", got "{actual}");
         }
         Ok(())
     }

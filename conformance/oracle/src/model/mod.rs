@@ -95,7 +95,6 @@ struct Step {
     received: Option<Received>,
     is_rejected: bool,
     is_stop: bool,
-    reports: members::Reports,
     changes: store::Changes,
     counts: errors::Counts,
     triggers: Vec<recovery::Trigger>,
@@ -155,7 +154,7 @@ impl Model {
         state: &State,
     ) -> Result<Vec<Sent>, Finding> {
         self.begin_step(mono, wall, input);
-        let other_order = self.with_timers_first(input, response);
+        let other_order = self.with_timers_first(input, response, state);
         self.check_step(input, response, state).or_else(|finding| {
             let Some(mut model) = other_order else { return Err(finding) };
             let sent = model.check_step(input, response, state).map_err(|_| finding)?;
@@ -164,13 +163,17 @@ impl Model {
         })
     }
 
-    /// Freedom: a node may run timers that are due before it handles a datagram. Returns the model in
-    /// which it did, if that makes a difference.
-    fn with_timers_first(&self, input: &Input, response: &Response) -> Option<Self> {
-        let changes = self.reported_losses(response);
-        (matches!(input, Input::Datagram { .. }) && !changes.is_empty()).then(|| {
+    /// Freedom: a node may run timers that are due before it handles a datagram or a local write.
+    /// Returns the model in which it did, if that makes a difference.
+    fn with_timers_first(&self, input: &Input, response: &Response, state: &State) -> Option<Self> {
+        if matches!(input, Input::Create | Input::Tick) {
+            return None;
+        }
+        let (losses, writes) = (self.reported_losses(response), self.due_writes(&state.entries));
+        (!losses.is_empty() || !writes.is_empty()).then(|| {
             let mut model = self.clone();
-            model.apply_losses(&changes);
+            model.apply_losses(&losses);
+            model.apply_due_writes(&writes);
             model
         })
     }
@@ -205,12 +208,12 @@ impl Model {
         }
 
         self.compare_members(state)?;
-        self.advance_exchanges(&state.entries);
+        let sent = self.read_datagrams(response)?;
+        self.advance_exchanges(&sent, &state.entries);
         self.compare_store(&state.entries)?;
         self.compare_counters(state)?;
         self.compare_reports(response)?;
 
-        let sent = self.read_datagrams(response)?;
         self.check_silence_after_rejection(&sent)?;
         self.check_destinations(&sent)?;
         self.check_replies(&sent)?;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::checks::{Checked, Name};
-use super::members::Duty;
+use super::members::{Duty, Member};
 use super::time::NEVER;
 use super::{Kind, Message, Model, Received, Sent, State, Time};
 
@@ -19,8 +19,10 @@ pub(super) struct Probes {
     wanted: BTreeMap<String, Wanted>,
     candidates: BTreeMap<String, Candidate>,
     remembered: BTreeMap<String, Remembered>,
-    /// The addresses that sent an answer with `heartbeats`.
+    /// The members that sent an answer with `heartbeats`.
     joined_through: BTreeSet<String>,
+    /// Freedom: an answer with `heartbeats` may end the probes of seeds even if it adds no member.
+    may_have_joined: bool,
     /// The last two reconnection probes of each seed, and under `None` those of lost members. Each
     /// has its time, and the shortest period that the node may have used since.
     reconnections: BTreeMap<Option<String>, Vec<(Time, Time)>>,
@@ -31,8 +33,8 @@ pub(super) struct Probe {
     pub to: String,
     pub sent: Time,
     pub wall: Time,
-
-    /// Freedom: a PONG from the wrong source, or with the wrong `address`, may close the probe.
+    /// Freedom: a PONG from the wrong source, or with the wrong `address`, may close the probe, and
+    /// so may a limit on open probes.
     may_be_closed: bool,
 }
 
@@ -79,10 +81,9 @@ impl Model {
 
     pub(super) fn note_answer_for_probes(&mut self, answer: &Message, is_listed: bool) {
         let (probes, address) = (&mut self.probes, &answer.address);
-        if answer.has_heartbeats {
-            probes.joined_through.insert(address.clone());
-        }
+        probes.may_have_joined |= answer.has_heartbeats;
         if is_listed {
+            probes.joined_through.extend(answer.has_heartbeats.then(|| address.clone()));
             probes.candidates.remove(address);
             probes.remembered.remove(address);
         } else if let Some(remembered) = probes.remembered.get_mut(address) {
@@ -108,7 +109,7 @@ impl Model {
         }
     }
 
-    fn want_probe(&mut self, address: &str, demand: Option<Name>) {
+    pub(super) fn want_probe(&mut self, address: &str, demand: Option<Name>) {
         let earlier = self.probes.wanted.get(address).and_then(|wanted| wanted.demand);
         let wanted = Wanted { since: self.now, demand: demand.or(earlier) };
         self.probes.wanted.insert(address.to_owned(), wanted);
@@ -131,8 +132,8 @@ impl Model {
         let until = self.now + self.config.failure_timeout;
         let may_until = until + self.config.tick();
         let known = self.probes.candidates.get_mut(address);
-        if let Some(candidate) = known.filter(|candidate| self.now <= candidate.may_until) {
-            candidate.may_until = may_until;
+        if let Some(candidate) = known.filter(|it| self.now <= it.may_until || !it.was_probed) {
+            (candidate.may_until, candidate.was_probed) = (may_until, false);
             return;
         }
         let candidate = Candidate { must_until: until, may_until, was_probed: false };
@@ -176,7 +177,10 @@ impl Model {
         self.check_announced_lease(answer)?;
         if probe.sent.is_some() && probe.message.kind == Kind::Gossip {
             let name = if probe.is_relocated() { "NET-002/full-answer" } else { "LIV-002/full" };
-            require!(self, name => answer.has_heartbeats,
+            // Freedom: a node may omit `heartbeats` if it has none to add.
+            let has_none =
+                !self.members.list.keys().any(|it| self.needs_heartbeat(it, Some(probe)));
+            require!(self, name => answer.has_heartbeats || has_none,
                 expected "`heartbeats` in the answer to a verified sender's GOSSIP", got "none");
             return self.check_payload(answer, Some(probe));
         }
@@ -194,10 +198,13 @@ impl Model {
                 expected "a new pingId with 64 random bits", got "{id:?}");
             let has_reason = self.has_reason_to_probe(to);
             self.check_probe_limits(to, message.kind, has_reason)?;
-            if message.kind == Kind::Gossip {
-                self.check_payload(message, None)?;
-            } else if !has_reason {
-                self.check_reconnection(to)?;
+            // Freedom: MGP1-DIS-002 applies only to the periodic GOSSIP, so other probes may be empty.
+            let may_be_empty =
+                has_reason && message.heartbeats.is_empty() && message.entries.is_empty();
+            match message.kind {
+                Kind::Gossip if !may_be_empty => self.check_payload(message, None)?,
+                Kind::Ping if !has_reason => self.check_reconnection(to)?,
+                _ => {}
             }
             self.note_probe(to, message);
         }
@@ -232,9 +239,23 @@ impl Model {
             let until = self.now + self.config.failure_timeout + self.config.tick();
             (candidate.may_until, candidate.was_probed) = (until, true);
         }
+        self.allow_closing_probes();
         let to = to.to_owned();
         let probe = Probe { to, sent: self.now, wall: self.wall, may_be_closed: false };
         self.probes.open.insert(message.ping_id.clone(), probe);
+    }
+
+    /// Freedom: a node may limit its open probes, and forget those to addresses that are not members
+    /// to make room for a new probe. The model assumes a limit of at least `maxMembers`.
+    fn allow_closing_probes(&mut self) {
+        let earliest = self.now - self.config.failure_timeout - self.config.tick();
+        let open = self.probes.open.values().filter(|probe| probe.sent >= earliest);
+        if open.count() >= self.config.max_members {
+            for probe in self.probes.open.values_mut() {
+                probe.may_be_closed |=
+                    !self.members.list.get(&probe.to).is_some_and(Member::is_live);
+            }
+        }
     }
 
     /// Whether a rule other than the periodic GOSSIP and reconnection allows a probe of the address.
@@ -243,10 +264,11 @@ impl Model {
         let is_within = |until: Time| {
             self.now <= until || self.now - self.timers.resumed <= config.failure_timeout
         };
-        let silence = config.suspect_timeout - config.half_interval();
-        let is_doubtful = |member: &super::members::Member| {
+        // Freedom: a node may start the probes of MGP1-LIV-012 a `gossipInterval` early.
+        let silence = config.suspect_timeout - config.half_interval() - config.gossip_interval;
+        let is_doubtful = |member: &Member| {
             member.is_live()
-                && (member.unverified.is_some() || self.now - member.heard.min >= silence)
+                && (member.unverified.is_some() || self.now - member.last_sign >= silence)
         };
         // Freedom: a node may probe each seed until that seed has answered with heartbeats.
         config.is_seed(address)
@@ -255,7 +277,10 @@ impl Model {
                 .wanted
                 .get(address)
                 .is_some_and(|it| is_within(it.since + config.failure_timeout))
-            || probes.candidates.get(address).is_some_and(|it| is_within(it.may_until))
+            || probes
+                .candidates
+                .get(address)
+                .is_some_and(|it| !it.was_probed || is_within(it.may_until))
             || self.members.list.get(address).is_some_and(is_doubtful)
             || self.step.members_before.get(address).is_some_and(is_doubtful)
             || self.is_stopping() && self.is_live(address)
@@ -263,10 +288,10 @@ impl Model {
 
     /// Whether the node counts as joined. An answer from a node that is not listed may count or not.
     fn has_joined(&self) -> Duty {
-        match self.probes.joined_through.is_empty() {
-            true => Duty::MustNot,
-            false if self.is_full() => Duty::May,
-            false => Duty::Must,
+        match self.probes.may_have_joined {
+            false => Duty::MustNot,
+            true if self.is_full() || self.probes.joined_through.is_empty() => Duty::May,
+            true => Duty::Must,
         }
     }
 

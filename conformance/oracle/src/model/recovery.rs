@@ -103,9 +103,9 @@ impl Model {
             Some(Status::Dead) => Some((Duty::Must, "REC-001/returned")),
             Some(Status::Suspect) => Some((Duty::Must, "REC-009/returned")),
             // Freedom: a member that is due to become SUSPECT may count as SUSPECT.
-            Some(Status::Alive) => old
-                .filter(|old| self.now - old.heard.min > self.config.suspect_timeout)
-                .map(|_| (Duty::May, "REC-009/returned")),
+            Some(Status::Alive) => {
+                old.filter(|old| self.may_be_suspect(old)).map(|_| (Duty::May, "REC-009/returned"))
+            }
             None => Some((self.is_oldest(new), "REC-014/oldest")),
         };
         if let Some((duty, check)) = check.filter(|(duty, _)| *duty != Duty::MustNot) {

@@ -90,6 +90,8 @@ pub(super) struct Changes {
     /// What the node wrote of its own accord.
     pub own: Entries,
     pub has_skipped_future: bool,
+    /// Whether the node also changed the store of its own accord, by writing or dropping entries.
+    pub was_maintained: bool,
 }
 
 impl Changes {
@@ -261,10 +263,32 @@ impl Model {
         Ok(())
     }
 
+    /// What the node may have written of its own accord before the input, to the keys that changed.
+    pub(super) fn due_writes(&self, actual: &Entries) -> Vec<Stored> {
+        let keys = self.entries.keys().chain(self.registrations.keys());
+        let changed = keys.filter(|key| self.entries.get(*key) != actual.get(*key));
+        let write = |key: &String| {
+            let options = self.own_writes(key, self.entries.get(key)).into_iter();
+            options.map(|(_, entry)| entry).min_by_key(|entry| actual.get(key) != Some(entry))
+        };
+        changed.collect::<BTreeSet<_>>().into_iter().filter_map(write).collect()
+    }
+
+    pub(super) fn apply_due_writes(&mut self, writes: &[Stored]) {
+        for entry in writes {
+            self.note_own_write(entry);
+            self.note_write_for_leaving(entry, Duty::May);
+            self.note_new_entry(entry, Duty::May, Duty::May);
+            self.entries.insert(entry.key.to_string(), entry.clone());
+            self.step.changes.was_maintained = true;
+        }
+    }
+
     /// Adopts the node's store, if a rule permits each difference.
     pub(super) fn compare_store(&mut self, actual: &Entries) -> Checked {
         let keys = self.entries.keys().chain(actual.keys());
         let keys: BTreeSet<String> = keys.chain(self.registrations.keys()).cloned().collect();
+        self.step.changes.was_maintained |= self.entries != *actual;
         let mut missing = Vec::new();
         for key in keys {
             match (self.entries.get(&key).cloned(), actual.get(&key)) {

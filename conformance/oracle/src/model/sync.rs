@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::checks::{Check, Checked, Finding, Name};
 use super::config::Config;
-use super::members::{Duty, Status};
+use super::members::{Duty, Member, Status};
 use super::recovery::Preferences;
 use super::store::{Entries, Stored};
 use super::time::NEVER;
@@ -46,6 +46,8 @@ pub(super) struct Hypothesis {
     pub preferences: Preferences,
     /// The SHOULD that the node has violated if this hypothesis is true.
     pub advice: Option<(Name, String, String)>,
+    /// How many requests of this step the node sent before it handled the step's response.
+    pub sent_before: usize,
     /// When the last exchange ended. This field is last, so that [`distinct`] can ignore it.
     pub ended: Time,
 }
@@ -53,13 +55,28 @@ pub(super) struct Hypothesis {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Exchange {
     pub partner: String,
+    /// The partner's run at the start of the exchange.
+    incarnation: Option<Incarnation>,
     pub started: Time,
     /// The time of the last response, or of the start.
     heard: Time,
     /// The prefixes without a response, each with the time of its last request, if there was one.
     open: BTreeMap<String, Option<Time>>,
+    /// Freedom: a digit that occurs twice in `more` may get two requests. These are their prefixes.
+    doubled: BTreeSet<String>,
     has_brought: bool,
     pub has_skipped_future: bool,
+}
+
+/// The id, `updated` and `run` of a member. A change in any of them shows a restart.
+type Incarnation = (String, Time, Option<String>);
+
+fn incarnation(member: &Member) -> Incarnation {
+    (member.id.clone(), member.updated, member.run.clone())
+}
+
+fn requests(sent: &[Sent]) -> Vec<&Sent> {
+    sent.iter().filter(|it| it.message.kind == Kind::Request).collect()
 }
 
 impl Exchanges {
@@ -77,6 +94,7 @@ impl Exchanges {
                 early_starts: 0,
                 preferences: Preferences::default(),
                 advice: None,
+                sent_before: 0,
                 ended: NEVER,
             });
         Self { hypotheses: hypotheses.into(), synchronized: None, requested: BTreeMap::new() }
@@ -174,10 +192,11 @@ impl Model {
     }
 
     /// Lets each hypothesis give up its exchange where it may, and applies a received response.
-    pub(super) fn advance_exchanges(&mut self, actual: &Entries) {
+    pub(super) fn advance_exchanges(&mut self, sent: &[Sent], actual: &Entries) {
         let mut next = BTreeSet::new();
         let mut ends = Vec::new();
-        for hypothesis in self.exchanges.hypotheses.iter().flat_map(|it| self.with_giving_up(it)) {
+        let hypotheses = self.exchanges.hypotheses.iter().flat_map(|it| self.with_giving_up(it));
+        for hypothesis in hypotheses.flat_map(|it| self.with_requests_first(it, sent)) {
             for (after, ended) in self.with_response(hypothesis, actual) {
                 next.insert(after);
                 ends.push(ended);
@@ -203,6 +222,21 @@ impl Model {
         options
     }
 
+    /// Freedom: a node may send the requests that are due before it handles a response.
+    fn with_requests_first(&self, mut hypothesis: Hypothesis, sent: &[Sent]) -> Vec<Hypothesis> {
+        let mut options = vec![hypothesis.clone()];
+        if self.config.claims.anti_entropy && self.came_as_response() {
+            for request in requests(sent) {
+                if self.explain_request(&mut hypothesis, request).is_err() {
+                    break;
+                }
+                hypothesis.sent_before += 1;
+                options.push(hypothesis.clone());
+            }
+        }
+        options
+    }
+
     /// For how long MGP1-SYN-006 has applied to the exchange.
     fn overtime(&self, exchange: &Exchange) -> Time {
         let silent = exchange.heard + self.config.suspect_timeout;
@@ -213,13 +247,10 @@ impl Model {
     /// partner has restarted, and when the node finds future-dated entries.
     fn may_abandon(&self, exchange: &Exchange) -> bool {
         let partner = &exchange.partner;
-        let is_same = match (self.step.members_before.get(partner), self.members.list.get(partner))
-        {
-            (Some(old), Some(new)) => {
-                old.is_sound() && new.is_sound() && (&old.id, old.updated) == (&new.id, new.updated)
-            }
-            _ => false,
-        };
+        let is_same = [&self.step.members_before, &self.members.list].iter().all(|list| {
+            let sound = list.get(partner).filter(|member| member.is_sound());
+            sound.is_some_and(|member| Some(incarnation(member)) == exchange.incarnation)
+        });
         !is_same || self.may_restart_for_repair(exchange)
     }
 
@@ -253,12 +284,22 @@ impl Model {
             exchange.has_brought |= has_brought;
             exchange.has_skipped_future |= self.step.changes.has_skipped_future;
             exchange.open.remove(prefix);
+            let is_doubled = exchange.doubled.remove(prefix);
             if has_brought && !response.more.is_empty() {
                 exchange.open.insert(prefix.clone(), None);
             } else if prefix.len() < MAX_PREFIX {
-                exchange
-                    .open
-                    .extend(response.more.chars().map(|it| (format!("{prefix}{it}"), None)));
+                for digit in response.more.chars() {
+                    let longer = format!("{prefix}{digit}");
+                    if response.more.matches(digit).count() > 1 {
+                        exchange.doubled.insert(longer.clone());
+                    }
+                    exchange.open.insert(longer, None);
+                }
+            }
+            if is_doubled {
+                let mut waiting = exchange.clone();
+                waiting.open.insert(prefix.clone(), None);
+                outcomes.push((Hypothesis { exchange: Some(waiting), ..hypothesis.clone() }, None));
             }
             if exchange.open.is_empty() {
                 let mut idle = Hypothesis {
@@ -292,9 +333,12 @@ impl Model {
         if !self.config.claims.anti_entropy {
             return Ok(());
         }
-        let requests: Vec<&Sent> =
-            sent.iter().filter(|it| it.message.kind == Kind::Request).collect();
-        requests.iter().try_for_each(|request| self.check_digests(&request.message))?;
+        let requests = requests(sent);
+        for (place, request) in requests.iter().enumerate() {
+            let may_be_first = !self.came_as_response()
+                || self.exchanges.hypotheses.iter().any(|it| place < it.sent_before);
+            self.check_digests(&request.message, may_be_first)?;
+        }
         let (mut survivors, mut findings) = (BTreeSet::new(), Vec::new());
         for mut hypothesis in std::mem::take(&mut self.exchanges.hypotheses) {
             let is_idle = hypothesis.exchange.is_none();
@@ -327,8 +371,9 @@ impl Model {
         Ok(())
     }
 
-    /// Freedom: a repeated request may have its old digests.
-    fn check_digests(&mut self, request: &Message) -> Checked {
+    /// Freedom: a repeated request may have its old digests, and so may a request that the node
+    /// sent first, before it handled the input.
+    fn check_digests(&mut self, request: &Message, may_be_first: bool) -> Checked {
         let (prefix, actual) = (&request.prefix, &request.digests);
         let (wanted, before) = (self.digests(prefix), digests(&self.step.entries_before, prefix));
         let last = self.exchanges.requested.insert(prefix.clone(), actual.clone());
@@ -337,9 +382,10 @@ impl Model {
         };
         let is_repeated =
             last.as_ref() == Some(actual) && self.exchanges.hypotheses.iter().any(was_requested);
-        // Within a tick, the request can come between two changes of the store.
-        let is_uncertain =
-            self.has_expired_entries() || self.step.received.is_none() && wanted != before;
+        // Freedom: the request can come between two changes of the store.
+        let is_uncertain = self.has_expired_entries()
+            || self.step.changes.was_maintained
+            || may_be_first && *actual == before;
         require!(self, "SYN-001/digests" => *actual == wanted || is_repeated || is_uncertain,
             expected "the digests of the node's entries below {prefix:?}, {wanted:x?}", got "{actual:x?}");
         Ok(())
@@ -352,11 +398,8 @@ impl Model {
         is_synchronized: bool,
     ) -> Checked {
         self.update_preferences(hypothesis);
-        for Sent { to, message } in requests {
-            match &mut hypothesis.exchange {
-                Some(exchange) => self.explain_request(exchange, to, &message.prefix)?,
-                None => self.explain_start(hypothesis, to, &message.prefix)?,
-            }
+        for request in requests.iter().skip(std::mem::take(&mut hypothesis.sent_before)) {
+            self.explain_request(hypothesis, request)?;
         }
         let name = hypothesis
             .incomplete
@@ -375,11 +418,21 @@ impl Model {
         }
     }
 
-    fn explain_request(&self, exchange: &mut Exchange, to: &str, prefix: &str) -> Checked {
+    fn explain_request(&self, hypothesis: &mut Hypothesis, request: &Sent) -> Checked {
+        let (to, prefix) = (&request.to, &request.message.prefix);
+        match &mut hypothesis.exchange {
+            Some(exchange) => self.explain_continuation(exchange, to, prefix),
+            None => self.explain_start(hypothesis, to, prefix),
+        }
+    }
+
+    fn explain_continuation(&self, exchange: &mut Exchange, to: &str, prefix: &str) -> Checked {
         let (partner, open) = (&exchange.partner, Vec::from_iter(exchange.open.keys()));
         require!(self, "SYN-005/stray" => to == partner && exchange.open.contains_key(prefix),
             expected "requests to {partner} for the prefixes {open:?}", got "one to {to} for {prefix:?}");
-        if let Some(Some(last)) = exchange.open.insert(prefix.to_owned(), Some(self.now)) {
+        if let Some(Some(last)) = exchange.open.insert(prefix.to_owned(), Some(self.now))
+            && !exchange.doubled.contains(prefix)
+        {
             // Freedom: one timer may repeat all open requests, so a repetition can be a tick early.
             let (pause, half) = (self.now - last, self.config.half_interval());
             require!(self, "SYN-005/early" => pause >= half - self.config.tick(),
@@ -428,9 +481,11 @@ impl Model {
         (hypothesis.started, hypothesis.has_brought) = (self.now, false);
         hypothesis.exchange = Some(Exchange {
             partner: to.to_owned(),
+            incarnation: self.members.list.get(to).map(incarnation),
             started: self.now,
             heard: self.now,
             open: [(String::new(), Some(self.now))].into(),
+            doubled: BTreeSet::new(),
             has_brought: false,
             has_skipped_future: false,
         });

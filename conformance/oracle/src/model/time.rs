@@ -48,15 +48,22 @@ pub(super) struct Timers {
     pub pause: Time,
     /// When the last pause ended.
     pub resumed: Time,
+    /// The earliest start and the end of each pause.
+    pauses: Vec<(Time, Time)>,
 }
 
 impl Timers {
     pub fn new(now: Time) -> Self {
-        Self { wake: now, last_tick: now, pause: 0, resumed: NEVER }
+        Self { wake: now, last_tick: now, pause: 0, resumed: NEVER, pauses: Vec::new() }
     }
 
     pub fn is_paused(&self) -> bool {
         self.pause > 0
+    }
+
+    /// The longest time for which the node can have been paused since then.
+    pub fn paused_since(&self, time: Time) -> Time {
+        self.pauses.iter().map(|(start, end)| (end - time.max(*start)).max(0)).sum()
     }
 
     pub fn is_tick_due(&self, now: Time) -> bool {
@@ -95,6 +102,7 @@ impl Model {
         }
         let pause = Span { min: lateness - tick, max: self.now - self.timers.last_tick + tick };
         (self.timers.pause, self.timers.resumed) = (pause.max, self.now);
+        self.timers.pauses.push((self.now - pause.max, self.now));
         self.deadlines = Deadlines::default();
         self.forgive_pause(pause);
         self.extend_leases(pause.max);
