@@ -11,7 +11,8 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Map, Value, json};
 
 use super::sequence::{
-    Action, Body, Digests, Entry, EntryKind, Message, Moment, Oddity, Peer, Sequence,
+    Action, Body, DigestChoice, EntryKind, Moment, Oddity, Peer, Sequence, SymbolicEntry,
+    SymbolicMessage,
 };
 use crate::oracle::model::Time;
 use crate::oracle::store::path;
@@ -366,7 +367,7 @@ impl Generator {
                 let (body, peer) =
                     (pick!(self; Body::Gossip, Body::Pong { ago: 0, of: None }), self.peer());
                 let (entries, leases) = (Vec::new(), Vec::new());
-                motif.push(Action::Send(Message {
+                motif.push(Action::Send(SymbolicMessage {
                     peer,
                     body,
                     entries,
@@ -464,7 +465,7 @@ impl Generator {
 
     fn request(&mut self) -> Action {
         let prefix = path(&self.key())[..pick!(self; 0, 0, 0, 0, 1, 1, 2, 63)].to_owned();
-        let digests = pick!(self; Digests::Empty, Digests::Equal, Digests::Equal, Digests::OneMissing, Digests::Different);
+        let digests = pick!(self; DigestChoice::Empty, DigestChoice::Equal, DigestChoice::Equal, DigestChoice::OneMissing, DigestChoice::Different);
         self.message(Body::Request { prefix, digests }, self.odd, 0.0)
     }
 
@@ -488,7 +489,7 @@ impl Generator {
             usize::from(may_have_leases && self.chance(self.leased * 0.3)) * pick!(self; 1, 2);
         let leases = (0..count).map(|_| self.lease_item()).collect();
         let oddity = self.chance(1.5 * self.odd).then(|| self.oddity());
-        Action::Send(Message { peer, body, entries, heartbeats, leases, oddity })
+        Action::Send(SymbolicMessage { peer, body, entries, heartbeats, leases, oddity })
     }
 
     fn heartbeat(&mut self) -> (Option<usize>, Time) {
@@ -519,7 +520,7 @@ impl Generator {
         )
     }
 
-    fn entry(&mut self) -> Entry {
+    fn entry(&mut self) -> SymbolicEntry {
         let (interval, skew, retention) = (self.interval, self.skew, self.retention);
         let dated = pick!(self;
             (0, Moment::Now), (0, Moment::Now), (0, Moment::Now),
@@ -537,7 +538,7 @@ impl Generator {
                 json!({"extra": 1}), json!({"deleted": null}), json!({"sourceNode": ""}), json!({"registered": 1})),
         };
         let kind = self.kinds.choose(&mut self.random).copied().filter(|_| !self.chance(0.05));
-        Entry {
+        SymbolicEntry {
             key: self.key(),
             kind: kind.unwrap_or(EntryKind::Echo),
             writer: self.writers.choose(&mut self.random).copied().flatten().map(str::to_owned),

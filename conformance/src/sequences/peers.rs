@@ -2,8 +2,10 @@
 
 use serde_json::{Map, Value, json};
 
-use super::sequence::{Body, Digests, Entry, EntryKind, Message, Moment, Oddity, Peer};
-use crate::oracle::model::{Kind, Model, Sent, Time};
+use super::sequence::{
+    Body, DigestChoice, EntryKind, Moment, Oddity, Peer, SymbolicEntry, SymbolicMessage,
+};
+use crate::oracle::model::{MessageType, Model, Sent, Time};
 
 /// A message on its way to the node.
 #[derive(Debug, Clone)]
@@ -89,11 +91,11 @@ impl Peers {
         let (kind, data) = if message.is_probe() {
             running.probes.push(message.ping_id.clone());
             let mut data = json!({"pingId": message.ping_id, "metadata": running.metadata});
-            if message.kind == Kind::Gossip {
+            if message.kind == MessageType::Gossip {
                 data["heartbeats"] = json!({});
             }
             ("PONG", data)
-        } else if message.kind == Kind::Request {
+        } else if message.kind == MessageType::Request {
             self.request = Some((peer, message.prefix.clone()));
             (!running.is_muted).then(|| ("SYNC", json!({"prefix": message.prefix})))?
         } else {
@@ -135,10 +137,10 @@ impl Peers {
             Body::Request { prefix, digests } => {
                 let mut own = model.digests(prefix);
                 match digests {
-                    Digests::Empty => own.clear(),
-                    Digests::Equal => {}
-                    Digests::OneMissing => drop(own.pop_first()),
-                    Digests::Different => own.extend([('0', 0), ('c', u64::MAX)]),
+                    DigestChoice::Empty => own.clear(),
+                    DigestChoice::Equal => {}
+                    DigestChoice::OneMissing => drop(own.pop_first()),
+                    DigestChoice::Different => own.extend([('0', 0), ('c', u64::MAX)]),
                 }
                 let digests: Value =
                     own.iter().map(|(digit, it)| (*digit, format!("{it:016x}"))).collect();
@@ -154,7 +156,7 @@ impl Peers {
         self.envelope(peer, kind, data)
     }
 
-    pub fn compose(&self, symbolic: &Message, model: &Model) -> Datagram {
+    pub fn compose(&self, symbolic: &SymbolicMessage, model: &Model) -> Datagram {
         let Datagram { mut from, mut message } = self.plain(symbolic.peer, &symbolic.body, model);
         let sender = message["senderId"].as_str().unwrap_or_default().to_owned();
         for entry in &symbolic.entries {
@@ -205,7 +207,7 @@ impl Peers {
         time.unwrap_or(self.wall)
     }
 
-    fn entry(&self, entry: &Entry, sender: &str, model: &Model) -> Value {
+    fn entry(&self, entry: &SymbolicEntry, sender: &str, model: &Model) -> Value {
         if let Some(held) =
             model.entries().get(&entry.key).filter(|_| entry.kind == EntryKind::Echo)
         {

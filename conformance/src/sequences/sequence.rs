@@ -91,7 +91,7 @@ pub(super) enum Action {
         peer: usize,
         is_muted: bool,
     },
-    Send(Message),
+    Send(SymbolicMessage),
     /// An earlier datagram arrives again, counted back from the last one.
     Replay {
         ago: usize,
@@ -134,11 +134,11 @@ pub(super) enum Action {
 
 /// A message of a peer.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(super) struct Message {
+pub(super) struct SymbolicMessage {
     pub peer: usize,
     pub body: Body,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub entries: Vec<Entry>,
+    pub entries: Vec<SymbolicEntry>,
     /// Peers, or the node itself for `None`, with their ages in tenths of a second.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heartbeats: Option<Vec<(Option<usize>, Time)>>,
@@ -164,7 +164,7 @@ pub(super) enum Body {
     Membership,
     Request {
         prefix: String,
-        digests: Digests,
+        digests: DigestChoice,
     },
     /// Without a `prefix`, it is for the node's last request. The partner sends it if `is_partner`.
     Response {
@@ -177,7 +177,7 @@ pub(super) enum Body {
 /// How the digests of a request relate to the node's own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Digests {
+pub(super) enum DigestChoice {
     Empty,
     Equal,
     OneMissing,
@@ -205,7 +205,7 @@ pub(super) enum Oddity {
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(super) struct Entry {
+pub(super) struct SymbolicEntry {
     pub key: String,
     pub kind: EntryKind,
     /// The sender's id if absent.

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::sequence::{Action, Message, Peer, Sequence};
+use super::sequence::{Action, Peer, Sequence, SymbolicMessage};
 use super::{Counterexample, Detail, Subject};
 use crate::oracle::model::Check;
 use crate::verdict::CaseError;
@@ -123,7 +123,7 @@ impl Shrinker<'_, '_> {
         for change in changes {
             self.attempt(|it| it.peers.iter_mut().for_each(change))?;
         }
-        let changes: [fn(&mut Message); 6] = [
+        let changes: [fn(&mut SymbolicMessage); 6] = [
             |message| message.oddity = None,
             |message| message.heartbeats = None,
             |message| message.leases.clear(),

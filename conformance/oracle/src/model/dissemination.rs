@@ -6,7 +6,7 @@ use super::checks::Checked;
 use super::members::{Duty, List, Member, Status};
 use super::store::{Entries, Stored, describe};
 use super::time::NEVER;
-use super::{Kind, Message, Model, Received, Sent, Time};
+use super::{Message, MessageType, Model, Received, Sent, Time};
 
 /// Freedom: a node may estimate what fits, and may leave this many bytes of a datagram unused.
 const RESERVE: usize = 300;
@@ -22,7 +22,7 @@ pub(super) struct Gossip {
     last_gossip: Option<Time>,
     last_periodic: Option<Time>,
     /// The latest probes of each address.
-    probed: BTreeMap<String, Vec<(Time, Kind)>>,
+    probed: BTreeMap<String, Vec<(Time, MessageType)>>,
     /// The last probe of each host, seeds aside, and the last while it had no listed member.
     host_probed: BTreeMap<String, Time>,
     stranger_probed: BTreeMap<String, Time>,
@@ -62,7 +62,7 @@ impl Model {
         let changes = self.step.changes.clone();
         for entry in changes.merged.values().chain(changes.own.values()) {
             let is_new = self.is_new(entry, actual);
-            let is_synced = self.came_in(entry, Some(Kind::Response));
+            let is_synced = self.came_in(entry, Some(MessageType::Response));
             if is_new != Duty::MustNot {
                 self.note_new_entry(entry, is_new, if is_synced { Duty::MustNot } else { is_new });
             }
@@ -115,10 +115,10 @@ impl Model {
 
     pub(super) fn check_destinations(&self, sent: &[Sent]) -> Checked {
         for Sent { to, message: Message { kind, .. } } in sent {
-            if *kind == Kind::Membership {
+            if *kind == MessageType::Membership {
                 require!(self, "LIV-019/early" => false,
                     expected "no MEMBERSHIP message before the node leaves", got "one to {to}");
-            } else if !matches!(kind, Kind::Ping | Kind::Pong) {
+            } else if !matches!(kind, MessageType::Ping | MessageType::Pong) {
                 require!(self, "DIS-007/live" => self.is_live(to) || self.was_live(to),
                     expected "only PING and PONG to {to}, which is not a live member", got "a {kind}");
             }
@@ -151,16 +151,21 @@ impl Model {
     }
 
     /// Checks the rate of probes. A GOSSIP without another reason must be the periodic one.
-    pub(super) fn check_probe_limits(&mut self, to: &str, kind: Kind, has_reason: bool) -> Checked {
+    pub(super) fn check_probe_limits(
+        &mut self,
+        to: &str,
+        kind: MessageType,
+        has_reason: bool,
+    ) -> Checked {
         let (now, half) = (self.now, self.config.half_interval());
-        let is_periodic = kind == Kind::Gossip && !has_reason;
+        let is_periodic = kind == MessageType::Gossip && !has_reason;
         if is_periodic {
             let pause = now - self.gossip.last_periodic.unwrap_or(NEVER);
             require!(self, "DIS-001/early" => self.may_be_periodic(now),
                 expected "one periodic GOSSIP per gossipInterval, ± 10 %", got "two within {pause} ms");
             self.gossip.last_periodic = Some(now);
         }
-        if kind == Kind::Gossip {
+        if kind == MessageType::Gossip {
             self.gossip.last_gossip = Some(now);
         }
 
@@ -169,8 +174,8 @@ impl Model {
         probes.push((now, kind));
         let probes = probes.clone();
         // A GOSSIP just before the last known periodic one cannot have been periodic too.
-        let is_exempt = |(time, kind): &(Time, Kind)| {
-            *kind == Kind::Gossip
+        let is_exempt = |(time, kind): &(Time, MessageType)| {
+            *kind == MessageType::Gossip
                 && (Some(*time) == self.gossip.last_periodic || self.may_be_periodic(*time))
         };
         let (count, limit) = (probes.len(), 1 + usize::from(probes.iter().any(is_exempt)));

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::checks::{Checked, KEEPS_RUNNING};
-use super::{Kind, Message, Model, Response, Sent, State};
+use super::{Message, MessageType, Model, Response, Sent, State};
 use crate::reasons::REASONS;
 
 /// The node's counters after the previous step, by reason.
@@ -46,7 +46,7 @@ impl Model {
         let reason = match &read {
             Err(reason) => Some(*reason),
             Ok(message) if message.address == self.config.address => Some("sender.self"),
-            Ok(message) if message.kind == Kind::Pong => {
+            Ok(message) if message.kind == MessageType::Pong => {
                 let is_solicited = self.is_solicited(message, &source, actual.is_none());
                 (!is_solicited).then_some("pong.unsolicited")
             }
@@ -75,8 +75,9 @@ impl Model {
     pub(super) fn check_silence_after_rejection(&self, sent: &[Sent]) -> Checked {
         if self.step.is_rejected && !self.timers.is_tick_due(self.now) {
             // Timers that have become due since the last tick can send probes and requests.
-            let reply =
-                sent.iter().find(|it| matches!(it.message.kind, Kind::Pong | Kind::Response));
+            let reply = sent
+                .iter()
+                .find(|it| matches!(it.message.kind, MessageType::Pong | MessageType::Response));
             let to = reply.map_or("", |reply| &reply.to);
             require!(self, "ERR-002/silent" => reply.is_none(),
                 expected "no reply to a rejected datagram", got "a reply to {to}");

@@ -6,7 +6,7 @@ use super::checks::{Checked, Name};
 use super::members::{Duty, List, Member};
 use super::store::Stored;
 use super::time::{NEVER, Span};
-use super::{Kind, Message, Model, Time};
+use super::{Message, MessageType, Model, Time};
 use crate::LeaseItem;
 
 #[derive(Clone)]
@@ -244,7 +244,7 @@ impl Model {
         for writer in registrations.map(|entry| &entry.source_node).collect::<BTreeSet<_>>() {
             let item = message.extensions.leases.get(writer);
             // Freedom: a response with a single entry omits `leases` if there is no room.
-            let may_omit = message.kind == Kind::Response
+            let may_omit = message.kind == MessageType::Response
                 && message.entries.len() == 1
                 && !self.fits(message, []);
             let now = self.wanted_item(writer, item, &self.members.list, &self.leases);
@@ -322,6 +322,9 @@ impl Model {
 
     /// Whether this step's input is a response, which can have made the node synchronized.
     pub(super) fn came_as_response(&self) -> bool {
-        self.step.received.as_ref().is_some_and(|received| received.message.kind == Kind::Response)
+        self.step
+            .received
+            .as_ref()
+            .is_some_and(|received| received.message.kind == MessageType::Response)
     }
 }

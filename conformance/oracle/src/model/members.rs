@@ -9,7 +9,7 @@ use super::checks::{Checked, Finding, Name};
 use super::observation::Listed;
 use super::probes::Probe;
 use super::time::{NEVER, Span};
-use super::{Kind, Message, Model, Response, Sent, State, Time};
+use super::{Message, MessageType, Model, Response, Sent, State, Time};
 use crate::canonical;
 
 /// The time within which a report is not repeated.
@@ -206,7 +206,7 @@ impl Model {
 
     /// Returns when a verified sender sent the message. For any other sender, the node probes it.
     pub(super) fn verify_sender(&mut self, message: &Message, source: &str) -> Option<Time> {
-        let is_leaving = message.kind == Kind::Membership;
+        let is_leaving = message.kind == MessageType::Membership;
         if let Some(member) = self.members.list.get_mut(&message.address) {
             member.has_left |= is_leaving;
             if member.is_live() && message.address == source {
@@ -257,7 +257,7 @@ impl Model {
             let latest = self.with_pauses(seen);
             match self.members.list.get_mut(address) {
                 _ if *address == self.config.address => {}
-                None if message.kind == Kind::Pong => self.add_candidate(address),
+                None if message.kind == MessageType::Pong => self.add_candidate(address),
                 // Freedom: a node may probe an unknown address that a verified sender's GOSSIP names.
                 None => self.want_probe(address, None),
                 Some(member) if !member.is_live() => self.probe_dead_member(address, seen),
@@ -518,8 +518,10 @@ impl Model {
         let sent = self.read_datagrams(response)?;
         // Freedom: a node may send other messages first, such as its last broadcast.
         let last: Vec<&Sent> =
-            sent.iter().skip_while(|it| it.message.kind != Kind::Membership).collect();
-        self.check_silence(last.iter().filter(|it| it.message.kind != Kind::Membership).count())?;
+            sent.iter().skip_while(|it| it.message.kind != MessageType::Membership).collect();
+        self.check_silence(
+            last.iter().filter(|it| it.message.kind != MessageType::Membership).count(),
+        )?;
         let actual: BTreeSet<&String> = last.iter().map(|sent| &sent.to).collect();
         let wanted: BTreeSet<&String> = self.live().map(|(address, _)| address).collect();
         let is_told = |(address, member)| actual.contains(address) || self.may_die(member);

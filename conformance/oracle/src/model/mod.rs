@@ -52,7 +52,7 @@ use serde_json::Value;
 pub use self::checks::{Check, Finding};
 use self::checks::{Checked, Ledger};
 use self::config::Config;
-pub use self::observation::{Input, Kind, Message, Response, Sent, State};
+pub use self::observation::{Input, Message, MessageType, Response, Sent, State};
 pub use self::proven::PROVEN;
 pub use self::store::Stored;
 pub use self::time::Time;
@@ -232,7 +232,7 @@ impl Model {
     /// RECEIVE of chapter 19.
     fn receive(&mut self, from: &str, bytes: &[u8], response: &Response, state: &State) -> Checked {
         let Some((message, source)) = self.accept(from, bytes, response)? else { return Ok(()) };
-        if message.kind == Kind::Pong {
+        if message.kind == MessageType::Pong {
             self.receive_pong(&message, &source, state)?;
         }
         let sent = self.verify_sender(&message, &source);

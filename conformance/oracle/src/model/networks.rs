@@ -1,7 +1,7 @@
 //! Chapter 17: messages whose source address differs from the address in their envelope.
 
 use super::checks::Checked;
-use super::{Kind, Message, Model, Received};
+use super::{Message, MessageType, Model, Received};
 
 const DEFAULT_PACKET_SIZE: usize = 1_400;
 const SAFE_PACKET_SIZE: usize = 1_232;
@@ -12,7 +12,7 @@ impl Model {
         if !self.config.claims.networks || from == message.address {
             return from;
         }
-        let is_proved = if message.kind == Kind::Pong {
+        let is_proved = if message.kind == MessageType::Pong {
             self.probes.open.get(&message.ping_id).is_some_and(|probe| probe.to == message.address)
         } else {
             let run = self.live_member(&message.address).and_then(|member| member.run.as_ref());
@@ -24,7 +24,7 @@ impl Model {
     /// Whether a verified sender's message shows that the sender is alive (MGP1-NET-004).
     pub(super) fn is_sign_of_life(&mut self, message: &Message, from: &str) -> bool {
         if from != message.address
-            && message.kind != Kind::Pong
+            && message.kind != MessageType::Pong
             && let Some(member) = self.members.list.get_mut(&message.address)
         {
             member.was_relocated = true;
@@ -40,10 +40,10 @@ impl Model {
         to: &str,
     ) -> Checked {
         let is_small =
-            reply.kind == Kind::Pong && !reply.has_heartbeats && reply.entries.is_empty();
+            reply.kind == MessageType::Pong && !reply.has_heartbeats && reply.entries.is_empty();
         let wanted = if is_small { &received.from } else { &received.message.address };
         let name = match reply.kind {
-            Kind::Response => "SYN-002/address",
+            MessageType::Response => "SYN-002/address",
             _ if self.config.claims.networks && received.is_relocated() => "NET-003/address",
             _ => "LIV-001/address",
         };

@@ -100,7 +100,7 @@ fn read_entries<'de, D: serde::Deserializer<'de>>(input: D) -> Result<Entries, D
 
 /// The type of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum MessageType {
     /// A PING.
     Ping,
     /// A GOSSIP.
@@ -115,15 +115,15 @@ pub enum Kind {
     Response,
 }
 
-impl std::fmt::Display for Kind {
+impl std::fmt::Display for MessageType {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Kind::Ping => "PING",
-            Kind::Gossip => "GOSSIP",
-            Kind::Pong => "PONG",
-            Kind::Membership => "MEMBERSHIP",
-            Kind::Request => "SYNC request",
-            Kind::Response => "SYNC response",
+            MessageType::Ping => "PING",
+            MessageType::Gossip => "GOSSIP",
+            MessageType::Pong => "PONG",
+            MessageType::Membership => "MEMBERSHIP",
+            MessageType::Request => "SYNC request",
+            MessageType::Response => "SYNC response",
         })
     }
 }
@@ -141,7 +141,7 @@ pub struct Sent {
 #[derive(Debug, Clone)]
 pub struct Message {
     /// Its type.
-    pub kind: Kind,
+    pub kind: MessageType,
     /// Its `pingId`, or the empty string.
     pub ping_id: String,
     /// Its `prefix`, or the empty string.
@@ -192,12 +192,12 @@ impl Message {
         };
         Ok(Self {
             kind: match meaning["type"].as_str() {
-                Some("PING") => Kind::Ping,
-                Some("GOSSIP") => Kind::Gossip,
-                Some("PONG") => Kind::Pong,
-                Some("MEMBERSHIP") => Kind::Membership,
-                _ if data["digests"].is_object() => Kind::Request,
-                _ => Kind::Response,
+                Some("PING") => MessageType::Ping,
+                Some("GOSSIP") => MessageType::Gossip,
+                Some("PONG") => MessageType::Pong,
+                Some("MEMBERSHIP") => MessageType::Membership,
+                _ if data["digests"].is_object() => MessageType::Request,
+                _ => MessageType::Response,
             },
             ping_id: string(&data["pingId"]),
             prefix: string(&data["prefix"]),
@@ -223,11 +223,11 @@ impl Message {
 
     /// Whether it is a PING, or a GOSSIP with a `pingId`.
     pub fn is_probe(&self) -> bool {
-        self.kind != Kind::Pong && is_name(&self.ping_id, 36)
+        self.kind != MessageType::Pong && is_name(&self.ping_id, 36)
     }
 
     /// Whether it is a GOSSIP with entries and without a `pingId`.
     pub(super) fn is_broadcast(&self) -> bool {
-        self.kind == Kind::Gossip && !self.is_probe() && !self.entries.is_empty()
+        self.kind == MessageType::Gossip && !self.is_probe() && !self.entries.is_empty()
     }
 }

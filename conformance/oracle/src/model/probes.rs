@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::checks::{Checked, Name};
 use super::members::{Duty, Member};
 use super::time::NEVER;
-use super::{Kind, Message, Model, Received, Sent, State, Time};
+use super::{Message, MessageType, Model, Received, Sent, State, Time};
 
 /// The shortest `pingId` that can have 64 random bits.
 const MIN_PING_ID: usize = 11;
@@ -117,7 +117,7 @@ impl Model {
 
     pub(super) fn probe_unverified_sender(&mut self, message: &Message, source: &str) {
         // The answer of a node for which there is no room needs no further probe.
-        let is_answer = message.kind == Kind::Pong && message.address == source;
+        let is_answer = message.kind == MessageType::Pong && message.address == source;
         self.want_probe(&message.address, (!is_answer).then_some("LIV-005/at-once"));
     }
 
@@ -146,13 +146,13 @@ impl Model {
     pub(super) fn check_replies(&self, sent: &[Sent]) -> Checked {
         let received = self.step.received.as_ref();
         let is_probe = received.is_some_and(|it| it.message.is_probe());
-        let is_request = received.is_some_and(|it| it.message.kind == Kind::Request);
+        let is_request = received.is_some_and(|it| it.message.kind == MessageType::Request);
         let is_verified = received.is_some_and(|it| it.sent.is_some());
         let is_proved = is_verified && received.is_some_and(Received::is_relocated);
         let response = if is_proved { "NET-002/response" } else { "SYN-002/one-response" };
         for (kind, name, applies, wanted) in [
-            (Kind::Pong, "LIV-001/one-answer", is_probe, is_probe),
-            (Kind::Response, response, is_request, is_request && is_verified),
+            (MessageType::Pong, "LIV-001/one-answer", is_probe, is_probe),
+            (MessageType::Response, response, is_request, is_request && is_verified),
         ] {
             let replies: Vec<_> = sent.iter().filter(|it| it.message.kind == kind).collect();
             let (wanted, count) = (usize::from(wanted), replies.len());
@@ -161,7 +161,7 @@ impl Model {
             }
             let Some((received, reply)) = received.zip(replies.first()) else { continue };
             match kind {
-                Kind::Pong => self.check_answer(received, &reply.message)?,
+                MessageType::Pong => self.check_answer(received, &reply.message)?,
                 _ => self.check_response(&received.message, &reply.message)?,
             }
             self.check_reply_address(received, &reply.message, &reply.to)?;
@@ -175,7 +175,7 @@ impl Model {
         require!(self, "LIV-001/contents" => actual == wanted,
             expected "the pingId and metadata {wanted:?}", got "{actual:?}");
         self.check_announced_lease(answer)?;
-        if probe.sent.is_some() && probe.message.kind == Kind::Gossip {
+        if probe.sent.is_some() && probe.message.kind == MessageType::Gossip {
             let name = if probe.is_relocated() { "NET-002/full-answer" } else { "LIV-002/full" };
             // Freedom: a node may omit `heartbeats` if it has none to add.
             let has_none =
@@ -202,8 +202,8 @@ impl Model {
             let may_be_empty =
                 has_reason && message.heartbeats.is_empty() && message.entries.is_empty();
             match message.kind {
-                Kind::Gossip if !may_be_empty => self.check_payload(message, None)?,
-                Kind::Ping if !has_reason => self.check_reconnection(to)?,
+                MessageType::Gossip if !may_be_empty => self.check_payload(message, None)?,
+                MessageType::Ping if !has_reason => self.check_reconnection(to)?,
                 _ => {}
             }
             self.note_probe(to, message);

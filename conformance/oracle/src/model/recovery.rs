@@ -8,7 +8,7 @@ use super::probes::Probe;
 use super::store::{Stored, tombstone};
 use super::sync::{Exchange, Hypothesis};
 use super::time::{NEVER, Span};
-use super::{Kind, Message, Model, Response, Sent, Time};
+use super::{Message, MessageType, Model, Response, Sent, Time};
 use crate::store::MAX_ENTRY_SIZE;
 
 /// The longest time for which a node delays its MEMBERSHIP message.
@@ -139,7 +139,7 @@ impl Model {
 
     /// Applies the digests in a verified sender's request for the empty prefix.
     pub(super) fn note_request(&mut self, request: &Message) {
-        if request.kind != Kind::Request || !request.prefix.is_empty() {
+        if request.kind != MessageType::Request || !request.prefix.is_empty() {
             return;
         }
         let is_equal = request.digests == self.digests("");
@@ -518,7 +518,7 @@ impl Model {
             return;
         }
         let probes =
-            messages().filter(|message| message.is_probe() && message.kind == Kind::Gossip);
+            messages().filter(|message| message.is_probe() && message.kind == MessageType::Gossip);
         let probes: BTreeSet<String> = probes.map(|probe| probe.ping_id.clone()).collect();
         let is_whole = self.open_writes().all(|entry| keys.contains(&entry.key.to_string()));
         let leaving = &mut self.recovery.leaving;

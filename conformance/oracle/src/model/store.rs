@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::checks::{Checked, Finding, Name};
 use super::members::Duty;
 use super::time::NEVER;
-use super::{Kind, Message, Model, Time};
+use super::{Message, MessageType, Model, Time};
 use crate::pattern::short;
 use crate::store::{Entry, digest, path};
 
@@ -449,7 +449,7 @@ impl Model {
     }
 
     /// Whether the entry came in a message of this type in this step.
-    pub(super) fn came_in(&self, entry: &Stored, kind: Option<Kind>) -> bool {
+    pub(super) fn came_in(&self, entry: &Stored, kind: Option<MessageType>) -> bool {
         self.step.received.as_ref().is_some_and(|received| {
             kind.is_none_or(|kind| kind == received.message.kind)
                 && received.message.entries.get(&*entry.key) == Some(entry)

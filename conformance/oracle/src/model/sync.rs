@@ -12,7 +12,7 @@ use super::members::{Duty, Member, Status};
 use super::recovery::Preferences;
 use super::store::{Entries, Stored};
 use super::time::NEVER;
-use super::{Kind, Message, Model, Sent, Time};
+use super::{Message, MessageType, Model, Sent, Time};
 
 /// The longest prefix.
 const MAX_PREFIX: usize = 63;
@@ -76,7 +76,7 @@ fn incarnation(member: &Member) -> Incarnation {
 }
 
 fn requests(sent: &[Sent]) -> Vec<&Sent> {
-    sent.iter().filter(|it| it.message.kind == Kind::Request).collect()
+    sent.iter().filter(|it| it.message.kind == MessageType::Request).collect()
 }
 
 impl Exchanges {
@@ -261,7 +261,7 @@ impl Model {
         actual: &Entries,
     ) -> Vec<(Hypothesis, Option<Exchange>)> {
         let received = self.step.received.as_ref().filter(|received| received.sent.is_some());
-        let response = received.map(|it| &it.message).filter(|it| it.kind == Kind::Response);
+        let response = received.map(|it| &it.message).filter(|it| it.kind == MessageType::Response);
         let Some((response, exchange)) = response.zip(hypothesis.exchange.as_ref()) else {
             return vec![(hypothesis, None)];
         };
