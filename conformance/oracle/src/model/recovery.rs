@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::checks::{Checked, Name};
 use super::members::{Duty, Member, Status};
 use super::probes::Probe;
-use super::store::{Stored, tombstone};
+use super::store::{Entries, Stored, tombstone};
 use super::sync::{Exchange, Hypothesis};
 use super::time::{NEVER, Span};
 use super::{Message, MessageType, Model, Response, Sent, Time};
@@ -338,14 +338,16 @@ impl Model {
     }
 
     /// Whether the exchange may have been running when the node found future-dated entries.
-    /// Freedom: a node whose clock was set back may assume that it has some.
-    pub(super) fn may_restart_for_repair(&self, exchange: &Exchange) -> bool {
+    /// Freedom: a node whose clock was set back may assume that it has some, and a node may find
+    /// one that it has written in this step.
+    pub(super) fn may_restart_for_repair(&self, exchange: &Exchange, actual: &Entries) -> bool {
         let found = self.recovery.future.as_ref().map_or(self.now, |future| future.since.max);
         let is_new = |entry: &Stored| {
             self.recovery.future.as_ref().is_none_or(|it| !it.digests.contains(&entry.digest))
         };
         self.is_since_last_tick(self.recovery.set_back)
             || self.future_entries().any(is_new)
+            || actual.values().filter(|entry| self.is_future(entry.time())).any(is_new)
             || self.has_future_entries() && exchange.started <= found + self.config.tick()
     }
 

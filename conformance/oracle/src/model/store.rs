@@ -318,7 +318,13 @@ impl Model {
         actual: &Entries,
     ) -> Checked {
         let key = &*entry.key;
-        let options = self.own_writes(key, held);
+        // Freedom: the node may have dropped the held entry before it wrote the key again, or
+        // before it merged an older entry.
+        let may_be_dropped = held.is_some_and(|held| self.may_drop(held, actual));
+        let mut options = self.own_writes(key, held);
+        if may_be_dropped {
+            options.extend(self.own_writes(key, None));
+        }
         if let Some((rule, _)) = options.iter().find(|(_, option)| option == entry) {
             self.ledger.reach(rule);
             self.note_own_write(entry);
@@ -326,9 +332,7 @@ impl Model {
             self.step.changes.own.insert(key.to_owned(), entry.clone());
             return Ok(());
         }
-        // Freedom: the node may have dropped the held entry before it merged an older one.
-        let may_be_dropped = |held| self.is_expired(held) || self.may_evict(held, actual);
-        if self.step.changes.outvoted.get(key) == Some(entry) && held.is_some_and(may_be_dropped) {
+        if self.step.changes.outvoted.get(key) == Some(entry) && may_be_dropped {
             self.note_replacement(entry, false);
             self.put(entry);
             return Ok(());
@@ -348,14 +352,18 @@ impl Model {
     fn explain_absence(&mut self, key: &str, held: Option<&Stored>, actual: &Entries) -> Checked {
         // The node may have written the key and dropped the new entry in the same step.
         let options = self.own_writes(key, held).into_iter().map(|(_, entry)| entry);
-        let unseen: Vec<_> =
-            options.filter(|it| self.is_expired(it) || self.may_evict(it, actual)).collect();
+        let unseen: Vec<_> = options.filter(|it| self.may_drop(it, actual)).collect();
         for entry in &unseen {
             self.step.counts.allow("entry.capacity", 1);
             self.note_write_for_leaving(entry, Duty::May);
             self.note_new_entry(entry, Duty::May, Duty::May);
         }
         let Some(held) = held else { return Ok(()) };
+        // Freedom: it may have dropped the held entry, merged an older one, and dropped that too.
+        let outvoted = self.step.changes.outvoted.get(key).filter(|_| self.may_drop(held, actual));
+        if let Some(entry) = outvoted.filter(|it| !self.is_evicted_on_arrival(it)).cloned() {
+            self.note_new_entry(&entry, Duty::May, Duty::May);
+        }
 
         if self.is_expired(held) {
             self.ledger.reach("STO-010/drops");
@@ -419,6 +427,10 @@ impl Model {
         let held = stores.into_iter().flat_map(Entries::values);
         let kept = held.filter(|other| self.is_evicted_before(entry, other));
         kept.map(|other| &other.key).collect::<BTreeSet<_>>().len() >= self.limit_for(entry.deleted)
+    }
+
+    fn may_drop(&self, entry: &Stored, actual: &Entries) -> bool {
+        self.is_expired(entry) || self.may_evict(entry, actual)
     }
 
     fn eviction_rule(&self, entry: &Stored) -> Name {

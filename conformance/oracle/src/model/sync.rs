@@ -195,7 +195,8 @@ impl Model {
     pub(super) fn advance_exchanges(&mut self, sent: &[Sent], actual: &Entries) {
         let mut next = BTreeSet::new();
         let mut ends = Vec::new();
-        let hypotheses = self.exchanges.hypotheses.iter().flat_map(|it| self.with_giving_up(it));
+        let hypotheses =
+            self.exchanges.hypotheses.iter().flat_map(|it| self.with_giving_up(it, actual));
         for hypothesis in hypotheses.flat_map(|it| self.with_requests_first(it, sent)) {
             for (after, ended) in self.with_response(hypothesis, actual) {
                 next.insert(after);
@@ -207,7 +208,7 @@ impl Model {
     }
 
     /// MGP1-SYN-006. The hypothesis that the exchange continues stays until its deadline is checked.
-    fn with_giving_up(&self, hypothesis: &Hypothesis) -> Vec<Hypothesis> {
+    fn with_giving_up(&self, hypothesis: &Hypothesis, actual: &Entries) -> Vec<Hypothesis> {
         let mut options = vec![hypothesis.clone()];
         let Some(exchange) = &hypothesis.exchange else { return options };
         let mut idle = hypothesis.after_end(self.now);
@@ -216,7 +217,7 @@ impl Model {
             let avoid = Some((exchange.partner.clone(), "SYN-006/other-partner"));
             options.push(Hypothesis { avoid, ..idle.clone() });
         }
-        if self.may_abandon(exchange) {
+        if self.may_abandon(exchange, actual) {
             options.push(idle);
         }
         options
@@ -245,13 +246,13 @@ impl Model {
 
     /// Freedom: a node may give up when its partner is no longer ALIVE and verified, when the
     /// partner has restarted, and when the node finds future-dated entries.
-    fn may_abandon(&self, exchange: &Exchange) -> bool {
+    fn may_abandon(&self, exchange: &Exchange, actual: &Entries) -> bool {
         let partner = &exchange.partner;
         let is_same = [&self.step.members_before, &self.members.list].iter().all(|list| {
             let sound = list.get(partner).filter(|member| member.is_sound());
             sound.is_some_and(|member| Some(incarnation(member)) == exchange.incarnation)
         });
-        !is_same || self.may_restart_for_repair(exchange)
+        !is_same || self.may_restart_for_repair(exchange, actual)
     }
 
     /// CONTINUE EXCHANGE of chapter 19. Returns each outcome, with the exchange if it ended.
