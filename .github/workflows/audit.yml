@@ -21,3 +21,16 @@ jobs:
         with: { cache: audit }
       - name: Thirty faults at random
         run: cargo run -p conformance -- audit --sample 30
+
+  mutants:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: { persist-credentials: false }
+      - uses: ./.github/set-up
+        with: { cache: audit }
+      - name: Thirty mechanical mutants, with a new random seed each day
+        # An explicit shell sets pipefail.
+        shell: bash
+        run: cargo run -p conformance -- audit --mutants 30 --seed "$GITHUB_RUN_ID" | tee -a "$GITHUB_STEP_SUMMARY"

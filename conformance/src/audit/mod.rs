@@ -1,6 +1,8 @@
 //! Deliberately broken nodes, and what the suite says about each. They are the Python node and the
 //! small Go node with one change.
 
+pub mod mutants;
+
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -50,12 +52,12 @@ impl Base {
 }
 
 /// One mistake of an implementer.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Fault {
     /// What the node does wrong.
     pub name: String,
-    /// The requirement that this breaks.
+    /// The requirement that this breaks. It is empty for a mechanical mutant, which may break none.
     pub breaks: String,
     /// Others that the same change breaks.
     #[serde(default)]
@@ -322,7 +324,7 @@ pub fn find(
     copy.implementation.limits.is_shared = true;
     let mut found = FirstFailure::default();
     for needs in groups {
-        // An optional case only warns about defaults, so it cannot find a fault.
+        // A fault needs a case that is written for it. The optional cases check defaults or run the model.
         let is_wanted = |case: &&Case| case.needs == *needs && !case.is_optional;
         let cases: Vec<&Case> = cases.iter().copied().filter(is_wanted).collect();
         if cases.is_empty() {

@@ -104,8 +104,9 @@ pub(super) fn run(
         }
         progress.end(&outcome);
         failed += usize::from(outcome.status() == OutcomeStatus::Fail);
+        let is_last = progress.stops_after(&outcome);
         results.outcomes.push(outcome);
-        if implementation.limits.failures.is_some_and(|limit| failed >= limit) {
+        if is_last || implementation.limits.failures.is_some_and(|limit| failed >= limit) {
             return;
         }
         let Some(failure) = monitored.failure.take() else {

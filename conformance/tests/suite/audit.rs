@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use conformance::audit::mutants::{self, Mutant, Severity};
 use conformance::audit::{self, Base, Fault, Way};
 use conformance::cases::{self, Case};
 use conformance::implementation::{self, build::checkout};
@@ -63,4 +64,67 @@ fn a_python_fault_that_needs_an_omitted_placeholder_leaves_its_profile_partial()
     let found =
         find(&first_fault("MGP1-LIV-007"), "MGP1-LIV-007/full-lists", &["max_members"]).unwrap();
     assert_eq!((found.case, found.is_partial), (None, true));
+}
+
+#[test]
+fn the_random_seed_alone_selects_the_mutants() {
+    let sample = |count, seed| mutants::sample(&checkout().unwrap(), count, seed).unwrap().mutants;
+    let ten = sample(10, 7);
+    assert_eq!(sample(20, 7)[..10], ten);
+    assert_ne!(sample(10, 8), ten);
+}
+
+/// The script parses each mutant that it selects, and fails on a syntax error.
+#[test]
+fn every_mutant_parses_applies_and_differs_from_the_node() {
+    let repository = checkout().unwrap();
+    let all = mutants::sample(&repository, usize::MAX, 7).unwrap();
+    assert!(all.population > 1_000 && all.mutants.len() == all.population);
+    for mutant in all.mutants {
+        assert_ne!(mutant.old, mutant.new, "{}", mutant.name);
+        Fault::from(mutant).apply(&repository, Base::Python).unwrap();
+    }
+}
+
+/// Returns the severities without and with the model, if only these test cases exist.
+fn measure(mutant: &Mutant, ids: &[&str]) -> (Severity, Severity) {
+    let mut cases = cases::quick(1);
+    cases.retain(|case| ids.contains(&case.id.as_str()));
+    assert_eq!(cases.len(), ids.len());
+    let measured = mutants::measure(&checkout().unwrap(), &cases, Some(mutant)).unwrap();
+    (measured.without_model.severity, measured.with_model.severity)
+}
+
+fn in_receive(old: &str, new: &str) -> Mutant {
+    let [name, file, old, new] = ["", "_protocol/machine/receive.py", old, new].map(str::to_owned);
+    Mutant { name, file, old, new }
+}
+
+const FIRST_MEMBER: &str = "MGP1-LIV-003/first-member";
+
+#[test]
+fn a_mutant_that_violates_a_must_is_found_through_the_adapter_or_over_udp() {
+    let ignores_answers = in_receive("_on_answer(node, m, probe_sent)", "pass");
+    assert_eq!(measure(&ignores_answers, &[FIRST_MEMBER]), (Severity::Fail, Severity::Fail));
+    let wrong_ping_id = in_receive(
+        r#"udp_source, "PONG", ping_id=m.ping_id"#,
+        r#"udp_source, "PONG", ping_id="x""#,
+    );
+    let over_udp = measure(&wrong_ping_id, &["MGP1-LIV-001/plain-ping"]);
+    assert_eq!(over_udp, (Severity::Fail, Severity::Fail));
+}
+
+#[test]
+fn a_mutant_that_only_the_model_notices_survives_without_the_model() {
+    let forgets_counters =
+        in_receive("node.counters.update(skip.reason for skip in skipped)", "pass");
+    let (without, with) = measure(&forgets_counters, &[FIRST_MEMBER, "MGP1-ERR-004/sequences-1"]);
+    assert_eq!(without, Severity::Pass);
+    assert!(with > Severity::Pass);
+}
+
+#[test]
+fn a_mutant_that_does_not_start_is_counted_as_an_error() {
+    let broken = in_receive("from .state import State", "raise SystemExit(1)");
+    assert_eq!(measure(&broken, &[FIRST_MEMBER]), (Severity::Error, Severity::Error));
 }

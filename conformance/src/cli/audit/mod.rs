@@ -1,8 +1,10 @@
 //! `audit`: which deliberately broken nodes the suite finds, and what its report names first.
 
+mod mutants;
+
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::available_parallelism;
 use std::time::Instant;
@@ -21,7 +23,7 @@ use crate::spec::message::with;
 
 #[derive(Debug, Args)]
 pub(super) struct Audit {
-    /// Try only the faults with this name or requirement; * matches anything (repeatable)
+    /// Try only the faults or mutants with this name or requirement; * matches anything (repeatable)
     #[arg(long = "fault", value_name = "PATTERN")]
     faults: Vec<String>,
     /// Try only this many faults, chosen at random
@@ -39,6 +41,16 @@ pub(super) struct Audit {
     /// Leave these optional placeholders out of the node's command; * matches anything (repeatable)
     #[arg(long, value_name = "PLACEHOLDER", conflicts_with = "adapter")]
     without: Vec<String>,
+    /// Instead of the listed faults, try this many mechanical mutants of the Python node
+    #[arg(long, value_name = "N")]
+    #[arg(conflicts_with_all = ["sample", "node", "adapter", "own_cases", "without"])]
+    mutants: Option<usize>,
+    /// Set the random seed that selects the mutants
+    #[arg(long, requires = "mutants", default_value_t = cases::seed::DEFAULT)]
+    seed: u64,
+    /// Run only the test cases with this id on the mutants; * matches anything (repeatable)
+    #[arg(long = "case", value_name = "PATTERN", requires = "mutants")]
+    cases: Vec<String>,
     /// Write the results to this file as JSON
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
@@ -53,17 +65,43 @@ type Trial = (Way, Option<usize>);
 /// What each trial found, or why its node could not be tested.
 type Findings = BTreeMap<Trial, Result<FirstFailure, String>>;
 
-/// Returns exit status 0 if every node started and every fault was found or excused, and otherwise 1.
+/// What an audit prints and writes.
+struct Report {
+    text: String,
+    json: Value,
+    has_problems: bool,
+}
+
+/// Returns exit status 1 if the report has problems, and otherwise 0.
 pub(super) fn main(audit: &Audit) -> Result<u8, String> {
     let began = Instant::now();
     let repository = checkout().map_err(|e| e.to_string())?;
-    let faults = audit.select(audit::read(&repository)?)?;
+    let report = match audit.mutants {
+        Some(count) => mutants::try_sample(audit, &repository, count)?,
+        None => try_faults(audit, &repository)?,
+    };
+    print(&report.text);
+    eprintln!("took {:.0} s", began.elapsed().as_secs_f64());
+    if let Some(file) = &audit.json {
+        std::fs::write(file, format!("{:#}\n", report.json))
+            .map_err(|e| format!("--json {}: {e}", file.display()))?;
+    }
+    Ok(u8::from(report.has_problems))
+}
+
+fn workers() -> usize {
+    WORKERS * available_parallelism().map_or(1, usize::from)
+}
+
+/// Tries the listed faults. A node that does not start is a problem, and so is a fault that is
+/// neither found nor excused.
+fn try_faults(audit: &Audit, repository: &Path) -> Result<Report, String> {
+    let faults = audit.select(audit::read(repository)?)?;
     let omitted = audit.omitted_placeholders()?;
     let cases = cases::quick(1);
     let find_all = |runs: Vec<Trial>| {
         let done = AtomicUsize::new(0);
-        let workers = WORKERS * available_parallelism().map_or(1, usize::from);
-        let findings = in_parallel(&runs, workers, |(way, index)| {
+        let findings = in_parallel(&runs, workers(), |(way, index)| {
             let fault = index.map(|index| &faults[index]);
             // The node without a fault must pass every case that a broken node runs.
             let tried = fault.map_or(faults.as_slice(), std::slice::from_ref);
@@ -71,7 +109,7 @@ pub(super) fn main(audit: &Audit) -> Result<u8, String> {
                 !audit.own_cases || tried.iter().any(|fault| fault.is_own_case(case))
             };
             let cases: Vec<&Case> = cases.iter().filter(is_wanted).collect();
-            let found = audit::find(&repository, &cases, *way, fault, &omitted);
+            let found = audit::find(repository, &cases, *way, fault, &omitted);
             let count = done.fetch_add(1, Ordering::Relaxed) + 1;
             let name = fault.map_or("no fault", |fault| &fault.name);
             let result = match &found {
@@ -103,14 +141,12 @@ pub(super) fn main(audit: &Audit) -> Result<u8, String> {
         let clusters = find_all(plan(Way::Clusters, missed));
         findings.extend(clusters);
     }
-    print(&render(&faults, &findings));
-    eprintln!("took {:.0} s", began.elapsed().as_secs_f64());
-    if let Some(file) = &audit.json {
-        let rows = faults.iter().enumerate().map(|(index, fault)| row(index, fault, &findings));
-        std::fs::write(file, format!("{:#}\n", rows.collect::<Value>()))
-            .map_err(|e| format!("--json {}: {e}", file.display()))?;
-    }
-    Ok(u8::from(!problems(&faults, &findings).is_empty()))
+    let rows = faults.iter().enumerate().map(|(index, fault)| row(index, fault, &findings));
+    Ok(Report {
+        text: render(&faults, &findings),
+        json: rows.collect(),
+        has_problems: !problems(&faults, &findings).is_empty(),
+    })
 }
 
 impl Audit {

@@ -9,6 +9,7 @@ mod rust;
 
 use super::command::CommandLine;
 
+pub use python::python_executable;
 pub use rust::REFERENCE_NODE_COMMAND;
 
 /// A node of this repository.

@@ -67,6 +67,14 @@ enum Cryptography {
     Missing(BuildError),
 }
 
+/// Returns the path of the interpreter that runs the Python node.
+///
+/// # Errors
+/// No interpreter is new enough.
+pub fn python_executable() -> Result<&'static str, String> {
+    interpreter().map(|python| python.executable.as_str())
+}
+
 /// A Python that can run the node.
 #[derive(Debug)]
 pub(super) struct Interpreter {

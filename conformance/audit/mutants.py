@@ -1,0 +1,186 @@
+"""Samples mechanical mutants of Python source code for `mumbai-conformance audit --mutants`.
+
+    python3 mutants.py PACKAGE COUNT SEED
+
+Prints the size of the population and the sample as JSON. README.md lists the operators and the exclusions.
+"""
+
+from __future__ import annotations
+
+import ast
+import json
+import sys
+from collections import Counter
+from collections.abc import Iterator
+from dataclasses import dataclass
+from hashlib import sha256
+from pathlib import Path
+
+PROTOCOL = "_protocol"
+# These modules only decide which warnings the operator sees in the log.
+LOGGING_MODULES = {"warnings.py", "reachability.py"}
+# These fields of a syntax node hold types and declarations instead of behavior.
+DECLARATIONS = {"annotation", "returns", "decorator_list", "bases"}
+
+# For each operator: its text, and the operators that replace it.
+COMPARISONS: dict[type[ast.cmpop], tuple[str, list[type[ast.cmpop]]]] = {
+    ast.Lt: ("<", [ast.LtE, ast.GtE]),
+    ast.LtE: ("<=", [ast.Lt, ast.Gt]),
+    ast.Gt: (">", [ast.GtE, ast.LtE]),
+    ast.GtE: (">=", [ast.Gt, ast.Lt]),
+    ast.Eq: ("==", [ast.NotEq]),
+    ast.NotEq: ("!=", [ast.Eq]),
+    ast.Is: ("is", [ast.IsNot]),
+    ast.IsNot: ("is not", [ast.Is]),
+    ast.In: ("in", [ast.NotIn]),
+    ast.NotIn: ("not in", [ast.In]),
+}
+OPPOSITE_FUNCTIONS = {"min": "max", "max": "min", "any": "all", "all": "any"}
+
+
+@dataclass(frozen=True)
+class Change:
+    """Replaces one expression or statement."""
+
+    node: ast.expr | ast.stmt
+    replacement: ast.expr | ast.stmt
+    description: str
+
+
+@dataclass(frozen=True)
+class Mutant:
+    """A change in a file."""
+
+    file: str
+    source: bytes
+    change: Change
+    # Has no line number, so that an edit elsewhere does not change which mutants a random seed selects.
+    identity: str
+
+    def patch(self) -> dict[str, str]:
+        """Returns the mutant as the text patch of a fault, with enough whole lines to make `old` unique."""
+        node, replacement = self.change.node, self.change.replacement
+        assert node.end_lineno is not None and node.end_col_offset is not None
+        lines = self.source.splitlines(keepends=True)
+        first, last = node.lineno - 1, node.end_lineno - 1
+        text = ast.unparse(replacement)
+        if isinstance(replacement, ast.expr):
+            text = f"({text})"
+        changed = lines[first][: node.col_offset] + text.encode() + lines[last][node.end_col_offset :]
+        start, end = first, last + 1
+        while self.source.count(b"".join(lines[start:end])) > 1:
+            start, end = max(0, start - 1), end + 1
+        old, new = b"".join(lines[start:end]), b"".join([*lines[start:first], changed, *lines[last + 1 : end]])
+        # A syntax error would count as a mutant that the suite found.
+        ast.parse(self.source.replace(old, new), self.file)
+        name = f"{self.file}:{node.lineno}:{node.col_offset + 1}: {self.change.description}"
+        return {"name": name, "file": self.file, "old": old.decode(), "new": new.decode()}
+
+
+def expression_changes(node: ast.expr) -> Iterator[Change]:
+    """Yields the changes of an expression's own operator or value."""
+    match node:
+        case ast.Compare(left, operators, operands):
+            for place, operator in enumerate(operators):
+                text, others = COMPARISONS[type(operator)]
+                for other in others:
+                    changed = [*operators[:place], other(), *operators[place + 1 :]]
+                    yield Change(node, ast.Compare(left, changed, operands), f"{text} becomes {COMPARISONS[other][0]}")
+        case ast.BoolOp(ast.And(), values):
+            yield Change(node, ast.BoolOp(ast.Or(), values), "and becomes or")
+        case ast.BoolOp(ast.Or(), values):
+            yield Change(node, ast.BoolOp(ast.And(), values), "or becomes and")
+        case ast.UnaryOp(ast.Not()):
+            yield Change(node, ast.UnaryOp(ast.Not(), node), "the negation is undone")
+        case ast.BinOp(left, ast.Add(), right):
+            yield Change(node, ast.BinOp(left, ast.Sub(), right), "+ becomes -")
+        case ast.BinOp(left, ast.Sub(), right):
+            yield Change(node, ast.BinOp(left, ast.Add(), right), "- becomes +")
+        case ast.Constant(bool(value)):
+            yield Change(node, ast.Constant(not value), f"{value} becomes {not value}")
+        case ast.Constant(int(value)):
+            yield Change(node, ast.Constant(value + 1), f"{value} becomes {value + 1}")
+        case ast.Call(ast.Name(name) as function) if name in OPPOSITE_FUNCTIONS:
+            yield Change(function, ast.Name(OPPOSITE_FUNCTIONS[name]), f"{name} becomes {OPPOSITE_FUNCTIONS[name]}")
+
+
+def statement_changes(node: ast.stmt, scope: str) -> Iterator[Change]:
+    """Yields the changes of a statement itself."""
+    match node:
+        case ast.AugAssign(target, ast.Add(), value):
+            yield Change(node, ast.AugAssign(target, ast.Sub(), value), "+= becomes -=")
+        case ast.AugAssign(target, ast.Sub(), value):
+            yield Change(node, ast.AugAssign(target, ast.Add(), value), "-= becomes +=")
+    if can_be_dropped(node, scope):
+        yield Change(node, ast.Pass(), "the statement is dropped")
+
+
+def can_be_dropped(node: ast.stmt, scope: str) -> bool:
+    """Returns whether a statement has an effect but defines no name. A missing name would only crash the node."""
+    match node:
+        case ast.Assign([ast.Attribute() | ast.Subscript()]):
+            return not scope.endswith(".__init__")
+        case ast.Expr(ast.Call()) | ast.Return(None):
+            return True
+    return isinstance(node, ast.AugAssign | ast.Delete | ast.Raise | ast.Break | ast.Continue)
+
+
+def negated_conditions(node: ast.AST) -> Iterator[Change]:
+    """Negates the conditions of a branch, loop or filter, unless `expression_changes` already does."""
+    conditions = node.ifs if isinstance(node, ast.comprehension) else []
+    if isinstance(node, ast.If | ast.IfExp | ast.While):
+        conditions = [node.test]
+    for condition in conditions:
+        if not isinstance(condition, ast.Compare | ast.UnaryOp | ast.Constant):
+            yield Change(condition, ast.UnaryOp(ast.Not(), condition), "the condition is negated")
+
+
+def is_excluded(node: ast.AST) -> bool:
+    """Returns whether a syntax node only serves the log or the type checker."""
+    match node:
+        case ast.Expr(ast.Call(ast.Attribute(attr="warn"))) | ast.If(ast.Name("TYPE_CHECKING")):
+            return True
+        case ast.If(body=body, orelse=[]):
+            return all(map(is_excluded, body))
+    return isinstance(node, ast.Assert | ast.JoinedStr)
+
+
+def changes(node: ast.AST, scope: str) -> Iterator[tuple[str, Change]]:
+    """Yields all changes in a syntax tree, each with the qualified name of its function."""
+    if is_excluded(node):
+        return
+    if isinstance(node, ast.FunctionDef | ast.ClassDef):
+        scope = f"{scope}.{node.name}"
+    own = list(negated_conditions(node))
+    if isinstance(node, ast.expr):
+        own += expression_changes(node)
+    elif isinstance(node, ast.stmt):
+        own += statement_changes(node, scope)
+    yield from ((scope, change) for change in own)
+    for field, value in ast.iter_fields(node):
+        for child in value if isinstance(value, list) else [value]:
+            if isinstance(child, ast.AST) and field not in DECLARATIONS:
+                yield from changes(child, scope)
+
+
+def population(package: Path) -> Iterator[Mutant]:
+    """Yields every mutant of the protocol code."""
+    seen: Counter[str] = Counter()
+    for path in sorted((package / PROTOCOL).rglob("*.py")):
+        if path.name in LOGGING_MODULES:
+            continue
+        file, source = path.relative_to(package).as_posix(), path.read_bytes()
+        for scope, change in changes(ast.parse(source, file), file):
+            kind = f"{scope} {change.description}"
+            seen[kind] += 1
+            yield Mutant(file, source, change, f"{kind} {seen[kind]}")
+
+
+def main(package: str, count: str, seed: str) -> None:
+    """Prints a uniform sample. Sorting by a hash gives the same sample in every version of Python."""
+    mutants = sorted(population(Path(package)), key=lambda it: sha256(f"{seed} {it.identity}".encode()).digest())
+    json.dump({"population": len(mutants), "mutants": [it.patch() for it in mutants[: int(count)]]}, sys.stdout)
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
