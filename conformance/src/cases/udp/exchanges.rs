@@ -2,7 +2,6 @@
 //! so that only certain requests may follow.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Map, Value, json};
@@ -13,11 +12,8 @@ use crate::checks::expect;
 use crate::implementation::{NodeSettings, Timing};
 use crate::oracle::store::{Entry, path};
 use crate::spec::message::{entry, tombstone, wall_ms};
-use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
+use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::{CaseError, LoggedDatagram};
-
-/// The `syncInterval` of [`often_syncing_node`], in `gossipInterval`s.
-const SYNC_INTERVALS: u64 = 5;
 
 pub(super) fn cases() -> Vec<Case> {
     vec![another_partner(), endless_exchange(), next_requests(), only_requests()]
@@ -200,13 +196,6 @@ impl Exchange<'_> {
     }
 }
 
-/// Returns a node whose `syncInterval` is a little longer than its `suspectTimeout`. Cases take turns
-/// with it, because each case must be the node's only partner.
-fn often_syncing_node(harness: &UdpHarness<'_>) -> Result<Arc<Node>, CaseError> {
-    let settings = NodeSettings { sync_intervals: Some(SYNC_INTERVALS), ..Default::default() };
-    harness.shared_node_with("exchanges", settings)
-}
-
 fn another_partner() -> Case {
     let case = declare(
         "MGP1-SYN-006/another-partner",
@@ -215,11 +204,9 @@ fn another_partner() -> Case {
     case.over_udp(|harness| {
         /// A node that chooses at random passes so many exchanges once in 500 runs.
         const EXCHANGES: usize = 10;
-        let node = often_syncing_node(harness)?;
-        let _exclusive = node.exclusive();
+        let node =
+            harness.start_node(NodeSettings { sync_intervals: Some(5), ..Default::default() })?;
         let (times, members) = (node.timing, harness.members(&["one", "other"], &node)?);
-        // The partner of another case must not be ALIVE, or the node could choose it in between.
-        harness.sleep_until(wall_ms() + times.suspect_timeout.min(4 * times.gossip_interval));
         let (joined, period) = (wall_ms(), times.sync_interval.max(times.suspect_timeout));
         let longest = times.suspect_timeout + 3 * times.gossip_interval / 2;
         // Without the timing placeholders, the case settles for fewer exchanges.
@@ -265,8 +252,10 @@ fn endless_exchange() -> Case {
     )
     .also(&["MGP1-SYN-005"]);
     case.over_udp(|harness| {
-        let node = often_syncing_node(harness)?;
-        let (_exclusive, times) = (node.exclusive(), node.timing);
+        const SYNC_INTERVALS: u64 = 2;
+        let settings = NodeSettings { sync_intervals: Some(SYNC_INTERVALS), ..Default::default() };
+        let node = harness.start_node(settings)?;
+        let times = node.timing;
         if times.sync_interval > SYNC_INTERVALS * times.gossip_interval {
             return Err(CaseError::Skipped("the command has no {sync_interval_ms}".to_owned()));
         }
