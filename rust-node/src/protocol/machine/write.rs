@@ -61,7 +61,8 @@ impl Machine {
     ) -> Result<(), Reason> {
         self.step(now, |machine| {
             let value = to_json(value)?;
-            if !machine.registrations.has(key, &value) {
+            // An overfull store may have evicted the registration (MGP1-STO-012).
+            if !machine.registrations.has(key, &value) || machine.store.get(key).is_none() {
                 machine.write(key, value, EntryKind::Registered)?;
             }
             machine.registrations.lease(key);
