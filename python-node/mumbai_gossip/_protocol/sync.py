@@ -79,6 +79,11 @@ class Sync:
             self._preferred.append(member)
         self._next_exchange = min(self._next_exchange, mono + self._limits.gossip_interval // 2)
 
+    def resume_queue(self, mono: Mono) -> None:
+        """Schedules the preferred members, which had to wait for the initial sync (MGP1-REC-014)."""
+        if self._preferred:
+            self.prefer(self._preferred[0], mono)
+
     def differs(self, member: str, mono: Mono) -> None:
         """Prefers a member whose digests differ, at most once per `syncInterval` (MGP1-REC-001)."""
         if mono >= self._ignore_differences_until:

@@ -106,6 +106,13 @@ impl Sync {
         self.due = self.due.min(now + self.p.half_interval());
     }
 
+    /// Schedules the preferred members, which had to wait for the initial sync (MGP1-REC-014).
+    pub(super) fn resume_queue(&mut self, now: Mono) {
+        if let Some(member) = self.preferred.front() {
+            self.prefer(*member, now);
+        }
+    }
+
     /// Prefers a member whose digests differ from ours. This counts once per `syncInterval`,
     /// because digests nearly always differ in a busy cluster.
     pub(super) fn differs(&mut self, member: SocketAddr, now: Mono) {

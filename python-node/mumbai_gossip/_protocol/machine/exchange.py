@@ -96,6 +96,7 @@ def _on_exchange_done(node: State, response: Message, done: Done) -> None:
         node.sync.avoid(response.address)
     else:
         node.set_synchronized()
+        node.sync.resume_queue(node.now.mono)
     if node.clock_repair is ClockRepair.AWAITING_EXCHANGE and response.timestamp <= node.horizon:
         _repair_future_entries(node)
 

@@ -58,6 +58,7 @@ impl Machine {
             self.sync.avoid(last_response.address);
         } else {
             self.finish_initial_sync();
+            self.sync.resume_queue(self.now.mono);
         }
         if self.clock_repair == ClockRepair::AwaitingExchange
             && !evidence.is_future_dated(last_response)

@@ -84,6 +84,7 @@ final class Exchanges {
             node.sync.avoid(response.address());
         } else {
             node.setSynchronized();
+            node.sync.resumeQueue(node.mono());
         }
         if (node.clockRepair == ClockRepair.AWAITING_EXCHANGE
                 && !Wall.timestamp(response).isAfter(node.horizon())) {

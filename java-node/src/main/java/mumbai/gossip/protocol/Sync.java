@@ -111,6 +111,11 @@ final class Sync {
         nextExchange = nextExchange.min(now.plus(config.halfInterval()));
     }
 
+    /** Schedules the preferred members, which had to wait for the initial sync (MGP1-REC-014). */
+    void resumeQueue(Mono now) {
+        preferred.stream().findFirst().ifPresent(member -> prefer(member, now));
+    }
+
     /** Prefers a member whose digests differ, at most once per sync interval (MGP1-REC-001). */
     void differs(String member, Mono now) {
         if (now.hasReached(ignoreDifferencesUntil)) {
