@@ -309,7 +309,9 @@ impl Model {
             !message.entries.get(&*entry.key).is_some_and(|sent| sent == *entry || wins(sent))
         };
         let missing: Vec<&Stored> = required.into_iter().filter(is_missing).collect();
+        // Freedom: the writes that a leaving node broadcasts again may count as recent, and take room.
         let has_room = self.fits(message, self.unsent_recent_entries(message))
+            && !self.is_stopping()
             || message.entries.is_empty()
                 && missing.iter().any(|entry| self.fits(message, [*entry]));
         let keys: Vec<&str> = missing.iter().map(|entry| &*entry.key).collect();

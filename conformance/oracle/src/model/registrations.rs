@@ -164,11 +164,13 @@ impl Model {
 
     /// Freedom: a node may give up a registration that was evicted, that a tombstone of its own id
     /// deleted, that was replaced while another node held the id, or that expired in a full store.
+    /// A node without a lease may give up all of its registrations at `stop`.
     fn may_give_up(&self, own: &Own, actual: &Entries) -> bool {
         let is_holder = self.is_holder() && self.is_holder_among(&self.step.members_before);
         let is_full = actual.values().filter(|it| !it.deleted).count() >= self.config.max_entries;
         match (actual.get(&*own.entry.key), self.entries.get(&*own.entry.key)) {
             (Some(held), _) if *held == own.entry => false,
+            _ if self.step.is_stop && self.config.lease == 0 => true,
             (Some(held), _) => {
                 held.deleted || !is_holder || self.registrations.written.contains(&held.digest)
             }
