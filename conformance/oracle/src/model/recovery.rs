@@ -519,8 +519,9 @@ impl Model {
         if keys.is_empty() {
             return;
         }
-        let probes =
-            messages().filter(|message| message.is_probe() && message.kind == MessageType::Gossip);
+        // An answer to a probe that went out before the broadcast says nothing about the broadcast.
+        let later = messages().skip_while(|message| !message.is_broadcast());
+        let probes = later.filter(|it| it.is_probe() && it.kind == MessageType::Gossip);
         let probes: BTreeSet<String> = probes.map(|probe| probe.ping_id.clone()).collect();
         let is_whole = self.open_writes().all(|entry| keys.contains(&entry.key.to_string()));
         let leaving = &mut self.recovery.leaving;
