@@ -137,6 +137,10 @@ impl<'a> TimelineRunner<'a> {
             refused: None,
         };
         runner.absorb(effects)?;
+        // A node may leave its first probes to a tick, and its peers are members only after those.
+        if runner.machine.wake == Some(0) {
+            runner.tick(0)?;
+        }
         Ok(runner)
     }
 
