@@ -17,13 +17,13 @@ pub(super) const TYPES: [&str; 5] = ["GOSSIP", "PING", "PONG", "MEMBERSHIP", "SY
 /// Largest metadata in canonical form, in bytes (chapter 5).
 const MAX_METADATA: usize = 512;
 
-type Checked<T> = Result<T, &'static str>;
+type Validated<T> = Result<T, &'static str>;
 
 /// Checks a parsed text from `protocolVersion` on and says what it means.
 ///
 /// # Errors
 /// The first reason of chapter 10 that applies.
-pub(super) fn meaning(text: &Value) -> Checked<Decoded> {
+pub(super) fn meaning(text: &Value) -> Validated<Decoded> {
     let message = text.as_object().ok_or("json.not-object")?;
     // MGP1-ENV-003
     if integer(message.get("protocolVersion")) != Some(1) {
@@ -62,7 +62,7 @@ pub(super) fn meaning(text: &Value) -> Checked<Decoded> {
 
 /// MGP1-MSG-001 and MGP1-MSG-002: the members that the type defines, in the order in which their
 /// faults count.
-fn body(kind: &str, data: &Map<String, Value>, skipped: &mut Vec<Value>) -> Checked<Value> {
+fn body(kind: &str, data: &Map<String, Value>, skipped: &mut Vec<Value>) -> Validated<Value> {
     let mut meaning = Map::new();
     let mut put = |name: &str, value: Value| meaning.insert(name.to_owned(), value);
     let is_request = kind == "SYNC" && optional(data, "digests").is_some();
@@ -129,7 +129,7 @@ fn body(kind: &str, data: &Map<String, Value>, skipped: &mut Vec<Value>) -> Chec
 pub(super) fn keep(
     items: &Map<String, Value>,
     skipped: &mut Vec<Value>,
-    check: impl Fn(&str, &Value) -> Checked<Value>,
+    check: impl Fn(&str, &Value) -> Validated<Value>,
 ) -> Value {
     let mut names: Vec<&String> = items.keys().collect();
     names.sort_by(|a, b| utf16_order(a, b));
@@ -147,7 +147,7 @@ pub(super) fn keep(
 ///
 /// # Errors
 /// `heartbeat.invalid`.
-pub fn heartbeat(name: &str, age: &Value) -> Checked<u64> {
+pub fn heartbeat(name: &str, age: &Value) -> Validated<u64> {
     let age = integer(Some(age)).filter(|age| *age > 0);
     address(name).and(age).ok_or("heartbeat.invalid")
 }
