@@ -47,8 +47,17 @@ pub struct Played {
     pub reached: BTreeSet<Check>,
     /// The number of actions that began.
     pub actions: usize,
+    /// The number of requests that the model checked.
+    pub calls: usize,
     /// What happened, in words.
     pub steps: Vec<String>,
+}
+
+impl Played {
+    /// Whether the sequence ended because the node violated a MUST.
+    pub fn is_cut_short(&self) -> bool {
+        self.findings.first().is_some_and(|finding| finding.check.is_absolute())
+    }
 }
 
 /// Why a sequence does not continue.
@@ -107,11 +116,13 @@ struct Driver<'a, 'b> {
 }
 
 impl Subject<'_> {
-    /// Plays a sequence on a new node.
-    ///
-    /// # Errors
-    /// If the adapter fails or refuses a request.
-    pub fn play(&mut self, sequence: &Sequence, detail: Detail) -> Result<Played, CaseError> {
+    /// Plays a sequence on a new node, which is assumed to implement these profiles.
+    pub(super) fn play_as(
+        &mut self,
+        implemented: &[String],
+        sequence: &Sequence,
+        detail: Detail,
+    ) -> Result<Played, CaseError> {
         let mut config = sequence.config.clone();
         config.retain(|name, _| name != "lease" || self.can_lease);
         let config = Value::Object(config);
@@ -126,7 +137,7 @@ impl Subject<'_> {
         let now = Now { wall: WALL, mono: START.unsigned_abs() };
         let (node, effects) = AdapterNode::create_unchecked(self.adapter, &config, now)?;
         let mut driver = Driver {
-            model: Model::new(&config, &self.profiles, START, wall),
+            model: Model::new(&config, &self.profiles, implemented, (START, wall)),
             peers: Peers::new(&sequence.peers, address, config["cluster"].clone(), wall),
             subject: self,
             node,
@@ -157,10 +168,10 @@ impl Subject<'_> {
         if violated.is_some() {
             driver.note(Detail::Actions, |_| "the node violates the requirement".to_owned());
         }
-        let Driver { node, model, steps, .. } = driver;
+        let Driver { node, model, calls, steps, .. } = driver;
         node.destroy(self.adapter)?;
         let findings = violated.into_iter().chain(model.advice()).collect();
-        Ok(Played { findings, reached: model.reached(), actions, steps })
+        Ok(Played { findings, reached: model.reached(), actions, calls, steps })
     }
 }
 

@@ -19,7 +19,7 @@ pub use self::driver::{Detail, Played};
 pub use self::generator::generate;
 pub use self::sequence::Sequence;
 use crate::implementation::Adapter;
-use crate::oracle::model::{Check, Finding};
+use crate::oracle::model::{BEHAVIOR_PROFILES, Check, Finding};
 use crate::spec::requirements::RequirementId;
 use crate::verdict::{CaseError, Violation};
 
@@ -27,6 +27,8 @@ use crate::verdict::{CaseError, Violation};
 pub struct Subject<'a> {
     adapter: &'a mut dyn Adapter,
     profiles: Vec<String>,
+    /// Each set of profiles that the node may implement. The set that last explained it comes first.
+    candidates: Vec<Vec<String>>,
     /// Whether a node can announce a lease.
     can_lease: bool,
 }
@@ -42,7 +44,36 @@ impl<'a> Subject<'a> {
         let (profiles, capabilities) = (names("profiles"), names("capabilities"));
         let has = |names: &[String], name: &str| names.iter().any(|it| it == name);
         let can_lease = has(&profiles, "leases") && has(&capabilities, "lease");
-        Ok(Self { adapter, profiles, can_lease })
+        let mut candidates = vec![profiles.clone()];
+        for unclaimed in BEHAVIOR_PROFILES.into_iter().filter(|name| !has(&profiles, name)) {
+            let mut wider = candidates.clone();
+            wider.iter_mut().for_each(|profiles| profiles.push(unclaimed.to_owned()));
+            candidates.extend(wider);
+        }
+        Ok(Self { adapter, profiles, candidates, can_lease })
+    }
+
+    /// Plays a sequence on a new node.
+    ///
+    /// A node may implement more profiles than it claims, and a profile can override an earlier
+    /// requirement. So a violation counts only if no set of further profiles explains the node. The
+    /// result is then the one of the set that explained the most requests.
+    ///
+    /// # Errors
+    /// If the adapter fails or refuses a request.
+    pub fn play(&mut self, sequence: &Sequence, detail: Detail) -> Result<Played, CaseError> {
+        let mut best = self.play_as(&self.candidates[0].clone(), sequence, detail)?;
+        for index in 1..self.candidates.len() {
+            if !best.is_cut_short() {
+                break;
+            }
+            let played = self.play_as(&self.candidates[index].clone(), sequence, detail)?;
+            if !played.is_cut_short() || played.calls > best.calls {
+                best = played;
+                self.candidates[..=index].rotate_right(1);
+            }
+        }
+        Ok(best)
     }
 
     fn claims(&self, profile: &str) -> bool {

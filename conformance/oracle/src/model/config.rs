@@ -33,13 +33,16 @@ pub(super) struct Config {
     pub max_members: usize,
     pub max_entries: usize,
     pub max_tombstones: usize,
-    pub claims: Claims,
+    pub implements: Implemented,
 }
 
 /// The profiles that change how a node handles an input. For the other profiles it is enough that
 /// the ledger ignores their checks.
+pub const BEHAVIOR_PROFILES: [&str; 4] = ["anti-entropy", "recovery", "networks", "leases"];
+
+/// Which of the [`BEHAVIOR_PROFILES`] a node implements.
 #[derive(Clone, Copy)]
-pub(super) struct Claims {
+pub(super) struct Implemented {
     pub anti_entropy: bool,
     pub recovery: bool,
     pub networks: bool,
@@ -48,12 +51,13 @@ pub(super) struct Claims {
 
 impl Config {
     /// Reads the `config` of the adapter protocol.
-    pub fn read(config: &Value, profiles: &[String]) -> Self {
+    pub fn read(config: &Value, implemented: &[String]) -> Self {
         let text = |name: &str| config[name].as_str().unwrap_or_default().to_owned();
         let number = |name| config[name].as_u64().unwrap_or_else(|| parameters::default(name));
         let time = |name| Time::try_from(number(name)).unwrap_or(Time::MAX);
         let count = |name| usize::try_from(number(name)).unwrap_or(usize::MAX);
-        let claims = |name: &str| profiles.iter().any(|profile| profile == name);
+        let [anti_entropy, recovery, networks, leases] =
+            BEHAVIOR_PROFILES.map(|name| implemented.iter().any(|profile| profile == name));
         let (host, port) = (text("host"), &config["port"]);
         let host = if host.contains(':') { format!("[{host}]") } else { host };
         let seeds = config["seeds"].as_array().into_iter().flatten();
@@ -81,12 +85,7 @@ impl Config {
             max_members: count("maxMembers"),
             max_entries: count("maxEntries"),
             max_tombstones: count("maxTombstones"),
-            claims: Claims {
-                anti_entropy: claims("anti-entropy"),
-                recovery: claims("recovery"),
-                networks: claims("networks"),
-                leases: claims("leases"),
-            },
+            implements: Implemented { anti_entropy, recovery, networks, leases },
         }
     }
 

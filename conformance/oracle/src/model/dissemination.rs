@@ -282,7 +282,7 @@ impl Model {
             let is_recent =
                 since.is_some_and(|it| self.now - it <= recent_for + self.config.half_interval());
             let name = match since {
-                None if entry.deleted && self.config.claims.recovery => "REC-003/not-recent",
+                None if entry.deleted && self.config.implements.recovery => "REC-003/not-recent",
                 _ if is_answer => "LIV-002/only-recent",
                 _ => "DIS-002/only-recent",
             };
@@ -364,7 +364,7 @@ impl Model {
         let is_queued =
             self.gossip.queue.get(key).is_some_and(|it| it.versions.contains(&entry.digest));
         let is_evicted = entry.deleted && !self.entries.contains_key(key);
-        let name = if is_evicted && self.config.claims.recovery {
+        let name = if is_evicted && self.config.implements.recovery {
             "REC-003/not-new"
         } else {
             "DIS-003/once"

@@ -59,12 +59,12 @@ fn named<'a>(members: &'a List, id: &'a str) -> impl Iterator<Item = &'a Member>
 impl Model {
     /// The lease that an answer announces. A node without the profile ignores the field.
     pub(super) fn lease_in(&self, answer: &Message) -> Time {
-        if self.config.claims.leases { time(answer.extensions.lease) } else { 0 }
+        if self.config.implements.leases { time(answer.extensions.lease) } else { 0 }
     }
 
     /// MGP1-LEA-003.
     pub(super) fn not_before_start(&self, timestamp: Time) -> Time {
-        let applies = self.config.claims.leases && !self.is_future(self.updated);
+        let applies = self.config.implements.leases && !self.is_future(self.updated);
         if applies { timestamp.max(self.updated) } else { timestamp }
     }
 
@@ -167,7 +167,7 @@ impl Model {
     /// ACCEPT LEASES of chapter 19.
     pub(super) fn accept_leases(&mut self, message: &Message) {
         let until = self.leases.accept_until.unwrap_or(Span::at(Time::MAX));
-        if !self.config.claims.leases || self.now > until.max {
+        if !self.config.implements.leases || self.now > until.max {
             return;
         }
         let is_certain = self.now < until.min;

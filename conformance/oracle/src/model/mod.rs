@@ -51,6 +51,7 @@ use serde_json::Value;
 
 pub use self::checks::{Check, Finding};
 use self::checks::{Checked, Ledger};
+pub use self::config::BEHAVIOR_PROFILES;
 use self::config::Config;
 pub use self::observation::{Input, Message, MessageType, Response, Sent, State};
 pub use self::proven::PROVEN;
@@ -111,12 +112,18 @@ struct Received {
 }
 
 impl Model {
-    /// Creates the model of a node with this `config` of the adapter protocol, which claims these
-    /// profiles. The first step must be [`Input::Create`], at the same time.
-    pub fn new(config: &Value, profiles: &[String], mono: Time, wall: Time) -> Self {
-        let config = Config::read(config, profiles);
+    /// Creates the model of a node with this `config` of the adapter protocol. The model expects the
+    /// behavior of the `implemented` profiles, but checks only the requirements of the `claimed` ones.
+    /// The first step must be [`Input::Create`], at the same time.
+    pub fn new(
+        config: &Value,
+        claimed: &[String],
+        implemented: &[String],
+        (mono, wall): (Time, Time),
+    ) -> Self {
+        let config = Config::read(config, implemented);
         Self {
-            ledger: Ledger::new(profiles),
+            ledger: Ledger::new(claimed),
             now: mono,
             wall,
             started: mono,

@@ -9,7 +9,7 @@ const SAFE_PACKET_SIZE: usize = 1_232;
 impl Model {
     /// The address from which a message counts as sent (MGP1-NET-002).
     pub(super) fn source_of<'a>(&self, message: &'a Message, from: &'a str) -> &'a str {
-        if !self.config.claims.networks || from == message.address {
+        if !self.config.implements.networks || from == message.address {
             return from;
         }
         let is_proved = if message.kind == MessageType::Pong {
@@ -44,7 +44,7 @@ impl Model {
         let wanted = if is_small { &received.from } else { &received.message.address };
         let name = match reply.kind {
             MessageType::Response => "SYN-002/address",
-            _ if self.config.claims.networks && received.is_relocated() => "NET-003/address",
+            _ if self.config.implements.networks && received.is_relocated() => "NET-003/address",
             _ => "LIV-001/address",
         };
         require!(self, name => to == wanted, expected "the reply to go to {wanted}", got "{to}");

@@ -222,7 +222,7 @@ impl Model {
     pub(super) fn is_evicted_on_arrival(&self, entry: &Stored) -> bool {
         let before = self.step.entries_before.values();
         let kept = before.filter(|other| self.entries.get(&*other.key) == Some(other));
-        let is_evicted = self.config.claims.recovery
+        let is_evicted = self.config.implements.recovery
             && entry.deleted
             && self.came_in(entry, None)
             && kept.filter(|other| self.is_evicted_before(entry, other)).count()
@@ -235,7 +235,7 @@ impl Model {
 
     /// MGP1-REC-004. Freedom: without the profile, either tombstone may go first.
     pub(super) fn loses_tie(&self, tombstone: &Stored, other: &Stored) -> bool {
-        !self.config.claims.recovery || tombstone.path < other.path
+        !self.config.implements.recovery || tombstone.path < other.path
     }
 
     /// The tombstones with which the node may delete a registration of its previous run.
@@ -243,7 +243,7 @@ impl Model {
         let time = if self.is_future(held.time()) { self.wall } else { held.time() + 1 };
         let mut options =
             vec![("REC-005/timestamp", self.own_entry(&held.key, time, &tombstone()))];
-        if !self.config.claims.recovery {
+        if !self.config.implements.recovery {
             options
                 .insert(0, ("STO-015/deletes", self.written(&held.key, Some(held), &tombstone())));
         }
@@ -278,7 +278,7 @@ impl Model {
         };
         let avoid = Some((exchange.partner.clone(), "REC-013/other-partner"));
         let incomplete = Hypothesis { avoid, incomplete: Some(name), ..idle };
-        if !self.config.claims.recovery {
+        if !self.config.implements.recovery {
             return vec![incomplete, complete];
         }
         if incomplete.is_synchronized {

@@ -250,7 +250,7 @@ impl Model {
             expected "a refusal for one of the reasons {reasons:?}", got "none");
         let rule = match self.entries.get(&key) {
             Some(held) if self.is_future(held.time()) => "STO-018/written",
-            _ if entry.registered && self.wall < self.updated && self.config.claims.leases => {
+            _ if entry.registered && self.wall < self.updated && self.config.implements.leases => {
                 "LEA-003/timestamp"
             }
             _ if entry.deleted => "STO-009/tombstone",
@@ -438,7 +438,7 @@ impl Model {
             |it: &Stored| it.deleted && it.timestamp == entry.timestamp && it.key != entry.key;
         match entry.deleted {
             false => "STO-012/order",
-            true if self.config.claims.recovery && self.entries.values().any(is_tied) => {
+            true if self.config.implements.recovery && self.entries.values().any(is_tied) => {
                 "REC-004/order"
             }
             true => "STO-013/order",

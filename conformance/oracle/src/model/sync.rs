@@ -226,7 +226,7 @@ impl Model {
     /// Freedom: a node may send the requests that are due before it handles a response.
     fn with_requests_first(&self, mut hypothesis: Hypothesis, sent: &[Sent]) -> Vec<Hypothesis> {
         let mut options = vec![hypothesis.clone()];
-        if self.config.claims.anti_entropy && self.came_as_response() {
+        if self.config.implements.anti_entropy && self.came_as_response() {
             for request in requests(sent) {
                 if self.explain_request(&mut hypothesis, request).is_err() {
                     break;
@@ -331,7 +331,7 @@ impl Model {
 
     /// Keeps the hypotheses that explain the requests of this step and the state `synchronized`.
     pub(super) fn check_requests(&mut self, sent: &[Sent], is_synchronized: bool) -> Checked {
-        if !self.config.claims.anti_entropy {
+        if !self.config.implements.anti_entropy {
             return Ok(());
         }
         let requests = requests(sent);
