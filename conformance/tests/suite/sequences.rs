@@ -1,7 +1,7 @@
 //! The model finds bugs that a wrapper plants in a correct node, and explains them in a few steps.
 
 use conformance::implementation::adapter::in_process::RustInProcess;
-use conformance::implementation::{Adapter, AdapterError};
+use conformance::implementation::{Adapter, AdapterError, built_in};
 use conformance::oracle::model::PROVEN;
 use conformance::sequences::{Counterexample, Detail, Sequence, Subject, Tally, generate};
 use serde_json::{Value, json};
@@ -120,6 +120,34 @@ fn a_node_may_implement_more_profiles_than_it_claims() {
 fn unclaimed_profiles_do_not_hide_a_bug() {
     let bug: Change = |it| set_in_config(it, "maxEntries", json!(1_000));
     assert!(find(&mut altered(bug, claims_only_core), "MGP1-STO-011").finding.check.can_fail());
+}
+
+/// Each file once showed a false alarm, or a bug that no timeline can show without ruling out a correct node.
+fn saved_sequences_pass(name: &str) {
+    let implementation = built_in().into_iter().find(|it| it.name == name).unwrap();
+    implementation.prepare().unwrap();
+    let mut adapter = implementation.adapter().unwrap();
+    let mut subject = Subject::new(adapter.as_mut()).unwrap();
+    let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/suite/sequences");
+    for file in std::fs::read_dir(directory).unwrap().map(|file| file.unwrap().path()) {
+        let played = subject.play(&Sequence::read(&file).unwrap(), Detail::None).unwrap();
+        assert_eq!(played.findings, [], "{}", file.display());
+    }
+}
+
+#[test]
+fn the_rust_node_passes_the_saved_sequences() {
+    saved_sequences_pass("rust");
+}
+
+#[test]
+fn the_java_node_passes_the_saved_sequences() {
+    saved_sequences_pass("java");
+}
+
+#[test]
+fn the_python_node_passes_the_saved_sequences() {
+    saved_sequences_pass("python");
 }
 
 /// Some checks apply only to a broken node, so a run of the reference node cannot list them all.
