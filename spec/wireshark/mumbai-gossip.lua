@@ -88,7 +88,7 @@ end
 
 -- Wireshark inflates without a size limit, so a long datagram is tried in growing prefixes. Deflate expands by at most
 -- 1,032 to 1, so the prefix that first exceeds the limit yields less than 1.5 MB.
-local function inflate(tvb)
+local function inflate(tvb, datagram)
   local length, inflated = 0
   repeat
     length = math.min(length + INFLATE_STEP, tvb:len())
@@ -98,8 +98,9 @@ local function inflate(tvb)
     inflated = (type(renamed) == "function" and renamed or prefix.uncompress)(prefix, "Inflated")
     check(not inflated or inflated:len() <= MAX_INFLATED, "inflate.too-big")
   until length == tvb:len()
+  datagram.text = inflated and inflated:raw() or ""
   -- Wireshark tolerates a missing end and trailing bytes. The last four bytes are then rarely the checksum.
-  check(inflated and length > 4 and adler32(inflated:raw()) == tvb(length - 4, 4):uint(), "inflate.invalid")
+  check(inflated and length > 4 and adler32(datagram.text) == tvb(length - 4, 4):uint(), "inflate.invalid")
   return inflated
 end
 
@@ -333,11 +334,11 @@ end
 
 -- Returns the frame of a datagram, its JSON as far as it could be parsed, and the reason if a check failed.
 local function read(tvb)
-  local datagram = { frame = frame_of(tvb), root = {} }
+  local datagram = { frame = frame_of(tvb), root = {}, text = tvb:raw() }
   datagram.reason = failed_check(function()
     check(datagram.frame ~= "unknown", "frame.unknown")
     if datagram.frame == "sealed" then return check(tvb:len() >= MIN_SEALED, "seal.short") end
-    parse(datagram.frame == "zlib" and inflate(tvb) or tvb(), datagram.root)
+    parse(datagram.frame == "zlib" and inflate(tvb, datagram) or tvb(), datagram.root)
   end)
   return datagram
 end
@@ -366,23 +367,31 @@ local function show(datagram, tvb, pinfo, parent)
 end
 
 -- Wireshark calls this function for "Decode As", and for a conversation that the heuristic has recognized.
+-- An ICMP error quotes only the beginning of a datagram that was already shown, so both functions leave it alone.
 function mgp.dissector(tvb, pinfo, tree)
-  if tvb:len() > 0 then show(read(tvb), tvb, pinfo, tree) end
+  if tvb:len() > 0 and not pinfo.in_error_pkt then show(read(tvb), tvb, pinfo, tree) end
   return tvb:len()
 end
 
+local function has_envelope(datagram)
+  local root = datagram.root
+  local dialect, kind = identify(root)
+  local is_versioned = member(root, "protocolVersion") and member(root, "updated")
+  if member(root, dialect.sender) and member(root, "timestamp") and (kind or is_versioned) then return true end
+  -- The parser stops at the first error, which can come before the envelope.
+  local function has_name(name) return datagram.text:find('"' .. name .. '"', 1, true) end
+  return datagram.reason and datagram.frame ~= "unknown" and has_name("protocolVersion") and has_name("senderId")
+end
+
 local function heuristic(tvb, pinfo, tree)
-  if tvb:len() == 0 then return false end
+  if tvb:len() == 0 or pinfo.in_error_pkt then return false end
   local datagram = read(tvb)
   if datagram.frame == "sealed" then
     -- Only the first byte and the time are predictable. About one random datagram in a million passes this test.
     if datagram.reason then return false end
     if math.abs(tvb(5, 6):uint64():tonumber() / 1000 - pinfo.abs_ts) > SECONDS_PER_YEAR then return false end
   else
-    local root = datagram.root
-    local dialect, kind = identify(root)
-    local has_envelope = member(root, "protocolVersion") and member(root, "updated")
-    if not (member(root, dialect.sender) and member(root, "timestamp") and (kind or has_envelope)) then return false end
+    if not has_envelope(datagram) then return false end
     -- Later datagrams between these two addresses are ours even if they are unrecognizable.
     pinfo.conversation = mgp
   end
@@ -397,7 +406,9 @@ DissectorTable.get("udp.port"):add_for_decode_as(mgp)
 -- A postdissector runs after all of them, and gives these datagrams a second chance.
 local any_port = Proto("mgp_any_port", "Mumbai Gossip Protocol on the ports of other protocols")
 local udp_payload, dissected = Field.new("udp.payload"), Field.new("mgp.frame")
+local icmp, icmpv6 = Field.new("icmp"), Field.new("icmpv6")
 function any_port.dissector(_, pinfo, tree)
+  if icmp() or icmpv6() then return 0 end
   local payloads = { udp_payload() }
   local innermost = payloads[#payloads]
   if innermost and not dissected() then heuristic(innermost.range:tvb(), pinfo, tree) end

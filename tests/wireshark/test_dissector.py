@@ -197,6 +197,9 @@ def test_the_info_column_labels_each_kind_of_datagram_and_keeps_text_as_text(dir
         b"\xe1\1\2\3\4" + NOW_MS.to_bytes(6) + bytes(30): "Encrypted with key 01020304",
         message(updated="1"): "GOSSIP from a, Malformed: envelope.updated",
         message()[:-1]: "Malformed: json.syntax",
+        b'{"type":"PING",' + message()[1:]: "Malformed: json.duplicate",
+        b'{"data":NaN,' + message()[1:]: "Malformed: json.syntax",
+        zlib.compress(message()) + b"x": "Malformed: inflate.invalid",
         (50000, PORT, message()): "GOSSIP from a",
         (50000, PORT, b"garbage"): "Malformed: frame.unknown",
         (50000, PORT, bomb): "Malformed: inflate.too-big",
@@ -211,6 +214,18 @@ def test_a_datagram_that_the_capture_truncated_is_not_malformed(directory):
     run("editcap", "-s", 300, "capture.pcap", "short.pcap", cwd=directory)
     (directory / "short.pcap").replace(directory / "capture.pcap")
     assert tshark(directory, "-Y", "!mgp.malformed").count(" Truncated in the capture\n") == 2
+
+
+def test_a_datagram_that_an_icmp_error_quotes_is_not_shown_again(directory):
+    write_capture(directory, [(50000, PORT, message(padding="x" * 700))])
+    capture = (directory / "capture.pcap").read_bytes()
+    packet = capture[40:]
+    for quoted in (packet[:548], packet):
+        size = 28 + len(quoted)
+        capture += struct.pack("<IIII", NOW_MS // 1000, 0, size, size)
+        capture += struct.pack(">BxH4xBB2xIIBB6x", 0x45, size, 64, 1, 0x0A000002, 0x0A000001, 3, 3) + quoted
+    (directory / "capture.pcap").write_bytes(capture)
+    assert [shown.get("frame") for shown in dissect(directory)] == [["json"], None, None]
 
 
 def test_the_manual_lists_every_field_and_its_filters_select_what_it_says(directory):
