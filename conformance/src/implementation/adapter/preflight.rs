@@ -331,7 +331,7 @@ fn detects_wrong_answers(adapter: &mut dyn Adapter, info: &AdapterInfo) -> Found
 /// Returns the last step, which checks that the adapter exits when its input is closed.
 pub fn ends(finished: Result<(), String>) -> SmokeStep {
     SmokeStep {
-        name: "it ends when its input ends",
+        name: "it exits when its input ends",
         result: match finished {
             Ok(()) => Ok("exit status 0".to_owned()),
             Err(read) => Err(Problem::new(read, "exit status 0 after the end of input", STDIO)),
