@@ -44,6 +44,13 @@ debug = false
 incremental = false
 debug-assertions = false
 
+# The released tests of clusters in virtual time spend most of their time in these packages.
+[profile.dev.package.mumbai-gossip]
+opt-level = 1
+
+[profile.dev.package.serde_json]
+opt-level = 1
+
 [profile.dev.package.zlib-rs]
 opt-level = 1
 
