@@ -64,7 +64,7 @@ def send_filled(node: State, to: str, type: str, heartbeats: dict[str, int], **d
             del ages[len(ages) * 3 // 4 :]
     if recent and not entries and node.config.keyring is None:
         # A small entry may fit even though the newest entry does not (MGP1-DIS-002).
-        smallest = [min(recent, key=lambda entry: len(entry.text))]
+        smallest = [min(recent, key=lambda entry: len(entry.text.encode()))]
         leases = node.leases_for(smallest)
         datagram = encode(node, type, heartbeats=dict(ages), entries=smallest, leases=leases, **data) or datagram
     push(node, to, datagram)

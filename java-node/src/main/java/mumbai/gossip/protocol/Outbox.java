@@ -20,9 +20,6 @@ import org.jspecify.annotations.Nullable;
 
 /** Encodes this node's messages, and queues their datagrams for the runtime. */
 final class Outbox {
-    private static final Comparator<Entry> BY_LENGTH = Comparator.comparingInt(
-            entry -> entry.key().length() + entry.valueText().length());
-
     private final Config config;
     private final Wall updated;
     private final String run;
@@ -110,7 +107,7 @@ final class Outbox {
         byte[] datagram = withEntries.datagram();
         if (withEntries.count() == 0 && entries.size() > 1) {
             // A small entry may fit even though the first entry does not (MGP1-DIS-002).
-            List<Entry> smallest = List.of(Collections.min(entries, BY_LENGTH));
+            List<Entry> smallest = List.of(Collections.min(entries, Comparator.comparingInt(Entry::size)));
             datagram = encode(type, body.of(ages, smallest), leases.apply(smallest), size);
         }
         if (datagram == null) {
