@@ -211,11 +211,15 @@ fn another_partner() -> Case {
         let longest = times.suspect_timeout + 3 * times.gossip_interval / 2;
         // Without the timing placeholders, the case settles for fewer exchanges.
         let end = joined + (70 * times.gossip_interval).min(20_000).max(3 * period);
-        let mut turns = Vec::new();
+        let (mut turns, mut last_round) = (Vec::new(), wall_ms());
         while turns.len() < EXCHANGES && wall_ms() < end {
             // Both members stay ALIVE, but never respond to a request.
             members.iter().for_each(|member| member.send("GOSSIP", json!({})));
-            harness.sleep_until(wall_ms() + times.gossip_interval);
+            let now = wall_ms();
+            if now - std::mem::replace(&mut last_round, now) > times.suspect_timeout {
+                return Err(CaseError::disturbed("signs of life within suspectTimeout"));
+            }
+            harness.sleep_until(now + times.gossip_interval);
             turns = turns_since(&members, joined);
             let too_long = turns.iter().find(|(first, last)| last.sent() > first.sent() + longest);
             let expected = format!(
