@@ -53,7 +53,7 @@ fn taken_over() -> Case {
         };
         let takeover = Takeover::new(harness, &node, KEYS[0])?;
         takeover.check_stay_gone(3, "another node replaced or deleted it")?;
-        // The node has no registration left to restore, so it must delete these (MGP1-STO-015).
+        // The node has no registration left to restore, so these entries must not bring one back.
         let previous = registration(json!("previous"), takeover.time + 1, "iut");
         takeover.member.send_entries(KEYS[0].iter().map(|key| (*key, previous.clone())).collect());
         let cause = "another node took the key over, and an entry of an earlier run followed";
