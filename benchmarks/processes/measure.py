@@ -239,7 +239,7 @@ FIGURES = {
     "failure": Figure(failure, [*SPREAD, "noticed by all"], {"nodes": (30, 3), "kills": (10, 1)}, at_once=True),
     "pauses": Figure(
         pauses, ["paused nodes marked DEAD", "other nodes marked DEAD"],
-        {"nodes": (30, 3), "pauses": (60, 1), "settle": (10, 1)},
+        {"nodes": (30, 3), "pauses": (60, 1), "settle": (10, 1)}, at_once=True,
     ),
     "load": Figure(
         load, ["writes", "last values on all nodes", "after", *USAGE],
