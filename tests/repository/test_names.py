@@ -27,7 +27,7 @@ class Tool(NamedTuple):
 
 PYTHON = """
     build cargo-zigbuild cryptography gevent griffe gunicorn hypothesis jsonschema kubernetes-validate maturin mypy
-    playwright prometheus-client pytest pyyaml ruff schemathesis twine uvicorn ziglang git+URL#subdirectory
+    playwright prometheus-client pytest pytest-xdist pyyaml ruff schemathesis twine uvicorn ziglang git+URL#subdirectory
 """
 # Nobody can own the names below example.org.
 IMAGES = "docker.io/library/ localhost/ registry.example.org/ scratch"
