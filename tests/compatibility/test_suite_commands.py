@@ -86,8 +86,10 @@ def test_wrong_options_exit_with_2_and_a_node_that_does_not_start_with_3(suite):
 
 
 def test_the_adapter_of_the_first_release_passes_the_store_cases(suite, tmp_path):
-    # That release deleted a previous run's registration too late, which this case has since revealed.
-    selection = ["--case", "MGP1-STO-*", "--skip", "MGP1-STO-015/before-it-is-synchronized"]
+    # Later cases have revealed two bugs of that release. It deleted a previous run's registration too late, and it
+    # overfilled the store when it renewed an evicted registration.
+    bugs = ("MGP1-STO-015/before-it-is-synchronized", "MGP1-STO-012/renews-evicted-registration")
+    selection = ["--case", "MGP1-STO-*", *(f"--skip={case}" for case in bugs)]
     suite("run", *selection, "--adapter", adapter_of(FIRST), "--json", "report.json")
     passed = {it["through"] for it in read_json(tmp_path / "report.json")["outcomes"] if it["verdict"] == "pass"}
     assert passed >= {"codec", "core", "cluster"}
