@@ -5,8 +5,11 @@
 mod chitchat;
 mod join;
 
+use std::process::{ExitCode, Termination};
+
 use clap::{Parser, Subcommand};
 use conformance::cluster::{Cluster, FORGERIES, Mixed, Setup, mixed, send_forgeries};
+use conformance::implementation::reference::REFERENCE_NODE_COMMAND;
 use conformance::verdict::{CaseError, Verdict};
 use simulation::random::{Probability, Stream};
 use simulation::time::Micros;
@@ -62,8 +65,16 @@ enum Measurement {
     },
 }
 
-fn main() -> Result<(), String> {
-    let Arguments { measurement, mix } = Arguments::parse();
+fn main() -> ExitCode {
+    // The suite starts the Rust node by running the current binary with this argument.
+    let mut arguments = std::env::args_os().skip(1);
+    if arguments.next().is_some_and(|first| first == REFERENCE_NODE_COMMAND) {
+        return mumbai_gossip::cli::main(["mumbai-gossip".into()].into_iter().chain(arguments));
+    }
+    measure(Arguments::parse()).report()
+}
+
+fn measure(Arguments { measurement, mix }: Arguments) -> Result<(), String> {
     if let Measurement::Join { keys } = measurement {
         return mix.iter().try_for_each(|name| join::measure(name, keys));
     }
