@@ -1,6 +1,6 @@
 //! The time in which a new process loads the store of another one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -65,6 +65,8 @@ pub fn measure(name: &str, keys: usize) -> Result<(), String> {
     let second = start("second", vec![first.address()])?;
     let started = began.elapsed();
     let reader = watch(second.address())?;
+    // The node ignores a request from an unverified sender, and the timeout would count as load time.
+    until(|| reader.is_member() == Ok(true))?;
     until(|| holds(&reader, &digests))?;
     let all = began.elapsed();
     println!(
@@ -75,13 +77,23 @@ pub fn measure(name: &str, keys: usize) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether a node finds no difference between these digests and its store.
+/// Whether a node's store has exactly these digests.
 fn holds(peer: &UdpPeer, digests: &Value) -> bool {
+    // A response says nothing about a digit below which the node has no entries, so ask for all first.
+    let all = digests.as_object().map(|digests| digests.keys().cloned().collect());
+    differing_digits(peer, &json!({})) == all
+        && differing_digits(peer, digests).is_some_and(|digits| digits.is_empty())
+}
+
+/// The first digits of the paths below which a node has entries that differ from these digests.
+fn differing_digits(peer: &UdpPeer, digests: &Value) -> Option<BTreeSet<String>> {
     let mark = peer.mark();
     peer.send("SYNC", json!({"prefix": "", "digests": digests}));
-    let answer =
-        peer.wait_since(mark, |it| it.kind() == "SYNC" && it.get("data/digests").is_null());
-    answer.is_some_and(|it| it.get("data/more") == "" && it.get("data/localData") == &json!({}))
+    let response =
+        peer.wait_since(mark, |it| it.kind() == "SYNC" && it.get("data/digests").is_null())?;
+    let named = response.get("data/more").as_str()?.chars().map(String::from);
+    let sent = response.get("data/localData").as_object()?.keys();
+    Some(named.chain(sent.map(|key| path(key)[..1].to_owned())).collect())
 }
 
 fn until(mut holds: impl FnMut() -> bool) -> Result<(), String> {
