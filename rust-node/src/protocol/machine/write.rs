@@ -61,8 +61,9 @@ impl Machine {
     ) -> Result<(), Reason> {
         self.step(now, |machine| {
             let value = to_json(value)?;
-            // An overfull store may have evicted the registration (MGP1-STO-012).
-            if !machine.registrations.has(key, &value) || machine.store.get(key).is_none() {
+            // A full store may have evicted the registration, or refused to restore it.
+            let is_held = machine.store.get(key).is_some_and(|held| held.registered);
+            if !is_held || !machine.registrations.has(key, &value) {
                 machine.write(key, value, EntryKind::Registered)?;
             }
             machine.registrations.lease(key);
