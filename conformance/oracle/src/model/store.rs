@@ -338,12 +338,16 @@ impl Model {
             return Ok(());
         }
         let similar = options.iter().find(|(_, option)| option.deleted == entry.deleted);
+        // It is not certain when a node finds such an entry, so an early repair gets a check that warns.
+        let needs_repair =
+            held.is_some_and(|it| it.source_node == self.config.id && self.is_future(it.time()));
         let (rule, wanted) = match (self.step.changes.rules.get(key), similar) {
             (Some(rule), _) => (*rule, held),
             (None, Some((rule, option))) => (*rule, Some(option)),
             (None, None) if self.step.is_rejected => ("ERR-002/unchanged", held),
             (None, None) if entry.registered => ("STO-017/needless", held),
             (None, None) if held.is_some_and(|held| held.registered) => ("STO-015/needless", held),
+            (None, None) if needs_repair => ("REC-007/repairs", held),
             (None, None) => ("STO-006/needless", held),
         };
         Err(self.finding_about(key, rule, wanted, Some(entry)))
