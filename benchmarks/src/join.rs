@@ -65,7 +65,8 @@ pub fn measure(name: &str, keys: usize) -> Result<(), String> {
     let second = start("second", vec![first.address()])?;
     let started = began.elapsed();
     let reader = watch(second.address())?;
-    // The node ignores a request from an unverified sender, and the timeout would count as load time.
+    // The node ignores a request from an unverified sender, and the timeout would count as load
+    // time.
     until(|| reader.is_member() == Ok(true))?;
     until(|| holds(&reader, &digests))?;
     let all = began.elapsed();
@@ -79,7 +80,8 @@ pub fn measure(name: &str, keys: usize) -> Result<(), String> {
 
 /// Whether a node's store has exactly these digests.
 fn holds(peer: &UdpPeer, digests: &Value) -> bool {
-    // A response says nothing about a digit below which the node has no entries, so ask for all first.
+    // A response says nothing about a digit below which the node has no entries, so ask for all
+    // first.
     let all = digests.as_object().map(|digests| digests.keys().cloned().collect());
     differing_digits(peer, &json!({})) == all
         && differing_digits(peer, digests).is_some_and(|digits| digits.is_empty())

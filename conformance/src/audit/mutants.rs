@@ -28,7 +28,8 @@ const UDP_JOBS: usize = 10;
 pub struct Sample {
     /// The number of all mutants.
     pub population: usize,
-    /// The selected mutants. A larger sample with the same random seed begins with the same mutants.
+    /// The selected mutants. A larger sample with the same random seed begins with the same
+    /// mutants.
     pub mutants: Vec<Mutant>,
 }
 

@@ -21,7 +21,8 @@ const NO_NODE: &str = "no node to test; give the command that starts your node:
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct NodeOptions {
     /// Test this implementation: rust, java, python, mixed (simulated clusters of all three), or an
-    /// implementation file such as `init` writes (repeatable) [default in a checkout of the suite: all reference nodes]
+    /// implementation file such as `init` writes (repeatable) [default in a checkout of the suite:
+    /// all reference nodes]
     #[arg(long = "impl", value_name = "NAME|FILE")]
     implementations: Vec<String>,
     /// Test the node that this command starts, with placeholders such as {port} (repeatable)

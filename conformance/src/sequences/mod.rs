@@ -27,7 +27,8 @@ use crate::verdict::{CaseError, Violation};
 pub struct Subject<'a> {
     adapter: &'a mut dyn Adapter,
     profiles: Vec<String>,
-    /// Each set of profiles that the node may implement. The set that last explained it comes first.
+    /// Each set of profiles that the node may implement. The set that last explained it comes
+    /// first.
     candidates: Vec<Vec<String>>,
     /// Whether a node can announce a lease.
     can_lease: bool,

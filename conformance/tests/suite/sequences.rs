@@ -122,7 +122,8 @@ fn unclaimed_profiles_do_not_hide_a_bug() {
     assert!(find(&mut altered(bug, claims_only_core), "MGP1-STO-011").finding.check.can_fail());
 }
 
-/// Each file once showed a false alarm, or a bug that no timeline can show without ruling out a correct node.
+/// Each file once showed a false alarm, or a bug that no timeline can show without ruling out a
+/// correct node.
 fn saved_sequences_pass(name: &str) {
     let implementation = built_in().into_iter().find(|it| it.name == name).unwrap();
     implementation.prepare().unwrap();

@@ -211,7 +211,8 @@ impl Model {
         (self.now - member.last_sign) / 100 + 1
     }
 
-    /// Whether a probe, or the answer to `probe`, needs a heartbeat of the address if there is room.
+    /// Whether a probe, or the answer to `probe`, needs a heartbeat of the address if there is
+    /// room.
     /// Freedom: a member that is due to become SUSPECT may count as SUSPECT.
     pub(super) fn needs_heartbeat(&self, address: &str, probe: Option<&Received>) -> bool {
         let theirs = probe.and_then(|probe| probe.message.heartbeats.get(address));
@@ -309,7 +310,8 @@ impl Model {
             !message.entries.get(&*entry.key).is_some_and(|sent| sent == *entry || wins(sent))
         };
         let missing: Vec<&Stored> = required.into_iter().filter(is_missing).collect();
-        // Freedom: the writes that a leaving node broadcasts again may count as recent, and take room.
+        // Freedom: the writes that a leaving node broadcasts again may count as recent, and take
+        // room.
         let has_room = self.fits(message, self.unsent_recent_entries(message))
             && !self.is_stopping()
             || message.entries.is_empty()

@@ -258,7 +258,8 @@ impl Model {
             match self.members.list.get_mut(address) {
                 _ if *address == self.config.address => {}
                 None if message.kind == MessageType::Pong => self.add_candidate(address),
-                // Freedom: a node may probe an unknown address that a verified sender's GOSSIP names.
+                // Freedom: a node may probe an unknown address that a verified sender's GOSSIP
+                // names.
                 None => self.want_probe(address, None),
                 Some(member) if !member.is_live() => self.probe_dead_member(address, seen),
                 // Freedom: a node may use the heartbeat of a sender that names itself.

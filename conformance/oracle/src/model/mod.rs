@@ -112,9 +112,9 @@ struct Received {
 }
 
 impl Model {
-    /// Creates the model of a node with this `config` of the adapter protocol. The model expects the
-    /// behavior of the `implemented` profiles, but checks only the requirements of the `claimed` ones.
-    /// The first step must be [`Input::Create`], at the same time.
+    /// Creates the model of a node with this `config` of the adapter protocol. The model expects
+    /// the behavior of the `implemented` profiles, but checks only the requirements of the
+    /// `claimed` ones. The first step must be [`Input::Create`], at the same time.
     pub fn new(
         config: &Value,
         claimed: &[String],

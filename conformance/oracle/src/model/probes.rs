@@ -198,7 +198,8 @@ impl Model {
                 expected "a new pingId with 64 random bits", got "{id:?}");
             let has_reason = self.has_reason_to_probe(to);
             self.check_probe_limits(to, message.kind, has_reason)?;
-            // Freedom: MGP1-DIS-002 applies only to the periodic GOSSIP, so other probes may be empty.
+            // Freedom: MGP1-DIS-002 applies only to the periodic GOSSIP, so other probes may be
+            // empty.
             let may_be_empty =
                 has_reason && message.heartbeats.is_empty() && message.entries.is_empty();
             match message.kind {
@@ -245,8 +246,8 @@ impl Model {
         self.probes.open.insert(message.ping_id.clone(), probe);
     }
 
-    /// Freedom: a node may limit its open probes, and forget those to addresses that are not members
-    /// to make room for a new probe. The model assumes a limit of at least `maxMembers`.
+    /// Freedom: a node may limit its open probes, and forget those to addresses that are not
+    /// members to make room for a new probe. The model assumes a limit of at least `maxMembers`.
     fn allow_closing_probes(&mut self) {
         let earliest = self.now - self.config.failure_timeout - self.config.tick();
         let open = self.probes.open.values().filter(|probe| probe.sent >= earliest);

@@ -338,7 +338,8 @@ impl Model {
             return Ok(());
         }
         let similar = options.iter().find(|(_, option)| option.deleted == entry.deleted);
-        // It is not certain when a node finds such an entry, so an early repair gets a check that warns.
+        // It is not certain when a node finds such an entry, so an early repair gets a check that
+        // warns.
         let needs_repair =
             held.is_some_and(|it| it.source_node == self.config.id && self.is_future(it.time()));
         let (rule, wanted) = match (self.step.changes.rules.get(key), similar) {

@@ -77,8 +77,8 @@ fn newest_heartbeats(seed: Seed) -> Case {
     })
 }
 
-/// Adds more members than a GOSSIP has room for. Random hosts keep their heartbeats from compressing
-/// well. Returns a few of these members, and closes the sockets of the rest.
+/// Adds more members than a GOSSIP has room for. Random hosts keep their heartbeats from
+/// compressing well. Returns a few of these members, and closes the sockets of the rest.
 fn join_crowd(
     harness: &UdpHarness<'_>,
     node: &Node,
@@ -160,7 +160,8 @@ impl RecentEntries<'_> {
         Ok(())
     }
 
-    /// Sends a small entry between two large ones, so that it is neither first nor last in any order.
+    /// Sends a small entry between two large ones, so that it is neither first nor last in any
+    /// order.
     fn check_small_entry_is_sent(&self, [first, last]: [Value; 2]) -> Result<(), CaseError> {
         self.wait_until_nothing_is_recent()?;
         let (member, sent) = (&self.member, wall_ms());

@@ -182,7 +182,8 @@ impl Exchange<'_> {
         self.check_all_requests_are_open()
     }
 
-    /// Checks that the node keeps repeating its requests, and ignores the `more` of a stray response.
+    /// Checks that the node keeps repeating its requests, and ignores the `more` of a stray
+    /// response.
     fn check_all_requests_are_open(&self) -> Result<(), CaseError> {
         let mark = self.partner.mark();
         self.check_next_request()?;

@@ -60,7 +60,8 @@ impl ExpectedStore {
         }
     }
 
-    /// Applies the limits after one entry. Returns the dropped key and the requirement that drops it.
+    /// Applies the limits after one entry. Returns the dropped key and the requirement that drops
+    /// it.
     pub(super) fn evict(&mut self, limits: Limits) -> Option<(String, &'static str)> {
         let (tombstones, others): (Vec<_>, Vec<_>) =
             self.entries().iter().partition(|(_, held)| held.entry.deleted);

@@ -17,7 +17,8 @@ use crate::spec::message::{entry, registration, tombstone, wall_ms, with, withou
 pub(super) const AGENT: &str = "agent";
 /// The member that sends most messages. It has no lease.
 pub(super) const SENDER: &str = "sender";
-/// A writer need not be a member. The node's own id is missing, because the node rewrites such entries.
+/// A writer need not be a member. The node's own id is missing, because the node rewrites such
+/// entries.
 const WRITERS: [&str; 6] = [AGENT, AGENT, SENDER, "Z", "0.a_b:c-d", "IUT"];
 
 /// The kind of message in which entries reach the node.

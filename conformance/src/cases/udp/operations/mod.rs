@@ -1,5 +1,6 @@
 //! Generated store operations. After each message, the suite reads the node's entries and digests
-//! through SYNC and compares them with the oracle, so a failure shows the one message that caused it.
+//! through SYNC and compares them with the oracle, so a failure shows the one message that caused
+//! it.
 
 mod expected;
 mod generator;
