@@ -58,8 +58,8 @@ pub(super) fn try_sample(audit: &Audit, repository: &Path, count: usize) -> Resu
     Ok(Report { text, json: rows, has_problems: unchanged.severity != Severity::Pass })
 }
 
-/// Keeps the items whose name matches a pattern, or all items if there is no pattern. The error is
-/// a pattern that matches nothing.
+/// Returns the items whose name matches a pattern, or all items if there are no patterns. If a
+/// pattern matches no item, returns that pattern as the error.
 fn select<'a, T>(
     items: &mut Vec<T>,
     patterns: &'a [String],
