@@ -95,7 +95,6 @@ public record Entry(
     }
 
     /** Returns the bytes of the canonical form, which has no braces around it. */
-    /** The length of the canonical form in bytes. */
     public int size() {
         return CanonicalJson.bytes(JsonNodeFactory.instance.objectNode().set(key, json(false))).length - 2;
     }
