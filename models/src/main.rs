@@ -1,6 +1,6 @@
 //! Simulations of epidemic models. The same random seed gives the same results on every machine.
 //!
-//! Most models come from the published text that `spec/errata.md` names. With `--published`, they
+//! Most models come from the published text that `spec/history.md` names. With `--published`, they
 //! also run as printed there, and a reference such as `L57` is a line number in that text.
 
 #![forbid(unsafe_code)]
