@@ -1,20 +1,22 @@
 //! Tests implementations of the Mumbai Gossip Protocol and names the requirements that they break.
 //!
+//! The modules form layers, and each module imports only from those above it in this table.
+//!
 //! | module | contents |
 //! |---|---|
-//! | [`spec`] | requirements, parameters and golden vectors, read from the repository |
 //! | [`oracle`] | reference decoder and store; a separate crate that depends on no node |
+//! | [`spec`] | requirements, parameters and golden vectors, read from the repository |
+//! | [`checks`] | the assertions of test cases, and which requirements they checked |
 //! | [`implementation`] | what is tested and how to reach it: adapters and node processes |
 //! | [`virtual_time`] | runs the nodes of an adapter in virtual time |
 //! | [`udp`] | the suite as a peer of node processes over UDP |
-//! | [`cases`] | the test cases; each ends in a [`verdict`] |
-//! | [`checks`] | the assertions of test cases, and which requirements they checked |
-//! | [`sequences`] | generated inputs for one state machine, checked by the model of the oracle |
 //! | [`cluster`] | clusters of state machines in virtual time, and what must hold in them |
+//! | [`sequences`] | generated inputs for one state machine, checked by the model of the oracle |
 //! | [`search`] | random schedules of faults for such clusters |
+//! | [`cases`] | the test cases; each ends in a [`verdict`] |
+//! | [`observe`] | checks recorded traffic of a running cluster |
 //! | [`run`] | runs cases on implementations |
 //! | [`interop`] | real processes of different implementations in one cluster |
-//! | [`observe`] | checks recorded traffic of a running cluster |
 //! | [`report`] | shows verdicts, and writes what is needed to repeat a case |
 //! | [`audit`] | runs the suite on deliberately broken nodes |
 //! | [`cli`] | the command line |
@@ -44,10 +46,12 @@ pub mod implementation;
 pub mod interop;
 pub mod observe;
 pub mod report;
+mod retry_policy;
 pub mod run;
 pub mod search;
 pub mod sequences;
 pub mod spec;
+mod text;
 pub mod udp;
 pub mod verdict;
 pub mod virtual_time;

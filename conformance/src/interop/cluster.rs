@@ -6,10 +6,10 @@ use std::time::{Duration, Instant, SystemTime};
 
 use serde_json::Value;
 
-use super::Participant;
-use super::failure::{Blame, NodeLog, StepFailure};
+use super::failure::StepFailure;
 use super::observer::{Observer, Unreadable};
 use super::relay::{Relay, Role};
+use super::{Blame, NodeLog, Participant};
 use crate::implementation::node::process::free_port;
 use crate::implementation::{NodeProcess, NodeSettings, NotLaunched, Timing};
 use crate::oracle::is_name;

@@ -4,12 +4,13 @@ use std::net::SocketAddr;
 use std::time::UNIX_EPOCH;
 
 use super::cluster::ProcessCluster;
-use super::failure::{Blame, ClusterEvidence, StepFailure};
+use super::failure::StepFailure;
 use super::relay::{Record, Role};
+use super::{Blame, ClusterEvidence};
 use crate::observe::capture::Capture;
 use crate::observe::observe;
+use crate::observe::writer::pcap_of_packets;
 use crate::oracle::{Keyring, Plain, sealed};
-use crate::report::bundle::pcap_of_packets;
 use crate::spec::parameters;
 use crate::spec::requirements::reason_not_to_judge;
 

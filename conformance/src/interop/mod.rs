@@ -16,10 +16,10 @@ mod participant;
 mod relay;
 mod scenarios;
 
-pub use failure::{Blame, ClusterEvidence, NodeLog};
+pub use crate::run::cluster_evidence::{Blame, ClusterEvidence, NodeLog};
 pub use lineup::{Lineup, combinations, initial_slowdown};
 pub use participant::Participant;
 pub use scenarios::{InteropScenario, SCENARIOS};
 
 /// The start of the ids by which known failures name a scenario: `interop/SCENARIO/NAME+NAME`.
-pub const ID_PREFIX: &str = "interop/";
+pub const ID_PREFIX: &str = crate::run::INTEROP_ID_PREFIX;

@@ -10,6 +10,7 @@ mod hints;
 mod packet;
 pub mod report;
 mod statistics;
+pub(crate) mod writer;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, HashSet};

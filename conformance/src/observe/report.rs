@@ -10,7 +10,7 @@ use comfy_table::{CellAlignment, Table, presets};
 
 use super::capture::{Capture, Omitted};
 use super::{Observation, ObservedNode, ObservedViolation};
-use crate::report::printable;
+use crate::text::printable;
 
 /// Renders the whole report. Times are seconds since the first packet, as Wireshark shows them.
 pub fn render(capture: &Capture, observation: &Observation) -> String {

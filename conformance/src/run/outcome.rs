@@ -3,14 +3,13 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
-use super::{OutcomeStatus, Retry, apply_known_failures};
+use super::{ClusterEvidence, OutcomeStatus, Retry, apply_known_failures};
 use crate::cases::{Case, Level, Needs};
 use crate::checks::CheckedRequirements;
 use crate::implementation::Implementation;
 use crate::implementation::command::quote;
-use crate::interop::ClusterEvidence;
-use crate::report::shorten;
 use crate::spec::{groups, requirements};
+use crate::text::shorten;
 use crate::udp::{Attempt, RATE_LIMITS};
 use crate::verdict::{CaseError, LoggedDatagram, Verdict, Violation, verdict_of};
 

@@ -4,7 +4,6 @@
 //! slower nodes. A retry never erases anything: the outcome keeps the first attempt, and every
 //! report marks a pass that needed a retry.
 
-use std::sync::Mutex;
 use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
@@ -12,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::{Outcome, OutcomeStatus};
 use crate::lock;
 use crate::oracle::pattern::excerpt;
+pub use crate::retry_policy::RetryPolicy;
 
 /// After this many failures have been confirmed by a retry, later failures are believed at once.
 const MAX_CONFIRMED: usize = 3;
@@ -50,13 +50,6 @@ impl Doubt {
     pub fn about_timing(was_machine_busy: bool) -> Self {
         if was_machine_busy { Self::Load } else { Self::Timing }
     }
-}
-
-/// Decides about the retries of one implementation, or of one cluster of implementations.
-#[derive(Debug, Default)]
-pub struct RetryPolicy {
-    /// The number of confirmed failures. Holding the lock lets only one case retry at a time.
-    confirmed: Mutex<usize>,
 }
 
 impl RetryPolicy {

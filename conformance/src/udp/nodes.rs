@@ -12,7 +12,7 @@ use crate::implementation::node::process::free_port;
 use crate::implementation::{Launcher, NodeProcess, NodeSettings, NotLaunched, Timing};
 use crate::lock;
 use crate::oracle::{Plain, Sender, TrafficChecker};
-use crate::run::RetryPolicy;
+use crate::retry_policy::RetryPolicy;
 use crate::spec::parameters;
 
 /// One process starts at a time: a virtual machine that starts takes a whole processor, and the

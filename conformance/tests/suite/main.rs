@@ -4,6 +4,7 @@ mod audit;
 mod command_line;
 mod credit;
 mod invariants;
+mod layers;
 mod limits;
 mod null;
 mod observe;

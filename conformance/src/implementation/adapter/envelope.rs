@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::AdapterError;
 use crate::oracle::pattern::short;
-use crate::report::shorten;
+use crate::text::shorten;
 
 /// The number of characters that are kept of an error message, which can be an endless stack trace.
 const MAX_MESSAGE: usize = 2_000;

@@ -8,9 +8,9 @@ use serde_json::json;
 
 use super::NodeSettings;
 use crate::oracle::{self, Decoded, sealed};
-use crate::report::printable;
 use crate::spec::message::{self, wall_ms};
 use crate::spec::requirements;
+use crate::text::printable;
 
 /// How long a process that should have ended may take to answer.
 const ANSWER_AFTER_THE_END: Duration = Duration::from_millis(300);

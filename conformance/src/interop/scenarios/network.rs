@@ -7,8 +7,9 @@ use std::time::SystemTime;
 use serde_json::json;
 
 use super::values::{incompressible, one_per_node};
+use crate::interop::Blame;
 use crate::interop::cluster::{ProcessCluster, ScenarioError, StepResult};
-use crate::interop::failure::{Blame, StepFailure};
+use crate::interop::failure::StepFailure;
 use crate::interop::model::{ExpectedStore, ObserverWrite};
 use crate::interop::relay::{Faults, Partition, Role};
 use crate::verdict::Violation;

@@ -1,16 +1,11 @@
-//! Datagrams as a packet capture: the classic pcap format with bare IP packets (link type 101).
+//! The transcript of a test case as a packet capture.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
-use etherparse::PacketBuilder;
-use pcap_file::pcap::{PcapHeader, PcapPacket, PcapWriter};
-use pcap_file::{DataLink, Endianness};
-
+pub use crate::observe::writer::pcap_of_packets;
 use crate::oracle::{self, sealed};
 use crate::verdict::{Direction, LoggedDatagram};
-
-const TIME_TO_LIVE: u8 = 64;
 
 /// The address of the suite if the datagrams have none.
 const SUITE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9001);
@@ -30,41 +25,6 @@ pub fn pcap(datagrams: &[LoggedDatagram], began_ms: u64) -> Vec<u8> {
         };
         (Duration::from_millis(began_ms.saturating_add(logged.at_ms)), from, to, &*logged.bytes)
     }))
-}
-
-/// Returns a capture of datagrams that are given as Unix time, source, destination and payload.
-/// Datagrams that are too large for UDP are omitted.
-pub fn pcap_of_packets<'a>(
-    datagrams: impl Iterator<Item = (Duration, SocketAddr, SocketAddr, &'a [u8])>,
-) -> Vec<u8> {
-    let (datalink, endianness) = (DataLink::RAW, Endianness::Little);
-    let header = PcapHeader { datalink, endianness, ..PcapHeader::default() };
-    let mut file = PcapWriter::with_header(Vec::new(), header).expect("writing into memory");
-    for (at, from, to, payload) in datagrams {
-        if let Some(packet) = packet(from, to, payload)
-            && let Ok(packet) = PcapPacket::new(at, packet.len() as u32, &packet)
-        {
-            // The writer refuses only packets that are too long.
-            let _ = file.write_packet(&packet);
-        }
-    }
-    file.into_inner()
-}
-
-fn packet(from: SocketAddr, to: SocketAddr, payload: &[u8]) -> Option<Vec<u8>> {
-    let builder = match (from.ip(), to.ip()) {
-        (IpAddr::V4(from), IpAddr::V4(to)) => {
-            PacketBuilder::ipv4(from.octets(), to.octets(), TIME_TO_LIVE)
-        }
-        (IpAddr::V6(from), IpAddr::V6(to)) => {
-            PacketBuilder::ipv6(from.octets(), to.octets(), TIME_TO_LIVE)
-        }
-        _ => return None,
-    }
-    .udp(from.port(), to.port());
-    let mut packet = Vec::with_capacity(builder.size(payload.len()));
-    builder.write(&mut packet, payload).ok()?;
-    Some(packet)
 }
 
 /// The address in the first message of the implementation.

@@ -1,8 +1,10 @@
 //! How a test case ends: a case returns `Result<(), CaseError>`, and reports show a [`Verdict`].
 
+pub(crate) mod adapter_error;
+
 pub use conformance_oracle::verdict::*;
 
-use crate::implementation::AdapterError;
+use adapter_error::AdapterError;
 
 /// Why a case did not pass, whether it runs in virtual time or over UDP.
 #[derive(Debug, Clone, PartialEq)]

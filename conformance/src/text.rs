@@ -1,0 +1,49 @@
+//! Prepares text from a node or an adapter for messages and reports.
+
+/// Returns the first `most` characters of a text, followed by an ellipsis if there are more.
+pub fn shorten(text: &str, most: usize) -> String {
+    match text.char_indices().nth(most) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
+    }
+}
+
+/// Makes a node's text safe to print. Removes color codes, and escapes the characters that control
+/// a terminal, change the direction of text, or start a command for a CI runner.
+pub fn printable(text: &str) -> String {
+    let mut printable = String::with_capacity(text.len());
+    for character in console::strip_ansi_codes(text).chars() {
+        match character {
+            '\n' | '\t' => printable.push(character),
+            '\0'..='\u{1f}'
+            | '\u{7f}'..='\u{9f}'
+            | '\u{61c}'
+            | '\u{200e}'..='\u{200f}'
+            | '\u{2028}'..='\u{202e}'
+            | '\u{2066}'..='\u{2069}' => printable.extend(character.escape_unicode()),
+            _ => printable.push(character),
+        }
+    }
+    printable.split_inclusive('\n').map(without_ci_command).collect()
+}
+
+/// GitHub's runner obeys a line that starts with `::name::` or contains `##[`, and Azure's runner
+/// obeys `##vso[`.
+fn without_ci_command(line: &str) -> String {
+    let line = line.replace("##[", "#\\u{23}[").replace("##vso[", "#\\u{23}vso[");
+    match line.trim_start().strip_prefix("::") {
+        Some(rest) if rest.contains("::") => line.replacen(':', "\\u{3a}", 1),
+        _ => line,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_line_of_a_node_is_a_command_for_a_ci_runner() {
+        let log = printable("up\n  ::error::x\na ##[error]x\n::1 is my address");
+        assert_eq!(log, "up\n  \\u{3a}:error::x\na #\\u{23}[error]x\n::1 is my address");
+    }
+}

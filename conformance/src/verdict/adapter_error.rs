@@ -1,0 +1,97 @@
+//! The ways in which a request to an adapter can fail.
+
+/// A problem between the suite and an adapter. It is not a verdict on the implementation.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum AdapterError {
+    /// The adapter answered with an error.
+    #[error("the adapter refused `{op}`: {code}: {message}")]
+    Refused {
+        /// The operation.
+        op: String,
+        /// Error code of `conformance/ADAPTER.md`.
+        code: String,
+        /// The message of the adapter.
+        message: String,
+    },
+    /// The protocol does not allow this answer.
+    #[error(
+        "the adapter answered `{op}` with {got}; expected {expected}; see `mumbai-conformance spec adapter`, section {}",
+        section(op)
+    )]
+    Garbage {
+        /// The operation.
+        op: String,
+        /// The beginning of what was read.
+        got: String,
+        /// What the protocol demands.
+        expected: String,
+    },
+    /// Standard output had something else than an answer.
+    #[error(
+        "the adapter wrote {got} to standard output after the request `{op}`; expected {expected}; see `mumbai-conformance spec adapter`, section stdio"
+    )]
+    NoAnswer {
+        /// The operation.
+        op: String,
+        /// The beginning of what was read.
+        got: String,
+        /// What the protocol demands.
+        expected: String,
+    },
+    /// Its process did not start, or did not answer `hello`: what ran, and what to try.
+    #[error("the adapter did not start: {0}")]
+    NotStarted(String),
+    /// The answer took too long.
+    #[error(
+        "the adapter did not answer `{op}` within {} s; it must write one line for each request, and flush it; see `mumbai-conformance spec adapter`, section stdio; {last_words}",
+        within.as_secs_f64()
+    )]
+    TimedOut {
+        /// The operation.
+        op: String,
+        /// The time limit.
+        within: std::time::Duration,
+        /// The last lines of its standard error.
+        last_words: String,
+    },
+    /// The case took too long.
+    #[error(
+        "the case reached its time limit of {} s before `{op}`; `wake` must be the time of the next timer, not a short interval; --case-timeout changes the limit",
+        limit.as_secs()
+    )]
+    OutOfTime {
+        /// The operation that was not sent.
+        op: String,
+        /// The time limit.
+        limit: std::time::Duration,
+    },
+    /// The adapter ended.
+    #[error("the adapter failed during `{op}`: {why}")]
+    Died {
+        /// The operation.
+        op: String,
+        /// Exit status or exception.
+        why: String,
+    },
+}
+
+impl AdapterError {
+    /// Whether the adapter does not have the operation.
+    pub fn is_unknown_op(&self) -> bool {
+        matches!(self, AdapterError::Refused { code, .. } if code == "unknown-op")
+    }
+
+    /// Whether the adapter itself failed. A refusal is a valid answer.
+    pub fn is_breakdown(&self) -> bool {
+        !matches!(self, Self::Refused { .. })
+    }
+}
+
+/// The section of `conformance/ADAPTER.md` that describes an operation.
+fn section(op: &str) -> &'static str {
+    match op {
+        "decode" | "encode" => "codec",
+        "hello" | "?" => "requests and responses",
+        _ => "core",
+    }
+}
