@@ -180,6 +180,7 @@ def test_an_advertised_port_of_none_stands_for_the_listen_port() -> None:
         ({"ports": {}}, lambda fields: fields["ports"].update(http=80), {"ports": {"http": 80}}, False),
         ({"zone": "a"}, lambda fields: fields.update(zone="b", http=80), {"zone": "a", "http": 80}, True),
         ({"zone": "a"}, lambda fields: fields.update(log=object()), {"zone": "a"}, True),
+        ({"zone": "a"}, lambda fields: fields.update(routes="x" * 512), {"zone": "a"}, True),
     ],
 )
 def test_metadata_gains_new_fields_until_the_start_and_keeps_its_values(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from .._protocol.config import checked_metadata
 from ..errors import Refused
 from ..parameters import ConfigError
 from .values import plain_json
@@ -26,10 +27,13 @@ class Metadata:
         """Returns the metadata for a start."""
         try:
             current = _copy(self._fields)
+            merged: dict[str, Any] = _with_new_fields(self._initial, current)
+            # The start itself reports initial metadata that is too large.
+            if merged != self._initial:
+                checked_metadata(merged)
         except ConfigError as why:
             warn(f"ignoring changes to the metadata since the node was created: {why}")
             return self._initial
-        merged: dict[str, Any] = _with_new_fields(self._initial, current)
         if merged != current:
             warn("ignoring changed or removed metadata fields; create a new node to change a field's value")
         return merged

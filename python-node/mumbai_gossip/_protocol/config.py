@@ -52,7 +52,7 @@ class Config:
         self.lease = lease
         self.address = address
         self.cluster = cluster
-        self.metadata = _checked(metadata or {})
+        self.metadata = checked_metadata(metadata or {})
         self.seeds = None if seeds is None else tuple(seeds)
         self.legacy = legacy
         self.parameters = parameters or Parameters()
@@ -64,7 +64,7 @@ class Config:
                 raise ConfigError("seal_window must be at most a third of tombstone_retention")
 
 
-def _checked(metadata: Any) -> Object:
+def checked_metadata(metadata: Any) -> Object:
     """A copy that other nodes accept (MGP1-MSG-004)."""
     try:
         text = canonical({"data": {"metadata": metadata}})
