@@ -95,8 +95,14 @@ pub fn timing(command: &CommandLine, settings: &NodeSettings) -> Timing {
     }
 }
 
-/// Names a placeholder that these settings need and the command lacks.
+/// Says why the command cannot start a node with these settings, such as a missing placeholder.
 pub fn not_offered(command: &CommandLine, settings: &NodeSettings) -> Option<String> {
+    // A word with several placeholders, such as the script of `sh -c`, cannot lose only one of them.
+    if settings.has_default_timing
+        && command.fill(&values(settings, timing(command, settings))).is_err()
+    {
+        return Some("a timing placeholder shares a word with another placeholder".to_owned());
+    }
     let needs = [
         ("host", settings.listen.ip() != IpAddr::V4(Ipv4Addr::LOCALHOST)),
         ("seed", !settings.seeds.is_empty()),
@@ -260,6 +266,14 @@ mod tests {
         let settings = NodeSettings { gossip_interval_ms: 12_000, ..NodeSettings::default() };
         let reason = not_offered(&command.unwrap(), &settings);
         assert_eq!(reason.as_deref(), Some("the command has no {sync_interval_ms}"));
+    }
+
+    #[test]
+    fn default_timeouts_are_not_offered_if_their_placeholders_cannot_be_left_out() {
+        let settings = NodeSettings { has_default_timing: true, ..NodeSettings::default() };
+        let reason = |text| not_offered(&CommandLine::parse(text).unwrap(), &settings);
+        assert!(reason("sh -c 'exec n {id} {port} --gossip {gossip_interval_ms}'").is_some());
+        assert_eq!(reason("n {id} {port} --gossip {gossip_interval_ms}"), None);
     }
 
     #[test]
