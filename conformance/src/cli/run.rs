@@ -89,9 +89,13 @@ impl Selection {
         let CaseOptions { cases, skipped, .. } = &self.cases;
         results.is_selection = !cases.is_empty() || !skipped.is_empty() || self.sealed;
         for implementation in &implementations {
+            let (known, name) = (&implementation.known_failures, &implementation.name);
+            for advice in run::settle_known_failures(known, name, &mut results.outcomes) {
+                eprintln!("warning: {advice}");
+            }
             results.stale.extend(stale_failures(
-                &implementation.known_failures,
-                &implementation.name,
+                known,
+                name,
                 &results.outcomes,
                 suite.iter().map(|case| case.id.as_str()),
             ));

@@ -38,6 +38,7 @@ struct Known {
     reason: Spanned<String>,
     requirement: Option<Spanned<String>>,
     crashes: Option<bool>,
+    revision: Option<u32>,
 }
 
 /// The first releases recorded a crash only with one of these phrases in `reason`. Such an entry
@@ -221,7 +222,7 @@ impl Source<'_> {
 
     fn known_failure(&self, known: Spanned<Known>) -> Result<KnownFailure, Mistake> {
         let place = format!("{}:{}", self.file, self.line(known.span()));
-        let Known { case, reason, requirement, crashes } = known.into_inner();
+        let Known { case, reason, requirement, crashes, revision } = known.into_inner();
         if reason.get_ref().trim().is_empty() {
             let what = "`reason` is empty; say why the case fails, for example with a ticket";
             return Err(self.mistake(reason.span(), what.to_owned()));
@@ -238,7 +239,7 @@ impl Source<'_> {
             requirement.is_none() || RECORDED_CRASHES.iter().any(|text| reason.contains(text))
         });
         let requirement = requirement.map(Spanned::into_inner);
-        Ok(KnownFailure { case, reason, requirement, crashes, place })
+        Ok(KnownFailure { case, reason, requirement, crashes, revision, place })
     }
 }
 
@@ -292,6 +293,7 @@ fn fields(entry: &KnownFailure) -> Vec<String> {
     if entry.crashes || entry.requirement.is_none() {
         pairs.push(format!("crashes = {}", entry.crashes));
     }
+    pairs.extend(entry.revision.map(|revision| format!("revision = {revision}")));
     pairs.push(pair("reason", &entry.reason));
     pairs
 }

@@ -316,6 +316,7 @@ mod tests {
             place: "n.toml:7".to_owned(),
             requirement: None,
             crashes: false,
+            revision: None,
         }
     }
 

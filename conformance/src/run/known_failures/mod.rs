@@ -1,12 +1,18 @@
 //! Known failures are test cases that an implementation does not pass yet. An entry whose cases
 //! pass fails the run, so that the list stays current.
+//!
+//! A newer suite must not change the exit status of an unchanged node. A test case that is newer
+//! than an entry therefore never makes the entry stale, and may find the entry's bug again.
 
+mod history;
 mod recording;
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use serde::Serialize;
 
+use self::history::{HISTORY, History, Revision};
 use super::{Outcome, OutcomeStatus};
 use crate::cases::glob::matches;
 use crate::implementation::KnownFailure;
@@ -29,6 +35,12 @@ const REATTRIBUTED: [[&str; 3]; 9] = [
     ["MGP1-STO-011/deleted-keys-free-their-space", "MGP1-STO-005", "MGP1-STO-011"],
 ];
 
+fn is_reattributed(case: &str, former: &str, current: &str) -> bool {
+    REATTRIBUTED.iter().any(|[cases, from, to]| {
+        matches(cases, case) && matches(from, former) && matches(to, current)
+    })
+}
+
 /// A known failure that matches no case, or one that passes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, thiserror::Error)]
 #[error("{place}: known failure `{case}` {why}")]
@@ -47,15 +59,22 @@ pub fn apply_known_failures<'a>(
     outcome: &mut Outcome,
     entries: impl IntoIterator<Item = &'a KnownFailure>,
 ) {
-    if !matches!(
-        outcome.status(),
-        OutcomeStatus::Fail | OutcomeStatus::Warning | OutcomeStatus::Inconclusive
-    ) {
+    apply(outcome, entries, &HISTORY);
+}
+
+fn apply<'a>(
+    outcome: &mut Outcome,
+    entries: impl IntoIterator<Item = &'a KnownFailure>,
+    history: &History,
+) {
+    if !can_be_known(outcome) {
         return;
     }
     let is_interop = outcome.cluster.is_some();
-    for entry in entries {
-        if entry.is_for_interop() != is_interop || !matches(&entry.case, &outcome.case) {
+    let entries =
+        Vec::from_iter(entries.into_iter().filter(|it| it.is_for_interop() == is_interop));
+    for entry in &entries {
+        if !entry.names(&outcome.case) {
             continue;
         }
         let Some(objection) = entry.objection(outcome) else {
@@ -67,6 +86,65 @@ pub fn apply_known_failures<'a>(
         };
         outcome.note.get_or_insert(format!("the known failure at {} {objection}", entry.place));
     }
+    for entry in entries {
+        if entry.cover_newer_case(outcome, |id| entry.lists(id), history) {
+            return;
+        }
+    }
+}
+
+fn can_be_known(outcome: &Outcome) -> bool {
+    matches!(
+        outcome.status(),
+        OutcomeStatus::Fail | OutcomeStatus::Warning | OutcomeStatus::Inconclusive
+    )
+}
+
+/// Completes the known failures after a run, and returns advice about entries that may be obsolete.
+///
+/// The bug of an entry without a `requirement` is whatever its test cases violate, which is known
+/// only once those cases have run.
+pub(crate) fn settle_known_failures(
+    known: &[KnownFailure],
+    implementation: &str,
+    outcomes: &mut [Outcome],
+) -> Vec<String> {
+    settle(known, implementation, outcomes, &HISTORY)
+}
+
+fn settle(
+    known: &[KnownFailure],
+    implementation: &str,
+    outcomes: &mut [Outcome],
+    history: &History,
+) -> Vec<String> {
+    let mut advice = Vec::new();
+    for entry in known.iter().filter(|entry| !entry.is_for_interop()) {
+        let named =
+            outcomes.iter().filter(|it| it.involves(implementation) && entry.names(&it.case));
+        let (newer, older): (Vec<&Outcome>, Vec<&Outcome>) =
+            named.partition(|it| entry.predates(&it.case, history));
+        if newer.iter().any(|it| it.verdict == Verdict::Pass)
+            && !newer.iter().any(|it| it.is_problem())
+            && older.iter().all(|it| it.status() == OutcomeStatus::Skipped)
+        {
+            advice.push(format!(
+                "{}: known failure `{}` passed in this run, but its test cases are newer than the \
+                 entry; remove the entry if it also passes in a complete run",
+                entry.place, entry.case
+            ));
+        }
+        if entry.requirement.is_none() {
+            // If all of the entry's cases have changed, only they can show what its bug violates.
+            let witnesses = if older.is_empty() { newer } else { older };
+            let violated: BTreeSet<&str> = witnesses.iter().flat_map(|it| it.violated()).collect();
+            let is_open = |it: &&mut Outcome| it.involves(implementation) && can_be_known(it);
+            for outcome in outcomes.iter_mut().filter(is_open) {
+                entry.cover_newer_case(outcome, |id| violated.contains(id), history);
+            }
+        }
+    }
+    advice
 }
 
 /// Returns the entries whose test cases pass or do not exist. `ids` lists every test case or every
@@ -76,6 +154,16 @@ pub fn stale_failures<'a>(
     implementation: &str,
     outcomes: &[Outcome],
     ids: impl Iterator<Item = &'a str>,
+) -> Vec<StaleFailure> {
+    stale(known, implementation, outcomes, ids, &HISTORY)
+}
+
+fn stale<'a>(
+    known: &[KnownFailure],
+    implementation: &str,
+    outcomes: &[Outcome],
+    ids: impl Iterator<Item = &'a str>,
+    history: &History,
 ) -> Vec<StaleFailure> {
     const SHOWN: usize = 5;
     let ids: BTreeSet<&str> = ids.collect();
@@ -90,7 +178,9 @@ pub fn stale_failures<'a>(
         if matching(&ids, case).next().is_none() {
             return Some("matches no case".to_owned());
         }
-        let passing: Vec<&str> = matching(&passed, &entry.case).take(SHOWN).collect();
+        let pattern = entry.pattern();
+        let passing = matching(&passed, &pattern).filter(|id| !entry.predates(id, history));
+        let passing: Vec<&str> = passing.take(SHOWN).collect();
         (!passing.is_empty()).then(|| format!("passes: {}", passing.join(", ")))
     };
     let relevant = known.iter().filter(|entry| entry.is_for_interop() == is_interop);
@@ -110,6 +200,65 @@ impl KnownFailure {
         self.case.starts_with(super::INTEROP_ID_PREFIX)
     }
 
+    /// Returns the pattern of the entry. The id of an interop cell has the cluster's names in
+    /// alphabetical order, but the matrix shows them in another order, so an entry may use either.
+    fn pattern(&self) -> Cow<'_, str> {
+        match self.case.rsplit_once('/') {
+            Some((scenario, cluster)) if self.is_for_interop() && !cluster.contains('*') => {
+                let mut names = Vec::from_iter(cluster.split('+').map(str::trim));
+                names.sort_unstable();
+                format!("{scenario}/{}", names.join("+")).into()
+            }
+            _ => self.case.as_str().into(),
+        }
+    }
+
+    fn names(&self, case: &str) -> bool {
+        matches(&self.pattern(), case)
+    }
+
+    /// Returns the revision that the entry describes. Without the field, that can be any revision
+    /// that has its test case, so the entry gets the benefit of the oldest.
+    fn revision(&self, history: &History) -> Revision {
+        self.revision.unwrap_or_else(|| history.added(&self.case))
+    }
+
+    /// Returns whether a test case was added or changed after the entry was written.
+    fn predates(&self, case: &str, history: &History) -> bool {
+        history.is_newer(case, self.revision(history))
+    }
+
+    /// Returns whether the entry's bug violates a requirement, as far as the entry itself says.
+    fn lists(&self, requirement: &str) -> bool {
+        let own = self.case.split_once('/').map_or(&*self.case, |(requirement, _)| requirement);
+        let listed = self.requirement.as_deref().unwrap_or(own);
+        listed == requirement || is_reattributed(&self.case, listed, requirement)
+    }
+
+    /// Marks the failure of a newer test case as known if it shows the entry's bug again, and returns
+    /// whether it did. An inconclusive case shows no new bug, and the listed bug may be its cause.
+    fn cover_newer_case(
+        &self,
+        outcome: &mut Outcome,
+        is_listed: impl Fn(&str) -> bool,
+        history: &History,
+    ) -> bool {
+        let violated = outcome.violated();
+        let is_same_bug = outcome.status() == OutcomeStatus::Inconclusive
+            || !violated.is_empty() && violated.into_iter().all(is_listed);
+        let is_covered = is_same_bug
+            && (self.crashes || !outcome.has_crashed)
+            && self.predates(&outcome.case, history);
+        if is_covered {
+            outcome.known_failure = Some(self.reason.clone());
+            outcome.note = Some(format!(
+                "this case is newer than the known failure at {}, which covers it",
+                self.place
+            ));
+        }
+        is_covered
+    }
+
     /// Says why the entry does not cover this failure of its test case.
     fn objection(&self, outcome: &Outcome) -> Option<String> {
         if outcome.has_crashed {
@@ -126,11 +275,8 @@ impl KnownFailure {
     /// Returns the violated requirement if the entry names its predecessor in [`REATTRIBUTED`].
     fn current_requirement(&self, outcome: &Outcome) -> Option<&'static str> {
         let former = self.requirement.as_deref()?;
-        outcome.violated().into_iter().filter(|current| *current != former).find(|current| {
-            REATTRIBUTED.iter().any(|[case, from, to]| {
-                matches(case, &outcome.case) && matches(from, former) && matches(to, current)
-            })
-        })
+        let mut others = outcome.violated().into_iter().filter(|current| *current != former);
+        others.find(|current| is_reattributed(&outcome.case, former, current))
     }
 
     fn stale(&self, what: String) -> StaleFailure {
@@ -170,6 +316,7 @@ mod tests {
             place: "n.toml:7".to_owned(),
             requirement: None,
             crashes: false,
+            revision: None,
         }]
     }
 
@@ -217,5 +364,82 @@ mod tests {
         assert_eq!(stale("MGP1-FRM-010", &["interop/leave"]), 0);
         assert_eq!(stale("interop/leave/java+n", &["interop/leave"]), 0);
         assert_eq!(stale("interop/levae/java+n", &["interop/leave"]), 1);
+    }
+
+    #[test]
+    fn an_interop_entry_may_name_the_cluster_in_any_order() {
+        for case in ["interop/join/rust+n", "interop/join/n+rust", "interop/join/rust + n"] {
+            assert!(known(case)[0].names("interop/join/n+rust"), "{case}");
+            assert!(!known(case)[0].names("interop/join/java+n"), "{case}");
+        }
+    }
+
+    const ADDED: &str = "MGP1-FRM-010/added";
+    const CHANGED: &str = "MGP1-JSN-004/changed";
+
+    fn history() -> History {
+        let text =
+            format!("[[revisions]]\nrevision = 2\nadded = ['{ADDED}']\nchanged = ['{CHANGED}']");
+        History::parse(&text).unwrap()
+    }
+
+    fn status(entry: &KnownFailure, mut outcome: Outcome) -> OutcomeStatus {
+        apply(&mut outcome, [entry], &history());
+        outcome.status()
+    }
+
+    fn violates(case: &str, requirement: &str) -> Outcome {
+        outcome(case, Verdict::fail(requirement, "x", "y"))
+    }
+
+    #[test]
+    fn a_newer_case_may_find_a_listed_bug_again_but_no_other_bug() {
+        let requirement = Some("MGP1-STO-006".to_owned());
+        let entry = KnownFailure { requirement, ..known(IDS[0]).remove(0) };
+        for case in [ADDED, CHANGED] {
+            assert_eq!(status(&entry, violates(case, "MGP1-STO-006")), OutcomeStatus::Known);
+            assert_eq!(status(&entry, violates(case, "MGP1-FRM-010")), OutcomeStatus::Fail);
+            let crash = Outcome { has_crashed: true, ..violates(case, "MGP1-STO-006") };
+            assert_eq!(status(&entry, crash), OutcomeStatus::Fail);
+            let inconclusive = outcome(case, Verdict::inconclusive("x", "y"));
+            assert_eq!(status(&entry, inconclusive), OutcomeStatus::Known);
+        }
+    }
+
+    #[test]
+    fn a_case_that_passed_when_the_entry_was_written_must_still_pass() {
+        let old = known(IDS[0]).remove(0);
+        assert_eq!(status(&old, violates(IDS[1], "MGP1-FRM-010")), OutcomeStatus::Fail);
+        assert_eq!(status(&old, violates(ADDED, "MGP1-FRM-010")), OutcomeStatus::Known);
+        let new = KnownFailure { revision: Some(2), ..old };
+        assert_eq!(status(&new, violates(ADDED, "MGP1-FRM-010")), OutcomeStatus::Fail);
+    }
+
+    #[test]
+    fn an_entry_without_a_requirement_lists_what_its_case_violates() {
+        let entries = known(IDS[0]);
+        let mut outcomes = [
+            violates(ADDED, "MGP1-STO-006"),
+            violates(CHANGED, "MGP1-STO-007"),
+            violates(IDS[0], "MGP1-STO-006"),
+        ];
+        settle(&entries, "n", &mut outcomes, &history());
+        assert_eq!(outcomes[0].status(), OutcomeStatus::Known);
+        assert_eq!(outcomes[1].status(), OutcomeStatus::Fail);
+    }
+
+    #[test]
+    fn a_newer_case_that_passes_gives_advice_instead_of_making_an_entry_stale() {
+        let check = |pattern, revision, case| {
+            let entries = [KnownFailure { revision, ..known(pattern).remove(0) }];
+            let mut outcomes = [outcome(case, Verdict::Pass)];
+            let stale = stale(&entries, "n", &outcomes, [case].into_iter(), &history());
+            (stale.len(), settle(&entries, "n", &mut outcomes, &history()).len())
+        };
+        assert_eq!(check("MGP1-FRM-010/*", None, ADDED), (0, 1));
+        assert_eq!(check(CHANGED, None, CHANGED), (0, 1));
+        assert_eq!(check("MGP1-FRM-010/*", None, IDS[0]), (1, 0));
+        assert_eq!(check(ADDED, None, ADDED), (1, 0));
+        assert_eq!(check(CHANGED, Some(2), CHANGED), (1, 0));
     }
 }

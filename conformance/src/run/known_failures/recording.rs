@@ -4,6 +4,7 @@ use std::path::Path;
 
 use serde::Serialize;
 
+use super::history::HISTORY;
 use crate::files::{self, Encoding};
 use crate::implementation::command::{CommandLine, quote, show};
 use crate::implementation::{self, Implementation, KnownFailure, file};
@@ -76,6 +77,7 @@ pub fn write_known_failures(
             reason: outcome.summary(),
             requirement: outcome.violated().first().map(|id| (*id).to_owned()),
             crashes: outcome.has_crashed,
+            revision: Some(HISTORY.current()),
             place: String::new(),
         })
         .collect();
@@ -139,6 +141,7 @@ mod tests {
             let read = implementation::read(&path).unwrap();
             assert_eq!(read.known_failures.len(), count + 1);
             assert_eq!(read.known_failures[count].case, *id);
+            assert_eq!(read.known_failures[count].revision, Some(HISTORY.current()));
             assert_eq!(read.known_failures[count].reason, "expected \"x\", got y");
             assert_eq!(read.wire_command.unwrap().words()[0], "my node");
         }

@@ -1,0 +1,92 @@
+//! When each test case was added or changed, from `case-history.toml`.
+//!
+//! A known failure describes what one revision of the suite reported. It says nothing about a test
+//! case that a later revision added or changed.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use serde::Deserialize;
+
+/// A revision of the test cases. The file does not list the cases of the first revision.
+pub(super) type Revision = u32;
+
+const FIRST: Revision = 1;
+
+/// The history of this suite's test cases.
+pub(super) static HISTORY: LazyLock<History> = LazyLock::new(|| {
+    History::parse(include_str!("../../../case-history.toml")).expect("a test parses the history")
+});
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct File {
+    revisions: Vec<Changes>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Changes {
+    revision: Revision,
+    #[serde(default)]
+    added: Vec<String>,
+    #[serde(default)]
+    changed: Vec<String>,
+}
+
+/// The revisions in which test cases were added, and in which they last changed.
+#[derive(Debug, Default)]
+pub(super) struct History {
+    current: Revision,
+    added: BTreeMap<String, Revision>,
+    changed: BTreeMap<String, Revision>,
+}
+
+impl History {
+    pub(super) fn parse(text: &str) -> Result<Self, toml::de::Error> {
+        let mut history = Self { current: FIRST, ..Self::default() };
+        for Changes { revision, added, changed } in toml::from_str::<File>(text)?.revisions {
+            history.current = revision;
+            history.added.extend(added.into_iter().map(|id| (id, revision)));
+            history.changed.extend(changed.into_iter().map(|id| (id, revision)));
+        }
+        Ok(history)
+    }
+
+    /// Returns the revision of this suite.
+    pub(super) fn current(&self) -> Revision {
+        self.current
+    }
+
+    /// Returns the revision that added a test case. For a pattern, that is the first revision.
+    pub(super) fn added(&self, case: &str) -> Revision {
+        latest(&self.added, case)
+    }
+
+    /// Returns whether a test case was added or changed after a revision.
+    pub(super) fn is_newer(&self, case: &str, revision: Revision) -> bool {
+        self.added(case).max(latest(&self.changed, case)) > revision
+    }
+}
+
+/// Looks up an id and each part of it that ends before a slash, so that a requirement stands for
+/// its test cases, and a scenario for its clusters.
+fn latest(revisions: &BTreeMap<String, Revision>, case: &str) -> Revision {
+    let ids = case.match_indices('/').map(|(slash, _)| &case[..slash]).chain([case]);
+    ids.filter_map(|id| revisions.get(id)).copied().max().unwrap_or(FIRST)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cases::{self, glob::matches};
+
+    #[test]
+    fn the_history_names_only_test_cases_that_exist() {
+        let cases = cases::quick(1);
+        let listed = HISTORY.added.keys().chain(HISTORY.changed.keys());
+        for id in listed.filter(|id| !id.starts_with(crate::run::INTEROP_ID_PREFIX)) {
+            assert!(cases.iter().any(|case| matches(id, &case.id)), "{id} is not a test case");
+        }
+    }
+}
