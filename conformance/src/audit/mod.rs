@@ -1,10 +1,12 @@
 //! Deliberately broken nodes, and what the suite says about each. They are the Python node and the
-//! small Go node with one change.
+//! small Go node with one change. The nodes of `variants` are changed too, but are still correct.
 
 pub mod mutants;
+pub(crate) mod variants;
 
 use std::path::{Path, PathBuf};
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
 
@@ -99,19 +101,27 @@ struct Chapter {
 /// # Errors
 /// One line that names the file and what is wrong with it.
 pub fn read(repository: &Path) -> Result<Vec<Fault>, String> {
-    let mut files: Vec<PathBuf> = std::fs::read_dir(repository.join(DIRECTORY))
+    let chapters = read_directory::<Chapter>(repository, DIRECTORY)?;
+    Ok(chapters.into_iter().flat_map(|(_, chapter)| chapter.fault).collect())
+}
+
+/// Parses the TOML files of a directory, in the order of their names.
+fn read_directory<T: DeserializeOwned>(
+    repository: &Path,
+    directory: &str,
+) -> Result<Vec<(PathBuf, T)>, String> {
+    let mut files: Vec<PathBuf> = std::fs::read_dir(repository.join(directory))
         .and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect())
-        .map_err(|e| format!("{DIRECTORY}: {e}"))?;
+        .map_err(|e| format!("{directory}: {e}"))?;
     files.retain(|file| file.extension().is_some_and(|extension| extension == "toml"));
     files.sort();
-    let mut faults = Vec::new();
-    for file in files {
+    let parse = |file: PathBuf| {
         let name = file.display();
         let text = std::fs::read_to_string(&file).map_err(|e| format!("{name}: {e}"))?;
-        let chapter: Chapter = toml::from_str(&text).map_err(|e| format!("{name}: {e}"))?;
-        faults.extend(chapter.fault);
-    }
-    Ok(faults)
+        let content = toml::from_str(&text).map_err(|e| format!("{name}: {e}"))?;
+        Ok((file, content))
+    };
+    files.into_iter().map(parse).collect()
 }
 
 impl Fault {
@@ -132,17 +142,9 @@ impl Fault {
                 return Err(format!("{DIRECTORY}: `{}` has no [fault.go]", self.name));
             }
         };
-        let path = Path::new(node.paths()[1]).join(file);
-        let text = std::fs::read_to_string(repository.join(&path))
-            .map_err(|e| format!("{DIRECTORY}: `{}`: {}: {e}", self.name, path.display()))?;
-        match text.matches(old).count() {
-            1 => Ok((path, text.replacen(old, new, 1))),
-            count => Err(format!(
-                "{DIRECTORY}: `{}`: {} has the text of `old` {count} times instead of once; adapt it to the node",
-                self.name,
-                path.display()
-            )),
-        }
+        let (path, text, _) = locate(repository, node, file, old)
+            .map_err(|why| format!("{DIRECTORY}: `{}`: {why}", self.name))?;
+        Ok((path, text.replacen(old, new, 1)))
     }
 
     /// Whether this case is named after the requirement that the fault breaks. A case over UDP also
@@ -161,6 +163,27 @@ impl Fault {
     /// Whether the report may begin with that requirement.
     pub fn breaks(&self, requirement: &String) -> bool {
         self.breaks == *requirement || self.also.contains(requirement)
+    }
+}
+
+/// Finds the only occurrence of `old` in a source file of a node. Returns the file's path, relative
+/// to the repository, its text, and the offset of `old`.
+fn locate(
+    repository: &Path,
+    node: Base,
+    file: &str,
+    old: &str,
+) -> Result<(PathBuf, String, usize), String> {
+    let path = Path::new(node.paths()[1]).join(file);
+    let text = std::fs::read_to_string(repository.join(&path))
+        .map_err(|e| format!("{}: {e}", path.display()))?;
+    match Vec::from_iter(text.match_indices(old).map(|(offset, _)| offset))[..] {
+        [offset] => Ok((path, text, offset)),
+        ref all => Err(format!(
+            "{} has the text of `old` {} times instead of once; adapt it to the node",
+            path.display(),
+            all.len()
+        )),
     }
 }
 
@@ -195,7 +218,7 @@ impl FirstFailure {
 pub struct Copy {
     /// How to reach it.
     pub implementation: Implementation,
-    _folder: TempDir,
+    folder: TempDir,
 }
 
 impl Copy {
@@ -217,25 +240,46 @@ impl Copy {
         fault: Option<&Fault>,
         omitted: &[&str],
     ) -> Result<Self, String> {
-        let cannot = |e: std::io::Error| format!("cannot copy the {node:?} node: {e}");
-        let folder = TempDir::new().map_err(cannot)?;
-        let [sources, _, file] = node.paths();
-        let implementation = folder.path().join(file);
-        copy(&repository.join(sources), &folder.path().join(sources)).map_err(cannot)?;
-        let text = std::fs::read_to_string(repository.join(file)).map_err(cannot)?;
-        let text = without_placeholders(&text, omitted).map_err(|e| format!("{file}: {e}"))?;
-        std::fs::create_dir_all(implementation.parent().unwrap_or(folder.path()))
-            .and_then(|()| std::fs::write(&implementation, text))
-            .map_err(cannot)?;
-        if let Some(fault) = fault {
-            let (path, text) = fault.apply(repository, node)?;
-            std::fs::write(folder.path().join(path), text).map_err(cannot)?;
-        }
-        let mut implementation =
-            implementation::read(&implementation).map_err(|e| e.to_string())?;
-        implementation.reference = (node == Base::Python).then_some(Reference::Python);
-        Ok(Self { implementation, _folder: folder })
+        let patched = fault.map(|fault| fault.apply(repository, node)).transpose()?;
+        Self::patched(node, repository, patched.as_slice(), omitted)
     }
+
+    fn patched(
+        node: Base,
+        repository: &Path,
+        patched: &[(PathBuf, String)],
+        omitted: &[&str],
+    ) -> Result<Self, String> {
+        let folder = TempDir::new().map_err(|e| format!("cannot copy the {node:?} node: {e}"))?;
+        let file = write_node(node, repository, patched, omitted, folder.path())?;
+        let mut implementation = implementation::read(&file).map_err(|e| e.to_string())?;
+        implementation.reference = (node == Base::Python).then_some(Reference::Python);
+        Ok(Self { implementation, folder })
+    }
+}
+
+/// Copies a node into a directory, with new texts for the `patched` files. Returns the path of the
+/// copy's implementation file.
+fn write_node(
+    node: Base,
+    repository: &Path,
+    patched: &[(PathBuf, String)],
+    omitted: &[&str],
+    directory: &Path,
+) -> Result<PathBuf, String> {
+    let cannot = |e| format!("cannot copy the {node:?} node to {}: {e}", directory.display());
+    let [sources, _, file] = node.paths();
+    let implementation = directory.join(file);
+    copy(&repository.join(sources), &directory.join(sources)).map_err(cannot)?;
+    let text = std::fs::read_to_string(repository.join(file)).map_err(cannot)?;
+    let text = without_placeholders(&text, omitted).map_err(|e| format!("{file}: {e}"))?;
+    std::fs::create_dir_all(implementation.parent().unwrap_or(directory))
+        .and_then(|()| std::fs::write(&implementation, text))
+        .map_err(cannot)?;
+    for (path, text) in patched {
+        std::fs::write(directory.join(path), text).map_err(cannot)?;
+    }
+    Ok(implementation)
 }
 
 /// Returns the optional placeholders that match a pattern, in which `*` stands for any characters.

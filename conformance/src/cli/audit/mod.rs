@@ -1,6 +1,8 @@
 //! `audit`: which deliberately broken nodes the suite finds, and what its report names first.
+//! Mechanical mutants and permitted variants have their own modules.
 
 mod mutants;
+mod variants;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -9,7 +11,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::available_parallelism;
 use std::time::Instant;
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 use comfy_table::{Table, presets};
 use rand::seq::IndexedRandom;
 use serde_json::{Value, json};
@@ -22,6 +24,7 @@ use crate::run::in_parallel;
 use crate::spec::message::with;
 
 #[derive(Debug, Args)]
+#[command(group = ArgGroup::new("instead").args(["mutants", "variants"]))]
 pub(super) struct Audit {
     /// Try only the faults or mutants with this name or requirement; * matches anything (repeatable)
     #[arg(long = "fault", value_name = "PATTERN")]
@@ -45,11 +48,17 @@ pub(super) struct Audit {
     #[arg(long, value_name = "N")]
     #[arg(conflicts_with_all = ["sample", "node", "adapter", "own_cases", "without"])]
     mutants: Option<usize>,
-    /// Set the random seed that selects the mutants
-    #[arg(long, requires = "mutants", default_value_t = cases::seed::DEFAULT)]
+    /// Instead of the faults, try the permitted variants: correct nodes that must raise no alarm
+    #[arg(long)]
+    #[arg(conflicts_with_all = ["faults", "sample", "node", "adapter", "own_cases", "without"])]
+    variants: bool,
+    #[command(flatten)]
+    variant_options: variants::Options,
+    /// Set the random seed that selects the mutants, or groups the variants and generates their input
+    #[arg(long, requires = "instead", default_value_t = cases::seed::DEFAULT)]
     seed: u64,
-    /// Run only the test cases with this id on the mutants; * matches anything (repeatable)
-    #[arg(long = "case", value_name = "PATTERN", requires = "mutants")]
+    /// Run only the test cases with this id on mutants or variants; * matches anything (repeatable)
+    #[arg(long = "case", value_name = "PATTERN", requires = "instead")]
     cases: Vec<String>,
     /// Write the results to this file as JSON
     #[arg(long, value_name = "FILE")]
@@ -78,6 +87,7 @@ pub(super) fn main(audit: &Audit) -> Result<u8, String> {
     let repository = checkout().map_err(|e| e.to_string())?;
     let report = match audit.mutants {
         Some(count) => mutants::try_sample(audit, &repository, count)?,
+        None if audit.variants => variants::try_all(audit, &repository)?,
         None => try_faults(audit, &repository)?,
     };
     print(&report.text);
@@ -96,7 +106,7 @@ fn workers() -> usize {
 /// Tries the listed faults. A node that does not start is a problem, and so is a fault that is
 /// neither found nor excused.
 fn try_faults(audit: &Audit, repository: &Path) -> Result<Report, String> {
-    let faults = audit.select(audit::read(repository)?)?;
+    let faults = audit.select_faults(audit::read(repository)?)?;
     let omitted = audit.omitted_placeholders()?;
     let cases = cases::quick(1);
     let find_all = |runs: Vec<Trial>| {
@@ -164,27 +174,40 @@ impl Audit {
         Ok(omitted)
     }
 
-    fn select(&self, mut all: Vec<Fault>) -> Result<Vec<Fault>, String> {
-        all.retain(|fault| self.node.is_none_or(|node| fault.is_for(node)));
-        let is_one = |pattern: &String, fault: &Fault| {
-            matches(pattern, &fault.name) || matches(pattern, &fault.breaks)
-        };
-        if let Some(pattern) =
-            self.faults.iter().find(|pattern| !all.iter().any(|fault| is_one(pattern, fault)))
-        {
+    fn select_cases(&self, mut cases: Vec<Case>) -> Result<Vec<Case>, String> {
+        select(&mut cases, &self.cases, |case| [&case.id]).map_err(|pattern| {
+            format!("--case '{pattern}' matches no case; see `mumbai-conformance list`")
+        })?;
+        Ok(cases)
+    }
+
+    fn select_faults(&self, mut wanted: Vec<Fault>) -> Result<Vec<Fault>, String> {
+        wanted.retain(|fault| self.node.is_none_or(|node| fault.is_for(node)));
+        select(&mut wanted, &self.faults, |it| [&it.name, &it.breaks]).map_err(|pattern| {
             let node = if self.node.is_some() { " for this --node" } else { "" };
-            let directory = audit::DIRECTORY;
-            return Err(format!("--fault '{pattern}' matches no fault in {directory}{node}"));
-        }
-        let is_wanted = |fault: &Fault| {
-            self.faults.is_empty() || self.faults.iter().any(|pattern| is_one(pattern, fault))
-        };
-        let wanted: Vec<Fault> = all.into_iter().filter(is_wanted).collect();
+            format!("--fault '{pattern}' matches no fault in {}{node}", audit::DIRECTORY)
+        })?;
         Ok(match self.sample {
             Some(count) => wanted.sample(&mut rand::rng(), count).cloned().collect(),
             None => wanted,
         })
     }
+}
+
+/// Keeps the items that have a name that matches a pattern, or all items if there are no patterns.
+/// If a pattern matches no item, returns that pattern as the error.
+fn select<'a, T, const N: usize>(
+    items: &mut Vec<T>,
+    patterns: &'a [String],
+    names: impl Fn(&T) -> [&String; N],
+) -> Result<(), &'a str> {
+    let is_match = |pattern: &str, item: &T| names(item).iter().any(|name| matches(pattern, name));
+    let is_unknown = |pattern: &&String| !items.iter().any(|item| is_match(pattern, item));
+    if let Some(unknown) = patterns.iter().find(is_unknown) {
+        return Err(unknown);
+    }
+    items.retain(|item| patterns.is_empty() || patterns.iter().any(|it| is_match(it, item)));
+    Ok(())
 }
 
 /// The runs for some faults, and one without a fault.

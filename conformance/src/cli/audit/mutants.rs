@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use comfy_table::{Table, presets};
 use serde_json::{Value, json};
 
-use super::{Audit, Report, workers};
+use super::{Audit, Report, select, workers};
 use crate::audit::mutants::{self, Finding, Measurement, Mutant, Severity};
-use crate::cases::{self, glob::matches};
+use crate::cases;
 use crate::run::in_parallel;
 use crate::spec::message::with;
 
@@ -16,13 +16,10 @@ use crate::spec::message::with;
 /// nodes. The only problem is a node that does not pass without any mutant.
 pub(super) fn try_sample(audit: &Audit, repository: &Path, count: usize) -> Result<Report, String> {
     let mut sample = mutants::sample(repository, count, audit.seed)?;
-    select(&mut sample.mutants, &audit.faults, |mutant| &mutant.name).map_err(|pattern| {
+    select(&mut sample.mutants, &audit.faults, |mutant| [&mutant.name]).map_err(|pattern| {
         format!("--fault '{pattern}' matches no mutant of this sample; check --mutants and --seed")
     })?;
-    let mut cases = cases::quick(cases::seed::DEFAULT);
-    select(&mut cases, &audit.cases, |case| &case.id).map_err(|pattern| {
-        format!("--case '{pattern}' matches no case; see `mumbai-conformance list`")
-    })?;
+    let cases = audit.select_cases(cases::quick(cases::seed::DEFAULT))?;
     let nodes = Vec::from_iter([None].into_iter().chain(sample.mutants.iter().map(Some)));
     let done = AtomicUsize::new(0);
     let measured = in_parallel(&nodes, workers(), |mutant| {
@@ -56,21 +53,6 @@ pub(super) fn try_sample(audit: &Audit, repository: &Path, count: usize) -> Resu
     let rows = sample.mutants.iter().zip(&measured);
     let rows: Value = rows.map(|(mutant, it)| with(json!(it), "mutant", json!(mutant))).collect();
     Ok(Report { text, json: rows, has_problems: unchanged.severity != Severity::Pass })
-}
-
-/// Returns the items whose name matches a pattern, or all items if there are no patterns. If a
-/// pattern matches no item, returns that pattern as the error.
-fn select<'a, T>(
-    items: &mut Vec<T>,
-    patterns: &'a [String],
-    name: impl Fn(&T) -> &str,
-) -> Result<(), &'a str> {
-    let is_unknown = |pattern: &&String| !items.iter().any(|item| matches(pattern, name(item)));
-    if let Some(unknown) = patterns.iter().find(is_unknown) {
-        return Err(unknown);
-    }
-    items.retain(|item| patterns.is_empty() || patterns.iter().any(|it| matches(it, name(item))));
-    Ok(())
 }
 
 fn cell(finding: &Finding) -> String {

@@ -1,0 +1,156 @@
+//! Runs test cases on a correct node, and collects everything that the suite holds against it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+
+use super::{Original, Variant, groups};
+use crate::audit::Silent;
+use crate::cases::{Case, Needs};
+use crate::checks::{self, expect};
+use crate::run::{self, Claim, Conformance, Outcome, OutcomeStatus, Results};
+use crate::verdict::Verdict;
+
+/// A result that a correct node must not get.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub(crate) struct Alarm {
+    /// The test case, unless the alarm is about the whole run.
+    pub(crate) case: Option<String>,
+    /// What the suite says.
+    pub(crate) summary: String,
+}
+
+/// Some alarms, and variants that together raise them.
+pub(crate) struct Cause<'a> {
+    pub(crate) variants: Vec<&'a Variant>,
+    pub(crate) alarms: Vec<Alarm>,
+}
+
+/// Runs test cases on groups of variants.
+pub(crate) struct Runner<'a> {
+    pub(crate) original: &'a Original,
+    /// All test cases, including those that are not run.
+    pub(crate) suite: &'a [Case],
+}
+
+impl Runner<'_> {
+    /// Runs the cases on a node that has all variants of the group.
+    pub(crate) fn alarms(&self, group: &[&Variant], cases: &[&Case]) -> Result<Vec<Alarm>, String> {
+        let node = self.original.with(group)?;
+        let implementations = [node.implementation.clone()];
+        let mut results = run::run(&implementations, cases, 1, &Silent);
+        // The audit loads the machine, so a UDP case counts only if it raises its alarm twice.
+        let is_doubtful = |it: &mut Outcome| {
+            it.needs == Needs::Wire && !it.has_crashed && (it.is_blocked || is_alarm(it, group))
+        };
+        let doubtful: Vec<Outcome> = results.outcomes.extract_if(.., is_doubtful).collect();
+        let repeated = named(cases, doubtful.iter().map(|outcome| &outcome.case));
+        if !repeated.is_empty() {
+            let again = run::run(&implementations, &repeated, 1, &Silent);
+            results.outcomes.extend(again.outcomes);
+            results.not_run.extend(again.not_run);
+        }
+        let not_run = results.not_run.iter().filter(|part| !part.asked);
+        let mut alarms =
+            Vec::from_iter(not_run.map(|part| Alarm { case: None, summary: part.why.clone() }));
+        let (alarming, rest): (Vec<&Outcome>, Vec<&Outcome>) = (results.outcomes.iter())
+            .filter(|outcome| !outcome.is_blocked)
+            .partition(|outcome| is_alarm(outcome, group));
+        alarms.extend(alarming.into_iter().map(|it| Alarm::of(it, it.status().name())));
+        alarms.extend(self.lower_verdicts(&results.claims, &rest));
+        Ok(alarms)
+    }
+
+    /// Finds the variants behind a group's alarms. It runs only the cases that raised an alarm.
+    pub(crate) fn split<'v>(
+        &self,
+        group: &[&'v Variant],
+        cases: &[&Case],
+        mut alarms: Vec<Alarm>,
+    ) -> Result<Vec<Cause<'v>>, String> {
+        let cases_of = |alarms: &[Alarm]| match alarms.iter().map(|it| it.case.as_ref()).collect() {
+            Some::<Vec<_>>(ids) => named(cases, ids),
+            None => cases.to_vec(),
+        };
+        let mut causes = Vec::new();
+        while !alarms.is_empty() {
+            let first = cases_of(&alarms[..1]);
+            let raises = |variants: &[&Variant]| -> Result<bool, String> {
+                Ok(self.alarms(variants, &first)?.iter().any(|it| it.case == alarms[0].case))
+            };
+            let variants = groups::minimize(group, raises)?;
+            let mut own = self.alarms(&variants, &cases_of(&alarms))?;
+            own.retain(|own| alarms.iter().any(|it| it.case == own.case));
+            if own.iter().any(|it| it.case == alarms[0].case) {
+                alarms.retain(|it| own.iter().all(|own| own.case != it.case));
+                causes.push(Cause { variants, alarms: own });
+            } else {
+                // The alarm comes and goes, so the search has proved nothing about any variant.
+                causes.push(Cause { variants: group.to_vec(), alarms: vec![alarms.remove(0)] });
+            }
+        }
+        Ok(causes)
+    }
+
+    /// Returns an alarm for each skipped case or permitted warning that lowers a verdict.
+    fn lower_verdicts(&self, claims: &[Claim], outcomes: &[&Outcome]) -> Vec<Alarm> {
+        let Some(summary) = self.lower_verdict(claims, outcomes) else { return Vec::new() };
+        let unfinished = outcomes.iter().filter(|it| it.status() != OutcomeStatus::Pass);
+        let alarms: Vec<Alarm> = unfinished
+            .filter_map(|it| Some(Alarm::of(it, &self.lower_verdict(claims, &[it])?)))
+            .collect();
+        if alarms.is_empty() { vec![Alarm { case: None, summary }] } else { alarms }
+    }
+
+    /// Describes a profile that these outcomes keep from being conformant, assuming that every other
+    /// case passes. That assumption gives a verdict even if only a few cases ran.
+    fn lower_verdict(&self, claims: &[Claim], outcomes: &[&Outcome]) -> Option<String> {
+        let ran: BTreeMap<&String, &Outcome> = outcomes.iter().map(|it| (&it.case, *it)).collect();
+        let name = &claims.first()?.implementation;
+        let outcomes = self.suite.iter().map(|case| match ran.get(&case.id) {
+            Some(outcome) => (*outcome).clone(),
+            None => assumed_pass(name, case),
+        });
+        let results =
+            Results { outcomes: outcomes.collect(), claims: claims.to_vec(), ..Results::default() };
+        let verdicts = run::assess(&results, self.suite, |_| true);
+        let lower = verdicts.iter().find(|it| it.verdict != Conformance::Conformant)?;
+        Some(format!("{} is {} ({})", lower.profile, lower.verdict.name(), lower.detail))
+    }
+}
+
+impl Alarm {
+    fn of(outcome: &Outcome, effect: &str) -> Self {
+        let violated = outcome.violated().iter().fold(String::new(), |text, id| text + ", " + id);
+        let summary = format!("{effect}{violated}: {}", outcome.summary());
+        Self { case: Some(outcome.case.clone()), summary }
+    }
+}
+
+fn is_alarm(outcome: &Outcome, group: &[&Variant]) -> bool {
+    let is_ignored = |id: &&str| group.iter().any(|it| it.ignores.iter().any(|own| own == id));
+    match outcome.status() {
+        // The verdicts show whether a skipped case matters.
+        OutcomeStatus::Pass | OutcomeStatus::Skipped => false,
+        OutcomeStatus::Warning => !outcome.violated().iter().all(is_ignored),
+        OutcomeStatus::Fail
+        | OutcomeStatus::Known
+        | OutcomeStatus::Error
+        | OutcomeStatus::Inconclusive => true,
+    }
+}
+
+fn named<'c, 'i>(cases: &[&'c Case], ids: impl IntoIterator<Item = &'i String>) -> Vec<&'c Case> {
+    let ids = BTreeSet::from_iter(ids);
+    cases.iter().copied().filter(|case| ids.contains(&case.id)).collect()
+}
+
+fn assumed_pass(implementation: &str, case: &Case) -> Outcome {
+    let check_all = || case.requirements.iter().try_for_each(|id| expect(id, "").that(true, ""));
+    Outcome {
+        implementation: implementation.to_owned(),
+        case: case.id.clone(),
+        checked: checks::record(check_all).1,
+        ..Verdict::Pass.into()
+    }
+}

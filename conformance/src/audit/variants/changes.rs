@@ -1,0 +1,165 @@
+//! Shows that a variant changes the node's behavior, because a patch without effect passes every
+//! test case and proves nothing.
+//!
+//! An adapter gives the same responses to the same requests. So the requests of a test case are
+//! recorded on the unpatched node, and replayed on the variant until one response differs.
+
+use std::process::Stdio;
+use std::sync::{Mutex, OnceLock};
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::{Original, Variant};
+use crate::audit::Copy;
+use crate::cases::{Case, Needs, Procedure};
+use crate::implementation::command::CommandLine;
+use crate::implementation::command::tail::Tail;
+use crate::implementation::{Adapter, AdapterError};
+use crate::lock;
+use crate::spec::requirements;
+
+const DEMO_TIME_LIMIT: Duration = Duration::from_secs(60);
+
+/// What shows that a variant differs from the unpatched node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Evidence {
+    /// The adapter responds differently in the test case with this id.
+    Case(String),
+    /// The variant's `demo` prints something else.
+    Demo,
+}
+
+/// The requests of one test case, each with the unpatched node's response.
+type Recording = Vec<(Value, Result<Value, AdapterError>)>;
+
+/// Compares variants with the unpatched node.
+pub(crate) struct Comparison<'a> {
+    original: &'a Original,
+    adapter: Mutex<Box<dyn Adapter>>,
+    /// Each case is recorded when the first variant needs it.
+    cases: Vec<(&'a Case, OnceLock<Recording>)>,
+}
+
+impl<'a> Comparison<'a> {
+    pub(crate) fn new(original: &'a Original, cases: &'a [Case]) -> Result<Self, String> {
+        let cases = cases.iter().filter(|case| case.needs != Needs::Wire);
+        Ok(Self {
+            original,
+            adapter: Mutex::new(original.0.implementation.adapter()?),
+            cases: cases.map(|case| (case, OnceLock::new())).collect(),
+        })
+    }
+
+    /// Returns the first evidence that the variant changes the node.
+    ///
+    /// # Errors
+    /// Nothing shows a change, or the node with the variant does not work.
+    pub(crate) fn find(&self, variant: &Variant) -> Result<Evidence, String> {
+        let node = self.original.with(&[variant])?;
+        match &variant.demo {
+            Some(demo) => self.compare_demo(&node, demo),
+            None => self.compare_cases(&node, variant),
+        }
+    }
+
+    fn compare_cases(&self, node: &Copy, variant: &Variant) -> Result<Evidence, String> {
+        let is_named = |case: &Case| variant.shown_by.as_ref() == Some(&case.id);
+        let is_in_chapter = |case: &Case| {
+            requirements::find(&case.requirements[0])
+                .is_some_and(|it| variant.chapter.starts_with(&format!("{:02}", it.chapter)))
+        };
+        // Recordings of clusters are large, so a cluster is tried only if the variant names it.
+        let mut order = Vec::from_iter(
+            self.cases.iter().filter(|(case, _)| case.needs != Needs::Cluster || is_named(case)),
+        );
+        order.sort_by_key(|(case, _)| (!is_named(case), !is_in_chapter(case)));
+        let mut adapter = node.implementation.adapter()?;
+        for (case, recording) in order {
+            let recording = recording.get_or_init(|| self.record(case));
+            let in_case = |error: AdapterError| format!("{}: {error}", case.id);
+            if differs(adapter.as_mut(), recording).map_err(in_case)? {
+                let mut control = self.original.0.implementation.adapter()?;
+                if differs(control.as_mut(), recording).map_err(in_case)? {
+                    return Err(format!(
+                        "the unpatched node does not repeat itself in {}",
+                        case.id
+                    ));
+                }
+                return Ok(Evidence::Case(case.id.clone()));
+            }
+        }
+        Err("no test case shows a change; correct the patch, or add a `demo`".to_owned())
+    }
+
+    fn record(&self, case: &Case) -> Recording {
+        let mut adapter = lock(&self.adapter);
+        let mut recorder = Recorder { adapter: adapter.as_mut(), recording: Vec::new() };
+        if let Procedure::Adapter(procedure) = &case.procedure {
+            procedure(&mut recorder);
+        }
+        recorder.recording
+    }
+
+    fn compare_demo(&self, node: &Copy, demo: &str) -> Result<Evidence, String> {
+        let unpatched = run_demo(&self.original.0, demo)?;
+        if run_demo(node, demo)? == unpatched {
+            Err(format!("its `demo` prints the same on the unpatched node: {unpatched}"))
+        } else if run_demo(&self.original.0, demo)? != unpatched {
+            Err("its `demo` does not repeat itself on the unpatched node".to_owned())
+        } else {
+            Ok(Evidence::Demo)
+        }
+    }
+}
+
+/// Replays a recording up to the first response that differs. A crash is not a change of behavior.
+fn differs(adapter: &mut dyn Adapter, recording: &Recording) -> Result<bool, AdapterError> {
+    let has_crashed = |error: &AdapterError| match error {
+        AdapterError::Refused { code, .. } => code == "internal",
+        _ => true,
+    };
+    for (request, recorded) in recording {
+        match (adapter.request(request.clone()), recorded) {
+            (Err(error), _) if has_crashed(&error) => return Err(error),
+            (_, Err(error)) if has_crashed(error) => return Err(error.clone()),
+            (response, _) if response != *recorded => return Ok(true),
+            _ => {}
+        }
+    }
+    Ok(false)
+}
+
+struct Recorder<'a> {
+    adapter: &'a mut dyn Adapter,
+    recording: Recording,
+}
+
+impl Adapter for Recorder<'_> {
+    fn request(&mut self, body: Value) -> Result<Value, AdapterError> {
+        let response = self.adapter.request(body.clone());
+        self.recording.push((body, response.clone()));
+        response
+    }
+}
+
+/// Runs Python code in the node's directory, and returns what the code prints.
+fn run_demo(node: &Copy, demo: &str) -> Result<String, String> {
+    let python = CommandLine::parse("python3 -c").map_err(|e| e.to_string())?;
+    let directory = node.folder.path().join(super::Base::Python.paths()[0]);
+    let python = node.implementation.complete(&python.in_directory(directory))?;
+    let words = [python.words(), &[demo.to_owned()]].concat();
+    let mut process = python.spawn(&words, Stdio::null())?;
+    let (output, errors) = (Tail::default(), Tail::default());
+    output.follow(process.stdout.take());
+    errors.follow(process.stderr.take());
+    let status = process.wait_within(DEMO_TIME_LIMIT);
+    process.kill();
+    output.settle();
+    errors.settle();
+    match status {
+        Some(status) if status.success() => Ok(output.text()),
+        Some(status) => Err(format!("its `demo` failed ({status}): {}", errors.text())),
+        None => Err(format!("its `demo` ran for more than {} s", DEMO_TIME_LIMIT.as_secs())),
+    }
+}

@@ -1,0 +1,226 @@
+//! `audit --variants`: whether the suite accepts correct nodes that differ from the reference nodes.
+
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+use std::thread::available_parallelism;
+use std::time::Instant;
+
+use clap::{Args, ValueEnum};
+use serde_json::{Value, json};
+
+use super::{Audit, Report, select};
+use crate::audit::variants::alarms::{Cause, Runner};
+use crate::audit::variants::changes::{Comparison, Evidence};
+use crate::audit::variants::{self, Original, Variant, groups, sequence_cases};
+use crate::cases::glob::matches;
+use crate::cases::seed::{self, Seed};
+use crate::cases::{self, Case, Needs};
+use crate::run::in_parallel;
+
+/// The number of generated sequences in which a variant's change is looked for.
+const SEQUENCES_FOR_CHANGES: u64 = 200;
+
+/// The test cases that play fixed batches of sequences.
+const SEQUENCE_BATCHES: &str = "MGP1-ERR-004/sequences-*";
+
+#[derive(Debug, Args)]
+#[group(id = "variant_options", requires = "variants")]
+pub(super) struct Options {
+    /// Try only the variants with this name, or of this file such as '06-*' (repeatable)
+    #[arg(long = "variant", value_name = "PATTERN")]
+    patterns: Vec<String>,
+    /// Run only this kind of test cases on the variants (repeatable)
+    #[arg(long = "kind", value_enum, value_delimiter = ',', value_name = "KIND")]
+    kinds: Vec<Kind>,
+    /// Spread the variants over this many nodes [default: as few as their conflicts allow]
+    #[arg(long, value_name = "N")]
+    groups: Option<usize>,
+    /// Also play this many sequences from --seed on each group of variants
+    #[arg(long, value_name = "N")]
+    sequences: Option<u64>,
+    /// Split each group that raises an alarm, to name the variants that cause it
+    #[arg(long)]
+    split: bool,
+    /// Check only that the variants raise no alarms, or only that they change the node's behavior
+    #[arg(long, value_enum, value_name = "CHECK")]
+    only: Option<Check>,
+    /// Write the node of each group to this directory instead of testing it
+    #[arg(long, value_name = "DIR")]
+    write: Option<PathBuf>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Kind {
+    Codec,
+    Core,
+    Cluster,
+    Model,
+    Udp,
+}
+
+impl Kind {
+    fn of(case: &Case) -> Self {
+        match case.needs {
+            Needs::Codec => Self::Codec,
+            Needs::Core if matches("MGP1-ERR-004/sequence*", &case.id) => Self::Model,
+            Needs::Core => Self::Core,
+            Needs::Cluster => Self::Cluster,
+            Needs::Wire => Self::Udp,
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Check {
+    Alarms,
+    Changes,
+}
+
+/// Tries the variants. Every alarm is a problem, and so is a variant that changes nothing.
+pub(super) fn try_all(audit: &Audit, repository: &Path) -> Result<Report, String> {
+    let options = &audit.variant_options;
+    let mut variants = variants::read(repository)?;
+    select(&mut variants, &options.patterns, |it| [&it.name, &it.chapter]).map_err(|pattern| {
+        format!("--variant '{pattern}' matches no variant or file in {}", variants::DIRECTORY)
+    })?;
+    let groups = groups::divide(&variants, options.groups.unwrap_or(1), Seed(audit.seed));
+    let json =
+        json!({"seed": audit.seed, "groups": Value::from_iter(groups.iter().map(|it| names(it)))});
+    let mut report = Report { text: String::new(), json, has_problems: false };
+    if let Some(directory) = &options.write {
+        for (number, group) in (1..).zip(&groups) {
+            let file = variants::write(repository, group, &directory.join(number.to_string()))?;
+            let _ = writeln!(report.text, "--impl {}: {}", file.display(), describe(group));
+        }
+        return Ok(report);
+    }
+    let original = Original::new(repository)?;
+    if options.only != Some(Check::Changes) {
+        check_alarms(audit, &original, &groups, &mut report)?;
+    }
+    if options.only != Some(Check::Alarms) {
+        check_changes(&original, &variants, &mut report)?;
+    }
+    Ok(report)
+}
+
+fn cpus() -> usize {
+    available_parallelism().map_or(1, usize::from)
+}
+
+fn check_alarms(
+    audit: &Audit,
+    original: &Original,
+    groups: &[Vec<&Variant>],
+    report: &mut Report,
+) -> Result<(), String> {
+    let options = &audit.variant_options;
+    let all = || {
+        let fresh = sequence_cases(audit.seed, options.sequences.unwrap_or(0));
+        Vec::from_iter(cases::quick(audit.seed).into_iter().chain(fresh))
+    };
+    let (suite, selected) = (all(), audit.select_cases(all())?);
+    let is_wanted =
+        |case: &&Case| options.kinds.is_empty() || options.kinds.contains(&Kind::of(case));
+    let cases: Vec<&Case> = selected.iter().filter(is_wanted).collect();
+    if cases.is_empty() {
+        return Err("no test case matches both --case and --kind; leave one of them out".to_owned());
+    }
+    let runner = Runner { original, suite: &suite };
+    let numbered = Vec::from_iter((1..).zip(groups));
+    // One more than the CPUs, because a group mostly waits during its UDP cases.
+    let causes = in_parallel(&numbered, cpus() + 1, |(number, group)| {
+        let began = Instant::now();
+        let alarms = runner.alarms(group, &cases)?;
+        let (size, count, took) = (group.len(), alarms.len(), began.elapsed().as_secs());
+        eprintln!("group {number} of {}: {size} variants, {count} alarms, {took} s", groups.len());
+        if options.split || alarms.is_empty() {
+            runner.split(group, &cases, alarms)
+        } else {
+            Ok(vec![Cause { variants: (*group).clone(), alarms }])
+        }
+    });
+    let causes: Vec<Cause<'_>> =
+        causes.into_iter().collect::<Result<Vec<_>, _>>()?.into_iter().flatten().collect();
+    for cause in &causes {
+        let _ = writeln!(report.text, "alarms with {}", describe(&cause.variants));
+        for alarm in &cause.alarms {
+            let case = alarm.case.as_deref().unwrap_or("the run");
+            let _ = writeln!(report.text, "  {case}: {}", alarm.summary);
+        }
+        if let [variant] = cause.variants[..] {
+            let _ = writeln!(report.text, "  allowed by: {}", variant.allowed_by.join(" "));
+        }
+    }
+    let _ = writeln!(
+        report.text,
+        "{} variants in {} groups, {} test cases each, seed {}: {} alarms",
+        groups.iter().map(Vec::len).sum::<usize>(),
+        groups.len(),
+        cases.len(),
+        audit.seed,
+        causes.iter().map(|cause| cause.alarms.len()).sum::<usize>(),
+    );
+    if !options.split && causes.iter().any(|cause| cause.variants.len() > 1) {
+        report.text += "--split names the variants that cause the alarms\n";
+    }
+    let rows =
+        causes.iter().map(|it| json!({"variants": names(&it.variants), "alarms": it.alarms}));
+    report.json["causes"] = rows.collect();
+    report.has_problems |= !causes.is_empty();
+    Ok(())
+}
+
+fn check_changes(
+    original: &Original,
+    variants: &[Variant],
+    report: &mut Report,
+) -> Result<(), String> {
+    // The default seed keeps `shown_by` valid. A single sequence is cheaper to replay than a batch.
+    let written = cases::quick(seed::DEFAULT).into_iter();
+    let cases: Vec<Case> = written
+        .filter(|case| !matches(SEQUENCE_BATCHES, &case.id))
+        .chain(sequence_cases(seed::DEFAULT, SEQUENCES_FOR_CHANGES))
+        .collect();
+    let comparison = Comparison::new(original, &cases)?;
+    let found = in_parallel(variants, cpus(), |variant| comparison.find(variant));
+    let mut rows = Vec::new();
+    for (variant, found) in variants.iter().zip(&found) {
+        let name = describe(&[variant]);
+        let shown_by = match found {
+            Ok(Evidence::Case(id)) if variant.shown_by.as_ref() != Some(id) => {
+                let _ =
+                    writeln!(report.text, "note: {name} is checked faster with shown_by = {id:?}");
+                Some(id.as_str())
+            }
+            Ok(Evidence::Case(id)) => Some(id.as_str()),
+            Ok(Evidence::Demo) => Some("demo"),
+            Err(why) => {
+                let _ = writeln!(report.text, "error: {name}: {why}");
+                None
+            }
+        };
+        rows.push(
+            json!({"variant": variant.name, "shownBy": shown_by, "error": found.as_ref().err()}),
+        );
+    }
+    let changed = found.iter().flatten().count();
+    let _ =
+        writeln!(report.text, "{changed} of {} variants change the node's behavior", found.len());
+    report.json["changes"] = rows.into();
+    report.has_problems |= changed < found.len();
+    Ok(())
+}
+
+fn names<'a>(variants: &[&'a Variant]) -> Vec<&'a str> {
+    variants.iter().map(|variant| variant.name.as_str()).collect()
+}
+
+fn describe(variants: &[&Variant]) -> String {
+    let described = variants.iter().map(|it| format!("`{}` ({})", it.name, it.chapter));
+    match variants.len() {
+        0 => "the unpatched node".to_owned(),
+        1..=5 => Vec::from_iter(described).join(" and "),
+        count => format!("a group of {count} variants (--json lists them)"),
+    }
+}
