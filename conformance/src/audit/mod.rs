@@ -291,6 +291,10 @@ pub fn optional_placeholders(pattern: &str) -> impl Iterator<Item = &'static str
 /// Removes placeholders, each with the flag before it, from the node command of an implementation
 /// file.
 fn without_placeholders(file: &str, omitted: &[&str]) -> Result<String, toml::de::Error> {
+    // A variant's patch refers to positions in the original text.
+    if omitted.is_empty() {
+        return Ok(file.to_owned());
+    }
     let mut table: toml::Table = file.parse()?;
     if let Some(toml::Value::String(command)) = table.get_mut("wire") {
         let mut words = Vec::new();

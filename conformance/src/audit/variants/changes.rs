@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::{Original, Variant};
-use crate::audit::Copy;
+use super::{Original, Variant, sequence_number};
+use crate::audit::{Base, Copy};
 use crate::cases::{Case, Needs, Procedure};
 use crate::implementation::command::CommandLine;
 use crate::implementation::command::tail::Tail;
@@ -28,6 +28,37 @@ pub(crate) enum Evidence {
     Case(String),
     /// The variant's `demo` prints something else.
     Demo,
+}
+
+/// How likely a test case is to show a variant's change, the most likely first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Relevance {
+    /// The variant's `shown_by` names the case.
+    Named,
+    /// The variant quotes, mentions or ignores the case's requirement.
+    Cited,
+    /// The case is one of the first generated sequences, which together reach most behavior.
+    FirstSequence,
+    SameChapter,
+    Unrelated,
+}
+
+impl Relevance {
+    fn of(case: &Case, variant: &Variant) -> Self {
+        let Some(own) = requirements::find(&case.requirements[0]) else { return Self::Unrelated };
+        let cites = |text: &String| text.contains(&own.id) || own.sentence.contains(text);
+        if variant.shown_by.as_ref() == Some(&case.id) {
+            Self::Named
+        } else if variant.allowed_by.iter().chain(&variant.ignores).any(cites) {
+            Self::Cited
+        } else if sequence_number(case).is_some_and(|number| number < 10) {
+            Self::FirstSequence
+        } else if variant.chapter.starts_with(&format!("{:02}", own.chapter)) {
+            Self::SameChapter
+        } else {
+            Self::Unrelated
+        }
+    }
 }
 
 /// The requests of one test case, each with the unpatched node's response.
@@ -64,16 +95,12 @@ impl<'a> Comparison<'a> {
     }
 
     fn compare_cases(&self, node: &Copy, variant: &Variant) -> Result<Evidence, String> {
-        let is_named = |case: &Case| variant.shown_by.as_ref() == Some(&case.id);
-        let is_in_chapter = |case: &Case| {
-            requirements::find(&case.requirements[0])
-                .is_some_and(|it| variant.chapter.starts_with(&format!("{:02}", it.chapter)))
-        };
+        let mut order = Vec::from_iter(self.cases.iter());
         // Recordings of clusters are large, so a cluster is tried only if the variant names it.
-        let mut order = Vec::from_iter(
-            self.cases.iter().filter(|(case, _)| case.needs != Needs::Cluster || is_named(case)),
-        );
-        order.sort_by_key(|(case, _)| (!is_named(case), !is_in_chapter(case)));
+        order.retain(|(case, _)| {
+            case.needs != Needs::Cluster || Relevance::of(case, variant) == Relevance::Named
+        });
+        order.sort_by_cached_key(|(case, _)| Relevance::of(case, variant));
         let mut adapter = node.implementation.adapter()?;
         for (case, recording) in order {
             let recording = recording.get_or_init(|| self.record(case));
@@ -146,7 +173,7 @@ impl Adapter for Recorder<'_> {
 /// Runs Python code in the node's directory, and returns what the code prints.
 fn run_demo(node: &Copy, demo: &str) -> Result<String, String> {
     let python = CommandLine::parse("python3 -c").map_err(|e| e.to_string())?;
-    let directory = node.folder.path().join(super::Base::Python.paths()[0]);
+    let directory = node.folder.path().join(Base::Python.paths()[0]);
     let python = node.implementation.complete(&python.in_directory(directory))?;
     let words = [python.words(), &[demo.to_owned()]].concat();
     let mut process = python.spawn(&words, Stdio::null())?;

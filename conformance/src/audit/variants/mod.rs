@@ -26,6 +26,9 @@ use crate::verdict::CaseError;
 /// one for the adapter protocol.
 pub(crate) const DIRECTORY: &str = "conformance/audit/variants";
 
+/// The beginning of the id of a test case that plays one generated sequence.
+const SEQUENCE_PREFIX: &str = "MGP1-ERR-004/sequence-";
+
 /// A `[[variant]]` as it stands in its file. `conformance/audit/README.md` describes the fields.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -232,10 +235,14 @@ fn node_with(repository: &Path, group: &[&Variant]) -> Result<Copy, String> {
 pub(crate) fn sequence_cases(seed: u64, count: u64) -> impl Iterator<Item = Case> {
     (0..count).map(move |number| {
         let seed = Seed(seed).number(&format!("sequence {number}"));
-        declare(&format!("MGP1-ERR-004/sequence-{number}"), "departs from the model")
+        declare(&format!("{SEQUENCE_PREFIX}{number}"), "departs from the model")
             .optional()
             .through_adapter(Needs::Core, move |adapter| play(adapter, seed))
     })
+}
+
+fn sequence_number(case: &Case) -> Option<u64> {
+    case.id.strip_prefix(SEQUENCE_PREFIX)?.parse().ok()
 }
 
 fn play(adapter: &mut dyn Adapter, seed: u64) -> Result<(), CaseError> {

@@ -20,9 +20,6 @@ use crate::run::in_parallel;
 /// The number of generated sequences in which a variant's change is looked for.
 const SEQUENCES_FOR_CHANGES: u64 = 200;
 
-/// The test cases that play fixed batches of sequences.
-const SEQUENCE_BATCHES: &str = "MGP1-ERR-004/sequences-*";
-
 #[derive(Debug, Args)]
 #[group(id = "variant_options", requires = "variants")]
 pub(super) struct Options {
@@ -177,32 +174,30 @@ fn check_changes(
     report: &mut Report,
 ) -> Result<(), String> {
     // The default seed keeps `shown_by` valid. A single sequence is cheaper to replay than a batch.
-    let written = cases::quick(seed::DEFAULT).into_iter();
-    let cases: Vec<Case> = written
-        .filter(|case| !matches(SEQUENCE_BATCHES, &case.id))
-        .chain(sequence_cases(seed::DEFAULT, SEQUENCES_FOR_CHANGES))
-        .collect();
+    let mut cases = cases::quick(seed::DEFAULT);
+    cases.retain(|case| Kind::of(case) != Kind::Model);
+    cases.splice(0..0, sequence_cases(seed::DEFAULT, SEQUENCES_FOR_CHANGES));
     let comparison = Comparison::new(original, &cases)?;
-    let found = in_parallel(variants, cpus(), |variant| comparison.find(variant));
+    let found = in_parallel(variants, cpus(), |variant| {
+        let found = comparison.find(variant);
+        if let Ok(Evidence::Case(id)) = &found
+            && variant.shown_by.as_ref() != Some(id)
+        {
+            eprintln!("note: {} is checked faster with shown_by = {id:?}", describe(&[variant]));
+        }
+        found
+    });
     let mut rows = Vec::new();
     for (variant, found) in variants.iter().zip(&found) {
-        let name = describe(&[variant]);
-        let shown_by = match found {
-            Ok(Evidence::Case(id)) if variant.shown_by.as_ref() != Some(id) => {
-                let _ =
-                    writeln!(report.text, "note: {name} is checked faster with shown_by = {id:?}");
-                Some(id.as_str())
-            }
-            Ok(Evidence::Case(id)) => Some(id.as_str()),
-            Ok(Evidence::Demo) => Some("demo"),
+        let (shown_by, error) = match found {
+            Ok(Evidence::Case(id)) => (Some(id.as_str()), None),
+            Ok(Evidence::Demo) => (Some("demo"), None),
             Err(why) => {
-                let _ = writeln!(report.text, "error: {name}: {why}");
-                None
+                let _ = writeln!(report.text, "error: {}: {why}", describe(&[variant]));
+                (None, Some(why))
             }
         };
-        rows.push(
-            json!({"variant": variant.name, "shownBy": shown_by, "error": found.as_ref().err()}),
-        );
+        rows.push(json!({"variant": variant.name, "shownBy": shown_by, "error": error}));
     }
     let changed = found.iter().flatten().count();
     let _ =
