@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""Writes the outputs and pictures of docs/models.md by running its commands.
+"""Writes the outputs and pictures of README.md by running its commands.
 
-    python3 tools/write_models_page.py            rewrite them in place
-    python3 tools/write_models_page.py --check    change nothing; status 1 if something is out of date
+    python3 examples/epidemics/write_readme.py            rewrite them in place
+    python3 examples/epidemics/write_readme.py --check    change nothing; status 1 if something is out of date
 
 Every block of the page that starts with `$ cargo run -p models --` is run. A picture that follows
-it is written to docs/models/. Python 3.11, standard library only.
+it is written to charts/. Python 3.11, standard library only.
 """
 
 import pathlib
@@ -14,11 +14,10 @@ import subprocess
 import sys
 import tempfile
 
-ROOT = pathlib.Path(__file__).resolve().parents[1]
-PAGE = ROOT / "docs" / "models.md"
+PAGE = pathlib.Path(__file__).resolve().with_name("README.md")
 BLOCK = re.compile(
     r"(```console\n\$ cargo run -p models -- (.+)\n)[^`]*"
-    r"(```\n(?:\n!\[.*\]\((models/.+\.svg)\)\n)?)"
+    r"(```\n(?:\n!\[.*\]\((charts/.+\.svg)\)\n)?)"
 )
 
 
@@ -27,7 +26,7 @@ def run(arguments):
     with tempfile.TemporaryDirectory() as folder:
         picture = pathlib.Path(folder) / "picture.svg"
         command = ["cargo", "run", "--quiet", "-p", "models", "--", *arguments.split(), "--svg", str(picture)]
-        done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True)
+        done = subprocess.run(command, cwd=PAGE.parents[2], stdout=subprocess.PIPE, text=True)
         if done.returncode != 0:
             sys.exit(f"failed: {' '.join(command)}")
         return done.stdout, picture.read_text()
@@ -46,10 +45,10 @@ def main():
         return begin + output + end
 
     files[PAGE] = BLOCK.sub(block, PAGE.read_text())
-    old = {file: file.read_text() for file in [PAGE, *PAGE.parent.glob("models/*.svg")]}
+    old = {file: file.read_text() for file in [PAGE, *PAGE.parent.glob("charts/*.svg")]}
     if sys.argv[1:]:
         if files != old:
-            sys.exit("docs/models.md or docs/models/ is out of date: run python3 tools/write_models_page.py")
+            sys.exit("the README or a chart is out of date: run python3 examples/epidemics/write_readme.py")
         return
     for file in old.keys() - files.keys():
         file.unlink()
