@@ -17,8 +17,8 @@ FLAGS = "--id {id} --port {port} --seed {seed} --gossip-interval-ms {gossip_inte
 def report(tmp_path_factory):
     """A real run with a cell that passes, one that fails and one that is skipped."""
     directory = tmp_path_factory.mktemp("interop")
-    # Without `exec`, SIGTERM kills the shell instead of reaching the node, so `leave` fails.
-    (directory / "node.sh").write_text(f"echo '{HOSTILE}' >&2\n\"$@\"\nexit\n")
+    # The script stands in for a node that exits with status 3 on SIGTERM, so `leave` fails.
+    (directory / "node.sh").write_text(f"echo '{HOSTILE}' >&2\ntrap 'kill $!; wait; exit 3' TERM\n\"$@\" & wait\n")
     options = "--scenario join --scenario leave --scenario loss --impl rust --name wrapped --nodes wrapped,rust"
     command = [built(SUITE), "interop", *options.split(), "--html", "page.html", "--json", "report.json"]
     command += ["--bundle", "failures", "--", "sh", "node.sh", SUITE, "reference-node", "run", *FLAGS.split()]

@@ -252,8 +252,8 @@ def test_the_manual_lists_every_field_and_its_filters_select_what_it_says(direct
 
 
 def test_the_commands_of_the_manual_show_every_datagram_of_an_interop_capture(directory):
-    # Only a failed scenario leaves a capture. SIGTERM kills the shell instead of reaching the node, so `leave` fails.
-    node = ["sh", "-c", '"$@"; exit', "sh", SUITE, "reference-node", "run"]
+    # Only a failed scenario leaves a capture. The shell exits with status 3 on SIGTERM, so `leave` fails.
+    node = ["sh", "-c", "trap 'kill $!; wait; exit 3' TERM; \"$@\" & wait", "sh", SUITE, "reference-node", "run"]
     node += ["--id", "{id}", "--port", "{port}", "--seed", "{seed}", "--advertise", "{advertise}"]
     # The value is long enough to be compressed.
     value = json.dumps("monsoon " * 30)

@@ -11,6 +11,7 @@ use super::observer::{Observer, Unreadable};
 use super::relay::{Relay, Role};
 use super::{Blame, NodeLog, Participant};
 use crate::implementation::node::process::free_port;
+use crate::implementation::node::ready::swallowed_sigterm;
 use crate::implementation::{NodeProcess, NodeSettings, NotLaunched, Timing};
 use crate::oracle::is_name;
 use crate::run::crash;
@@ -27,6 +28,8 @@ pub enum ScenarioError {
     Failed(StepFailure),
     /// The scenario could not run, for example because a node did not start.
     Setup(String),
+    /// A node's command cannot do what the scenario needs, which says nothing about the node.
+    Unsupported(String),
 }
 
 impl From<StepFailure> for ScenarioError {
@@ -112,6 +115,10 @@ impl<'a> ProcessNode<'a> {
         let text =
             if runs.is_empty() { "not started".to_owned() } else { runs.join("\n(restarted)\n") };
         NodeLog { node: self.id.clone(), address: self.address, text }
+    }
+
+    fn unsupported(&self, reason: &str) -> ScenarioError {
+        ScenarioError::Unsupported(format!("{}: {reason}", self.participant.name()))
     }
 
     fn note_crash(&mut self) {
@@ -208,19 +215,35 @@ impl<'a> ProcessCluster<'a> {
         self.expect_connected(&format!("{} did not join the cluster", self.nodes[number].id))
     }
 
-    /// Kills a node, so that it cannot announce that it leaves.
-    pub fn kill(&mut self, number: usize) {
+    /// Stops a node in whichever way its command allows.
+    pub fn stop(&mut self, number: usize) {
         self.nodes[number].kill();
     }
 
+    /// Kills a node, so that it cannot announce that it leaves.
+    pub fn kill(&mut self, number: usize) -> StepResult {
+        let node = &mut self.nodes[number];
+        if node.process.as_mut().is_some_and(|process| !process.can_be_killed()) {
+            return Err(node.unsupported(
+                "SIGKILL does not reach the node, because it runs behind a client such as \
+                 `docker run`; run the suite where the node runs",
+            ));
+        }
+        node.kill();
+        Ok(())
+    }
+
     /// Sends SIGTERM to a node, and returns its exit status unless it had to be killed.
-    pub fn terminate(&mut self, number: usize) -> Option<i32> {
+    pub fn terminate(&mut self, number: usize) -> StepResult<Option<i32>> {
         // A leaving node may wait five seconds for its peers, whatever its timing (MGP1-REC-002).
         let deadline = self.deadline() + Duration::from_secs(5);
         let node = &mut self.nodes[number];
         let status = node.process.as_mut().and_then(|process| process.terminate(deadline));
+        if node.process.as_mut().is_some_and(|process| process.has_outlived_its_wrapper()) {
+            return Err(node.unsupported(&swallowed_sigterm()));
+        }
         node.kill();
-        status
+        Ok(status)
     }
 
     /// Returns the largest value that any node has for one of its intervals or timeouts.

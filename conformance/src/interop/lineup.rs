@@ -159,6 +159,9 @@ fn play(
         Err(ScenarioError::Failed(failure)) => {
             (Verdict::ClusterFailed(failure.summary.clone()), failure)
         }
+        Err(ScenarioError::Unsupported(reason)) => {
+            return (Verdict::Skipped(reason), ClusterEvidence::default());
+        }
         Err(ScenarioError::Setup(reason)) => (Verdict::Error(reason), StepFailure::default()),
     };
     (verdict, evidence::collect(cluster, failure))

@@ -13,6 +13,7 @@ use super::{
 };
 use crate::cases::{Case, Level, Procedure};
 use crate::implementation::Implementation;
+use crate::implementation::node::ready::swallowed_sigterm;
 use crate::lock;
 use crate::udp::{Node, Nodes, UdpHarness};
 use crate::verdict::Verdict;
@@ -154,6 +155,13 @@ impl UdpRunner<'_> {
         };
         let is_proven = matches!((&verdict, certain), (Verdict::Fail(failure), Some(certain))
             if failure.requirement == certain.requirement);
+        // A node that never got its signal cannot be blamed for what it did not do afterward.
+        let is_unproven =
+            !is_proven && !has_crashed && matches!(verdict, Verdict::Fail(_) | Verdict::Inconclusive(_));
+        if is_unproven && used.iter().any(|node| node.process().has_outlived_its_wrapper()) {
+            let verdict = Verdict::Skipped(swallowed_sigterm());
+            return (Outcome { transcript, ..verdict.into() }, Doubt::None);
+        }
         // Longer timers do not reach a node that uses its defaults, so a retry would change nothing.
         let is_about_default = matches!(&verdict, Verdict::Fail(it) if it.is_about_default);
         let has_exited = |node: &Arc<Node>| node.process().unexpected_exit().is_some();

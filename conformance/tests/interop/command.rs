@@ -9,6 +9,9 @@ use serde_json::{Value, json};
 const SUITE: &str = env!("CARGO_BIN_EXE_mumbai-conformance");
 const FLAGS: &str =
     "--id {id} --port {port} --seed {seed} --gossip-interval-ms {gossip_interval_ms}";
+/// A script that stands in for a node with the wrong exit status, which fails `leave`.
+#[cfg(unix)]
+const EXITS_WITH_3: &str = "trap 'kill $!; wait; exit 3' TERM; \"$@\" & wait";
 
 fn interop(directory: &Path, arguments: &str) -> Output {
     let arguments = template::split(arguments).unwrap();
@@ -59,8 +62,7 @@ fn a_node_that_does_not_start_is_an_error() {
 fn a_failure_is_in_every_report_with_logs_a_capture_and_a_command_that_repeats_it() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
-    // Without `exec`, SIGTERM kills the shell instead of reaching the node.
-    let script = "echo '<script>```' >&2; \"$@\"; exit";
+    let script = format!("echo '<script>```' >&2; {EXITS_WITH_3}");
     std::fs::write(directory.join("node.sh"), script).unwrap();
     let output = interop(
         directory,
@@ -136,10 +138,9 @@ fn the_github_action_gives_an_installed_suite_the_python_node_and_quotes_no_comm
     assert!(token.len() == 32 && log.ends_with(&format!("\n::{token}::\n")), "{log}");
 }
 
-/// Writes a wrapper without `exec`, so that SIGTERM kills the shell and the node fails `leave`.
 #[cfg(unix)]
 fn node_that_cannot_leave(directory: &Path) -> String {
-    std::fs::write(directory.join("node.sh"), "\"$@\"; exit").unwrap();
+    std::fs::write(directory.join("node.sh"), EXITS_WITH_3).unwrap();
     format!("--name mine -- sh node.sh {} reference-node run {FLAGS}", quote(SUITE))
 }
 

@@ -81,14 +81,14 @@ fn a_suite_that_is_killed_leaves_neither_nodes_nor_empty_reports() {
 
 /// An orphan remains a zombie if the container's first process does not reap it.
 #[cfg(unix)]
-fn has_exited(pid: &str) -> bool {
+pub fn has_exited(pid: &str) -> bool {
     let state = Command::new("ps").args(["-o", "stat=", "-p", pid]).output().unwrap().stdout;
     state.trim_ascii().first().is_none_or(|state| *state == b'Z')
 }
 
 /// Waits for something that a process does.
 #[cfg(unix)]
-fn wait_for<T>(mut look: impl FnMut() -> Option<T>) -> T {
+pub fn wait_for<T>(mut look: impl FnMut() -> Option<T>) -> T {
     let began = Instant::now();
     loop {
         if let Some(found) = look() {

@@ -17,6 +17,7 @@ mod sequences;
 mod traceability;
 mod verdicts;
 mod worked_example;
+mod wrappers;
 
 /// Fails with a list where there is anything on it.
 fn assert_none(what: &str, found: &[String]) {

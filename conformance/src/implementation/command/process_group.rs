@@ -1,5 +1,8 @@
 //! Each process that the suite starts leads a process group. No group outlives the suite, even if
 //! the suite is killed.
+//!
+//! A group can be a client such as `docker run`, whose node runs elsewhere. A client cannot relay
+//! SIGKILL, so an interrupted suite sends SIGTERM first.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -9,8 +12,17 @@ use std::sync::{LazyLock, Mutex};
 use std::time::{Duration, Instant};
 
 #[cfg(unix)]
+use rustix::process::{
+    Pid, Signal, WaitOptions, kill_process_group, test_kill_process_group, waitpid,
+};
+
+#[cfg(unix)]
 use super::watchdog::Watchdog;
 use crate::lock;
+
+/// How long a client gets to relay SIGTERM before it is killed.
+#[cfg(unix)]
+pub(crate) const RELAY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The running groups. They are process-wide state, because signals are too.
 static GROUPS: LazyLock<Mutex<Groups>> = LazyLock::new(|| {
@@ -89,18 +101,29 @@ impl Group {
         let _ = self.child.wait();
     }
 
+    /// Sends SIGTERM to the group, and waits for up to `limit` until all its processes have exited.
+    #[cfg(unix)]
+    pub(crate) fn terminate(&mut self, limit: Duration) {
+        let Some(leader) = self.registered.0.and_then(pid) else { return };
+        terminate_group(leader);
+        poll(limit, || self.child.try_wait().ok().flatten().filter(|_| is_empty(leader)));
+    }
+
     /// Waits for the leader to exit. Returns `None` if it is still running after `limit`.
     pub fn wait_within(&mut self, limit: Duration) -> Option<ExitStatus> {
-        let began = Instant::now();
-        loop {
-            if let Ok(Some(status)) = self.child.try_wait() {
-                return Some(status);
-            }
-            if began.elapsed() >= limit {
-                return None;
-            }
-            std::thread::sleep(Duration::from_millis(2));
+        poll(limit, || self.child.try_wait().ok().flatten())
+    }
+}
+
+/// Calls `look` until it finds something, or until `limit` has passed.
+fn poll<T>(limit: Duration, mut look: impl FnMut() -> Option<T>) -> Option<T> {
+    let began = Instant::now();
+    loop {
+        let found = look();
+        if found.is_some() || began.elapsed() >= limit {
+            return found;
         }
+        std::thread::sleep(Duration::from_millis(2));
     }
 }
 
@@ -134,10 +157,28 @@ impl Drop for Registered {
 }
 
 #[cfg(unix)]
+fn pid(leader: u32) -> Option<Pid> {
+    i32::try_from(leader).ok().and_then(Pid::from_raw)
+}
+
+#[cfg(unix)]
+fn terminate_group(leader: Pid) {
+    // A paused process handles SIGTERM only after SIGCONT. An error means that the group is empty.
+    for signal in [Signal::TERM, Signal::CONT] {
+        let _ = kill_process_group(leader, signal);
+    }
+}
+
+/// Returns whether a group has no processes. A leader counts until it has been reaped.
+#[cfg(unix)]
+fn is_empty(leader: Pid) -> bool {
+    test_kill_process_group(leader).is_err()
+}
+
+#[cfg(unix)]
 fn kill_group(leader: u32) {
-    use rustix::process::{Pid, Signal, kill_process_group};
     // An error means that the group has no processes.
-    if let Some(leader) = i32::try_from(leader).ok().and_then(Pid::from_raw) {
+    if let Some(leader) = pid(leader) {
         let _ = kill_process_group(leader, Signal::KILL);
     }
 }
@@ -145,7 +186,7 @@ fn kill_group(leader: u32) {
 #[cfg(not(unix))]
 fn kill_group(_: u32) {}
 
-/// Kills all groups, and ends the suite with that exit status.
+/// Stops all groups, and ends the suite with that exit status.
 #[cfg(unix)]
 fn exit(status: i32) -> ! {
     // Both locks stay, so that no other thread finishes the run or starts a process.
@@ -154,6 +195,16 @@ fn exit(status: i32) -> ! {
         last_act();
     }
     let mut groups = lock(&GROUPS);
+    let mut running = Vec::from_iter(groups.leaders.iter().copied().filter_map(pid));
+    running.iter().copied().for_each(terminate_group);
+    poll(RELAY_TIMEOUT, || {
+        running.retain(|leader| {
+            // An error means that the leader has already been reaped.
+            let _ = waitpid(Some(*leader), WaitOptions::NOHANG);
+            !is_empty(*leader)
+        });
+        running.is_empty().then_some(())
+    });
     for leader in &groups.leaders {
         kill_group(*leader);
     }

@@ -2,7 +2,8 @@
 //!
 //! A process cannot react to SIGKILL, so a small shell script does the cleanup. The script reads
 //! the list of running groups from a pipe. However the suite exits, the system closes the pipe, and
-//! the script kills the groups of the last list.
+//! the script stops the groups of the last list: first with SIGTERM, which a client such as
+//! `docker run` can relay, and a second later with SIGKILL.
 
 use std::collections::BTreeSet;
 use std::io::Write as _;
@@ -11,6 +12,9 @@ use std::process::{Child, Command, Stdio};
 
 const SCRIPT: &str = r#"
 while read -r line; do groups=$line; done
+[ -n "$groups" ] || exit 0
+for group in $groups; do kill -s TERM -- "-$group"; kill -s CONT -- "-$group"; done
+sleep 1
 for group in $groups; do kill -s KILL -- "-$group"; done
 "#;
 

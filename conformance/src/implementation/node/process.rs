@@ -2,19 +2,21 @@
 
 use std::net::SocketAddr;
 use std::process::{ExitStatus, Stdio};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use super::key_file::KeyFile;
 use super::placeholders::{self, not_offered, values};
-use super::ready::ReadinessProbe;
-#[cfg(unix)]
-use super::ready::answers_now;
+use super::ready::{ReadinessProbe, answers_now};
 use super::{Launcher, NodeProcess, NodeSettings, NotLaunched, Timing};
 use crate::implementation::SetupClock;
 use crate::implementation::command::process_group::Group;
+#[cfg(unix)]
+use crate::implementation::command::process_group::RELAY_TIMEOUT;
 use crate::implementation::command::tail::Tail;
 use crate::implementation::command::template::TemplateError;
 use crate::implementation::command::{CommandLine, show};
+use crate::lock;
 
 pub use super::ports::free_port;
 
@@ -24,6 +26,11 @@ const ATTEMPTS: u32 = 3;
 /// How long a node may keep answering after SIGSTOP.
 #[cfg(unix)]
 const PAUSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long a node behind a client may take to exit. It can wait five seconds for its peers
+/// (MGP1-REC-002), and the next node may need its port.
+#[cfg(unix)]
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Java nodes run for only seconds, so thorough compilation takes more time than it saves. Only
 /// options that a node can override belong here: a JVM refuses to start with two garbage collectors.
@@ -36,6 +43,19 @@ pub struct ProcessLauncher {
     command: CommandLine,
     start_timeout: Duration,
     setup: SetupClock,
+    reach: Arc<Mutex<Reach>>,
+}
+
+/// How the suite's signals reach the nodes of one command.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[cfg_attr(not(unix), allow(dead_code))]
+enum Reach {
+    /// No node has shown it yet.
+    Unknown,
+    /// The node is in the process group that the suite started, so every signal reaches it.
+    Direct,
+    /// The node runs elsewhere, behind a client that cannot relay SIGKILL or SIGSTOP.
+    Relayed,
 }
 
 impl ProcessLauncher {
@@ -48,7 +68,7 @@ impl ProcessLauncher {
     ) -> Result<Self, TemplateError> {
         placeholders::check(&command)?;
         let command = command.with_default_variable("JAVA_TOOL_OPTIONS", JAVA_OPTIONS);
-        Ok(Self { command, start_timeout, setup })
+        Ok(Self { command, start_timeout, setup, reach: Arc::new(Mutex::new(Reach::Unknown)) })
     }
 
     fn try_once(&self, settings: &NodeSettings) -> Result<Box<dyn NodeProcess>, NotLaunched> {
@@ -63,9 +83,16 @@ impl ProcessLauncher {
         let (output, errors) = (Tail::default(), Tail::default());
         output.follow(child.stdout.take());
         errors.follow(child.stderr.take());
-        let address = settings.listen;
-        let mut process = Process { child, address, output, errors, probe, is_told_to_exit: false };
-        match process.wait_until_ready(settings, self.start_timeout) {
+        let mut process = Process {
+            child,
+            settings: settings.clone(),
+            output,
+            errors,
+            probe,
+            reach: Arc::clone(&self.reach),
+            is_told_to_exit: false,
+        };
+        match process.wait_until_ready(self.start_timeout) {
             Ok(()) => {
                 self.setup.add_process(began.elapsed());
                 Ok(Box::new(process))
@@ -125,22 +152,20 @@ impl Launcher for ProcessLauncher {
 
 struct Process {
     child: Group,
-    address: SocketAddr,
+    settings: NodeSettings,
     output: Tail,
     errors: Tail,
     probe: ReadinessProbe,
+    /// What is known about all nodes of the launcher.
+    reach: Arc<Mutex<Reach>>,
     /// Whether the suite has sent a signal that ends the process.
     is_told_to_exit: bool,
 }
 
 impl Process {
-    fn wait_until_ready(
-        &mut self,
-        settings: &NodeSettings,
-        within: Duration,
-    ) -> Result<(), String> {
+    fn wait_until_ready(&mut self, within: Duration) -> Result<(), String> {
         let child = &mut self.child;
-        self.probe.wait(settings, within, || match child.try_wait() {
+        self.probe.wait(&self.settings, within, || match child.try_wait() {
             Ok(Some(status)) => Some(format!(
                 "exited immediately ({status}); a node must run until it gets SIGTERM\n  try: run the command in a terminal"
             )),
@@ -163,6 +188,37 @@ impl Process {
         Some(status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or(0)))
     }
 
+    /// Finds out how signals reach the node, unless an earlier node has shown it. The test is
+    /// SIGSTOP, which no client can relay either, but which can be undone. May leave the node paused.
+    #[cfg(unix)]
+    fn find_reach(&mut self) -> Reach {
+        let known = *lock(&self.reach);
+        if known != Reach::Unknown || !self.is_running() || !answers_now(&self.settings) {
+            return known;
+        }
+        let found = match self.stop() {
+            true => Reach::Direct,
+            false if self.is_running() => Reach::Relayed,
+            false => return known,
+        };
+        let mut reach = lock(&self.reach);
+        // Silence is weaker evidence than an answer, because a busy machine can cause it too.
+        if *reach != Reach::Relayed {
+            *reach = found;
+        }
+        found
+    }
+
+    /// Sends SIGTERM and waits for the node to exit, unless SIGKILL is known to reach the node.
+    #[cfg(unix)]
+    fn terminate_if_out_of_reach(&mut self) {
+        match self.find_reach() {
+            Reach::Direct => {}
+            Reach::Unknown => self.child.terminate(RELAY_TIMEOUT),
+            Reach::Relayed => self.child.terminate(LEAVE_TIMEOUT),
+        }
+    }
+
     fn describe_output(&self) -> String {
         let mut text = self.errors.describe("standard error");
         if !self.output.is_empty() {
@@ -174,7 +230,7 @@ impl Process {
 
 impl NodeProcess for Process {
     fn address(&self) -> SocketAddr {
-        self.address
+        self.settings.listen
     }
 
     fn is_running(&mut self) -> bool {
@@ -205,7 +261,7 @@ impl NodeProcess for Process {
         // On a busy machine, a process takes a while to stop. A node outside the group, such as one
         // in a container, never stops.
         let began = Instant::now();
-        while answers_now(self.address) {
+        while answers_now(&self.settings) {
             if began.elapsed() > PAUSE_TIMEOUT {
                 self.go_on();
                 return false;
@@ -222,8 +278,33 @@ impl NodeProcess for Process {
     }
 
     fn kill(&mut self) {
-        self.is_told_to_exit |= self.is_running();
+        let was_running = self.is_running();
+        self.is_told_to_exit |= was_running;
+        #[cfg(unix)]
+        self.terminate_if_out_of_reach();
         self.child.kill();
+        if was_running && answers_now(&self.settings) {
+            *lock(&self.reach) = Reach::Relayed;
+            eprintln!(
+                "the node at {} is still running after its command was killed; stop the node \
+                 yourself, and make the command pass SIGTERM on to it",
+                self.address()
+            );
+        }
+    }
+
+    #[cfg(unix)]
+    fn can_be_killed(&mut self) -> bool {
+        let reach = self.find_reach();
+        self.go_on();
+        reach != Reach::Relayed
+    }
+
+    fn has_outlived_its_wrapper(&mut self) -> bool {
+        const ATTEMPTS: usize = 3;
+        self.is_told_to_exit
+            && !self.is_running()
+            && (0..ATTEMPTS).any(|_| answers_now(&self.settings))
     }
 
     fn log(&self) -> Option<String> {

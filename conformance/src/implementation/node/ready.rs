@@ -158,6 +158,11 @@ impl ReadinessProbe {
 pub(crate) const NO_SIGNAL: &str =
     "start the node itself, because `go run` and scripts without `exec` do not pass signals on";
 
+/// Explains that a wrapper has exited on SIGTERM, and has left its node running.
+pub(crate) fn swallowed_sigterm() -> String {
+    format!("SIGTERM does not reach the node: {NO_SIGNAL}")
+}
+
 /// Whether anything answers PINGs at an address.
 pub(crate) fn still_answers(address: SocketAddr) -> bool {
     const ATTEMPTS: usize = 3;
@@ -165,10 +170,10 @@ pub(crate) fn still_answers(address: SocketAddr) -> bool {
     (0..ATTEMPTS).any(|_| ask(address, &settings, ANSWER_AFTER_THE_END).is_ok())
 }
 
-/// Returns whether anything answers a single PING at an address.
-#[cfg(unix)]
-pub(super) fn answers_now(address: SocketAddr) -> bool {
-    ask(address, &NodeSettings::default(), ANSWER_AFTER_THE_END).is_ok()
+/// Returns whether the node with these settings answers a single PING.
+pub(super) fn answers_now(settings: &NodeSettings) -> bool {
+    const TIMEOUT: Duration = Duration::from_millis(500);
+    ask(settings.listen, settings, TIMEOUT).is_ok()
 }
 
 /// Sends a PING and waits for any datagram.

@@ -144,7 +144,7 @@ pub fn late_join(cluster: &mut ProcessCluster<'_>) -> StepResult {
     model.write(cluster, &(0..LATE_JOIN_ENTRIES).map(write).collect::<Vec<_>>())?;
     // The first node has the last turn, for which it restarts with an empty store.
     for newcomer in cluster.numbers().skip(1).chain([0]) {
-        cluster.kill(newcomer);
+        cluster.stop(newcomer);
         cluster.add(newcomer)?;
         let summary = format!("{} did not load the store", cluster.nodes[newcomer].id);
         model.expect_converged(cluster, 2 * cluster.deadline(), &summary)?;

@@ -15,7 +15,7 @@ use crate::verdict::Violation;
 
 pub fn join(cluster: &mut ProcessCluster<'_>) -> StepResult {
     for seed in cluster.numbers() {
-        cluster.numbers().for_each(|number| cluster.kill(number));
+        cluster.numbers().for_each(|number| cluster.stop(number));
         cluster.form(seed)?;
     }
     Ok(())
@@ -24,7 +24,7 @@ pub fn join(cluster: &mut ProcessCluster<'_>) -> StepResult {
 pub fn crash(cluster: &mut ProcessCluster<'_>) -> StepResult {
     cluster.form(0)?;
     for victim in cluster.numbers() {
-        cluster.kill(victim);
+        cluster.kill(victim)?;
         expect_dropped(cluster, victim)?;
         // Wait until the node is DEAD rather than SUSPECT, so that its return is a real rejoin.
         cluster.run_for(cluster.longest(|timing| timing.failure_timeout), |_| ())?;
@@ -37,7 +37,7 @@ pub fn leave(cluster: &mut ProcessCluster<'_>) -> StepResult {
     cluster.form(0)?;
     for leaver in cluster.numbers() {
         let signaled = SystemTime::now();
-        let status = cluster.terminate(leaver);
+        let status = cluster.terminate(leaver)?;
         // Only Unix has SIGTERM. Elsewhere the node is killed, and cannot announce anything.
         if cfg!(unix) {
             expect_clean_exit(cluster, leaver, status)?;
@@ -117,7 +117,7 @@ pub fn restart(cluster: &mut ProcessCluster<'_>) -> StepResult {
 
     for number in cluster.numbers() {
         let id = cluster.nodes[number].id.clone();
-        cluster.kill(number);
+        cluster.kill(number)?;
         cluster.nodes[number].settings.register = vec![(format!("{id}/kept"), json!("second run"))];
         cluster.add(number)?;
         let mut expected = registrations(cluster, number);
