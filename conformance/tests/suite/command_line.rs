@@ -360,6 +360,23 @@ for line in sys.stdin:
 }
 
 #[test]
+fn a_python_adapter_may_read_its_requests_in_any_encoding_that_includes_ascii() {
+    const IN_CP1252: &str = r#"
+import json, sys
+sys.path.insert(0, sys.argv[1])
+from adapter import Adapter
+adapter = Adapter()
+sys.stdin.reconfigure(encoding="cp1252", errors="replace")
+for line in sys.stdin:
+    print(json.dumps(adapter.respond(json.loads(line))), flush=True)
+"#;
+    let job = Job::new();
+    job.script("cp1252.py", IN_CP1252);
+    let adapter = concat!("python3 cp1252.py '", env!("CARGO_MANIFEST_DIR"), "/../python-node'");
+    expect(&mut job.suite(&["run", "--case", "MGP1-JSN-014/encode-*", "--adapter", adapter]), 0);
+}
+
+#[test]
 fn a_broken_adapter_does_not_fail_a_run_that_selects_only_cases_over_udp() {
     let job = Job::new();
     let text = expect(job.ping(&["--adapter", "./missing"]).args(NODE), 0);

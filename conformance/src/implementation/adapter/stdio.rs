@@ -19,6 +19,7 @@ use crate::implementation::command::tail::Tail;
 use crate::implementation::command::template::{TemplateError, Values};
 use crate::implementation::command::{CommandLine, show};
 use crate::oracle::pattern::excerpt;
+use crate::text::ascii_json;
 
 /// Maximum length of a line in bytes; many times the largest state in a case.
 const MAX_LINE: usize = 16 * 1024 * 1024;
@@ -136,7 +137,7 @@ impl RunningAdapter {
         if let Ok(Line::Text(line)) = self.lines.try_recv() {
             return Err(no_answer(op, &line, "one answer for each request, and no other lines"));
         }
-        let mut line = request.to_string().into_bytes();
+        let mut line = ascii_json(request).into_bytes();
         line.push(b'\n');
         self.send(line);
         match self.lines.recv_timeout(within) {

@@ -8,6 +8,7 @@ use super::{NodeSettings, Patience, Timing};
 use crate::implementation::command::CommandLine;
 use crate::implementation::command::template::{TemplateError, Values};
 use crate::oracle::Plain;
+use crate::text::ascii_json;
 
 /// All placeholders and their meanings.
 pub const PLACEHOLDERS: [(&str, &str); 25] = [
@@ -124,25 +125,12 @@ pub fn not_offered(command: &CommandLine, settings: &NodeSettings) -> Option<Str
     Some(format!("the command has no {{{missing}}}"))
 }
 
-/// Returns JSON text with only ASCII characters, because a node may read its arguments in another
-/// encoding.
-fn ascii(value: &Value) -> String {
-    let escaped = |letter: char| {
-        let mut units = [0; 2];
-        letter.encode_utf16(&mut units).iter().map(|unit| format!("\\u{unit:04x}")).collect()
-    };
-    let text = value.to_string();
-    text.chars()
-        .map(|letter| if letter.is_ascii() { letter.to_string() } else { escaped(letter) })
-        .collect()
-}
-
 /// The values of all placeholders.
 pub fn values(settings: &NodeSettings, timing: Timing) -> Values {
     let one = |value: &dyn ToString| vec![value.to_string()];
     let addresses = |all: &[SocketAddr]| all.iter().map(SocketAddr::to_string).collect();
     let pairs = |all: &[(String, Value)]| {
-        all.iter().map(|(key, value)| format!("{key}={}", ascii(value))).collect()
+        all.iter().map(|(key, value)| format!("{key}={}", ascii_json(value))).collect()
     };
     let optional =
         |text: &str, is_there: bool| is_there.then(|| text.to_owned()).into_iter().collect();
