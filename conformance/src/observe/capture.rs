@@ -1,6 +1,6 @@
 //! Reads the UDP datagrams in a packet capture: pcap or pcapng, as tcpdump and Wireshark write it.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{Chain, Cursor, Read};
 use std::net::SocketAddr;
@@ -12,8 +12,8 @@ use pcap_file::pcap::{PcapHeader, PcapReader};
 use pcap_file::pcapng::PcapNgReader;
 use pcap_file::pcapng::blocks::block_common::Block;
 
+use super::content::node_addresses;
 use super::packet::{self, Packet, Unread};
-use super::{Content, content};
 use crate::oracle::sealed::{self, Keyring};
 
 /// The magic number of gzip.
@@ -155,25 +155,25 @@ impl Capture {
     }
 
     /// Decrypts the sealed datagrams, and removes and counts those for which there is no key.
+    /// Datagrams of other protocols stay, even if they begin like a sealed datagram.
     pub fn unseal(&mut self, keys: Option<&Keyring>) {
         self.has_keys = keys.is_some();
-        let sealed = &mut self.sealed;
-        self.datagrams.retain_mut(|datagram| {
-            if !sealed::is_sealed(&datagram.payload) {
-                return true;
-            }
+        for datagram in self.datagrams.iter_mut().filter(|it| sealed::is_sealed(&it.payload)) {
             // The time in the datagram says when it was sealed.
             let time = sealed::time(&datagram.payload);
-            match keys.and_then(|keys| keys.open(&datagram.payload, time).ok()) {
-                Some(frame) => {
-                    (datagram.payload, datagram.is_sealed) = (frame.into_owned(), true);
-                    true
-                }
-                None => {
-                    sealed.add(datagram.number);
-                    false
-                }
+            if let Some(frame) = keys.and_then(|keys| keys.open(&datagram.payload, time).ok()) {
+                (datagram.payload, datagram.is_sealed) = (frame.into_owned(), true);
             }
+        }
+        let nodes = node_addresses(&self.datagrams);
+        self.datagrams.retain(|datagram| {
+            let lacks_key = !datagram.is_sealed
+                && sealed::is_sealed(&datagram.payload)
+                && (nodes.contains(&datagram.from) || nodes.contains(&datagram.to));
+            if lacks_key {
+                self.sealed.add(datagram.number);
+            }
+            !lacks_key
         });
     }
 }
@@ -293,12 +293,7 @@ impl CaptureReader<'_> {
     /// Keeps only what a node sent or received: a capture can have gigabytes of other protocols.
     fn drop_others(&mut self) {
         let capture = &mut self.capture;
-        let is_message = |datagram: &&CapturedDatagram| {
-            sealed::is_sealed(&datagram.payload)
-                || !matches!(content(datagram, |_| false), Content::Other)
-        };
-        let nodes: HashSet<SocketAddr> =
-            capture.datagrams.iter().filter(is_message).map(|datagram| datagram.from).collect();
+        let nodes = node_addresses(&capture.datagrams);
         let (mut places, mut kept) = (HashMap::new(), Vec::new());
         for (place, datagram) in std::mem::take(&mut capture.datagrams).into_iter().enumerate() {
             if nodes.contains(&datagram.from) || nodes.contains(&datagram.to) {

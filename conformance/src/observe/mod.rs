@@ -5,6 +5,7 @@
 //! node's settings could also cause is only a hint.
 
 pub mod capture;
+mod content;
 mod entries;
 mod hints;
 mod packet;
@@ -21,13 +22,12 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::oracle::sealed::{self, Keyring, Plain};
-use crate::oracle::{
-    Decoded, Sender, TrafficChecker, check_datagram, decode, decode_legacy, frame, reasons,
-};
+use crate::oracle::{Decoded, Sender, TrafficChecker, check_datagram, decode, frame, reasons};
 use crate::spec::parameters;
 use crate::spec::requirements::RequirementId;
 use crate::verdict::Violation;
 use capture::{Capture, CapturedDatagram, Omitted};
+use content::{Content, content};
 use entries::ObservedEntries;
 use hints::Traffic;
 use statistics::Statistics;
@@ -112,34 +112,6 @@ pub struct Observation {
     pub legacy: Omitted,
     /// Datagrams of other protocols.
     pub others: Omitted,
-}
-
-/// What a datagram contains.
-enum Content {
-    Message(Value),
-    /// A datagram from a node that receivers must reject.
-    Invalid,
-    Legacy,
-    Other,
-}
-
-/// The contents of a datagram. `is_node` says whether its source sends messages.
-fn content(datagram: &CapturedDatagram, is_node: impl Fn(&SocketAddr) -> bool) -> Content {
-    const FIELD: &[u8] = b"\"protocolVersion\"";
-    let payload = &datagram.payload;
-    if let Decoded::Accepted { message, .. } = decode(payload) {
-        return Content::Message(message);
-    }
-    let text = frame::text_of(payload).map(|(_, text)| text).unwrap_or_default();
-    if text.windows(FIELD.len()).any(|part| part == FIELD) {
-        Content::Invalid
-    } else if decode_legacy(payload).message().is_some() {
-        Content::Legacy
-    } else if is_node(&datagram.from) {
-        Content::Invalid
-    } else {
-        Content::Other
-    }
 }
 
 /// Checks a capture. `max_packet_size` is the cluster's `maxPacketSize`, in bytes.

@@ -427,6 +427,52 @@ fn sealed_datagrams_are_checked_with_their_key() {
     }
 }
 
+/// Observes a valid PING from port 1 to port 2, and another datagram from port 3 to the port `to`.
+fn beside_a_ping(to: u16, payload: &[u8]) -> (Capture, Observation) {
+    let ping = sent(0, 1, 2, "PING", json!({"pingId": "the-first-probe"})).3.to_string();
+    let packets =
+        [packet(1, node(1), node(2), ping.as_bytes()), packet(2, node(3), node(to), payload)];
+    let mut capture = read(&pcap(DataLink::RAW, &packets.map(|packet| whole(0, packet))));
+    capture.unseal(None);
+    let observation = observe(&capture, 1_400);
+    (capture, observation)
+}
+
+#[test]
+fn json_of_another_protocol_is_no_finding_even_if_it_has_a_protocol_version() {
+    for text in [
+        r#"{"type":"phone.identity","body":{"protocolVersion":7}}"#,
+        r#"{"protocolVersion":1,"type":"log","senderId":"a","timestamp":1}"#,
+        r#"{"body":{"protocolVersion":1},"type":"PING","address":"a","timestamp":1}"#,
+        r#"{"protocolVersion":1} and a trailer"#,
+    ] {
+        let (_, observation) = beside_a_ping(4, text.as_bytes());
+        assert_eq!((observation.findings.len(), observation.others.count), (0, 1), "{text}");
+    }
+}
+
+#[test]
+fn a_node_that_sends_only_invalid_messages_is_known_by_its_envelope_or_its_peer() {
+    for (to, text) in [
+        (4, r#"{"protocolVersion":1,"type":"PING","sender_id":"a","updated":1,"timestamp":1}"#),
+        (4, r#"{"protocolVersion":1,"senderId":"a","timestamp":NaN}"#),
+        (1, r#"{"protocolVersion":1}"#),
+    ] {
+        assert_eq!(beside_a_ping(to, text.as_bytes()).1.findings.len(), 1, "{text}");
+    }
+}
+
+#[test]
+fn a_datagram_counts_as_encrypted_only_if_its_time_is_plausible_or_its_peer_is_a_node() {
+    let quic = [&[0xE1, 0, 0, 0, 1, 8][..], &[7; 100]].concat();
+    let sealed_at = |time| sealed::own_key(0).seal(b"{}", time);
+    for (to, payload, encrypted) in [(4, quic, 0), (4, sealed_at(START), 1), (1, sealed_at(5), 1)] {
+        let (capture, observation) = beside_a_ping(to, &payload);
+        assert_eq!((capture.sealed.count, observation.others.count), (encrypted, 1 - encrypted));
+        assert_eq!(observation.findings, []);
+    }
+}
+
 #[test]
 fn hints_name_what_else_goes_wrong() {
     let mut messages = Vec::new();
