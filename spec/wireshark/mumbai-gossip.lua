@@ -2,12 +2,13 @@
 --
 --     wireshark -X lua_script:mumbai-gossip.lua capture.pcap
 --
--- Chapter numbers refer to the specification. Wireshark embeds Lua 5.2 to 5.4, so this file avoids newer syntax.
+-- Chapter numbers refer to the specification. Wireshark embeds Lua 5.1 to 5.4, so this file avoids newer syntax, and
+-- no pattern has a zero byte, which ends a pattern in Lua 5.1.
 -- luacheck: std min, read globals Proto ProtoField ProtoExpert Field DissectorTable UInt64 expert ENC_UTF_8
 -- luacheck: read globals register_postdissector
 
 local MAX_INFLATED, MAX_DEPTH, MAX_NUMBER_LENGTH, MIN_SEALED = 16384, 32, 64, 38
-local INFLATE_STEP = 1400
+local INFLATE_STEP, UDP_HEADER = 1400, 8
 local SECONDS_PER_YEAR = 365 * 86400
 local TYPES = { GOSSIP = true, PING = true, PONG = true, MEMBERSHIP = true, SYNC = true }
 
@@ -146,7 +147,8 @@ local function parse(range, root)
   local function rest_of_string()
     local parts = {}
     repeat
-      parts[#parts + 1] = take('[^"\\\0-\31]*')
+      -- Every byte except control characters, the quotation mark and the backslash.
+      parts[#parts + 1] = take("[ !#-[%]^-\255]*")
       local stop = check(take('["\\]'), "json.syntax")
       if stop == "\\" then parts[#parts + 1] = escape() end
     until stop == '"'
@@ -156,7 +158,7 @@ local function parse(range, root)
   local function number()
     local literal = check(take("%-?0") or take("%-?%d+"), "json.syntax")
     literal = literal .. (take("%.%d+") or "") .. (take("[eE][-+]?%d+") or "")
-    -- Lua 5.2 expects the decimal separator of the user's locale.
+    -- Lua before 5.3 expects the decimal separator of the user's locale.
     local value = #literal <= MAX_NUMBER_LENGTH and (tonumber(literal) or tonumber((literal:gsub("%.", ","))))
     return check(value and math.abs(value) < math.huge and value, "json.number")
   end
@@ -194,7 +196,7 @@ local function parse(range, root)
   check(text:sub(1, 1) == "{", "json.not-object")
   value(root, 1)
   -- Wireshark replaces the bytes that are not UTF-8, and stops at a NUL.
-  check(range:string(ENC_UTF_8):match("^[^\0]*") == text:match("^[^\0]*"), "json.encoding")
+  check(range:string(ENC_UTF_8):match("^[\1-\255]*") == text:match("^[\1-\255]*"), "json.encoding")
   check(not token("."), "json.syntax")
 end
 
@@ -208,7 +210,7 @@ end
 
 -- Wireshark ends a string at a NUL, and a line break would forge a row in the output of tshark.
 local function printable(text)
-  return (text:gsub("[\0-\31\127]", function(control) return ("\\u%04x"):format(control:byte()) end))
+  return (text:gsub("[^ -~\128-\255]", function(control) return ("\\u%04x"):format(control:byte()) end))
 end
 
 -- Each function converts a node to the value of a Wireshark field, or returns nil if the node has the wrong type.
@@ -343,6 +345,14 @@ local function read(tvb)
   return datagram
 end
 
+local udp_length = Field.new("udp.length")
+
+-- Returns whether the UDP header announces more than the packet has, as in the first of several IP fragments.
+local function is_fragment(tvb)
+  local lengths = { udp_length() }
+  return #lengths > 0 and lengths[#lengths].value > UDP_HEADER + tvb:reported_len()
+end
+
 local function show(datagram, tvb, pinfo, parent)
   local tree, info, reason = parent:add(mgp, tvb()), {}, datagram.reason
   tree:add(fields.frame, tvb(0, 1), datagram.frame)
@@ -356,6 +366,8 @@ local function show(datagram, tvb, pinfo, parent)
   end
   if pinfo.caplen < pinfo.len or tvb:len() < tvb:reported_len() then
     info[#info + 1] = "Truncated in the capture"
+  elseif is_fragment(tvb) then
+    info[#info + 1] = "First IP fragment"
   elseif reason then
     add_problem(tree, "malformed", reason)
     info[#info + 1] = "Malformed: " .. reason
@@ -366,9 +378,19 @@ local function show(datagram, tvb, pinfo, parent)
   end
 end
 
--- Wireshark calls this function for "Decode As", and for a conversation that the heuristic has recognized.
+-- Lua cannot ask whether a protocol is enabled. So `mgp` is also a postdissector, which Wireshark calls with each whole
+-- packet only if `mgp` is enabled, and which then sets this variable for `any_port` below.
+local is_enabled = false
+register_postdissector(mgp)
+
+-- Wireshark also calls this function for "Decode As", and for a conversation that the heuristic has recognized.
 -- An ICMP error quotes only the beginning of a datagram that was already shown, so both functions leave it alone.
 function mgp.dissector(tvb, pinfo, tree)
+  local is_whole_packet = tvb:offset() == 0
+  if is_whole_packet then
+    is_enabled = true
+    return 0
+  end
   if tvb:len() > 0 and not pinfo.in_error_pkt then show(read(tvb), tvb, pinfo, tree) end
   return tvb:len()
 end
@@ -408,6 +430,8 @@ local any_port = Proto("mgp_any_port", "Mumbai Gossip Protocol on the ports of o
 local udp_payload, dissected = Field.new("udp.payload"), Field.new("mgp.frame")
 local icmp, icmpv6 = Field.new("icmp"), Field.new("icmpv6")
 function any_port.dissector(_, pinfo, tree)
+  if not is_enabled then return 0 end
+  is_enabled = false
   if icmp() or icmpv6() then return 0 end
   local payloads = { udp_payload() }
   local innermost = payloads[#payloads]

@@ -20,6 +20,7 @@ MANUAL = (ROOT / "docs/observe.md").read_text("utf-8").partition("## Read a capt
 NOW_MS = 1_760_000_000_000
 PORT = 9100
 DECODE_AS = ("-d", f"udp.port=={PORT},mgp")
+INFO = ("-o", 'gui.column.format:"Info","%i"')
 ENVELOPE = {"protocolVersion": 1, "type": "GOSSIP", "senderId": "a", "address": "10.0.0.1:9100", "updated": 1}
 # The rejected vectors that the dissector does not label. Their fields have the right types but invalid values, and
 # `then-second-stream` repeats a zlib stream, so it ends with the right checksum.
@@ -206,7 +207,7 @@ def test_the_info_column_labels_each_kind_of_datagram_and_keeps_text_as_text(dir
         (50000, PORT, b'{"a":' + b"[" * 60_000): "Malformed: json.depth",
     }  # fmt: skip
     write_capture(directory, rows)
-    assert tshark(directory, "-o", 'gui.column.format:"Info","%i"').splitlines() == list(rows.values())
+    assert tshark(directory, *INFO).splitlines() == list(rows.values())
 
 
 def test_a_datagram_that_the_capture_truncated_is_not_malformed(directory):
@@ -214,6 +215,43 @@ def test_a_datagram_that_the_capture_truncated_is_not_malformed(directory):
     run("editcap", "-s", 300, "capture.pcap", "short.pcap", cwd=directory)
     (directory / "short.pcap").replace(directory / "capture.pcap")
     assert tshark(directory, "-Y", "!mgp.malformed").count(" Truncated in the capture\n") == 2
+
+
+@pytest.mark.parametrize("port", [PORT, 9200])
+def test_the_first_ip_fragment_of_a_message_is_not_malformed(directory, port):
+    write_capture(directory, [(50000, port, message(padding="x" * 500))])
+    whole = (directory / "capture.pcap").read_bytes()
+    capture, datagram, more_fragments = whole[:24], whole[60:], 0x2000
+    for place, part in ((more_fragments, datagram[:256]), (256 // 8, datagram[256:])):
+        size = 20 + len(part)
+        capture += struct.pack("<IIII", NOW_MS // 1000, 0, size, size)
+        capture += struct.pack(">BxHHHBB2xII", 0x45, size, 1, place, 64, 17, 0x0A000001, 0x0A000002) + part
+    (directory / "capture.pcap").write_bytes(capture)
+    assert tshark(directory, "-Y", "mgp && !mgp.malformed", *INFO) == "GOSSIP from a\n"
+    assert tshark(directory, "-Y", "mgp && !mgp.malformed", *INFO, "-o", "ip.defragment:FALSE") == "First IP fragment\n"
+
+
+def test_a_disabled_dissector_shows_nothing_on_any_port(directory):
+    write_capture(directory, [(50000, port, message()) for port in (PORT, 9200)])
+    assert dissect(directory, "--disable-protocol", "mgp") == [{}, {}]
+
+
+def test_other_protocols_do_not_match_the_filter_for_the_dissector(directory):
+    write_capture(directory, [b"other", message()])
+    for test in ("mgp", 'frame.protocols contains "mgp"'):
+        assert tshark(directory, "-Y", test, "-T", "fields", "-e", "frame.number") == "2\n"
+
+
+def test_lua_5_1_gives_every_uncompressed_vector_the_same_summary_as_tshark(directory):
+    require("lua5.1")
+    datagrams = [bytes.fromhex(it["datagram"]) for it in vectors("decode/*", "legacy/*")]
+    # The stand-in for Wireshark neither inflates nor checks UTF-8.
+    texts = [it for it in datagrams if it.startswith(b"{") and it.decode(errors="replace").encode() == it]
+    assert len(texts) > 100
+    write_capture(directory, texts)
+    (directory / "datagrams").write_text("".join(f"{text.hex()}\n" for text in texts))
+    summaries = run("lua5.1", Path(__file__).with_name("stand_in.lua"), ROOT / DISSECTOR, directory / "datagrams")
+    assert summaries.stdout.splitlines() == tshark(directory, *DECODE_AS, *INFO).splitlines()
 
 
 def test_a_datagram_that_an_icmp_error_quotes_is_not_shown_again(directory):
