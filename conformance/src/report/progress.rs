@@ -1,5 +1,7 @@
-//! The progress of a run on standard error: groups of cases, cases that did not pass, and the
-//! remaining time.
+//! The progress of a run on standard error: groups of cases, cases that did not pass, and counts.
+//!
+//! There is no estimate of the remaining time, because a few cases take most of it, and which ones
+//! depends on the node.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -9,8 +11,6 @@ use super::console::heading;
 use crate::lock;
 use crate::run::{Outcome, Progress};
 
-/// The remaining time is estimated after this time; earlier estimates are wrong.
-const FIRST_ESTIMATE: Duration = Duration::from_secs(3);
 /// Pause between two status lines in a log file. A terminal shows the status all the time.
 const LOG_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -27,7 +27,6 @@ struct RunningGroups {
 }
 
 struct CaseGroup {
-    began: Instant,
     done: usize,
     total: usize,
 }
@@ -44,7 +43,7 @@ impl Default for Ticker {
 // Write errors are ignored, because a run continues even if nobody reads its progress.
 impl Progress for Ticker {
     fn begin(&self, implementation: &str, transport: &str, cases: usize) {
-        let group = CaseGroup { began: Instant::now(), done: 0, total: cases };
+        let group = CaseGroup { done: 0, total: cases };
         let mut running = lock(&self.running);
         running.groups.insert(implementation.to_owned(), group);
         if self.terminal.is_term() {
@@ -87,34 +86,12 @@ fn counted(cases: usize) -> String {
 }
 
 impl RunningGroups {
-    /// `  java 31/158, python 1200/3089, about 2 min left`; finished groups are omitted.
+    /// `  java 31/158, python 1200/3089`; finished groups are omitted.
     fn status(&self) -> Option<String> {
-        let unfinished = || self.groups.iter().filter(|(_, group)| group.done < group.total);
-        let counts: Vec<String> = unfinished()
-            .map(|(name, group)| format!("{name} {}/{}", group.done, group.total))
-            .collect();
-        let left = unfinished()
-            .filter_map(|(_, group)| left(group.done, group.total, group.began.elapsed()))
-            .max();
-        (!counts.is_empty()).then(|| match left {
-            Some(left) => format!("  {}, about {}", counts.join(", "), in_words(left)),
-            None => format!("  {}", counts.join(", ")),
-        })
-    }
-}
-
-/// Estimates the remaining time.
-fn left(done: usize, total: usize, elapsed: Duration) -> Option<Duration> {
-    let is_late = elapsed >= FIRST_ESTIMATE && done > 0;
-    is_late.then(|| elapsed.div_f64(done as f64).mul_f64((total - done) as f64))
-}
-
-fn in_words(left: Duration) -> String {
-    let seconds = left.as_secs_f64();
-    if seconds < 90.0 {
-        format!("{seconds:.0} s left")
-    } else {
-        format!("{:.0} min left", seconds / 60.0)
+        let unfinished = self.groups.iter().filter(|(_, group)| group.done < group.total);
+        let counts: Vec<String> =
+            unfinished.map(|(name, group)| format!("{name} {}/{}", group.done, group.total)).collect();
+        (!counts.is_empty()).then(|| format!("  {}", counts.join(", ")))
     }
 }
 
@@ -128,16 +105,8 @@ mod tests {
     }
 
     #[test]
-    fn the_remaining_time_follows_from_the_time_so_far() {
-        let after = |seconds, done| left(done, 125, Duration::from_secs(seconds)).map(in_words);
-        assert_eq!(after(1, 25), None);
-        assert_eq!(after(10, 25).as_deref(), Some("40 s left"));
-        assert_eq!(after(60, 25).as_deref(), Some("4 min left"));
-    }
-
-    #[test]
     fn the_status_line_has_the_running_groups_only() {
-        let group = |done| CaseGroup { began: Instant::now(), done, total: 125 };
+        let group = |done| CaseGroup { done, total: 125 };
         let status = |groups: &[(&str, usize)]| {
             RunningGroups {
                 groups: groups
