@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 
 use super::console::heading;
 use crate::lock;
-use crate::run::{Outcome, Progress};
+use crate::run::{NotRun, Outcome, Progress};
+use crate::text::{printable, shorten};
 
 /// Pause between two status lines in a log file. A terminal shows the status all the time.
 const LOG_INTERVAL: Duration = Duration::from_secs(30);
@@ -53,6 +54,15 @@ impl Progress for Ticker {
             self.terminal.write_line(&format!("{implementation}, {transport}: {}", counted(cases)));
     }
 
+    fn cannot_run(&self, NotRun { implementation, what, why, .. }: &NotRun) {
+        let _running = lock(&self.running);
+        if self.terminal.is_term() {
+            let _ = self.terminal.clear_line();
+        }
+        let line = format!("  NOT RUN {implementation} {what}: {}", shorten(why, 8_000));
+        let _ = self.terminal.write_line(&printable(&line));
+    }
+
     fn end(&self, outcome: &Outcome) {
         let is_terminal = self.terminal.is_term();
         let mut running = lock(&self.running);
@@ -89,8 +99,9 @@ impl RunningGroups {
     /// `  java 31/158, python 1200/3089`; finished groups are omitted.
     fn status(&self) -> Option<String> {
         let unfinished = self.groups.iter().filter(|(_, group)| group.done < group.total);
-        let counts: Vec<String> =
-            unfinished.map(|(name, group)| format!("{name} {}/{}", group.done, group.total)).collect();
+        let counts: Vec<String> = unfinished
+            .map(|(name, group)| format!("{name} {}/{}", group.done, group.total))
+            .collect();
         (!counts.is_empty()).then(|| format!("  {}", counts.join(", ")))
     }
 }

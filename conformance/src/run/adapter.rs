@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use super::{NotRun, Outcome, OutcomeStatus, Part, Progress, Results, applies, run_case};
+use super::{NotRun, Outcome, OutcomeStatus, Part, Progress, Results, run_case};
 use crate::cases::{Case, Level, Needs, Procedure};
 use crate::checks;
 use crate::implementation::adapter::preflight::{self, AdapterInfo};
@@ -19,23 +19,32 @@ const MAX_CONSECUTIVE_FAILURES: usize = 5;
 /// The total time that an adapter's failures may take. A hanging adapter would take hours.
 const MAX_LOST_TIME: Duration = Duration::from_secs(300);
 
-/// Runs the test cases. If the user named no profiles, the implementation gets the adapter's.
-pub(super) fn run(
+/// An adapter that has passed the preflight checks.
+pub(super) struct OpenAdapter {
+    adapter: Box<dyn Adapter>,
+    info: AdapterInfo,
+}
+
+/// Starts the adapter, or records why its cases cannot run. If the user named no profiles, the
+/// implementation gets the adapter's.
+pub(super) fn open(
     implementation: &mut Implementation,
-    cases: &[&Case],
-    deadline: Instant,
-    progress: &dyn Progress,
+    has_cases: bool,
     results: &mut Results,
-) {
+) -> Option<OpenAdapter> {
     let name = implementation.name.clone();
     let not_run = |why, summary| NotRun::failed(&name, Part::Adapter, why).with_summary(summary);
-    let (mut adapter, info) = match start(implementation) {
+    let (adapter, info) = match start(implementation) {
         Ok(started) => started,
-        // The adapter was started only to name the profiles, so the default profiles will do.
-        Err(why) if cases.is_empty() => {
-            return results.not_run.push(NotRun::by_choice(&name, Part::Adapter, why));
+        Err(why) => {
+            results.not_run.push(if has_cases {
+                not_run(why, "the adapter does not work")
+            } else {
+                // The adapter was started only to name the profiles, so the defaults will do.
+                NotRun::by_choice(&name, Part::Adapter, why)
+            });
+            return None;
         }
-        Err(why) => return results.not_run.push(not_run(why, "the adapter does not work")),
     };
     results.descriptions.insert(name.clone(), excerpt(&info.description));
     // The first step of every adapter is a decoder, which cannot show most profiles. Only a claim
@@ -46,13 +55,23 @@ pub(super) fn run(
         results.limited.insert(name.clone());
     }
     if let Err(why) = settle_profiles(implementation, &info.profiles) {
-        return results.not_run.push(not_run(why, "the adapter claims other profiles"));
+        results.not_run.push(not_run(why, "the adapter claims other profiles"));
+        return None;
     }
-    let cases: Vec<&Case> =
-        cases.iter().copied().filter(|case| applies(case, &implementation.profiles)).collect();
-    if !cases.is_empty() {
-        progress.begin(&name, implementation.transport(Needs::Core), cases.len());
-    }
+    Some(OpenAdapter { adapter, info })
+}
+
+/// Runs the test cases, and then stops the adapter.
+pub(super) fn run(
+    implementation: &Implementation,
+    OpenAdapter { mut adapter, info }: OpenAdapter,
+    cases: &[&Case],
+    deadline: Instant,
+    progress: &dyn Progress,
+    results: &mut Results,
+) {
+    let name = &implementation.name;
+    progress.begin(name, implementation.transport(Needs::Core), cases.len());
     let mut monitored = Monitored {
         adapter: adapter.as_mut(),
         failure: None,
@@ -69,7 +88,7 @@ pub(super) fn run(
         if began >= deadline {
             let left = cases.len() - done;
             return results.not_run.push(NotRun::out_of_time(
-                &name,
+                name,
                 Part::Adapter,
                 implementation.limits.run,
                 left,
@@ -122,7 +141,8 @@ pub(super) fn run(
                  cases and its failures took {} s; the last failure: {failure}",
                 lost.as_secs()
             );
-            return results.not_run.push(not_run(why, "the adapter failed repeatedly"));
+            let not_run = NotRun::failed(name, Part::Adapter, why);
+            return results.not_run.push(not_run.with_summary("the adapter failed repeatedly"));
         }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::describe_speed;
 use super::outcome::{attempt_verdict, crash};
@@ -21,68 +21,130 @@ use crate::verdict::Verdict;
 /// After this many failures the remaining cases are skipped, so that a broken node takes seconds.
 const MAX_FAILURES: usize = 20;
 
-/// Runs the test cases against processes of the implementation, with timers that are longer by the
-/// factor `slowdown`.
-pub(super) fn run(
-    implementation: &Implementation,
-    cases: &[&Case],
+/// The test cases over UDP of one implementation. They can run in several batches, and no node runs
+/// between two batches.
+pub(super) struct UdpRun<'a> {
+    implementation: &'a Implementation,
+    /// The factor by which the nodes' timers are longer than usual.
     slowdown: u64,
     deadline: Instant,
-    progress: &dyn Progress,
-    results: &mut Results,
-) {
-    let name = &implementation.name;
-    let nodes = match start(implementation, slowdown) {
-        Ok(nodes) => nodes,
-        Err(why) => {
-            let not_run = NotRun::failed(name, Part::Udp, why);
-            return results.not_run.push(not_run.with_summary("the node did not start"));
+    progress: &'a dyn Progress,
+    outcomes: Vec<Outcome>,
+    /// Why the shared node did not start, if it did not.
+    start_error: Option<String>,
+    /// The number of cases that missed the deadline.
+    missed: usize,
+    failures: AtomicUsize,
+    /// The first basic case that failed. It blocks all later cases.
+    failed_basic: OnceLock<(String, OutcomeStatus)>,
+    took: Duration,
+}
+
+impl<'a> UdpRun<'a> {
+    pub(super) fn new(
+        implementation: &'a Implementation,
+        slowdown: u64,
+        deadline: Instant,
+        progress: &'a dyn Progress,
+    ) -> Self {
+        Self {
+            implementation,
+            slowdown,
+            deadline,
+            progress,
+            outcomes: Vec::new(),
+            start_error: None,
+            missed: 0,
+            failures: AtomicUsize::new(0),
+            failed_basic: OnceLock::new(),
+            took: Duration::ZERO,
         }
-    };
-    let speed = describe_speed(&[implementation], nodes.slowdown());
-    progress.begin(name, &format!("UDP{speed}"), cases.len());
-    let failures = AtomicUsize::new(0);
-    let failed_basic: OnceLock<(&str, OutcomeStatus)> = OnceLock::new();
-    let max_failures = implementation.limits.failures.unwrap_or(MAX_FAILURES);
-    let runner = UdpRunner { implementation, nodes: &nodes, users: Mutex::default() };
-    let phase = |case: &&Case| match case.level {
-        Level::Basic => Phase::Prerequisite,
-        // With --target, all cases share one node, so a case that disturbs the node must wait.
-        _ if case.runs_last && implementation.target.is_some() => Phase::Last,
-        _ => Phase::Main,
-    };
-    let jobs = [1, implementation.limits.jobs, 1];
-    let mut outcomes =
-        Scheduler { jobs, deadline: Some(deadline), progress }.run(cases, phase, |case| {
-            let blocked = |reason| run_case(implementation, case, || Outcome::blocked(reason));
-            if let Some((basic, _)) = failed_basic.get() {
-                return blocked(format!("{basic} must pass first"));
-            } else if failures.load(Ordering::Relaxed) >= max_failures {
-                return blocked(format!("{max_failures} other cases failed (--max-failures)"));
-            }
-            let outcome = runner.run(case);
-            failures
-                .fetch_add(usize::from(outcome.status() == OutcomeStatus::Fail), Ordering::Relaxed);
-            // A datagram that violates an unrelated requirement does not affect the other cases.
-            let is_own = |id: &&str| case.requirements.iter().any(|own| own == id);
-            if case.level == Level::Basic
-                && (outcome.has_crashed || outcome.violated().iter().any(is_own))
-            {
-                failed_basic.get_or_init(|| (&case.id, outcome.status()));
-            }
-            outcome
-        });
-    runner.blame_shared_crashes(cases, &mut outcomes);
-    if outcomes.len() < cases.len() {
-        let (limit, left) = (implementation.limits.run, cases.len() - outcomes.len());
-        results.not_run.push(NotRun::out_of_time(name, Part::Udp, limit, left));
     }
-    let blocked = outcomes.iter().filter(|outcome| outcome.is_blocked).count();
-    if let Some((basic, OutcomeStatus::Known)) = failed_basic.get().filter(|_| blocked > 0) {
-        let why = format!("{blocked} cases need {basic}, which is a known failure; fix it first");
-        results.not_run.push(NotRun::failed(name, Part::Udp, why));
+
+    /// Runs a batch of test cases on new nodes.
+    pub(super) fn run(&mut self, cases: &[&Case]) {
+        if cases.is_empty() || self.start_error.is_some() {
+            return;
+        }
+        let began = Instant::now();
+        match start(self.implementation, self.slowdown) {
+            Ok(nodes) => {
+                let outcomes = self.run_on(&nodes, cases);
+                self.missed += cases.len() - outcomes.len();
+                self.outcomes.extend(outcomes);
+            }
+            Err(why) => self.start_error = Some(why),
+        }
+        self.took += began.elapsed();
     }
-    results.outcomes.extend(outcomes);
+
+    fn run_on(&self, nodes: &Nodes, cases: &[&Case]) -> Vec<Outcome> {
+        let Self { implementation, progress, .. } = *self;
+        let speed = describe_speed(&[implementation], nodes.slowdown());
+        progress.begin(&implementation.name, &format!("UDP{speed}"), cases.len());
+        let runner = UdpRunner { implementation, nodes, users: Mutex::default() };
+        let phase = |case: &&Case| match case.level {
+            Level::Basic => Phase::Prerequisite,
+            // With --target, all cases share one node, so a case that disturbs the node must wait.
+            _ if case.runs_last && implementation.target.is_some() => Phase::Last,
+            _ => Phase::Main,
+        };
+        let jobs = [1, implementation.limits.jobs, 1];
+        let scheduler = Scheduler { jobs, deadline: Some(self.deadline), progress };
+        let mut outcomes =
+            scheduler.run(cases, phase, |case| self.run_unless_blocked(&runner, case));
+        runner.blame_shared_crashes(cases, &mut outcomes);
+        outcomes
+    }
+
+    fn run_unless_blocked(&self, runner: &UdpRunner<'_>, case: &Case) -> Outcome {
+        let blocked = |reason| run_case(self.implementation, case, || Outcome::blocked(reason));
+        let max_failures = self.implementation.limits.failures.unwrap_or(MAX_FAILURES);
+        if let Some((basic, _)) = self.failed_basic.get() {
+            return blocked(format!("{basic} must pass first"));
+        } else if self.failures.load(Ordering::Relaxed) >= max_failures {
+            return blocked(format!("{max_failures} other cases failed (--max-failures)"));
+        }
+        let outcome = runner.run(case);
+        let has_failed = outcome.status() == OutcomeStatus::Fail;
+        self.failures.fetch_add(usize::from(has_failed), Ordering::Relaxed);
+        // A datagram that violates an unrelated requirement does not affect the other cases.
+        let is_own = |id: &&str| case.requirements.iter().any(|own| own == id);
+        if case.level == Level::Basic
+            && (outcome.has_crashed || outcome.violated().iter().any(is_own))
+        {
+            self.failed_basic.get_or_init(|| (case.id.clone(), outcome.status()));
+        }
+        outcome
+    }
+
+    /// Returns the reasons why test cases have not run so far.
+    pub(super) fn not_run(&self) -> Vec<NotRun> {
+        let Implementation { name, limits, .. } = self.implementation;
+        let mut not_run = Vec::new();
+        if let Some(why) = &self.start_error {
+            let cases = NotRun::failed(name, Part::Udp, why.clone());
+            not_run.push(cases.with_summary("the node did not start"));
+        }
+        if self.missed > 0 {
+            not_run.push(NotRun::out_of_time(name, Part::Udp, limits.run, self.missed));
+        }
+        let blocked = self.outcomes.iter().filter(|outcome| outcome.is_blocked).count();
+        if let Some((basic, OutcomeStatus::Known)) = self.failed_basic.get().filter(|_| blocked > 0)
+        {
+            let why =
+                format!("{blocked} cases need {basic}, which is a known failure; fix it first");
+            not_run.push(NotRun::failed(name, Part::Udp, why));
+        }
+        not_run
+    }
+
+    /// Adds all batches to the results, and returns the time that they took.
+    pub(super) fn finish(self, results: &mut Results) -> Duration {
+        results.not_run.extend(self.not_run());
+        results.outcomes.extend(self.outcomes);
+        self.took
+    }
 }
 
 /// Starts the shared node, so that a wrong command is reported once instead of in every case.
@@ -156,8 +218,9 @@ impl UdpRunner<'_> {
         let is_proven = matches!((&verdict, certain), (Verdict::Fail(failure), Some(certain))
             if failure.requirement == certain.requirement);
         // A node that never got its signal cannot be blamed for what it did not do afterward.
-        let is_unproven =
-            !is_proven && !has_crashed && matches!(verdict, Verdict::Fail(_) | Verdict::Inconclusive(_));
+        let is_unproven = !is_proven
+            && !has_crashed
+            && matches!(verdict, Verdict::Fail(_) | Verdict::Inconclusive(_));
         if is_unproven && used.iter().any(|node| node.process().has_outlived_its_wrapper()) {
             let verdict = Verdict::Skipped(swallowed_sigterm());
             return (Outcome { transcript, ..verdict.into() }, Doubt::None);

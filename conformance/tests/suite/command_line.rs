@@ -377,6 +377,21 @@ for line in sys.stdin:
 }
 
 #[test]
+fn a_python_node_that_cannot_answer_a_ping_is_reported_before_the_adapter_cases_begin() {
+    let job = Job::new();
+    let adapter = concat!("python3 '", env!("CARGO_MANIFEST_DIR"), "/../python-node/adapter.py'");
+    let missing = ["--wire", "./missing {id} {port}"];
+    for (node, problem, status) in [(SCRIPTED, "FAIL ", 1), (missing, "NOT RUN ", 3)] {
+        let mut command = job.ping(&["--case", "MGP1-FRM-004/*", "--adapter", adapter]);
+        let output = command.args(node).env("MODE", "talkative").output().unwrap();
+        let progress = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(status), "{progress}");
+        let (before, _) = progress.split_once(", stdio: ").unwrap();
+        assert!(before.contains(problem), "{progress}");
+    }
+}
+
+#[test]
 fn a_broken_adapter_does_not_fail_a_run_that_selects_only_cases_over_udp() {
     let job = Job::new();
     let text = expect(job.ping(&["--adapter", "./missing"]).args(NODE), 0);
