@@ -9,16 +9,12 @@ use super::timeouts::slowdown;
 use super::{LOCALHOST, TrafficCheckers};
 use crate::implementation::node::key_file::KeyFile;
 use crate::implementation::node::process::free_port;
+use crate::implementation::node::start_limit::STARTS;
 use crate::implementation::{Launcher, NodeProcess, NodeSettings, NotLaunched, Timing};
 use crate::lock;
 use crate::oracle::{Plain, Sender, TrafficChecker};
 use crate::retry_policy::RetryPolicy;
 use crate::spec::parameters;
-
-/// One process starts at a time: a virtual machine that starts takes a whole processor, and the
-/// running nodes need the other. The lock is process-wide because all implementations of a run
-/// share those processors. It guards no data.
-static STARTING: Mutex<()> = Mutex::new(());
 
 /// The shared nodes that have the default settings. With `--target`, the target replaces them.
 const DEFAULT_NODES: [&str; 2] = ["default", "vectors"];
@@ -82,8 +78,8 @@ pub struct Nodes {
     /// Retries the cases that do not pass with these nodes.
     pub retries: RetryPolicy,
     history: Arc<Mutex<StartHistory>>,
-    /// Whether only one process starts at a time.
-    one_start: bool,
+    /// Whether the number of CPUs limits how many processes start at once.
+    limits_starts: bool,
     /// Whether these nodes serve a retry.
     pub(super) is_retry: bool,
 }
@@ -105,15 +101,15 @@ impl Nodes {
             ever_shared: Mutex::default(),
             retries: RetryPolicy::default(),
             history: Arc::default(),
-            one_start: true,
+            limits_starts: true,
             is_retry: false,
         }
     }
 
-    /// Lets several processes start at once, which suits nodes that start quickly.
+    /// Lets any number of processes start at once, which suits nodes that start quickly.
     #[must_use]
     pub fn starting_at_once(self) -> Self {
-        Self { one_start: false, ..self }
+        Self { limits_starts: false, ..self }
     }
 
     /// Checks the datagrams of the nodes only against the requirements of these profiles.
@@ -135,7 +131,7 @@ impl Nodes {
             checkers: Arc::new(self.checkers.for_other_nodes()),
             key_file: self.key_file.clone(),
             history: Arc::clone(&self.history),
-            one_start: self.one_start,
+            limits_starts: self.limits_starts,
             is_retry: true,
             ..Self::with_slowdown(Arc::clone(&self.launcher), slowdown)
         }
@@ -203,7 +199,7 @@ impl Nodes {
     }
 
     fn launch(&self, settings: &NodeSettings) -> Result<Box<dyn NodeProcess>, NotLaunched> {
-        let _only_one = self.one_start.then(|| lock(&STARTING));
+        let _permit = self.limits_starts.then(|| STARTS.acquire());
         let has_keys = settings.keyring().is_some();
         if has_keys
             && self.fails_only_with_keys()
