@@ -1,6 +1,6 @@
 //! Tests implementations of the Mumbai Gossip Protocol and names the requirements that they break.
 //!
-//! The modules form layers, and each module imports only from those above it in this table.
+//! The modules form layers, lowest first. Each module imports only from the modules before it.
 //!
 //! | module | contents |
 //! |---|---|
