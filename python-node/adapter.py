@@ -71,7 +71,10 @@ class Adapter:
             operation = _OPERATIONS.get(_member(request, "op", str))
             if operation is None:
                 raise RequestError("unknown-op", f"no operation {request['op']}")
-            return {"id": number, "ok": operation(self, request)}
+            result = operation(self, request)
+            if _flag(request, "withState"):
+                result["state"] = _state(self.machine(request))
+            return {"id": number, "ok": result}
         except Refused as why:
             return {"id": number, "ok": {"refused": why.reason}}
         except RequestError as why:
@@ -129,7 +132,7 @@ class Adapter:
 
 def _hello(_adapter: Adapter, _request: Object) -> Object:
     me = {"adapter": 1, "name": "mumbai-gossip", "language": "Python", "version": __version__}
-    return {**me, "profiles": PROFILES, "capabilities": ["codec", "core", "lease", "save"]}
+    return {**me, "profiles": PROFILES, "capabilities": ["codec", "core", "lease", "with-state", "save"]}
 
 
 def _decode(_adapter: Adapter, request: Object) -> Object:

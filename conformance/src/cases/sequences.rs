@@ -2,6 +2,7 @@
 
 use super::{Case, Needs, declare};
 use crate::checks::{self, expect};
+use crate::implementation::adapter::prefetch::StatePrefetcher;
 use crate::implementation::command::quote;
 use crate::implementation::{Adapter, AdapterError};
 use crate::sequences::{Counterexample, Subject, Tally};
@@ -23,7 +24,8 @@ pub(super) fn cases() -> impl Iterator<Item = Case> {
 }
 
 fn play(adapter: &mut dyn Adapter, first: u64) -> Result<(), CaseError> {
-    let (mut subject, mut tally) = (Subject::new(adapter)?, Tally::default());
+    let mut adapter = StatePrefetcher::new(adapter);
+    let (mut subject, mut tally) = (Subject::new(&mut adapter)?, Tally::default());
     let played =
         (first..first + SEQUENCES_PER_CASE).try_for_each(|seed| tally.play(&mut subject, seed));
     checks::count_sequences(&tally.requirements);

@@ -10,6 +10,7 @@ use super::{BROKEN, print};
 use crate::cases::Needs;
 use crate::cases::seed::Seed;
 use crate::implementation::Implementation;
+use crate::implementation::adapter::prefetch::StatePrefetcher;
 use crate::implementation::command::quote;
 use crate::report::printable;
 use crate::sequences::{Counterexample, Detail, Sequence, Subject, Tally, describe};
@@ -62,7 +63,8 @@ pub(super) fn main(options: &Sequences) -> Result<u8, String> {
     let status = |implementation: &Implementation| {
         let has_found = implementation.prepare().and_then(|()| {
             let mut adapter = implementation.adapter()?;
-            let mut subject = Subject::new(adapter.as_mut()).map_err(|error| error.to_string())?;
+            let mut adapter = StatePrefetcher::new(adapter.as_mut());
+            let mut subject = Subject::new(&mut adapter).map_err(|error| error.to_string())?;
             match &replayed {
                 Some(sequence) => replay(&mut subject, sequence),
                 None => search(&mut subject, implementation, seed, options),

@@ -72,6 +72,9 @@ public final class Adapter {
         if (result == null) {
             throw new AdapterException("unknown-op", "unknown operation " + op);
         }
+        if (request.flag("withState")) {
+            result.set("state", CORE.handle("state", request));
+        }
         return result;
     }
 
@@ -88,7 +91,12 @@ public final class Adapter {
                 .add("recovery")
                 .add("networks")
                 .add("leases");
-        hello.putArray("capabilities").add("codec").add("core").add("lease").add("save");
+        hello.putArray("capabilities")
+                .add("codec")
+                .add("core")
+                .add("lease")
+                .add("save")
+                .add("with-state");
         return hello;
     }
 
