@@ -19,7 +19,7 @@ use crate::interop::{
     ID_PREFIX, InteropScenario, Lineup, Participant, SCENARIOS, combinations, initial_slowdown,
 };
 use crate::lock;
-use crate::report::console::Ticker;
+use crate::report::console::{Matrix, Ticker};
 use crate::run::{Mode, NotRun, Outcome, Part, Progress, Results, Scheduler, stale_failures};
 
 pub(super) const EXIT_STATUS: &str = "\
@@ -107,12 +107,12 @@ pub(super) fn main(options: &Interop) -> Result<u8, String> {
         let began = Instant::now();
         move || {
             if let Some(results) = recorder.interrupted(about.seed, began.elapsed()) {
-                output.report(results, &about, &[], &own);
+                output.report(results, Matrix::Shown, &about, &[], &own);
             }
         }
     };
     let results = unless_interrupted(report_finished, || options.run(selected, &*recorder));
-    Ok(options.output.report(results, &about, &[], &own))
+    Ok(options.output.report(results, Matrix::Shown, &about, &[], &own))
 }
 
 /// Shows the progress, and keeps the outcomes so that an interrupted run can still report them.

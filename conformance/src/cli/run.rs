@@ -5,7 +5,7 @@ use super::implementations::ImplementationOptions;
 use super::output::Output;
 use crate::cases::glob::matches;
 use crate::cases::{self, Case, Level, Needs};
-use crate::report::console;
+use crate::report::console::{self, Matrix};
 use crate::run::{self, NotRun, OutcomeStatus, Part, Results, stale_failures};
 use crate::spec::requirements;
 
@@ -67,7 +67,9 @@ pub(super) fn main(mut selection: Selection, output: &Output) -> Result<u8, Stri
     let suite = selection.cases.suite()?;
     output.check(&implementations)?;
     let about = about_this_run(selection.cases.seed);
-    Ok(output.report(selection.run(&suite)?, &about, &suite, &implementations))
+    // Whoever names test cases wants their results, not an overview.
+    let matrix = if selection.cases.cases.is_empty() { Matrix::Shown } else { Matrix::Omitted };
+    Ok(output.report(selection.run(&suite)?, matrix, &about, &suite, &implementations))
 }
 
 impl Selection {

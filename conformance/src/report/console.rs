@@ -39,6 +39,18 @@ pub(super) fn heading(outcome: &Outcome) -> String {
 /// Renders the whole report. The last line counts the test cases, and is green only if the exit
 /// status is 0.
 pub fn render(results: &Results, seed: u64, has_colors: bool) -> String {
+    render_with(Matrix::Shown, results, seed, has_colors)
+}
+
+/// Whether a report has the matrix and its legend.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Matrix {
+    Shown,
+    Omitted,
+}
+
+/// Works like [`render`], but can leave out the matrix.
+pub(crate) fn render_with(table: Matrix, results: &Results, seed: u64, has_colors: bool) -> String {
     let mut text = String::new();
     let causes = common_causes(results);
     for cause in &causes {
@@ -59,7 +71,7 @@ pub fn render(results: &Results, seed: u64, has_colors: bool) -> String {
     for (implementation, description) in &results.descriptions {
         let _ = writeln!(text, "{}", printable(&format!("{implementation}: {description}")));
     }
-    if !results.outcomes.is_empty() {
+    if table == Matrix::Shown && !results.outcomes.is_empty() {
         let legend: String =
             matrix::legend(results).iter().map(|line| format!("{line}\n")).collect();
         let _ = writeln!(text, "{}\n{legend}", matrix::render(results, has_colors, printable));

@@ -145,6 +145,17 @@ fn a_report_named_dash_is_alone_on_standard_output() {
 }
 
 #[test]
+fn a_python_node_gets_the_matrix_and_its_legend_unless_the_user_names_cases() {
+    let job = Job::new();
+    let named = expect(&mut job.ping(&NODE), 0);
+    let all = expect(job.suite(&["run"]).args(SCRIPTED).env("MODE", "talkative"), 1);
+    assert!(named.contains("1 passed") && named.contains("core          partial"), "{named}");
+    for part in ["| implementation", "Cells:", "Groups:"] {
+        assert!(all.contains(part) && !named.contains(part), "{part}:\n{all}\n{named}");
+    }
+}
+
+#[test]
 fn cases_of_a_profile_that_is_not_claimed_are_not_counted_as_skipped() {
     let job = Job::new();
     let text = expect(job.ping(&["--case", "MGP1-LEG-*"]).args(NODE), 0);
