@@ -4,14 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::checks::Checked;
 use super::members::{Duty, List, Member, Status};
+use super::room::{entries_size, heartbeats_size};
 use super::store::{Entries, Stored, describe};
 use super::time::NEVER;
 use super::{Message, MessageType, Model, Received, Sent, Time};
-
-/// Freedom: a node may estimate what fits, and may leave this many bytes of a datagram unused.
-const RESERVE: usize = 300;
-/// The bytes that an item of `leases` can add for a registration.
-const LEASE_ITEM: usize = 60;
 
 #[derive(Clone, Default)]
 pub(super) struct Gossip {
@@ -101,16 +97,6 @@ impl Model {
             queued.due = (broadcast == Duty::Must).then_some(self.now);
             queued.versions.insert(entry.digest);
         }
-    }
-
-    /// Whether the message would certainly fit with these entries too.
-    pub(super) fn fits<'a>(
-        &self,
-        message: &Message,
-        more: impl IntoIterator<Item = &'a Stored>,
-    ) -> bool {
-        let size = |entry: &Stored| entry.size + 1 + usize::from(entry.registered) * LEASE_ITEM;
-        message.length + more.into_iter().map(size).sum::<usize>() + RESERVE <= self.packet_size()
     }
 
     pub(super) fn check_destinations(&self, sent: &[Sent]) -> Checked {
@@ -244,9 +230,12 @@ impl Model {
             let Some(age) = message.heartbeats.get(address) else {
                 let is_needed = self.needs_heartbeat(address, probe);
                 // Freedom: a node may keep a part of the datagram for entries that do not all fit.
-                let has_room = self.fits(message, self.unsent_recent_entries(message))
-                    || message.heartbeats.is_empty() && self.fits(message, []);
-                require!(self, name => !is_needed || !has_room,
+                let has_room = || {
+                    self.has_room_for_all(message)
+                        || message.heartbeats.is_empty()
+                            && self.fits(message, heartbeats_size([address]))
+                };
+                require!(self, name => !is_needed || !has_room(),
                     expected "a heartbeat of {address}, which is ALIVE", got "none");
                 continue;
             };
@@ -263,11 +252,14 @@ impl Model {
         Ok(())
     }
 
-    /// The entries that the node may regard as recent, and that are not in the message.
-    fn unsent_recent_entries(&self, message: &Message) -> impl Iterator<Item = &Stored> {
-        let unsent =
-            self.gossip.recent.iter().filter(|(key, _)| !message.entries.contains_key(*key));
-        unsent.map(|(_, recent)| &recent.entry)
+    /// Whether the message has room for the heartbeats of all live members, and for all entries
+    /// that the node may regard as recent.
+    fn has_room_for_all(&self, message: &Message) -> bool {
+        let members = self.members.list.keys().filter(|it| self.is_live(it) || self.was_live(it));
+        let heartbeats = members.filter(|address| !message.heartbeats.contains_key(*address));
+        let recent = self.gossip.recent.values().map(|recent| &recent.entry);
+        let entries = recent.filter(|entry| !message.entries.contains_key(&*entry.key));
+        self.fits(message, heartbeats_size(heartbeats) + entries_size(entries))
     }
 
     fn check_recent_entries(&self, message: &Message, is_answer: bool) -> Checked {
@@ -312,10 +304,10 @@ impl Model {
         let missing: Vec<&Stored> = required.into_iter().filter(is_missing).collect();
         // Freedom: the writes that a leaving node broadcasts again may count as recent, and take
         // room.
-        let has_room = self.fits(message, self.unsent_recent_entries(message))
+        let has_room = self.has_room_for_all(message)
             && !self.is_stopping()
             || message.entries.is_empty()
-                && missing.iter().any(|entry| self.fits(message, [*entry]));
+                && missing.iter().any(|entry| self.fits(message, entries_size([*entry])));
         let keys: Vec<&str> = missing.iter().map(|entry| &*entry.key).collect();
         let name = if is_answer { "LIV-002/recent" } else { "DIS-002/recent" };
         require!(self, name => missing.is_empty() || !has_room,
@@ -355,7 +347,7 @@ impl Model {
         let left: Vec<&String> = left.map(|(key, _)| key).collect();
         let queued = self.gossip.queue.keys().filter_map(|key| self.entries.get(key));
         let is_small =
-            targets.len() == first.message.entries.len() && self.fits(&first.message, queued);
+            targets.len() == first.message.entries.len() && self.fits(&first.message, entries_size(queued));
         require!(self, "DIS-004/complete" => left.is_empty() || !is_small,
             expected "a broadcast of all new entries", got "one without {left:?}");
         Ok(())

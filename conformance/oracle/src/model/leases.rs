@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::checks::{Checked, Name};
 use super::members::{Duty, List, Member};
+use super::room::leases_size;
 use super::store::Stored;
 use super::time::{NEVER, Span};
 use super::{Message, MessageType, Model, Time};
@@ -246,7 +247,7 @@ impl Model {
             // Freedom: a response with a single entry omits `leases` if there is no room.
             let may_omit = message.kind == MessageType::Response
                 && message.entries.len() == 1
-                && !self.fits(message, []);
+                && !self.fits(message, leases_size([writer]));
             let now = self.wanted_item(writer, item, &self.members.list, &self.leases);
             let is_right = now.is_none() || item.is_none() && may_omit || {
                 let members = [&self.step.members_before, &self.members.list];

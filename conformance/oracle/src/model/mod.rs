@@ -16,7 +16,7 @@
 //! | `envelope` | 2 to 4: what every datagram has in common |
 //! | `members`, `probes` | 5: the member list, and whom a node probes |
 //! | `store`, `registrations` | 6 |
-//! | `dissemination` | 7 |
+//! | `dissemination`, `room` | 7 |
 //! | `sync` | 8: responses and exchanges |
 //! | `errors` | 10: rejections and counters |
 //! | `recovery` | 16 |
@@ -41,6 +41,7 @@ mod probes;
 mod proven;
 mod recovery;
 mod registrations;
+mod room;
 mod store;
 mod sync;
 mod time;

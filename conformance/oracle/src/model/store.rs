@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::checks::{Checked, Finding, Name};
 use super::members::Duty;
+use super::room::longest_spelling;
 use super::time::NEVER;
 use super::{Message, MessageType, Model, Time};
 use crate::pattern::short;
@@ -28,6 +29,8 @@ pub struct Stored {
     pub(super) digest: u64,
     /// The length of the canonical form.
     pub(super) size: usize,
+    /// The length in the spelling of [`longest_spelling`].
+    pub(super) longest_size: usize,
 }
 
 impl Stored {
@@ -40,6 +43,7 @@ impl Stored {
             path: path(key).into(),
             digest,
             size: text.len(),
+            longest_size: longest_spelling(&text),
         }
     }
 

@@ -10,6 +10,7 @@ use super::checks::{Check, Checked, Finding, Name};
 use super::config::Config;
 use super::members::{Duty, Member, Status};
 use super::recovery::Preferences;
+use super::room::entries_size;
 use super::store::{Entries, Stored};
 use super::time::NEVER;
 use super::{Message, MessageType, Model, Sent, Time};
@@ -184,7 +185,7 @@ impl Model {
             require!(self, "SYN-003/entries" => differing.values().flatten().any(|held| *held == entry),
                 expected "only held entries below digits that differ", got "{key:?} with {entry}");
         }
-        if differing.values().any(|group| self.fits(response, group.iter().copied())) {
+        if differing.values().any(|group| self.fits(response, entries_size(group.iter().copied()))) {
             require!(self, "SYN-004/one-digit" => differing.values().any(is_whole),
                 expected "all entries below at least one digit", got "no complete digit");
         }
