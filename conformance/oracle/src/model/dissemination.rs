@@ -243,9 +243,8 @@ impl Model {
                 expected "heartbeats of ALIVE members only", got "one of {address}");
             require!(self, name => (least..=most).contains(age),
                 expected "a heartbeat of {address} from {least} to {most}", got "{age}");
-            if let Some((theirs, sent)) = theirs.zip(probe.and_then(|probe| probe.sent)) {
-                // Freedom: the node may add the time for which the probe was in transit.
-                require!(self, "LIV-002/only-newer" => theirs + (self.now - sent + 99) / 100 > least,
+            if let Some(theirs) = theirs {
+                require!(self, "LIV-002/only-newer" => theirs > age,
                     expected "no heartbeat of {address}, because the probe has {theirs}", got "{age}");
             }
         }

@@ -204,6 +204,10 @@ impl Model {
                 has_reason && message.heartbeats.is_empty() && message.entries.is_empty();
             match message.kind {
                 MessageType::Gossip if !may_be_empty => self.check_payload(message, None)?,
+                MessageType::Ping if self.is_live(to) && self.was_live(to) => {
+                    require!(self, "LIV-012/gossip" => false,
+                        expected "a GOSSIP with a pingId as the probe of the live member {to}", got "a PING");
+                }
                 MessageType::Ping if !has_reason => self.check_reconnection(to)?,
                 _ => {}
             }

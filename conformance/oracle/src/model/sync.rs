@@ -447,9 +447,11 @@ impl Model {
         require!(self, "SYN-005/stray" => prefix.is_empty(),
             expected "no request outside an exchange", got "one to {to} for {prefix:?}");
         let lists = [&self.members.list, &self.step.members_before];
-        let is_alive =
-            lists.iter().filter_map(|list| list.get(to)).any(|it| it.status == Status::Alive);
-        require!(self, "SYN-001/alive" => is_alive,
+        // A queued member replaces the random partner (MGP1-REC-001), and no requirement takes it
+        // out of the queue when it becomes SUSPECT.
+        let is_queued = self.config.implements.recovery && hypothesis.preferences.may_include(to);
+        let is_eligible = |it: &Member| it.status == Status::Alive || is_queued && it.is_live();
+        require!(self, "SYN-001/alive" => lists.iter().filter_map(|it| it.get(to)).any(is_eligible),
             expected "an exchange with an ALIVE member", got "one with {to}");
 
         let (pause, interval) = (self.now - hypothesis.started, self.config.sync_interval);
