@@ -1,6 +1,6 @@
 //! Names the checks, counts which of them applied, and tells a MUST from a SHOULD.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::rc::Rc;
@@ -9,7 +9,7 @@ use super::PROVEN;
 use crate::spec::requirements::RequirementId;
 use crate::verdict::Violation;
 
-/// Evaluates a check, and returns from the function if the node violated a MUST.
+/// Evaluates a check, and returns from the function if the node violated a check that can fail a run.
 ///
 /// Use it only where the rule applies, because each use counts as exercising the requirement.
 macro_rules! require {
@@ -27,6 +27,9 @@ pub(super) type Name = &'static str;
 /// The check that applies to every datagram that a node receives.
 pub(super) const KEEPS_RUNNING: Name = "ERR-004/keeps-running";
 
+/// The check that the adapter's process survives every input.
+const STAYS_UP: Name = "ERR-004/stays-up";
+
 /// One rule of the model. A requirement can have several.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Check(pub(super) Name);
@@ -40,6 +43,11 @@ impl Check {
     /// Whether the check fails a run. It only warns if it is about a SHOULD, or is not in [`PROVEN`].
     pub fn can_fail(self) -> bool {
         self.is_absolute() && PROVEN.contains(&self.0)
+    }
+
+    /// Whether this is the check of [`Finding::exit`].
+    pub fn is_about_exit(self) -> bool {
+        self.0 == STAYS_UP
     }
 
     /// Whether the requirement is a MUST.
@@ -75,6 +83,11 @@ impl Finding {
         Self::new(KEEPS_RUNNING, "a node that handles every input and goes on", actual)
     }
 
+    /// The finding for a node whose process exited while it handled a request.
+    pub fn exit(actual: String) -> Self {
+        Self::new(STAYS_UP, "a node that keeps running", actual)
+    }
+
     /// The finding as the violation of a requirement.
     pub fn violation(&self) -> Violation {
         let violation = Violation::new(&self.check.requirement(), &self.expected, &self.actual);
@@ -82,17 +95,24 @@ impl Finding {
     }
 }
 
-/// The checks that applied to one node, and the SHOULDs that it violated.
+/// The checks that applied to one node, and its warnings.
 #[derive(Clone)]
 pub(super) struct Ledger {
     profiles: Rc<[String]>,
     reached: RefCell<BTreeSet<Check>>,
     advice: RefCell<Vec<Finding>>,
+    /// The number of warnings, including the repeated ones that `advice` omits.
+    warnings: Cell<usize>,
 }
 
 impl Ledger {
     pub fn new(profiles: &[String]) -> Self {
-        Self { profiles: profiles.into(), reached: RefCell::default(), advice: RefCell::default() }
+        Self {
+            profiles: profiles.into(),
+            reached: RefCell::default(),
+            advice: RefCell::default(),
+            warnings: Cell::new(0),
+        }
     }
 
     /// Notes that a check applied and held.
@@ -115,14 +135,16 @@ impl Ledger {
         self.report(Finding::new(name, expected, actual))
     }
 
-    /// Fails for a MUST, notes a SHOULD, and ignores the requirements of unclaimed profiles.
+    /// Fails if the check can fail a run, and otherwise notes a warning. Ignores the requirements of
+    /// unclaimed profiles.
     pub fn report(&self, finding: Finding) -> Checked {
         if !self.applies(finding.check) {
             return Ok(());
         }
-        if finding.check.is_absolute() {
+        if finding.check.can_fail() {
             return Err(finding);
         }
+        self.warnings.set(self.warnings.get() + 1);
         let mut advice = self.advice.borrow_mut();
         if advice.iter().all(|earlier| earlier.check != finding.check) {
             advice.push(finding);
@@ -137,6 +159,10 @@ impl Ledger {
 
     pub fn reached(&self) -> BTreeSet<Check> {
         self.reached.borrow().iter().copied().filter(|check| self.applies(*check)).collect()
+    }
+
+    pub fn warnings(&self) -> usize {
+        self.warnings.get()
     }
 
     pub fn advice(&self) -> Vec<Finding> {

@@ -303,8 +303,7 @@ impl Model {
         let missing: Vec<&Stored> = required.into_iter().filter(is_missing).collect();
         // Freedom: the writes that a leaving node broadcasts again may count as recent, and take
         // room.
-        let has_room = self.has_room_for_all(message)
-            && !self.is_stopping()
+        let has_room = self.has_room_for_all(message) && !self.is_stopping()
             || message.entries.is_empty()
                 && missing.iter().any(|entry| self.fits(message, entries_size([*entry])));
         let keys: Vec<&str> = missing.iter().map(|entry| &*entry.key).collect();
@@ -344,9 +343,12 @@ impl Model {
         let left =
             self.gossip.queue.iter().filter(|(_, it)| it.due.is_some_and(|due| due < self.now));
         let left: Vec<&String> = left.map(|(key, _)| key).collect();
-        let queued = self.gossip.queue.keys().filter_map(|key| self.entries.get(key));
-        let is_small =
-            targets.len() == first.message.entries.len() && self.fits(&first.message, entries_size(queued));
+        // The writes that a leaving node broadcasts again take room too.
+        let queued = self.entries.values().filter(|entry| {
+            self.gossip.queue.contains_key(&*entry.key) || self.may_broadcast_again(entry)
+        });
+        let is_small = targets.len() == first.message.entries.len()
+            && self.fits(&first.message, entries_size(queued));
         require!(self, "DIS-004/complete" => left.is_empty() || !is_small,
             expected "a broadcast of all new entries", got "one without {left:?}");
         Ok(())

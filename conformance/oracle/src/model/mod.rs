@@ -153,7 +153,7 @@ impl Model {
     /// only input that may come before the tick is a PING, PONG, MEMBERSHIP or GOSSIP without entries.
     ///
     /// # Errors
-    /// The first MUST that the node violated. The model cannot continue afterwards.
+    /// The first violation that can fail a run. The model cannot continue afterwards.
     pub fn step(
         &mut self,
         (mono, wall): (Time, Time),
@@ -162,13 +162,33 @@ impl Model {
         state: &State,
     ) -> Result<Vec<Sent>, Finding> {
         self.begin_step(mono, wall, input);
-        let other_order = self.with_timers_first(input, response, state);
-        self.check_step(input, response, state).or_else(|finding| {
-            let Some(mut model) = other_order else { return Err(finding) };
-            let sent = model.check_step(input, response, state).map_err(|_| finding)?;
-            *self = model;
-            Ok(sent)
+        let without_networks = self.without_networks(input);
+        self.check_in_either_order(input, response, state).map_err(|finding| {
+            let is_explained = without_networks.is_some_and(|mut model| {
+                model.check_in_either_order(input, response, state).is_ok()
+            });
+            if is_explained { networks::unproved(finding) } else { finding }
         })
+    }
+
+    fn check_in_either_order(
+        &mut self,
+        input: &Input,
+        response: &Response,
+        state: &State,
+    ) -> Checked<Vec<Sent>> {
+        let other_order = self.with_timers_first(input, response, state);
+        let warnings = self.ledger.warnings();
+        let result = self.check_step(input, response, state);
+        let is_explained = result.is_ok() && self.ledger.warnings() == warnings;
+        let Some(mut other) = other_order.filter(|_| !is_explained) else { return result };
+        match other.check_step(input, response, state) {
+            Ok(sent) if result.is_err() || other.ledger.warnings() < self.ledger.warnings() => {
+                *self = other;
+                Ok(sent)
+            }
+            _ => result,
+        }
     }
 
     /// Freedom: a node may run timers that are due before it handles a datagram or a local write.
@@ -281,7 +301,7 @@ impl Model {
         self.ledger.reached()
     }
 
-    /// The SHOULDs that the node has violated so far, each with its first violation.
+    /// The checks that have warned so far, each with its first violation.
     pub fn advice(&self) -> Vec<Finding> {
         self.ledger.advice()
     }

@@ -1,12 +1,39 @@
 //! Chapter 17: messages whose source address differs from the address in their envelope.
 
-use super::checks::Checked;
-use super::{Message, MessageType, Model, Received};
+use super::checks::{Check, Checked, Finding, Name};
+use super::{Input, Message, MessageType, Model, Received};
 
 const DEFAULT_PACKET_SIZE: usize = 1_400;
 const SAFE_PACKET_SIZE: usize = 1_232;
 
+const PROVED: Name = "NET-002/proved";
+
+/// Blames MGP1-NET-002 for a finding about a node that handled a proved message as `core` does.
+pub(super) fn unproved(symptom: Finding) -> Finding {
+    if symptom.check.requirement() == Check(PROVED).requirement() {
+        return symptom;
+    }
+    let expected =
+        format!("a proved message to count as sent from its address: {}", symptom.expected);
+    Finding::new(PROVED, expected, symptom.actual)
+}
+
 impl Model {
+    /// Returns the model of a node without this profile, if MGP1-NET-002 applies to the input.
+    pub(super) fn without_networks(&self, input: &Input) -> Option<Self> {
+        let Input::Datagram { from, bytes } = input else { return None };
+        if !self.ledger.applies(Check(PROVED)) {
+            return None;
+        }
+        let message = Message::read(bytes, &self.config.cluster).ok()?;
+        (self.source_of(&message, from) != from).then(|| {
+            self.ledger.reach(PROVED);
+            let mut model = self.clone();
+            model.config.implements.networks = false;
+            model
+        })
+    }
+
     /// The address from which a message counts as sent (MGP1-NET-002).
     pub(super) fn source_of<'a>(&self, message: &'a Message, from: &'a str) -> &'a str {
         if !self.config.implements.networks || from == message.address {

@@ -5,7 +5,8 @@
 /// why.
 ///
 /// To measure a node, run `sequences --count 10000 --time 20m --checks` on it, and decide each
-/// finding from the specification. Remove a check from the list when a change makes it stricter.
+/// finding from the specification. A check that becomes stricter needs a new measurement, and
+/// `docs/model.md` names the checks that still lack one.
 #[rustfmt::skip]
 pub const PROVEN: &[&str] = &[
     "DIS-001/late", "DIS-002/heartbeats", "DIS-002/only-recent", "DIS-002/recent", "DIS-003/once",
@@ -13,7 +14,7 @@ pub const PROVEN: &[&str] = &[
     "DIS-006/rate", "DIS-007/live",
     "ENV-001/fields", "ENV-003/rejects", "ENV-004/rejects", "ENV-006/rejects", "ENV-007/new",
     "ERR-001/reason", "ERR-002/silent", "ERR-002/unchanged", "ERR-003/counts",
-    "ERR-004/keeps-running",
+    "ERR-004/keeps-running", "ERR-004/stays-up",
     "FRM-002/size",
     "JSN-009/valid", "JSN-014/read", "JSN-014/relayed",
     "LEA-001/announced", "LEA-001/hidden", "LEA-001/shown", "LEA-002/hidden", "LEA-002/shown",
@@ -29,8 +30,8 @@ pub const PROVEN: &[&str] = &[
     "LIV-021/reports", "LIV-022/holder", "LIV-023/difference", "LIV-023/repeats", "LIV-023/reports",
     "LIV-024/probes",
     "MSG-002/skips",
-    "NET-001/run", "NET-002/answer", "NET-002/entries", "NET-002/full-answer", "NET-002/response",
-    "NET-003/address", "NET-004/silent",
+    "NET-001/run", "NET-002/answer", "NET-002/entries", "NET-002/full-answer", "NET-002/proved",
+    "NET-002/response", "NET-003/address", "NET-004/silent",
     "REC-003/not-new", "REC-003/not-recent", "REC-004/order", "REC-005/timestamp",
     "REC-006/incomplete",
     "STO-005/accepts", "STO-005/refuses", "STO-005/unchanged", "STO-006/needless",

@@ -205,7 +205,10 @@ impl Model {
                 }
             }
         }
-        let limit = self.config.gossip_interval;
-        due.into_iter().try_for_each(|(name, what)| self.due(name, what, limit, NEVER))
+        due.into_iter().try_for_each(|(name, what)| {
+            // The tolerance of chapter 1 adds to the `gossipInterval` of MGP1-STO-015 and -016.
+            let tolerance = if name == "STO-017/renews" { 0 } else { self.config.tick() };
+            self.due(name, what, self.config.gossip_interval + tolerance, NEVER)
+        })
     }
 }

@@ -355,7 +355,14 @@ impl Model {
             (None, None) if needs_repair => ("REC-007/repairs", held),
             (None, None) => ("STO-006/needless", held),
         };
-        Err(self.finding_about(key, rule, wanted, Some(entry)))
+        self.ledger.report(self.finding_about(key, rule, wanted, Some(entry)))?;
+        // The check only warns, so the model continues with the node's entry.
+        if entry.source_node == self.config.id {
+            self.note_own_write(entry);
+            self.note_write_for_leaving(entry, Duty::May);
+        }
+        self.note_new_entry(entry, Duty::May, Duty::May);
+        Ok(())
     }
 
     fn explain_absence(&mut self, key: &str, held: Option<&Stored>, actual: &Entries) -> Checked {

@@ -47,6 +47,8 @@ pub(super) struct Hypothesis {
     pub preferences: Preferences,
     /// The SHOULD that the node has violated if this hypothesis is true.
     pub advice: Option<(Name, String, String)>,
+    /// The time between two starts, if this hypothesis needs an exchange that starts too early.
+    pub hurried: Option<Time>,
     /// How many requests of this step the node sent before it handled the step's response.
     pub sent_before: usize,
     /// When the last exchange ended. This field is last, so that [`distinct`] can ignore it.
@@ -95,6 +97,7 @@ impl Exchanges {
                 early_starts: 0,
                 preferences: Preferences::default(),
                 advice: None,
+                hurried: None,
                 sent_before: 0,
                 ended: NEVER,
             });
@@ -185,7 +188,8 @@ impl Model {
             require!(self, "SYN-003/entries" => differing.values().flatten().any(|held| *held == entry),
                 expected "only held entries below digits that differ", got "{key:?} with {entry}");
         }
-        if differing.values().any(|group| self.fits(response, entries_size(group.iter().copied()))) {
+        if differing.values().any(|group| self.fits(response, entries_size(group.iter().copied())))
+        {
             require!(self, "SYN-004/one-digit" => differing.values().any(is_whole),
                 expected "all entries below at least one digit", got "no complete digit");
         }
@@ -341,7 +345,8 @@ impl Model {
                 || self.exchanges.hypotheses.iter().any(|it| place < it.sent_before);
             self.check_digests(&request.message, may_be_first)?;
         }
-        let (mut survivors, mut findings) = (BTreeSet::new(), Vec::new());
+        let mut survivors: BTreeSet<Hypothesis> = BTreeSet::new();
+        let mut findings = Vec::new();
         for mut hypothesis in std::mem::take(&mut self.exchanges.hypotheses) {
             let is_idle = hypothesis.exchange.is_none();
             match self.explain(&mut hypothesis, &requests, is_synchronized) {
@@ -357,6 +362,7 @@ impl Model {
         if let Some((.., finding)) = closest.filter(|_| survivors.is_empty()) {
             return Err(finding);
         }
+        let mut survivors = self.without_early_starts(survivors)?;
         if survivors.iter().all(|it| it.advice.is_some()) {
             if let Some((name, expected, actual)) =
                 survivors.first().and_then(|it| it.advice.clone())
@@ -371,6 +377,20 @@ impl Model {
             self.limit_lease_items();
         }
         Ok(())
+    }
+
+    /// Drops the hypotheses in which an exchange started too early. If none would be left, reports
+    /// the early start and keeps them all.
+    fn without_early_starts(&self, mut all: BTreeSet<Hypothesis>) -> Checked<BTreeSet<Hypothesis>> {
+        // `None` is the least value.
+        let Some(pause) = all.iter().map(|it| it.hurried).min().flatten() else {
+            all.retain(|it| it.hurried.is_none());
+            return Ok(all);
+        };
+        let interval = self.config.sync_interval;
+        require!(self, "SYN-001/early" => false,
+            expected "{interval} ms between the starts of two exchanges", got "{pause} ms");
+        Ok(all.into_iter().map(|it| Hypothesis { hurried: None, ..it }).collect())
     }
 
     /// Freedom: a repeated request may have its old digests, and so may a request that the node
@@ -459,8 +479,10 @@ impl Model {
         // Freedom: a node that is not synchronized, or that has entries to repair, may hurry.
         let may_hurry =
             !hypothesis.is_synchronized && hypothesis.avoid.is_none() || self.has_future_entries();
-        require!(self, "SYN-001/early" => !is_early || may_hurry || hypothesis.early_starts > 0,
-            expected "{interval} ms between the starts of two exchanges", got "{pause} ms");
+        self.ledger.reach("SYN-001/early");
+        if is_early && !may_hurry && hypothesis.early_starts == 0 {
+            hypothesis.hurried = Some(pause);
+        }
 
         // A preferred member that the node has to avoid keeps its place in the queue.
         let is_put_off = hypothesis
