@@ -14,6 +14,7 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::oracle::model::Check;
 use crate::oracle::{Judged, TrafficChecker};
 use crate::spec::requirements::RequirementId;
 use crate::verdict::{CaseError, LoggedDatagram, Violation};
@@ -33,6 +34,47 @@ pub struct CheckedRequirements {
     requirements: BTreeSet<RequirementId>,
     /// For each requirement, the number of generated sequences in which the model applied it.
     pub sequences: BTreeMap<RequirementId, u64>,
+    pub(crate) model: ModelReport,
+}
+
+/// What the model found in the generated sequences of a case. A verdict names only one violation.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct ModelReport {
+    /// One finding for each check that did not hold, the most serious first.
+    pub findings: Vec<ModelFinding>,
+    pub shortfall: Option<Shortfall>,
+}
+
+/// A check of the model that did not hold.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ModelFinding {
+    pub check: Check,
+    pub violation: Violation,
+    /// The number of sequences in which the check did not hold.
+    pub sequences: u64,
+    /// The contents of the file that replays the violation.
+    pub file: String,
+    /// Whether a known failure needs `crashes = true` to cover the finding.
+    pub is_crash: bool,
+    /// The reason from the implementation file, if the file lists this finding as known.
+    pub known_failure: Option<String>,
+}
+
+/// Why the model did not check all sequences of a case to their end.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Shortfall {
+    /// The time or the requests were used up.
+    Limit(String),
+    /// The adapter failed.
+    Error(String),
+}
+
+impl Shortfall {
+    pub fn reason(&self) -> &str {
+        match self {
+            Self::Limit(reason) | Self::Error(reason) => reason,
+        }
+    }
 }
 
 impl CheckedRequirements {
@@ -59,9 +101,9 @@ pub(crate) fn has_checked(requirement: &str) -> bool {
     RECORD.with_borrow(|record| record.contains(requirement))
 }
 
-/// Records in how many generated sequences the model applied each requirement.
-pub(crate) fn count_sequences(counts: &BTreeMap<RequirementId, u64>) {
-    RECORD.with_borrow_mut(|record| record.sequences.clone_from(counts));
+/// Records in how many generated sequences the model applied each requirement, and what it found.
+pub(crate) fn of_model(sequences: BTreeMap<RequirementId, u64>, model: ModelReport) {
+    RECORD.with_borrow_mut(|record| (record.sequences, record.model) = (sequences, model));
 }
 
 /// Datagrams that help to explain a violation. They are collected only if an assertion is false.

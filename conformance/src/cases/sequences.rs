@@ -1,66 +1,115 @@
 //! Generated sequences with fixed random seeds, checked by the model.
 
 use super::{Case, Needs, declare};
-use crate::checks::{self, expect};
+use crate::checks::{self, ModelFinding, ModelReport, Shortfall, expect};
 use crate::implementation::adapter::prefetch::StatePrefetcher;
 use crate::implementation::command::quote;
 use crate::implementation::{Adapter, AdapterError};
-use crate::sequences::{Counterexample, Subject, Tally};
+use crate::sequences::{
+    CASE_PREFIX, Counterexample, Detail, End, MAX_ATTEMPTS, Sequence, Subject, Tally, Trial,
+    generate,
+};
 use crate::verdict::CaseError;
 
-/// Each case reports one finding, so several cases can show several bugs.
+/// Each case has its own time limit.
 const CASES: u64 = 4;
 const SEQUENCES_PER_CASE: u64 = 30;
+
+/// The attempts to shrink each finding but the first, because one bug can have many symptoms.
+const FURTHER_ATTEMPTS: usize = 50;
 
 /// The cases ignore the run's random seed, so that a verdict never depends on luck.
 pub(super) fn cases() -> impl Iterator<Item = Case> {
     (0..CASES).map(|number| {
-        let id = format!("MGP1-ERR-004/sequences-{}", number + 1);
+        let id = format!("{CASE_PREFIX}{}", number + 1);
         let fault = "departs from the model of the specification in a generated sequence of inputs";
         let first = number * SEQUENCES_PER_CASE;
         // A warning of the model must not keep a profile from being conformant.
-        declare(&id, fault).optional().through_adapter(Needs::Core, move |it| play(it, first))
+        declare(&id, fault).optional().through_adapter(Needs::Core, move |it| check(it, first))
     })
 }
 
-fn play(adapter: &mut dyn Adapter, first: u64) -> Result<(), CaseError> {
+/// Records every finding, and returns the most serious problem.
+fn check(adapter: &mut dyn Adapter, first: u64) -> Result<(), CaseError> {
     let mut adapter = StatePrefetcher::new(adapter);
     let (mut subject, mut tally) = (Subject::new(&mut adapter)?, Tally::default());
-    let played =
-        (first..first + SEQUENCES_PER_CASE).try_for_each(|seed| tally.play(&mut subject, seed));
-    checks::count_sequences(&tally.requirements);
-    let findings = tally.failed.into_values().map(|(found, _)| found);
-    let worst =
-        findings.min_by_key(|it| (!it.finding.check.can_fail(), !it.finding.check.is_absolute()));
-    let found = match (played, worst) {
-        (Ok(()), None) => {
-            return expect("MGP1-ERR-004", "a node that handles every input").that(true, "");
+    let shortfall = play(&mut subject, &mut tally, first);
+    let mut report = ModelReport { findings: Vec::new(), shortfall };
+    let mut findings = Vec::from_iter(tally.failed.into_values());
+    findings.sort_by_key(|(it, _)| (!it.finding.check.can_fail(), !it.finding.check.is_absolute()));
+    for (mut found, sequences) in findings {
+        let check = found.finding.check;
+        // An exit that does not repeat can have a cause outside the node, such as a lack of memory.
+        if check.is_about_exit() && matches!(subject.find(&found.sequence, check), Ok(None)) {
+            let hint = replay_hint(&found.sequence, &check.to_string());
+            let why = format!("{}\nthe exit did not repeat; {hint}", found.finding.actual);
+            report.shortfall = Some(Shortfall::Error(why));
+            continue;
         }
-        (Err(error), _) if !is_out_of_time(&error) => return Err(error),
-        (Err(_), None) => {
-            let reason = "the generated sequences did not finish in time; raise --case-timeout";
-            return Err(CaseError::Skipped(reason.to_owned()));
-        }
-        (_, Some(found)) => found,
-    };
-    // A slow adapter, or a node that does not repeat its behavior, gets the sequence as it was found.
-    let found = match subject.shrink(found.sequence.clone(), found.finding.check) {
-        Err(error) if !is_out_of_time(&error) => return Err(error),
-        shrunk => shrunk.ok().flatten().unwrap_or(found),
-    };
-    let mut violation = found.violation();
-    violation.steps.push(match save(&found) {
-        Ok(file) => format!("for every datagram, run `sequences --replay {file}` on this adapter"),
-        Err(why) => why,
-    });
-    Err(violation.into())
+        let attempts = if report.findings.is_empty() { MAX_ATTEMPTS } else { FURTHER_ATTEMPTS };
+        let shrinking = subject.shrink_in_place(&mut found, attempts);
+        report.findings.push(model_finding(&found, sequences, shrinking.err()));
+    }
+    let worst = report.findings.first().map(|finding| finding.violation.clone());
+    let shortfall = report.shortfall.clone();
+    checks::of_model(tally.requirements, report);
+    match (worst, shortfall) {
+        (Some(violation), _) if !violation.is_warning() => Err(violation.into()),
+        (_, Some(Shortfall::Error(why))) => Err(CaseError::Suite(why)),
+        (Some(violation), _) => Err(violation.into()),
+        (None, Some(Shortfall::Limit(why))) => Err(CaseError::Skipped(why)),
+        (None, None) => expect("MGP1-ERR-004", "a node that handles every input").that(true, ""),
+    }
 }
 
-/// Saves the sequence in a new temporary directory, and returns its path for a shell.
-fn save(found: &Counterexample) -> Result<String, String> {
+/// Plays the sequences of a case. Returns why some of them were not checked to their end.
+fn play(subject: &mut Subject<'_>, tally: &mut Tally, first: u64) -> Option<Shortfall> {
+    let mut shortfall = None;
+    for sequence in (first..first + SEQUENCES_PER_CASE).map(generate) {
+        let Trial { played, end } = subject.trial(&sequence, Detail::Actions);
+        match end {
+            End::Failed(error) if is_out_of_time(&error) => {
+                let why = "the generated sequences did not finish in time; raise --case-timeout";
+                return Some(Shortfall::Limit(why.to_owned()));
+            }
+            End::Failed(error) => {
+                let hint = replay_hint(&sequence, "error");
+                return Some(Shortfall::Error(format!("{error}\n{hint}")));
+            }
+            end => shortfall = shortfall.or(end.obstacle().map(Shortfall::Limit)),
+        }
+        tally.add(&sequence, &played);
+    }
+    shortfall
+}
+
+/// `obstacle` is the error that ended the shrinking early.
+fn model_finding(
+    found: &Counterexample,
+    sequences: u64,
+    obstacle: Option<CaseError>,
+) -> ModelFinding {
+    let (check, mut violation) = (found.finding.check, found.violation());
+    violation.steps.extend(obstacle.map(|error| match is_out_of_time(&error) {
+        true => "the sequence is not fully shrunk; raise --case-timeout".to_owned(),
+        false => format!("the sequence is not fully shrunk: {error}"),
+    }));
+    violation.steps.push(replay_hint(&found.sequence, &check.to_string()));
+    let (file, is_crash) = (found.sequence.text(), check.is_about_exit());
+    ModelFinding { check, violation, sequences, file, is_crash, known_failure: None }
+}
+
+/// Saves the sequence in a new temporary directory, and says how to replay it.
+fn replay_hint(sequence: &Sequence, name: &str) -> String {
     let directory = tempfile::Builder::new().prefix("mumbai-sequence-").tempdir();
-    let directory = directory.map_err(|error| format!("cannot save the sequence: {error}"))?;
-    Ok(quote(&found.save(&directory.keep(), "shrunk")?.display().to_string()))
+    let directory = directory.map_err(|error| format!("cannot save the sequence: {error}"));
+    match directory.and_then(|directory| sequence.save(&directory.keep(), name)) {
+        Ok(file) => {
+            let file = quote(&file.display().to_string());
+            format!("for every datagram, run `sequences --replay {file}` on this adapter")
+        }
+        Err(why) => why,
+    }
 }
 
 fn is_out_of_time(error: &CaseError) -> bool {

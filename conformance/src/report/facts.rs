@@ -54,6 +54,7 @@ pub fn of(outcome: &Outcome, seed: u64, depth: Depth) -> Vec<Fact> {
     }
     facts.extend(outcome.known_failure.clone().map(|reason| ("known", reason)));
     facts.extend(outcome.note.clone().map(|note| ("note", note)));
+    facts.extend(of_model(outcome, depth));
     for (label, text) in &mut facts {
         let width = if *label == "datagrams" { [230, 500, 500] } else { [150, 600, usize::MAX] };
         *text = clip(text, depth.pick([2, 30, usize::MAX]), depth.pick(width));
@@ -96,9 +97,39 @@ fn of_violation(violation: &Violation, transcript: &[LoggedDatagram], depth: Dep
         ("rule", format!("{requirement} {}", requirement.requirement().sentence)),
         ("expected", expected.clone()),
         ("actual", actual.clone()),
-        ("steps", last(steps, depth.pick([0, 30, usize::MAX])).join("\n")),
+        ("steps", abridge(steps, depth.pick([0, 30, usize::MAX]))),
         ("datagrams", lines_of(datagrams)),
     ]
+}
+
+/// Returns at most `count` lines. The first step stays, because it says how the nodes started.
+fn abridge(steps: &[String], count: usize) -> String {
+    match steps {
+        [first, rest @ ..] if steps.len() > count && count > 2 => {
+            let end = last(rest, count - 2);
+            let omitted = rest.len() - end.len();
+            format!("{first}\n… {omitted} more steps, which --bundle DIR saves\n{}", end.join("\n"))
+        }
+        _ => last(steps, count).join("\n"),
+    }
+}
+
+/// Returns what the verdict of generated sequences leaves out: the other findings, and why the
+/// sequences did not finish.
+fn of_model(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
+    let mut facts = Vec::new();
+    for (finding, alone) in outcome.further_findings() {
+        let status = alone.status().name().to_uppercase();
+        let summary = format!("{status} {}: {}", finding.check, alone.summary());
+        // The last step says how to replay the sequence.
+        let steps = last(&finding.violation.steps, depth.pick([0, 1, usize::MAX]));
+        facts.push(("also", steps.iter().fold(summary, |text, step| text + "\n" + step)));
+    }
+    let shortfall = outcome.checked.model.shortfall.as_ref();
+    if let (Some(shortfall), Verdict::Fail(_)) = (shortfall, &outcome.verdict) {
+        facts.push(("cut short", shortfall.reason().to_owned()));
+    }
+    facts
 }
 
 fn of_cluster(cluster: &ClusterEvidence, verdict: &Verdict, depth: Depth) -> Vec<Fact> {

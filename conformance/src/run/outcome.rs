@@ -1,11 +1,13 @@
 //! Runs one test case and decides how its verdict counts.
 
+mod findings;
+
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
 use super::{ClusterEvidence, OutcomeStatus, Retry, apply_known_failures};
 use crate::cases::{Case, Level, Needs};
-use crate::checks::CheckedRequirements;
+use crate::checks::{CheckedRequirements, Shortfall};
 use crate::implementation::Implementation;
 use crate::implementation::command::quote;
 use crate::spec::{groups, requirements};
@@ -139,10 +141,17 @@ impl Outcome {
         }
     }
 
-    /// Returns the ids of the requirements that were violated.
+    /// Returns the ids of the requirements that were violated, starting with the verdict's.
     pub fn violated(&self) -> Vec<&'static str> {
         match (&self.verdict, &self.cluster) {
-            (Verdict::Fail(violation), _) => vec![violation.requirement.as_str()],
+            (Verdict::Fail(violation), _) => {
+                let mut ids = vec![violation.requirement.as_str()];
+                for finding in &self.checked.model.findings {
+                    let id = finding.violation.requirement.as_str();
+                    ids.extend((!ids.contains(&id)).then_some(id));
+                }
+                ids
+            }
             (Verdict::ClusterFailed(_), Some(cluster)) => {
                 cluster.findings.iter().map(|blame| blame.requirement).collect()
             }
@@ -192,11 +201,19 @@ impl Outcome {
     /// Shortens the messages and datagrams, because an adapter can make them arbitrarily long.
     fn limit_size(&mut self) {
         let limit = |text: &mut String| *text = shorten(text, MAX_TEXT);
+        let limit_violation = |violation: &mut Violation| {
+            limit(&mut violation.expected);
+            limit(&mut violation.actual);
+            violation.steps.iter_mut().for_each(limit);
+        };
+        let model = &mut self.checked.model;
+        model.findings.iter_mut().for_each(|finding| limit_violation(&mut finding.violation));
+        if let Some(Shortfall::Error(text)) = &mut model.shortfall {
+            limit(text);
+        }
         let evidence = match &mut self.verdict {
             Verdict::Fail(violation) => {
-                limit(&mut violation.expected);
-                limit(&mut violation.actual);
-                violation.steps.iter_mut().for_each(limit);
+                limit_violation(violation);
                 &mut violation.evidence[..]
             }
             Verdict::Error(text) => {

@@ -8,6 +8,8 @@ use serde::{Serialize, Serializer};
 
 use super::{Outcome, OutcomeStatus, Part, Results};
 use crate::cases::Case;
+use crate::checks::Shortfall;
+use crate::sequences;
 use crate::spec::requirements::{self, Requirement};
 use crate::verdict::Verdict;
 
@@ -116,8 +118,22 @@ impl Applied<'_> {
             && self.outcome.is_some_and(|outcome| outcome.checked.contains(&requirement.id))
     }
 
+    /// Returns whether the case should have played generated sequences, and did not play them all.
+    fn lacks_sequences(&self) -> bool {
+        let has_finished = |outcome: &Outcome| {
+            outcome.checked.model.shortfall.is_none()
+                && matches!(outcome.verdict, Verdict::Pass | Verdict::Fail(_))
+        };
+        self.case.id.starts_with(sequences::CASE_PREFIX)
+            && matches!(self.completion, Completion::Undecided(_))
+            && !self.outcome.is_some_and(has_finished)
+    }
+
     /// Returns whether the verdict on a profile depends on this case.
     fn bears_on(&self, profile: &str) -> bool {
+        if self.lacks_sequences() && sequences::can_fail_profile(profile) {
+            return true;
+        }
         let mut listed = self.case.requirements.iter().filter_map(|id| requirements::find(id));
         let is_own = listed.next().is_some_and(|own| own.profile == profile);
         // `core` is complete without the cases of other profiles, so it does not miss them.
@@ -179,6 +195,11 @@ fn applies(requirement: &Requirement, claim: &Claim, suite: &[&Case]) -> bool {
 /// Returns `None` if the outcome shows that the case does not apply to this node after all.
 fn completion_of(case: &Case, outcome: &Outcome) -> Option<Completion> {
     let undecided = |what: &str| Completion::Undecided(format!("{} {what}", case.id));
+    match &outcome.checked.model.shortfall {
+        Some(Shortfall::Limit(reason)) => return Some(Completion::Undecided(reason.clone())),
+        Some(Shortfall::Error(_)) => return Some(undecided("had an error")),
+        None => {}
+    }
     Some(match &outcome.verdict {
         Verdict::Pass => Completion::Passed,
         Verdict::Fail(violation) if !violation.is_warning() => undecided("failed"),
@@ -300,19 +321,24 @@ impl Violations {
     fn of(profile: &str, applied: &[Applied<'_>]) -> Self {
         let mut found = Self { must: BTreeSet::new(), should: BTreeSet::new(), are_known: true };
         for outcome in applied.iter().filter_map(|it| it.outcome) {
-            let Verdict::Fail(violation) = &outcome.verdict else { continue };
-            let requirement = violation.requirement.requirement();
-            if requirement.profile != profile {
-                continue;
-            }
-            if !violation.is_warning() {
-                found.must.insert(&requirement.id);
-                found.are_known &= outcome.status() == OutcomeStatus::Known;
-            } else {
-                found.should.insert(&requirement.id);
-            }
+            found.add(profile, outcome);
+            outcome.further_findings().for_each(|(_, alone)| found.add(profile, &alone));
         }
         found
+    }
+
+    fn add(&mut self, profile: &str, outcome: &Outcome) {
+        let Verdict::Fail(violation) = &outcome.verdict else { return };
+        let requirement = violation.requirement.requirement();
+        if requirement.profile != profile {
+            return;
+        }
+        if violation.is_warning() {
+            self.should.insert(&requirement.id);
+        } else {
+            self.must.insert(&requirement.id);
+            self.are_known &= outcome.status() == OutcomeStatus::Known;
+        }
     }
 }
 

@@ -21,7 +21,9 @@ const START: Time = 5_000;
 /// The longest time for which a stopping node is kept waiting.
 const MAX_WAIT: Time = 5_000;
 /// A sequence ends early after this many requests, because a node can ask for any number of ticks.
-const MAX_CALLS: usize = 5_000;
+const MAX_CALLS: usize = 100_000;
+/// The longest string that a sequence can make the node write.
+const MAX_VALUE: usize = 5_000;
 /// How often replies of peers can cause further replies within one millisecond.
 const MAX_DEPTH: usize = 4;
 /// The longest line of a description.
@@ -41,7 +43,7 @@ pub enum Detail {
 /// The result of one sequence.
 #[derive(Debug, Clone)]
 pub struct Played {
-    /// The MUST at which the sequence ended, if any, and then the violated SHOULDs.
+    /// The failure at which the sequence ended, if any, and then the warnings.
     pub findings: Vec<Finding>,
     /// The checks that applied.
     pub reached: BTreeSet<Check>,
@@ -56,16 +58,39 @@ pub struct Played {
 impl Played {
     /// Whether the sequence ended because the node violated a MUST.
     pub fn is_cut_short(&self) -> bool {
-        self.findings.first().is_some_and(|finding| finding.check.is_absolute())
+        self.findings.first().is_some_and(|finding| finding.check.can_fail())
     }
 }
 
+/// A sequence that was played as far as possible.
+pub(crate) struct Trial {
+    pub played: Played,
+    pub end: End,
+}
+
 /// Why a sequence does not continue.
-enum End {
-    /// The node has left, or has used up its requests.
+pub(crate) enum End {
+    /// No action is left, or the node has left the cluster.
     Done,
+    /// The sequence has used up its requests.
+    OutOfRequests,
     Violated(Finding),
+    /// The adapter did not follow its protocol or ran out of time, or the sequence is invalid.
     Failed(CaseError),
+}
+
+impl End {
+    /// Says why the model could not check the sequence to its end, unless the reason is a finding.
+    pub fn obstacle(&self) -> Option<String> {
+        match self {
+            Self::Done | Self::Violated(_) => None,
+            Self::OutOfRequests => Some(format!(
+                "a sequence stops after {MAX_CALLS} requests; shorten its waits, or set `wake` to \
+                 the time of the node's next timer"
+            )),
+            Self::Failed(error) => Some(error.to_string()),
+        }
+    }
 }
 
 impl From<Finding> for End {
@@ -81,6 +106,9 @@ impl From<CaseError> for End {
                 if code == "internal" =>
             {
                 Self::Violated(Finding::crash(format!("an internal error on `{op}`: {message}")))
+            }
+            CaseError::Adapter(died @ AdapterError::Died { .. }) => {
+                Self::Violated(Finding::exit(died.to_string()))
             }
             error => Self::Failed(error),
         }
@@ -122,19 +150,43 @@ impl Subject<'_> {
         implemented: &[String],
         sequence: &Sequence,
         detail: Detail,
-    ) -> Result<Played, CaseError> {
+    ) -> Trial {
+        let mut played = Played {
+            findings: Vec::new(),
+            reached: BTreeSet::new(),
+            actions: 0,
+            calls: 0,
+            steps: Vec::new(),
+        };
+        let end = self.drive(implemented, sequence, detail, &mut played).err().unwrap_or(End::Done);
+        if let End::Violated(finding) = &end {
+            played.findings.insert(0, finding.clone());
+        }
+        Trial { played, end }
+    }
+
+    /// Creates a node, plays the actions and destroys the node. Fills in `played` however that ends.
+    fn drive(
+        &mut self,
+        implemented: &[String],
+        sequence: &Sequence,
+        detail: Detail,
+        played: &mut Played,
+    ) -> Flow {
         let mut config = sequence.config.clone();
         config.retain(|name, _| name != "lease" || self.can_lease);
         let config = Value::Object(config);
         let port = config["port"].as_u64().and_then(|port| u16::try_from(port).ok());
         let host = config["host"].as_str().and_then(|host| host.parse().ok());
         let Some((host, port)) = host.zip(port).filter(|_| !sequence.peers.is_empty()) else {
-            return Err(CaseError::Invalid(
-                "a sequence needs a host, a port and a peer".to_owned(),
-            ));
+            let why = "a sequence needs a host, a port and a peer".to_owned();
+            return Err(CaseError::Invalid(why).into());
         };
         let (address, wall) = (SocketAddr::new(host, port).to_string(), WALL.cast_signed());
         let now = Now { wall: WALL, mono: START.unsigned_abs() };
+        if detail > Detail::None {
+            played.steps.push(format!("{:>6} ms  the node starts at {wall} with {config}", 0));
+        }
         let (node, effects) = AdapterNode::create_unchecked(self.adapter, &config, now)?;
         let mut driver = Driver {
             model: Model::new(&config, &self.profiles, implemented, (START, wall)),
@@ -150,9 +202,8 @@ impl Subject<'_> {
             read: BTreeMap::new(),
             has_digest: true,
             detail,
-            steps: Vec::new(),
+            steps: std::mem::take(&mut played.steps),
         };
-        driver.note(Detail::Actions, |_| format!("the node starts at {wall} with {config}"));
         let mut actions = 0;
         let end = driver.observe(&Input::Create, effects, 0).and_then(|()| {
             sequence.actions.iter().try_for_each(|action| {
@@ -160,18 +211,17 @@ impl Subject<'_> {
                 driver.act(action)
             })
         });
-        let violated = match end {
-            Ok(()) | Err(End::Done) => None,
-            Err(End::Violated(finding)) => Some(finding),
-            Err(End::Failed(error)) => return Err(error),
-        };
-        if violated.is_some() {
+        if matches!(end, Err(End::Violated(_))) {
             driver.note(Detail::Actions, |_| "the node violates the requirement".to_owned());
         }
         let Driver { node, model, calls, steps, .. } = driver;
-        node.destroy(self.adapter)?;
-        let findings = violated.into_iter().chain(model.advice()).collect();
-        Ok(Played { findings, reached: model.reached(), actions, calls, steps })
+        *played =
+            Played { findings: model.advice(), reached: model.reached(), actions, calls, steps };
+        // After a crash or an error, the adapter may no longer know the node.
+        match (end, node.destroy(self.adapter)) {
+            (Ok(()) | Err(End::Done), Err(error)) => Err(End::Failed(error.into())),
+            (end, _) => end,
+        }
     }
 }
 
@@ -179,11 +229,7 @@ impl Driver<'_, '_> {
     fn note(&mut self, detail: Detail, text: impl FnOnce(&Self) -> String) {
         if self.detail >= detail {
             let line = format!("{:>6} ms  {}", self.mono - START, text(self));
-            let limit = if self.detail == Detail::Datagrams || self.steps.is_empty() {
-                usize::MAX
-            } else {
-                MAX_LINE
-            };
+            let limit = if self.detail == Detail::Datagrams { usize::MAX } else { MAX_LINE };
             let end = if line.chars().count() > limit { "…" } else { "" };
             self.steps.push(line.chars().take(limit).chain(end.chars()).collect());
         }
@@ -245,7 +291,7 @@ impl Driver<'_, '_> {
                     registered,
                 };
                 let length = size.saturating_sub(empty.canonical(key).len());
-                self.set(key, json!("x".repeat(length.min(MAX_CALLS))), registered)?;
+                self.set(key, json!("x".repeat(length.min(MAX_VALUE))), registered)?;
             }
             Action::Burst { count } => {
                 (0..*count).try_for_each(|it| self.set(&format!("n{it}"), json!(it), false))?
@@ -380,7 +426,7 @@ impl Driver<'_, '_> {
         }
         self.calls += 1;
         if self.calls > MAX_CALLS {
-            return Err(End::Done);
+            return Err(End::OutOfRequests);
         }
         let now = self.now();
         let (node, adapter) = (&mut self.node, &mut *self.subject.adapter);

@@ -11,17 +11,30 @@ mod peers;
 mod sequence;
 mod shrinking;
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 pub use self::driver::{Detail, Played};
+pub(crate) use self::driver::{End, Trial};
 pub use self::generator::generate;
 pub use self::sequence::Sequence;
+pub(crate) use self::shrinking::MAX_ATTEMPTS;
 use crate::implementation::Adapter;
-use crate::oracle::model::{BEHAVIOR_PROFILES, Check, Finding};
+use crate::oracle::model::{BEHAVIOR_PROFILES, Check, Finding, PROVEN};
 use crate::spec::requirements::RequirementId;
 use crate::verdict::{CaseError, Violation};
+
+/// The beginning of the id of each test case that plays generated sequences.
+pub(crate) const CASE_PREFIX: &str = "MGP1-ERR-004/sequences-";
+
+/// Whether the model has a check that can fail this profile.
+pub(crate) fn can_fail_profile(profile: &str) -> bool {
+    let ids = PROVEN.iter().filter_map(|check| check.split('/').next());
+    ids.map(|id| RequirementId::new(&format!("MGP1-{id}")))
+        .any(|id| id.requirement().profile == profile)
+}
 
 /// The nodes of an adapter, and what the adapter says about them.
 pub struct Subject<'a> {
@@ -56,30 +69,48 @@ impl<'a> Subject<'a> {
 
     /// Plays a sequence on a new node.
     ///
+    /// # Errors
+    /// If the adapter refuses a request, hangs or does not follow its protocol.
+    pub fn play(&mut self, sequence: &Sequence, detail: Detail) -> Result<Played, CaseError> {
+        match self.trial(sequence, detail) {
+            Trial { end: End::Failed(error), .. } => Err(error),
+            Trial { played, .. } => Ok(played),
+        }
+    }
+
+    /// Plays a sequence on a new node, as far as the adapter allows.
+    ///
     /// A node may implement more profiles than it claims, and a profile can override an earlier
     /// requirement. So a violation counts only if no set of further profiles explains the node. The
-    /// result is then the one of the set that explained the most requests.
-    ///
-    /// # Errors
-    /// If the adapter fails or refuses a request.
-    pub fn play(&mut self, sequence: &Sequence, detail: Detail) -> Result<Played, CaseError> {
-        let mut best = self.play_as(&self.candidates[0].clone(), sequence, detail)?;
+    /// result is then the one of the set that explained the most.
+    pub(crate) fn trial(&mut self, sequence: &Sequence, detail: Detail) -> Trial {
+        let mut best = self.play_as(&self.candidates[0].clone(), sequence, detail);
         for index in 1..self.candidates.len() {
-            if !best.is_cut_short() {
+            if unexplained(&best.played) == 0 || matches!(best.end, End::Failed(_)) {
                 break;
             }
-            let played = self.play_as(&self.candidates[index].clone(), sequence, detail)?;
-            if !played.is_cut_short() || played.calls > best.calls {
-                best = played;
+            let trial = self.play_as(&self.candidates[index].clone(), sequence, detail);
+            let (new, old) = (&trial.played, &best.played);
+            if matches!(trial.end, End::Failed(_)) {
+                return trial;
+            }
+            let rank = |it: &Played| (!it.is_cut_short(), it.calls, Reverse(unexplained(it)));
+            if rank(new) > rank(old) {
+                best = trial;
                 self.candidates[..=index].rotate_right(1);
             }
         }
-        Ok(best)
+        best
     }
 
     fn claims(&self, profile: &str) -> bool {
         self.profiles.iter().any(|claimed| claimed == profile)
     }
+}
+
+/// Counts the findings that another set of profiles could explain.
+fn unexplained(played: &Played) -> usize {
+    played.findings.iter().filter(|it| it.check.is_absolute() && !it.check.is_about_exit()).count()
 }
 
 /// What the sequences so far have exercised and found.
@@ -99,7 +130,12 @@ impl Tally {
     /// Plays the sequence that has this random seed.
     pub fn play(&mut self, subject: &mut Subject<'_>, seed: u64) -> Result<(), CaseError> {
         let sequence = generate(seed);
-        let played = subject.play(&sequence, Detail::None)?;
+        self.add(&sequence, &subject.play(&sequence, Detail::Actions)?);
+        Ok(())
+    }
+
+    /// Counts a sequence that was played.
+    pub(crate) fn add(&mut self, sequence: &Sequence, played: &Played) {
         self.sequences += 1;
         for check in &played.reached {
             *self.checks.entry(*check).or_default() += 1;
@@ -108,11 +144,10 @@ impl Tally {
         for requirement in requirements {
             *self.requirements.entry(requirement).or_default() += 1;
         }
-        for finding in played.findings {
-            let found = Counterexample { finding, sequence: sequence.clone(), steps: Vec::new() };
-            self.failed.entry(found.finding.check).or_insert((found, 0)).1 += 1;
+        for finding in &played.findings {
+            let first = || (Counterexample::new(finding, sequence, played), 0);
+            self.failed.entry(finding.check).or_insert_with(first).1 += 1;
         }
-        Ok(())
     }
 }
 
@@ -123,24 +158,24 @@ pub struct Counterexample {
     pub finding: Finding,
     /// The sequence.
     pub sequence: Sequence,
-    /// The sequence in words, one line per action. Empty until the sequence is shrunk.
+    /// The sequence in words, one line per action.
     pub steps: Vec<String>,
 }
 
 impl Counterexample {
+    /// Keeps the part of the sequence that was played.
+    pub(crate) fn new(finding: &Finding, sequence: &Sequence, played: &Played) -> Self {
+        let mut sequence = sequence.clone();
+        sequence.actions.truncate(played.actions);
+        Self { finding: finding.clone(), sequence, steps: played.steps.clone() }
+    }
+
     /// Writes the sequence to a file in the directory, and returns the path of that file.
     ///
     /// # Errors
     /// The file that could not be written, and why.
     pub fn save(&self, directory: &Path, implementation: &str) -> Result<PathBuf, String> {
-        let name = format!("{implementation}-{}", self.finding.check);
-        let file =
-            directory.join(name.replace(|it: char| !it.is_ascii_alphanumeric(), "-") + ".json");
-        let text = serde_json::to_string_pretty(&self.sequence).unwrap_or_default() + "\n";
-        std::fs::create_dir_all(directory)
-            .and_then(|()| std::fs::write(&file, text))
-            .map_err(|error| format!("cannot write {}: {error}", file.display()))?;
-        Ok(file)
+        self.sequence.save(directory, &format!("{implementation}-{}", self.finding.check))
     }
 
     /// The finding as the violation of a requirement.

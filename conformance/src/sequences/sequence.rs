@@ -1,6 +1,6 @@
 //! The form of a sequence, which is also the form of the file that replays it.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -21,6 +21,26 @@ pub struct Sequence {
 }
 
 impl Sequence {
+    /// The number of actions.
+    pub(crate) fn length(&self) -> usize {
+        self.actions.len()
+    }
+
+    /// The contents of the file that replays the sequence.
+    pub(crate) fn text(&self) -> String {
+        serde_json::to_string_pretty(self).unwrap_or_default() + "\n"
+    }
+
+    /// Writes the sequence to a file in the directory, and returns the path of that file.
+    pub(crate) fn save(&self, directory: &Path, name: &str) -> Result<PathBuf, String> {
+        let file =
+            directory.join(name.replace(|it: char| !it.is_ascii_alphanumeric(), "-") + ".json");
+        std::fs::create_dir_all(directory)
+            .and_then(|()| crate::files::write(&file, self.text().as_bytes()))
+            .map_err(|error| format!("cannot write {}: {error}", file.display()))?;
+        Ok(file)
+    }
+
     /// Reads a file that [`Counterexample::save`](super::Counterexample::save) wrote.
     ///
     /// # Errors

@@ -8,7 +8,7 @@ use crate::oracle::model::Check;
 use crate::verdict::CaseError;
 
 /// The number of sequences that shrinking may play. A count keeps the result repeatable.
-const MAX_ATTEMPTS: usize = 300;
+pub(crate) const MAX_ATTEMPTS: usize = 300;
 
 /// The settings that can return to their defaults, in groups whose ranges depend on each other.
 const SETTINGS: [&[&str]; 15] = [
@@ -38,9 +38,8 @@ const SETTINGS: [&[&str]; 15] = [
 
 struct Shrinker<'a, 'b> {
     subject: &'a mut Subject<'b>,
-    check: Check,
-    best: Sequence,
-    attempts: usize,
+    best: &'a mut Counterexample,
+    attempts_left: usize,
 }
 
 impl Subject<'_> {
@@ -53,49 +52,62 @@ impl Subject<'_> {
         sequence: Sequence,
         check: Check,
     ) -> Result<Option<Counterexample>, CaseError> {
-        let mut shrinker = Shrinker { subject: self, check, best: sequence, attempts: 0 };
-        if !shrinker.attempt(|_| ())? {
-            return Ok(None);
-        }
+        let Some(mut found) = self.find(&sequence, check)? else { return Ok(None) };
+        self.shrink_in_place(&mut found, MAX_ATTEMPTS)?;
+        Ok(Some(found))
+    }
+
+    /// Plays a sequence, and returns its violation of the check.
+    pub(crate) fn find(
+        &mut self,
+        sequence: &Sequence,
+        check: Check,
+    ) -> Result<Option<Counterexample>, CaseError> {
+        let played = self.play(sequence, Detail::Actions)?;
+        let finding = played.findings.iter().find(|finding| finding.check == check);
+        Ok(finding.map(|finding| Counterexample::new(finding, sequence, &played)))
+    }
+
+    /// Plays up to `attempts` simpler sequences. After an error, `found` is the simplest so far.
+    pub(crate) fn shrink_in_place(
+        &mut self,
+        found: &mut Counterexample,
+        attempts: usize,
+    ) -> Result<(), CaseError> {
+        let mut shrinker = Shrinker { subject: self, best: found, attempts_left: attempts };
         shrinker.remove_actions()?;
         shrinker.simplify()?;
-        shrinker.remove_actions()?;
-        let sequence = shrinker.best;
-        let played = self.play(&sequence, Detail::Actions)?;
-        let finding = played.findings.into_iter().find(|finding| finding.check == check);
-        Ok(finding.map(|finding| Counterexample { finding, sequence, steps: played.steps }))
+        shrinker.remove_actions()
     }
 }
 
 impl Shrinker<'_, '_> {
     /// Keeps a change if the sequence still fails, without the actions after the failure.
     fn attempt(&mut self, change: impl FnOnce(&mut Sequence)) -> Result<bool, CaseError> {
-        let mut candidate = self.best.clone();
+        let mut candidate = self.best.sequence.clone();
         change(&mut candidate);
-        if self.attempts >= MAX_ATTEMPTS || self.attempts > 0 && candidate == self.best {
+        if self.attempts_left == 0 || candidate == self.best.sequence {
             return Ok(false);
         }
-        self.attempts += 1;
-        let played = self.subject.play(&candidate, Detail::None)?;
-        let fails = played.findings.iter().any(|finding| finding.check == self.check);
-        if fails {
-            candidate.actions.truncate(played.actions);
-            self.best = candidate;
-        }
-        Ok(fails)
+        self.attempts_left -= 1;
+        let Some(found) = self.subject.find(&candidate, self.best.finding.check)? else {
+            return Ok(false);
+        };
+        *self.best = found;
+        Ok(true)
     }
 
     fn remove_actions(&mut self) -> Result<(), CaseError> {
-        let mut size = self.best.actions.len().div_ceil(2).max(1);
+        let mut size = self.best.sequence.length().div_ceil(2).max(1);
         loop {
-            let (mut start, before) = (0, self.best.actions.len());
-            while start < self.best.actions.len() {
-                let end = self.best.actions.len().min(start + size);
+            let (mut start, before) = (0, self.best.sequence.length());
+            while start < self.best.sequence.length() {
+                let end = self.best.sequence.length().min(start + size);
                 if !self.attempt(|it| drop(it.actions.drain(start..end)))? {
                     start = end;
                 }
             }
-            if size == 1 && self.best.actions.len() == before {
+            if size == 1 && self.best.sequence.length() == before {
                 return Ok(());
             }
             size = size.div_ceil(2);
@@ -136,7 +148,7 @@ impl Shrinker<'_, '_> {
                     .for_each(|it| (it.value, it.overrides) = (json!(1), Map::new()))
             },
         ];
-        for place in 0..self.best.actions.len() {
+        for place in 0..self.best.sequence.length() {
             for change in changes {
                 self.attempt(|it| match it.actions.get_mut(place) {
                     Some(Action::Send(message)) => change(message),

@@ -1,5 +1,8 @@
 //! The model finds bugs that a wrapper plants in a correct node, and explains them in a few steps.
 
+mod command;
+mod verdicts;
+
 use conformance::implementation::adapter::in_process::RustInProcess;
 use conformance::implementation::{Adapter, AdapterError, built_in};
 use conformance::oracle::model::PROVEN;
@@ -52,6 +55,18 @@ fn set_in_config(request: &mut Value, name: &str, value: Value) {
     }
 }
 
+/// Returns the contents of a file with these actions.
+fn with_one_peer(actions: Vec<Value>) -> Value {
+    let config = json!({
+        "host": "10.0.0.2", "port": 9000, "nodeId": "iut", "randomSeed": 1, "gossipInterval": 1000,
+    });
+    let peer = json!({
+        "id": "p", "address": "10.0.0.8:9000", "uptime": 0, "clock": 0, "lease": null,
+        "has_run": true, "is_behind_nat": false,
+    });
+    json!({"config": config, "peers": [peer], "actions": actions})
+}
+
 fn never_waits(response: &mut Value) {
     if response["unsent"] == true {
         response["unsent"] = json!(false);
@@ -88,6 +103,43 @@ fn a_saved_sequence_fails_on_the_broken_node_and_passes_on_a_correct_one() {
 fn a_violated_should_is_a_warning() {
     let found = find(&mut altered(|_| (), never_waits), "MGP1-REC-010");
     assert!(found.violation().is_warning() && !found.finding.check.can_fail());
+}
+
+#[test]
+fn a_warning_does_not_end_its_sequence() {
+    let syncs_often: Change = |request| {
+        if let Some(interval) = request.pointer("/config/gossipInterval").cloned() {
+            set_in_config(request, "syncInterval", interval);
+        }
+    };
+    let mut adapter = altered(syncs_often, |_| ());
+    let mut subject = Subject::new(&mut adapter).unwrap();
+    let sequence = |waits: &[u64]| -> Sequence {
+        let waits = waits.iter().map(|ms| json!({"do": "wait", "ms": ms}));
+        let actions = [json!({"do": "join", "peer": 0})].into_iter().chain(waits);
+        serde_json::from_value(with_one_peer(actions.collect())).unwrap()
+    };
+    let played = subject.play(&sequence(&[5_000, 5_000]), Detail::None).unwrap();
+    let checks = Vec::from_iter(played.findings.iter().map(|it| it.check.to_string()));
+    assert_eq!(checks, ["MGP1-SYN-001/early"]);
+    assert_eq!((played.actions, played.is_cut_short()), (3, false));
+}
+
+#[test]
+fn a_node_that_ignores_run_violates_networks_and_not_core() {
+    let hides_run: Change = |request| {
+        let Some(datagram) = request["datagram"].as_str() else { return };
+        let mut message: Value = serde_json::from_slice(&hex::decode(datagram).unwrap()).unwrap();
+        message["run"] = Value::Null;
+        request["datagram"] = json!(hex::encode(message.to_string()));
+    };
+    let gossip = json!({"do": "send", "peer": 0, "body": "gossip", "heartbeats": [[null, 1]]});
+    let mut sequence = with_one_peer(vec![json!({"do": "join", "peer": 0}), gossip]);
+    sequence["peers"][0]["is_behind_nat"] = json!(true);
+    let sequence = serde_json::from_value(sequence).unwrap();
+    let mut adapter = altered(hides_run, |_| ());
+    let played = Subject::new(&mut adapter).unwrap().play(&sequence, Detail::None).unwrap();
+    assert_eq!(played.findings[0].check.requirement(), "MGP1-NET-002");
 }
 
 #[test]
@@ -130,7 +182,8 @@ fn saved_sequences_pass(name: &str) {
     let mut adapter = implementation.adapter().unwrap();
     let mut subject = Subject::new(adapter.as_mut()).unwrap();
     let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/suite/sequences");
-    for file in std::fs::read_dir(directory).unwrap().map(|file| file.unwrap().path()) {
+    let files = std::fs::read_dir(directory).unwrap().map(|file| file.unwrap().path());
+    for file in files.filter(|file| file.extension().is_some_and(|it| it == "json")) {
         let played = subject.play(&Sequence::read(&file).unwrap(), Detail::None).unwrap();
         assert_eq!(played.findings, [], "{}", file.display());
     }

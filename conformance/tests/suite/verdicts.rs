@@ -36,7 +36,7 @@ fn results(profiles: &[&str], verdict: impl Fn(&Case) -> Option<Verdict>) -> Res
     Results { outcomes, claims: vec![claim], ..Results::default() }
 }
 
-fn assessed(mut results: Results) -> Results {
+pub fn assessed(mut results: Results) -> Results {
     results.profiles = run::assess(&results, &*SUITE, |_| true);
     results
 }
@@ -49,7 +49,7 @@ fn lists(case: &Case, profile: &str) -> bool {
     case.requirements.iter().any(|id| requirements::find(id).unwrap().profile == profile)
 }
 
-fn all_pass(profiles: &[&str]) -> Results {
+pub fn all_pass(profiles: &[&str]) -> Results {
     results(profiles, |_| Some(Verdict::Pass))
 }
 

@@ -23,17 +23,21 @@ pub use recording::{check_known_failures, write_known_failures};
 /// Failures that a release attributed to another requirement, which the implementation files of that
 /// release still name. Each row has patterns for the test case, the former requirement and the
 /// current requirement.
-const REATTRIBUTED: [[&str; 3]; 9] = [
+const REATTRIBUTED: [[&str; 3]; 10] = [
     ["*", "MGP1-STO-005", "MGP1-STO-001"],
     ["*", "MGP1-STO-005", "MGP1-STO-002"],
     ["*", "MGP1-STO-005", "MGP1-STO-003"],
     ["*", "MGP1-STO-005", "MGP1-STO-004"],
     ["*/datagrams", "MGP1-NET-003", "MGP1-LIV-001"],
+    ["MGP1-ERR-004/sequences-*", "MGP1-LIV-006", "MGP1-NET-002"],
     ["MGP1-LIV-004/unsolicited-answers", "MGP1-LIV-004", "MGP1-ERR-002"],
     ["MGP1-SEA-009/reflected-datagram", "MGP1-LIV-001", "MGP1-SEA-009"],
     ["MGP1-SEA-009/replayed-datagrams", "MGP1-LIV-*", "MGP1-SEA-009"],
     ["MGP1-STO-011/deleted-keys-free-their-space", "MGP1-STO-005", "MGP1-STO-011"],
 ];
+
+/// The first revision in which a case of sequences reports all its findings.
+const ALL_FINDINGS: Revision = 5;
 
 fn is_reattributed(case: &str, former: &str, current: &str) -> bool {
     REATTRIBUTED.iter().any(|[cases, from, to]| {
@@ -67,13 +71,31 @@ fn apply<'a>(
     entries: impl IntoIterator<Item = &'a KnownFailure>,
     history: &History,
 ) {
-    if !can_be_known(outcome) {
-        return;
-    }
     let is_interop = outcome.cluster.is_some();
     let entries =
         Vec::from_iter(entries.into_iter().filter(|it| it.is_for_interop() == is_interop));
-    for entry in &entries {
+    // Before `ALL_FINDINGS`, a case of sequences reported only its first finding. An entry from then
+    // could not list the later findings, which are often symptoms of the same bug.
+    let mut hiding: Option<&KnownFailure> = None;
+    outcome.match_findings(|alone| {
+        apply_to_verdict(alone, &entries, history);
+        if let Some(entry) = hiding {
+            entry.cover_later_finding(alone);
+        }
+        let hides = |entry: &&KnownFailure| {
+            entry.revision(history) < ALL_FINDINGS
+                && entry.names(&alone.case)
+                && entry.objection(alone).is_none()
+        };
+        hiding = hiding.or_else(|| entries.iter().copied().find(hides));
+    });
+}
+
+fn apply_to_verdict(outcome: &mut Outcome, entries: &[&KnownFailure], history: &History) {
+    if !can_be_known(outcome) {
+        return;
+    }
+    for entry in entries {
         if !entry.names(&outcome.case) {
             continue;
         }
@@ -140,7 +162,11 @@ fn settle(
             let violated: BTreeSet<&str> = witnesses.iter().flat_map(|it| it.violated()).collect();
             let is_open = |it: &&mut Outcome| it.involves(implementation) && can_be_known(it);
             for outcome in outcomes.iter_mut().filter(is_open) {
-                entry.cover_newer_case(outcome, |id| violated.contains(id), history);
+                outcome.match_findings(|alone| {
+                    if can_be_known(alone) {
+                        entry.cover_newer_case(alone, |id| violated.contains(id), history);
+                    }
+                });
             }
         }
     }
@@ -257,6 +283,18 @@ impl KnownFailure {
             ));
         }
         is_covered
+    }
+
+    /// Marks a finding as known that the entry's own finding hid when the entry was written.
+    fn cover_later_finding(&self, alone: &mut Outcome) {
+        if alone.status() == OutcomeStatus::Fail && (self.crashes || !alone.has_crashed) {
+            alone.known_failure = Some(self.reason.clone());
+            alone.note = Some(format!(
+                "the known failure at {} is from an earlier suite, so it also covers findings that \
+                 it does not list; remove it and run with --write-known-failures",
+                self.place
+            ));
+        }
     }
 
     /// Says why the entry does not cover this failure of its test case.

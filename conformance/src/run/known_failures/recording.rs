@@ -1,5 +1,6 @@
 //! Writes the failures of a run to an implementation file.
 
+use std::borrow::Cow;
 use std::path::Path;
 
 use serde::Serialize;
@@ -66,9 +67,13 @@ pub fn write_known_failures(
     outcomes: &[Outcome],
 ) -> Result<usize, String> {
     check_known_failures(path, implementation)?;
-    let entries: Vec<KnownFailure> = outcomes
+    let mut entries: Vec<KnownFailure> = outcomes
         .iter()
-        .filter(|outcome| outcome.involves(&implementation.name))
+        .filter(|outcome| outcome.involves(&implementation.name) && outcome.is_problem())
+        .flat_map(|outcome| {
+            let further = outcome.further_findings().map(|(_, alone)| Cow::Owned(alone));
+            [Cow::Borrowed(outcome)].into_iter().chain(further)
+        })
         .filter(|outcome| {
             matches!(outcome.status(), OutcomeStatus::Fail | OutcomeStatus::Inconclusive)
         })
@@ -81,6 +86,8 @@ pub fn write_known_failures(
             place: String::new(),
         })
         .collect();
+    // Several checks of the model can be about one requirement.
+    entries.dedup_by_key(|entry| (entry.case.clone(), entry.requirement.clone(), entry.crashes));
     let cannot = |error: String| format!("cannot write {}: {error}", path.display());
     let (text, encoding) = if !path.exists() {
         (new_file(path, implementation).map_err(cannot)?, Encoding::Utf8)

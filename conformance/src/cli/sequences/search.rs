@@ -1,0 +1,184 @@
+//! Plays fresh sequences. Each finding is saved and printed at once, so an interrupt loses nothing.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use super::{FOUND, Sequences};
+use crate::cases::seed::Seed;
+use crate::cli::{BROKEN, print};
+use crate::implementation::Implementation;
+use crate::implementation::command::quote;
+use crate::oracle::model::Check;
+use crate::report::printable;
+use crate::sequences::{
+    Counterexample, Detail, MAX_ATTEMPTS, Sequence, Subject, Tally, Trial, describe, generate,
+};
+
+/// The time between two progress lines grows with the length of the search, within these limits.
+const MIN_PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+const MAX_PROGRESS_INTERVAL: Duration = Duration::from_secs(300);
+
+/// The search gives up after this many consecutive sequences that it could not finish.
+const MAX_CONSECUTIVE_ERRORS: u64 = 5;
+/// Later errors are only counted.
+const MAX_SHOWN_ERRORS: u64 = 5;
+
+/// The search on one implementation.
+pub(super) struct Search<'a> {
+    subject: Subject<'a>,
+    implementation: &'a Implementation,
+    /// `None` until a temporary directory replaces an unwritable `--output`.
+    output: Option<PathBuf>,
+    tally: Tally,
+    /// The checks that have a finding that repeats.
+    confirmed: BTreeSet<Check>,
+    /// The number of sequences that could not be played to their end.
+    errors: u64,
+}
+
+impl<'a> Search<'a> {
+    pub fn new(
+        subject: Subject<'a>,
+        implementation: &'a Implementation,
+        output: Option<&Path>,
+    ) -> Self {
+        let (output, tally) = (output.map(Path::to_owned), Tally::default());
+        Self { subject, implementation, output, tally, confirmed: BTreeSet::new(), errors: 0 }
+    }
+
+    /// Returns the exit status. Only the time for playing new sequences counts toward `--time`.
+    pub fn run(mut self, seed: u64, options: &Sequences) -> Result<u8, String> {
+        let limit = Duration::from_micros(options.time.0);
+        let (mut spent, mut next_progress) = (Duration::ZERO, MIN_PROGRESS_INTERVAL);
+        let (mut number, mut consecutive_errors) = (0, 0);
+        while number < options.count && spent < limit && consecutive_errors < MAX_CONSECUTIVE_ERRORS
+        {
+            let sequence = generate(Seed(seed).number(&format!("sequence {number}")));
+            let began = Instant::now();
+            let Trial { played, end } = self.subject.trial(&sequence, Detail::Actions);
+            spent += began.elapsed();
+            if let Some(why) = end.obstacle() {
+                consecutive_errors += 1;
+                self.report_error(&sequence, number, &why);
+            } else {
+                consecutive_errors = 0;
+            }
+            self.tally.add(&sequence, &played);
+            for finding in &played.findings {
+                if !self.confirmed.contains(&finding.check) {
+                    self.report(Counterexample::new(finding, &sequence, &played), number);
+                }
+            }
+            number += 1;
+            if spent >= next_progress {
+                next_progress =
+                    spent + (spent / 4).clamp(MIN_PROGRESS_INTERVAL, MAX_PROGRESS_INTERVAL);
+                let (name, failed) = (&self.implementation.name, self.tally.failed.len());
+                let (spent, limit) = (spent.as_secs(), limit.as_secs());
+                eprintln!(
+                    "{name}: {number} sequences in {spent} of {limit} s; {failed} checks did not hold"
+                );
+            }
+        }
+        if number == 0 {
+            return Err("no sequence ran; raise --time or --count".to_owned());
+        }
+        self.print_summary(seed, options.checks);
+        if consecutive_errors == MAX_CONSECUTIVE_ERRORS {
+            print(&format!("  the search gave up after {consecutive_errors} errors in a row\n"));
+        }
+        Ok(self.exit_status())
+    }
+
+    fn exit_status(&self) -> u8 {
+        if !self.confirmed.is_empty() {
+            FOUND
+        } else if self.errors > 0 || !self.tally.failed.is_empty() {
+            BROKEN
+        } else {
+            0
+        }
+    }
+
+    fn report_error(&mut self, sequence: &Sequence, number: u64, why: &str) {
+        self.errors += 1;
+        if self.errors <= MAX_SHOWN_ERRORS {
+            let replay = self.save(sequence, &format!("error-{}", self.errors));
+            print(&printable(&format!("\nERROR in sequence {number}: {why}\n{replay}")));
+        }
+    }
+
+    /// Reports a finding of a check that has no repeatable finding yet.
+    fn report(&mut self, mut found: Counterexample, number: u64) {
+        let check = found.finding.check;
+        let is_first = self.tally.failed.get(&check).is_some_and(|(_, count)| *count == 1);
+        if is_first {
+            // Shrinking can take minutes, so the whole sequence is saved first.
+            let replay = self.save(&found.sequence, &check.to_string());
+            let name = &self.implementation.name;
+            let text = format!("\n{name}: {check} did not hold in sequence {number}\n{replay}");
+            print(&printable(&text));
+        }
+        let note = if matches!(self.subject.find(&found.sequence, check), Ok(None)) {
+            if !is_first {
+                return;
+            }
+            Some("the finding did not repeat; take all randomness from `randomSeed`".to_owned())
+        } else {
+            self.confirmed.insert(check);
+            let error = self.subject.shrink_in_place(&mut found, MAX_ATTEMPTS).err();
+            error.map(|error| format!("the sequence is not fully shrunk: {error}"))
+        };
+        let note = note.map(|note| format!("  note:     {note}\n")).unwrap_or_default();
+        let level = if check.can_fail() { "FAIL" } else { "WARN" };
+        let description = describe(&found.finding, &found.steps);
+        let replay = self.save(&found.sequence, &check.to_string());
+        print(&printable(&format!("\n{level} {description}{note}{replay}")));
+    }
+
+    /// Saves a sequence. Returns a line with the command that replays it, or with the error.
+    fn save(&mut self, sequence: &Sequence, name: &str) -> String {
+        let Implementation { name: implementation, arguments, .. } = self.implementation;
+        let name = format!("{implementation}-{name}");
+        match self.directory().and_then(|directory| sequence.save(&directory, &name)) {
+            Ok(file) => {
+                let file = quote(&file.display().to_string());
+                format!("  replay:   mumbai-conformance sequences --replay {file} {arguments}\n")
+            }
+            Err(why) => format!("  not saved: {why}\n"),
+        }
+    }
+
+    fn directory(&mut self) -> Result<PathBuf, String> {
+        if let Some(directory) = &self.output {
+            return Ok(directory.clone());
+        }
+        let directory = tempfile::Builder::new().prefix("mumbai-sequence-").tempdir();
+        let directory =
+            directory.map_err(|error| format!("cannot create a temporary directory: {error}"))?;
+        Ok(self.output.insert(directory.keep()).clone())
+    }
+
+    /// Lists the checks that did not hold, or with `lists_all` every check that applied.
+    fn print_summary(&self, seed: u64, lists_all: bool) {
+        let Tally { sequences, checks, requirements, failed } = &self.tally;
+        let separator = if failed.is_empty() && self.errors == 0 { "" } else { "\n" };
+        print(&format!(
+            "{separator}{}: {sequences} sequences of seed {seed} exercised {} requirements; {} checks did not hold\n",
+            self.implementation.name,
+            requirements.len(),
+            failed.len()
+        ));
+        let listed: BTreeSet<&Check> =
+            checks.keys().filter(|_| lists_all).chain(failed.keys()).collect();
+        for check in listed {
+            let failures = failed.get(check).map_or(0, |(_, count)| *count);
+            let applied = checks.get(check).map_or(failures, |count| failures.max(*count));
+            print(&format!("  {check:<32} applied in {applied:>6}, failed in {failures}\n"));
+        }
+        if self.errors > 0 {
+            print(&format!("  {} sequences could not be played to their end\n", self.errors));
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! The findings of a test case that plays generated sequences. Its verdict names only one of them,
+//! but each finding is reported and matched against the known failures by itself.
+
+use super::{Outcome, OutcomeStatus};
+use crate::checks::{ModelFinding, Shortfall};
+use crate::verdict::Verdict;
+
+impl Outcome {
+    /// Returns each finding of the model, with the outcome that it would have alone.
+    pub(crate) fn findings(&self) -> impl Iterator<Item = (&ModelFinding, Outcome)> {
+        self.checked.model.findings.iter().map(|finding| {
+            let alone = Outcome {
+                implementation: self.implementation.clone(),
+                case: self.case.clone(),
+                has_crashed: finding.is_crash,
+                known_failure: finding.known_failure.clone(),
+                ..Verdict::Fail(Box::new(finding.violation.clone())).into()
+            };
+            (finding, alone)
+        })
+    }
+
+    /// Returns the findings that the verdict does not name.
+    pub(crate) fn further_findings(&self) -> impl Iterator<Item = (&ModelFinding, Outcome)> {
+        self.findings().filter(|(_, alone)| alone.verdict != self.verdict)
+    }
+
+    /// Lets `apply` mark each finding as known, and makes the most serious problem the verdict. A
+    /// known failure therefore hides neither another failure nor an error. An outcome without
+    /// findings goes to `apply` as it is.
+    pub(in crate::run) fn match_findings(&mut self, mut apply: impl FnMut(&mut Outcome)) {
+        if self.checked.model.findings.is_empty() {
+            return apply(self);
+        }
+        for finding in &mut self.checked.model.findings {
+            finding.is_crash |= self.has_crashed && finding.violation.requirement == "MGP1-ERR-004";
+        }
+        let mut outcomes = Vec::from_iter(self.findings().map(|(_, alone)| alone));
+        for (finding, alone) in self.checked.model.findings.iter_mut().zip(&mut outcomes) {
+            apply(alone);
+            finding.known_failure.clone_from(&alone.known_failure);
+        }
+        let notes = Vec::from_iter(outcomes.iter().filter_map(|alone| alone.note.clone()));
+        let rank = |alone: &Outcome| {
+            let is_warning = matches!(&alone.verdict, Verdict::Fail(it) if it.is_warning());
+            (is_warning, alone.known_failure.is_some())
+        };
+        let Some(worst) = outcomes.into_iter().min_by_key(rank) else { return };
+        match &self.checked.model.shortfall {
+            Some(Shortfall::Error(why)) if worst.status() != OutcomeStatus::Fail => {
+                self.verdict = Verdict::Error(why.clone());
+            }
+            _ => {
+                let is_known = worst.known_failure.is_some();
+                self.note = worst.note.or(notes.into_iter().find(|_| is_known));
+                (self.verdict, self.known_failure) = (worst.verdict, worst.known_failure);
+                self.has_crashed = worst.has_crashed;
+            }
+        }
+    }
+}

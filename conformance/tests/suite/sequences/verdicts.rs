@@ -1,0 +1,178 @@
+//! How the findings of the model count in a run.
+
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+use conformance::cases::{self, Case, Procedure};
+use conformance::checks::record;
+use conformance::implementation::adapter::in_process::RustInProcess;
+use conformance::implementation::{self, Adapter, AdapterError, Implementation};
+use conformance::report::about::About;
+use conformance::report::{bundle, console, json};
+use conformance::run::{self, Claim, Conformance, Outcome, OutcomeStatus, Results};
+use conformance::sequences::Sequence;
+use serde_json::{Value, json};
+
+use super::set_in_config;
+
+const CASE: &str = "MGP1-ERR-004/sequences-1";
+const PROFILES: [&str; 7] =
+    ["core", "membership", "anti-entropy", "legacy", "recovery", "networks", "leases"];
+
+/// The Rust node with bugs. After `nodes_left` nodes, each further `create` fails with `end`.
+struct Faulty {
+    node: RustInProcess,
+    bugs: Vec<Bug>,
+    nodes_left: usize,
+    end: AdapterError,
+}
+
+type Bug = fn(&mut Value) -> Result<(), AdapterError>;
+
+impl Adapter for Faulty {
+    fn request(&mut self, mut body: Value) -> Result<Value, AdapterError> {
+        if body["op"] == "create" {
+            self.nodes_left = self.nodes_left.checked_sub(1).ok_or(self.end.clone())?;
+        }
+        self.bugs.iter().try_for_each(|bug| bug(&mut body))?;
+        self.node.request(body)
+    }
+}
+
+/// Returns an adapter that runs out of time after this many nodes.
+fn faulty(bugs: &[Bug], nodes_left: usize) -> Faulty {
+    let end = AdapterError::OutOfTime { op: "create".to_owned(), limit: Duration::ZERO };
+    Faulty { node: RustInProcess::default(), bugs: bugs.to_vec(), nodes_left, end }
+}
+
+/// Violates MGP1-DIS-004.
+const BROADCASTS_EARLY: Bug = |request| {
+    set_in_config(request, "broadcastInterval", json!(1));
+    Ok(())
+};
+
+/// Violates MGP1-STO-011 and MGP1-STO-012.
+const IGNORES_MAX_ENTRIES: Bug = |request| {
+    set_in_config(request, "maxEntries", json!(1_000));
+    Ok(())
+};
+
+const DIES_AT_DELETE: Bug = |request| match request["op"] == "delete" {
+    true => Err(AdapterError::Died { op: "delete".to_owned(), why: "a panic".to_owned() }),
+    false => Ok(()),
+};
+
+fn implementation(directory: &Path, known_failures: &str) -> Implementation {
+    let file = directory.join("node.toml");
+    let head = format!("name = 'node'\nadapter = 'unused'\nprofiles = {PROFILES:?}\n");
+    std::fs::write(&file, head + known_failures).unwrap();
+    implementation::read(&file).unwrap()
+}
+
+fn entry(requirement: &str) -> String {
+    format!("[[known_failures]]\ncase = '{CASE}'\nrequirement = '{requirement}'\nreason = 'x'\n")
+}
+
+fn run(implementation: &Implementation, mut adapter: Faulty) -> Results {
+    let suite = cases::quick(1);
+    let case: &Case = suite.iter().find(|case| case.id == CASE).unwrap();
+    let Procedure::Adapter(procedure) = &case.procedure else { panic!("{CASE} needs an adapter") };
+    let outcome = run::run_case(implementation, case, || record(|| procedure(&mut adapter)));
+    let (implementation, profiles) = ("node".to_owned(), implementation.profiles.clone());
+    let claims = vec![Claim { implementation, profiles, is_explicit: false }];
+    let mut results = Results { outcomes: vec![outcome], claims, ..Results::default() };
+    results.profiles = run::assess(&results, [case], |_| true);
+    results
+}
+
+fn run_without_known_failures(adapter: Faulty) -> Results {
+    run(&implementation(tempfile::tempdir().unwrap().path(), ""), adapter)
+}
+
+fn about() -> About {
+    About::this_process(1, SystemTime::now(), Vec::new())
+}
+
+#[test]
+fn each_finding_is_reported_and_needs_its_own_known_failure() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("node.toml");
+    let record_failures = |results: &Results| {
+        let before = implementation::read(&file).unwrap();
+        run::write_known_failures(&file, &before, &results.outcomes).unwrap();
+        implementation::read(&file).unwrap()
+    };
+    let both = || faulty(&[BROADCASTS_EARLY, IGNORES_MAX_ENTRIES], 30);
+    let first = run(&implementation(directory.path(), ""), faulty(&[BROADCASTS_EARLY], 30));
+    let second = run(&record_failures(&first), both());
+    assert_eq!(second.exit_status(), 1);
+    assert!(second.outcomes[0].violated()[0].starts_with("MGP1-STO-"));
+
+    let report = json::report(&second, &about(), &[]);
+    let findings = report["outcomes"][0]["findings"].as_array().unwrap();
+    let verdict = |id: &str| &findings.iter().find(|it| it["broken"] == id).unwrap()["verdict"];
+    assert_eq!([verdict("MGP1-DIS-004"), verdict("MGP1-STO-011")], ["known", "fail"]);
+    for id in ["MGP1-DIS-004", "MGP1-STO-011"] {
+        assert!(console::render(&second, 1, false).contains(id));
+        assert!(second.profiles[0].violated.iter().any(|violated| violated == id));
+    }
+    assert_eq!(run(&record_failures(&second), both()).outcomes[0].status(), OutcomeStatus::Known);
+}
+
+#[test]
+fn an_entry_of_an_earlier_suite_covers_the_findings_that_it_used_to_hide() {
+    let directory = tempfile::tempdir().unwrap();
+    let outcome = |listed: &str| -> Outcome {
+        let adapter = faulty(&[BROADCASTS_EARLY, IGNORES_MAX_ENTRIES], 30);
+        run(&implementation(directory.path(), &entry(listed)), adapter).outcomes.remove(0)
+    };
+    let covered = outcome("MGP1-DIS-004");
+    assert_eq!(covered.status(), OutcomeStatus::Known);
+    assert!(covered.note.unwrap().contains("--write-known-failures"));
+    assert_eq!(outcome("MGP1-STO-011").violated()[0], "MGP1-DIS-004");
+}
+
+#[test]
+fn a_known_failure_does_not_hide_an_error_of_the_adapter() {
+    let directory = tempfile::tempdir().unwrap();
+    let end = AdapterError::NotStarted("no such file".to_owned());
+    let adapter = Faulty { end, ..faulty(&[BROADCASTS_EARLY], 20) };
+    let results = run(&implementation(directory.path(), &entry("MGP1-DIS-004")), adapter);
+    assert_eq!(results.outcomes[0].status(), OutcomeStatus::Error);
+    assert_eq!(results.profiles[0].violated, ["MGP1-DIS-004"]);
+}
+
+#[test]
+fn sequences_that_did_not_run_make_each_profile_of_the_model_partial() {
+    let mut results = crate::verdicts::all_pass(&PROFILES);
+    let unfinished = run_without_known_failures(faulty(&[], 1)).outcomes.remove(0);
+    results.outcomes.retain(|outcome| outcome.case != CASE);
+    for outcome in [None, Some(unfinished)] {
+        results.outcomes.extend(outcome);
+        results = crate::verdicts::assessed(results);
+        let complete = results.profiles.iter().filter(|it| it.verdict != Conformance::Partial);
+        assert_eq!(Vec::from_iter(complete.map(|it| &it.profile)), ["legacy"]);
+        assert_eq!(results.exit_status(), 0);
+    }
+    assert!(results.profiles[1].detail.contains("--case-timeout"));
+}
+
+#[test]
+fn a_failure_that_was_not_shrunk_has_its_steps_and_a_sequence_in_its_bundle() {
+    let results = run_without_known_failures(faulty(&[BROADCASTS_EARLY], 20));
+    let text = console::render(&results, 1, false);
+    assert!(text.contains("the node starts at") && text.contains("not fully shrunk"), "{text}");
+    let directory = tempfile::tempdir().unwrap();
+    let bundles = bundle::write_all(directory.path(), &results, &about()).unwrap();
+    Sequence::read(&bundles[0].join("sequences/MGP1-DIS-004.early.json")).unwrap();
+}
+
+#[test]
+fn an_adapter_that_dies_fails_with_a_shrunk_sequence() {
+    let results = run_without_known_failures(faulty(&[DIES_AT_DELETE], usize::MAX));
+    let outcome = &results.outcomes[0];
+    assert_eq!((outcome.violated(), outcome.has_crashed), (vec!["MGP1-ERR-004"], true));
+    let report = json::report(&results, &about(), &[]);
+    let steps = report["outcomes"][0]["steps"].as_array().unwrap();
+    assert!(steps.len() == 4 && steps[1].as_str().unwrap().contains("deletes"), "{steps:#?}");
+}
