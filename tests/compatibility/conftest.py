@@ -6,6 +6,7 @@ import signal
 
 import pytest
 
+from released_sources import copy_tests
 from rust_programs import compile_all
 from support import JAR, NODE, ROOT, SUITE, built
 from support.peers import Peers, compile_java_driver
@@ -57,6 +58,7 @@ def upgraded(release, tmp_path):
     tree = tmp_path / "upgraded"
     for path in ("examples", "python-node/tests", "java-node/target/test-classes"):
         shutil.copytree(release.source / path, tree / path)
+    copy_tests(release, "python", tree / "python-node/tests")
     for path in ("docs", "fixtures", "python-node/README.md", "java-node/README.md", "java-node/pom.xml"):
         (tree / path).symlink_to(release.source / path)
     python = ("python-node/mumbai_gossip", "python-node/adapter.py")

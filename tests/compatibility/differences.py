@@ -1,95 +1,159 @@
-"""The released tests that do not pass with the checkout, each with its reason.
+"""Where the released tests do not pass with the checkout as they are, and why.
 
 Only the exceptions in CONTRIBUTING.md are reasons. A program that stops working is a bug, and does not belong here.
 """
 
-FIRST, SECOND, THIRD = "217b640", "a2bc8c2", "a638fad"
+FIRST, SECOND, THIRD, FOURTH = "217b640", "a2bc8c2", "a638fad", "eda15fc"
 
 # Removing these overloads would break the programs of the third release. docs/upgrading.md has the workaround.
 OVERLOADED_JAVA_METHODS = {"MumbaiGossipProtocol.stop", "MumbaiGossipProtocol.getAll", "MumbaiGossipProtocol.watchKeys"}
 
-# Each item has a reason, the releases to which it applies, and the tests by language.
-DIFFERENCES = [
+# Messages for people that were reworded. The tests run with today's text in place of the released text. Each item has
+# the releases, the file, and the replacements.
+REWORDED = [
+    ([FIRST], "test_command_line.py", {'("failureTimeout", ': '("--failure-timeout-ms", '}),
     (
-        "A message for people was reworded.",
-        [FIRST, SECOND],
-        {
-            "python": [
-                "test_command_line.py::Usage::test_errors_are_one_line",
-                "test_restart.py::Restarts::test_a_node_that_missed_deletions_warns",
-                "test_restart.py::Restarts::test_errors_say_what_to_do",
-                "test_restart.py::Restarts::test_two_nodes_cannot_use_one_directory",
-                "test_sealed.py::KeyFiles::test_errors_at_start_are_one_line_that_names_the_file",
-            ],
-            "java": [
-                "MumbaiGossipProtocolTest#aNewNodeLoads65536KeysAndSaysWhenItIsReady",
-                "MumbaiGossipProtocolTest#aNodeThatHasFailedTellsWritersAndSubscribers",
-                "MumbaiGossipProtocolTest#theLogNamesNewMembersAndSeedsThatDoNotAnswer",
-                "ProcessTest#theLogNamesMembersEntriesAndSilentSeedsAsJson",
-            ],
-            "rust": [
-                "program::http::a_node_serves_until_its_clients_have_left",
-                "program::http::other_hosts_need_a_token",
-                "program::http::slow_clients_disturb_nobody",
-                "program::http::systemd_learns_when_a_node_has_started_and_when_it_stops",
-                "program::http::the_commands_use_a_running_node",
-                "program::http::the_description_is_complete",
-                "program::operation::only_wrong_usage_ends_with_status_2",
-                "program::restart::a_node_that_missed_deletions_warns",
-                "program::restart::an_error_says_what_to_do",
-            ],
-        },
-    ),
-    (
-        "A message for people was reworded.",
-        [FIRST],
-        {
-            "rust": [
-                "program::http::a_token_opens_the_interface",
-                "program::key_file::an_error_is_one_line_that_names_the_file_and_a_remedy",
-                "program::restart::an_invalid_file_is_kept_under_another_name",
-                "sealed::a_configuration_that_the_seal_forbids_is_an_error",
-            ],
-        },
-    ),
-    (
-        "A message for people was reworded.",
         [SECOND],
+        "test_command_line.py",
         {
-            "python": [
-                "test_command_line.py::Run::test_a_value_that_is_nearly_json_is_reported",
-                "test_production.py::PublishedSurface::test_integers_that_readers_would_not_see_are_refused",
-                "test_restart.py::Restarts::test_the_file_of_a_later_version_stays",
-            ],
-            "java": [
-                "CommandLineTest#aFaultInAFileHasALine",
-                "CommandLineTest#anIntegerThatWouldChangeIsRefused",
-                "CommandLineTest#aValueThatIsNearlyJsonIsReported",
-                "CommandLineTest#theStateOfALaterVersionIsStatus2",
-                "CommandLineTest#wrongInputIsStatus2WithAdvice",
-                "MumbaiGossipProtocolTest#whatReadersWouldNotSeeIsRefused",
-            ],
-            "rust": [
-                "cluster::a_full_member_list_is_a_warning",
-                "loopback::three_nodes_join_share_entries_and_leave",
-                "program::restart::a_node_refuses_the_file_of_a_later_version_and_leaves_it",
-                "program::restart::a_warning_names_the_first_of_the_invalid_entries",
-                "program::services::a_key_belongs_to_the_later_program_while_that_has_it",
-                "program::services::a_list_follows_the_next_node_when_one_hangs",
-                "program::services::a_list_is_written_when_its_node_loads_late",
-            ],
+            "key `k` was refused: entry.size: key, value and": "cannot store 'k': the entry is 594 bytes",
+            "is stored as text: it is not JSON": "is not JSON, so it is stored as a string",
         },
     ),
     (
-        "The error of `get` for a deleted key was reworded to say who deleted it.",
-        [THIRD],
-        {"rust": ["program::http::the_commands_use_a_running_node"]},
+        [SECOND],
+        "test_production.py",
+        {
+            "^entry.shape: .* write it as text$": "^cannot store 'id': .* store it as a string$",
+            "^metadata: .* write it as text$": "^invalid metadata: .* store it as a string$",
+        },
     ),
     (
-        "The test expects exactly the released routes and statuses, and the API has gained more.",
-        [THIRD],
-        {"rust": ["program::http::the_description_is_complete"]},
+        [FIRST, SECOND],
+        "test_restart.py",
+        {
+            "this node was away for": "this node was down for",
+            "the cluster 'one': name another directory": "cluster `one`; use another state directory",
+            "another node uses this state directory: name another one": "state directory is locked by another node",
+        },
     ),
+    (
+        [SECOND],
+        "test_restart.py",
+        {
+            " has version 2 of the format, and this node reads 1: ": (
+                ": the file has format version 2, but this node reads only version 1; "
+            ),
+            "start a newer version of the node, or name another directory": (
+                "upgrade the node, or use another state directory"
+            ),
+        },
+    ),
+    ([FIRST, SECOND], "test_sealed.py", {'"is a key"': '"looks like a key"'}),
+    (
+        [FIRST, SECOND],
+        "MumbaiGossipProtocolTest.java",
+        {
+            'full.getMessage().contains("entry.capacity")': 'full.getMessage().contains("the store is full")',
+            '"the node a has failed': '"node a has failed',
+            "start it again, and subscribe again": "start the node and subscribe again",
+            '"the seed 127.0.0.1:"': '"no answer from 127.0.0.1:"',
+            ' + " does not answer"': "",
+        },
+    ),
+    ([SECOND], "MumbaiGossipProtocolTest.java", {"keeps; write it as text": "can hold; write it as a string"}),
+    ([FIRST, SECOND], "ProcessTest.java", {'the seed " + seed + " does not answer"': 'no answer from " + seed'}),
+    (
+        [SECOND],
+        "CommandLineTest.java",
+        {
+            "must be text in quotes": "must be a quoted string",
+            "keeps; write it as text": "can hold; write it as a string",
+            "is stored as text: it is not JSON": "is not JSON, so it is stored as a string",
+            "start a newer version of the node": "upgrade the node",
+            "has a name twice": "has a duplicate field",
+            "must fit into 585 bytes": "the limit is 585",
+            "more than 1 MB": "larger than 1 MB",
+        },
+    ),
+    ([FIRST], "program/http.rs", {"send the token of this node": "add --http-token-file FILE"}),
+    (
+        [FIRST, SECOND],
+        "program/http.rs",
+        {
+            "about to stop": "shutting down",
+            "at least 16 characters": "at least 16 printable",
+            "128 streams": "128 event streams",
+            "running, but the entries": "running, but the initial sync",
+            "there is no such key\\n": "no such key; a deleted it\\n",
+            "there is no parameter `prefx`, only `prefix`": "unknown parameter `prefx`; use `prefix`",
+        },
+    ),
+    ([THIRD], "program/http.rs", {"no such key\\n": "no such key; a deleted it\\n"}),
+    ([FIRST], "program/key_file.rs", {"line 2 is no key": "line 2 is not a key"}),
+    ([FIRST], "program/operation.rs", {"is no address": "is not a valid address"}),
+    (
+        [FIRST, SECOND],
+        "program/operation.rs",
+        {
+            "`nowhere.invalid:9100` has no address": "cannot resolve `nowhere.invalid:9100`",
+            "`nowhere.invalid` has no address": "cannot resolve `nowhere.invalid`",
+        },
+    ),
+    (
+        [FIRST, SECOND],
+        "program/restart.rs",
+        {
+            "this node was away for": "this node was down for",
+            "it belongs to the cluster ``: name another directory": (
+                "the state belongs to cluster ``; use another state directory"
+            ),
+        },
+    ),
+    (
+        [SECOND],
+        "program/restart.rs",
+        {
+            "it has version {found} of the format, and this node reads 1: ": (
+                "the file has format version {found}, but this node reads only version 1; "
+            ),
+            "start a newer version of the node, or name another": "upgrade the node, or use another",
+            "the node skips 1, the first is": "skipping 1, starting with",
+            "(entry.shape), \\": "(entry.shape); \\",
+            "and {0}.invalid is a copy of the file": "saved a copy of the file as {0}.invalid",
+        },
+    ),
+    (
+        [SECOND],
+        "program/services.rs",
+        {
+            'program registers api/1, as "b:1": give each its own key': 'process has set api/1 to "b:1"',
+            "line.ends_with(said)": "line.contains(said)",
+            "it has fallen silent": "no data for 15 s",
+            "waiting for the node to load": "has not finished its initial sync",
+        },
+    ),
+    ([FIRST], "sealed.rs", {"must be from 0 to 299999": "must be at most 299999"}),
+    ([SECOND], "cluster.rs", {"larger --max-members": "larger `Parameters::max_members`"}),
+    ([SECOND], "loopback.rs", {"write that as text": "write it as a string"}),
+]
+
+# Single assertions that no longer hold, in the same form. The rest of each test still runs.
+OUTDATED = [
+    # The test expects exactly the released routes and statuses, and the API has gained more.
+    (
+        [FIRST, SECOND, THIRD, FOURTH],
+        "program/http.rs",
+        {"assert_eq!(seen, documented);": "assert!(seen.is_subset(&documented));"},
+    ),
+    # Refusing a registration without `ttl` broke programs of the third release.
+    ([FOURTH], "program/http.rs", {'"/keys/c?register", "1", 409': '"/keys/c?register&ttl=9", "1", 409'}),
+    # The node wrongly took the state file of a later version for a damaged file. It now refuses to start.
+    ([FIRST], "program/restart.rs", {"cut, &newer]": "cut]"}),
+]
+
+# Tests that are not run. Each item has a reason, the releases to which it applies, and the tests by language.
+DIFFERENCES = [
     (
         "The OpenAPI document wrongly required the field `complete`, which a snapshot need not have.",
         [FIRST, SECOND],
@@ -139,3 +203,10 @@ DIFFERENCES = [
 
 def differing_tests(release, language):
     return {test for _, releases, tests in DIFFERENCES if release.name in releases for test in tests.get(language, ())}
+
+
+def replacements(release):
+    """Yields the name of a test file, a text in that file, and the text that takes its place."""
+    for releases, file, texts in (*REWORDED, *OUTDATED):
+        if release.name in releases:
+            yield from ((file, old, new) for old, new in texts.items())

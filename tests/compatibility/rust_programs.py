@@ -6,6 +6,7 @@ import shutil
 import tomllib
 from pathlib import Path
 
+from released_sources import copy_tests, write_if_changed
 from support import NODE, ROOT, TARGET, run
 from support.releases import RELEASES
 
@@ -59,17 +60,11 @@ opt-level = 1
 """
 
 
-def write_if_changed(file, text):
-    if not file.exists() or file.read_text() != text:
-        file.write_text(text)
-    return file
-
-
 def targets():
     """Yields the kind, name and source file of every program."""
     yield "test", "items", Path(__file__).with_name("rust_items") / "main.rs"
     for release in RELEASES:
-        tests = release.source / "rust-node/tests"
+        tests = copy_tests(release, "rust", PACKAGE / release.name)
         yield from (("test", f"{file.stem}-{release}", file) for file in tests.glob("*.rs"))
         yield from (("test", f"{file.parent.name}-{release}", file) for file in tests.glob("*/main.rs"))
         yield "bin", f"router-{release}", release.source / "examples/fleet/router/src/main.rs"

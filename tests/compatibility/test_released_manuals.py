@@ -18,6 +18,23 @@ DATA = Path(__file__).with_name("data")
 since_the_second_release = pytest.mark.parametrize("release", RELEASES[1:], ids=str)
 
 
+def skip_if_unchanged(release, content_of):
+    """Skips the test if an earlier release, for which the test also runs, has the same example."""
+    for earlier in RELEASES[1 : RELEASES.index(release)]:
+        if content_of(earlier) == content_of(release):
+            pytest.skip(f"the same as in {earlier}")
+
+
+def tree_id(version, directory):
+    return run("git", "rev-parse", f"{version}:{directory}", cwd=ROOT).stdout
+
+
+def gunicorn_hooks(version):
+    pages = (f"docs/{page.name}" for page in version.source.glob("docs/service*.md"))
+    [hooks] = [block for page in pages for block in version.code_blocks(page, "python")]
+    return hooks
+
+
 def with_free_ports(code):
     ports = {"9100": free_port(), "9101": free_port(), "9102": free_port()}
     return re.sub("|".join(ports), lambda shown: str(ports[shown[0]]), code)
@@ -54,6 +71,7 @@ def test_the_rust_example_reports_the_registration(release, rust_programs):
 
 
 def test_the_fleet_demo_survives_its_failures(release, upgraded, rust_programs):
+    skip_if_unchanged(release, lambda version: tree_id(version, "examples/fleet"))
     binaries = upgraded / "target/debug"
     binaries.mkdir(parents=True)
     (binaries / "fleet-router").symlink_to(rust_programs[f"router-{release}"])
@@ -90,7 +108,10 @@ def test_the_go_example_passes_with_its_implementation_file(release, upgraded):
 @since_the_second_release
 def test_the_known_failure_of_the_manual_is_accepted(release, tmp_path):
     pages = (f"docs/{page.name}" for page in release.source.glob("docs/*.md"))
-    [text] = [it for page in pages for it in release.code_blocks(page, "toml") if "known_failures" in tomllib.loads(it)]
+    [text] = [it for page in pages for it in release.code_blocks(page, "toml") if "MGP1-JSN-004/datagrams" in it]
+    # Later manuals show only the entry.
+    if "name" not in tomllib.loads(text):
+        text = f'name = "my-node"\nwire = "./my-node --id {{id}} --port {{port}}"\n{text}'
     (tmp_path / "my-node.toml").write_text(text)
     (tmp_path / "my-node").write_text(f'#!/bin/sh\nexec {shlex.join(FIRST.python())} {DATA / "careless-node"} run "$@"')
     (tmp_path / "my-node").chmod(0o755)
@@ -101,7 +122,8 @@ def test_the_known_failure_of_the_manual_is_accepted(release, tmp_path):
 @since_the_second_release
 @pytest.mark.parametrize("worker", ["--threads=8", "--worker-class=gevent"])
 def test_the_gunicorn_hooks_register_each_worker(release, worker, site):
-    [hooks] = release.code_blocks("docs/services.md", "python")
+    skip_if_unchanged(release, gunicorn_hooks)
+    hooks = gunicorn_hooks(release)
     address = f"127.0.0.1:{free_port()}"
     site.start_agent(0)
     seed = f'"127.0.0.1", {site.agents[0][0]}'

@@ -9,6 +9,7 @@ from xml.etree import ElementTree
 import pytest
 
 from differences import differing_tests
+from released_sources import adapted_files, copy_tests, runs_in_an_earlier_release
 from support import PATIENCE, run
 
 PLUGINS = Path(__file__).with_name("plugins")
@@ -30,11 +31,11 @@ def assert_all_pass(run_tests, tests):
         warnings.warn(f"passed only on the second attempt: {first}", stacklevel=1)
 
 
-def without_differences(tests, release, language):
-    """Leaves out the tests that are expected to fail, because many would first wait for a timeout."""
+def selected(tests, release, language):
+    """Leaves out duplicates, and the tests that are expected to fail, because many would first wait for a timeout."""
     differing = differing_tests(release, language)
     assert differing - set(tests) == set(), "differences.py names a test that the release does not have"
-    return [test for test in tests if test not in differing]
+    return [test for test in tests if test not in differing and not runs_in_an_earlier_release(release, language, test)]
 
 
 def junit_failures(reports, name_of):
@@ -64,12 +65,23 @@ def test_python(release, upgraded):
     ignored = (f"--ignore=tests/test_{name}.py" for name in OTHER_PYTHON_TESTS)
     listed = pytest_there("--collect-only", *ignored, "tests", status=0).stdout
     tests = list(dict.fromkeys(re.findall(r"^tests/(\S+::\w+)", listed, re.MULTILINE)))
-    assert_all_pass(run_tests, without_differences(tests, release, "python"))
+    assert_all_pass(run_tests, selected(tests, release, "python"))
+
+
+def recompile_adapted_java_tests(release, directory):
+    """Compiles the test classes that differences.py changes, against the release like the other test classes."""
+    if adapted := adapted_files(release, "java"):
+        sources, libraries = copy_tests(release, "java", directory / "adapted"), directory / "class-path"
+        run("mvn", "-q", "-B", "dependency:build-classpath", f"-Dmdep.outputFile={libraries}", cwd=directory)
+        classes = directory / "target/test-classes"
+        path = f"{release.source / 'java-node/target/classes'}:{classes}:{libraries.read_text()}"
+        run("javac", "-encoding", "UTF-8", "-proc:none", "-cp", path, "-d", classes, *(sources / it for it in adapted))
 
 
 def test_java(release, upgraded):
     """The tests were compiled against the release, so this also checks binary compatibility."""
     directory = upgraded / "java-node"
+    recompile_adapted_java_tests(release, directory)
 
     def name_of(case):
         return f"{case.get('classname').rpartition('.')[2]}#{re.split(r'[(<]', case.get('name'))[0]}"
@@ -91,7 +103,7 @@ def test_java(release, upgraded):
         if file.stem not in OTHER_JAVA_TESTS
         for method in re.findall(r"@(?:Parameterized|Repeated)?Test\b.*?\bvoid (\w+)\(", file.read_text(), re.DOTALL)
     ]
-    assert_all_pass(run_tests, without_differences(tests, release, "java"))
+    assert_all_pass(run_tests, selected(tests, release, "java"))
 
 
 def test_rust(release, rust_programs, tmp_path):
@@ -115,7 +127,7 @@ def test_rust(release, rust_programs, tmp_path):
         for name, binary in binaries.items()
         for test in re.findall(r"^(\S+): test$", run(binary, "--list").stdout, re.MULTILINE)
     ]
-    assert_all_pass(run_tests, without_differences(tests, release, "rust"))
+    assert_all_pass(run_tests, selected(tests, release, "rust"))
 
 
 def test_every_released_rust_item_is_usable(rust_programs, tmp_path):

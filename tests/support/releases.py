@@ -22,6 +22,7 @@ COMMITS = (
     "217b640e8a2a814a1bad42373f82d950b6d4df47",
     "a2bc8c207edf5663b2125d292bbfb14b3a310c57",
     "a638fadb82ac8918290b327d59ad6a5fe3db65b5",
+    "eda15fc403eb61758deb896ef8bda3f3f435ba08",
 )
 
 _USER_CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")

@@ -1,0 +1,79 @@
+"""A file of known failures keeps its exit status when the suite is upgraded and the node is not."""
+
+import json
+import re
+import shutil
+import sys
+import tomllib
+
+import pytest
+
+from support import SUITE, run
+from support.releases import CHECKOUT, RELEASES
+
+HISTORY = "conformance/case-history.toml"
+# Two bugs that fit the Python node of every release, by the requirement that each violates.
+BUGS = {
+    "MGP1-STO-006": ("return self.text != other.text and self.digest > other.digest", "return False"),
+    "MGP1-SYN-001": ('{digit: f"{digest:016x}" for', '{digit: f"{digest:x}" for'),
+}
+
+
+def revisions(version):
+    return tomllib.loads(version.read(HISTORY))["revisions"]
+
+
+def revision_of(release):
+    """The releases that are older than the history are its first revisions."""
+    return revisions(release)[-1]["revision"] if (release.source / HISTORY).exists() else RELEASES.index(release) + 1
+
+
+def case_ids(version):
+    return set(re.findall(r"^MGP1-\S+", run(version.suite, "list").stdout, re.MULTILINE))
+
+
+def listed_since(release, kind):
+    """Returns a test for whether the history lists a case or its requirement after a release."""
+    later = [it for it in revisions(CHECKOUT) if it["revision"] > revision_of(release)]
+    ids = {id for revision in later for id in revision.get(kind, ())}
+    return lambda case: bool({case, case.partition("/")[0]} & ids)
+
+
+def test_the_history_lists_exactly_the_cases_that_a_release_lacks(release):
+    cases = case_ids(CHECKOUT)
+    assert set(filter(listed_since(release, "added"), cases)) == cases - case_ids(release), f"update {HISTORY}"
+
+
+def test_the_history_lists_every_vector_that_changed_since_the_last_release():
+    def vectors(version):
+        files = [json.loads(file.read_text()) for file in version.source.glob("fixtures/v1/*/*.json")]
+        return {vector["id"]: vector for file in files for vector in file["vectors"]}
+
+    old, new = vectors(RELEASES[-1]), vectors(CHECKOUT)
+    is_listed = listed_since(RELEASES[-1], "changed")
+    assert old
+    assert [id for id in old if old[id] != new[id] and not is_listed(id)] == [], f"update {HISTORY}"
+
+
+@pytest.mark.parametrize("requirement", BUGS)
+def test_the_failures_that_a_release_recorded_are_still_known(release, requirement, tmp_path):
+    shutil.copytree(release.source / "python-node/mumbai_gossip", tmp_path / "mumbai_gossip")
+    shutil.copy(release.source / "python-node/adapter.py", tmp_path)
+    old, new = BUGS[requirement]
+    [source] = [file for file in tmp_path.rglob("*.py") if old in file.read_text()]
+    source.write_text(source.read_text().replace(old, new))
+    released = tomllib.loads(release.read("implementations/python.toml"))
+    fields = {
+        "name": "faulty",
+        "profiles": released["profiles"],
+        "wire": f"{sys.executable} -m mumbai_gossip run {released['wire'].split(' run ', 1)[1]}",
+        "adapter": f"{sys.executable} adapter.py",
+    }
+    file = tmp_path / "node.toml"
+    head = "".join(f"{name} = {json.dumps(value)}\n" for name, value in fields.items())
+    file.write_text(head)
+    options = ["run", "--impl", file, "--case", requirement]
+
+    run(release.suite, *options, "--write-known-failures", file, status=None)
+    assert tomllib.loads(file.read_text())["known_failures"]
+    assert re.search(r"[1-9]\d* known failure", run(SUITE, *options).stdout)
