@@ -5,33 +5,35 @@ use serde_json::{Map, Value, json};
 
 use super::seed::Seed;
 use super::{Case, Level, Needs, declare};
-use crate::checks::expect;
+use crate::checks::{expect, record};
 use crate::implementation::{Adapter, AdapterError};
 use crate::oracle::varying_bits;
 use crate::spec::fixtures::{
-    Digest, Expect, Kind, Merge, Timeline, Vector, load, numbered_peers, one_peer,
+    Digest, Expect, Kind, Merge, Timeline, Vector, WaitingTimeline, load, numbered_peers, one_peer,
 };
 use crate::spec::message;
 use crate::verdict::CaseError;
-use crate::virtual_time::{TimelineRunner, WALL, run_timeline};
+use crate::virtual_time::{SentDatagram, TimelineRunner, WALL, run_timeline};
 
 /// Orders of a merge vector that are tried.
 const ORDERS: usize = 24;
 
 /// `repetitions` of each timeline, with different random seeds.
 pub(super) fn cases(seed: Seed, repetitions: usize) -> Vec<Case> {
-    let run = move |rule: &str, vector: &Timeline, adapter: &mut dyn Adapter| {
+    let run = move |rule: &str, vector: &WaitingTimeline, adapter: &mut dyn Adapter| {
         timeline(rule, vector, seed, repetitions, adapter)
     };
-    let timelines = load::<Timeline>().0.into_iter().map(|vector| {
+    let timelines = load::<WaitingTimeline>().0.into_iter().map(|vector| {
         let to_check = checked_by_steps(&vector);
-        case_checking(to_check, Needs::Core, vector, run)
+        let is_conditional = needs_optional_feature(&vector.data.timeline);
+        Case { is_conditional, ..case_checking(to_check, Needs::Core, vector, run) }
     });
     let merge = move |rule: &str, vector: &Merge, adapter: &mut dyn Adapter| {
         merge(rule, vector, seed, adapter)
     };
     let merges = load::<Merge>().0.into_iter().map(|vector| case(Needs::Core, vector, merge));
-    let digests = load::<Digest>().0.into_iter().map(|vector| case(Needs::Core, vector, digest));
+    let digest_case = |vector| Case { is_conditional: true, ..case(Needs::Core, vector, digest) };
+    let digests = load::<Digest>().0.into_iter().map(digest_case);
     let written = [order(), jitter(), restarted(), metadata(), syncs_soon()];
     [first_member()]
         .into_iter()
@@ -40,6 +42,22 @@ pub(super) fn cases(seed: Seed, repetitions: usize) -> Vec<Case> {
         .chain(digests)
         .chain(written)
         .collect()
+}
+
+/// A node need not announce a lease, and an adapter need not have the operation `stop`.
+fn needs_optional_feature(timeline: &Timeline) -> bool {
+    timeline.config.contains_key("lease") || timeline.steps.iter().any(|step| step.stop)
+}
+
+/// Checks one requirement with a single node, until a timeline does not pass. This does not count as
+/// a check of the calling case.
+pub(super) fn check_alone(requirement: &str, adapter: &mut dyn Adapter) -> Result<(), CaseError> {
+    if requirement == "MGP1-SYN-008" {
+        return record(|| exchanges_begin_soon(adapter)).0;
+    }
+    let vectors = load::<WaitingTimeline>().0;
+    let mut own = vectors.iter().filter(|vector| vector.requirements[0] == requirement);
+    record(|| own.try_for_each(|vector| timeline(requirement, &vector.data, Seed(1), 1, adapter))).0
 }
 
 /// Nearly every other case needs a member, so the runner skips them if this case fails.
@@ -94,28 +112,22 @@ fn metadata() -> Case {
 /// brought something.
 fn syncs_soon() -> Case {
     let case = declare("MGP1-SYN-008/soon", "newcomers that wait for their entries");
-    case.through_adapter(Needs::Core, |adapter| {
-        const RULE: &str = "MGP1-SYN-008";
-        run_timeline(adapter, RULE, &Map::new(), WALL, &one_peer(), |runner| {
-            let begins = |runner: &mut TimelineRunner<'_>, until: u64| {
-                runner.sent.clear();
-                runner.advance(until)?;
-                let begins = runner.sent.iter().any(|sent| {
-                    sent.message["type"] == "SYNC" && sent.message["data"]["prefix"] == ""
-                });
-                runner
-                    .expect("a SYNC for the empty prefix")
-                    .that(begins, format!("none until {until} ms"))
-            };
-            begins(runner, 600)?;
-            let peer = &one_peer()[0];
-            let data =
-                json!({"prefix": "", "localData": {"k": message::entry(json!(1), WALL, "p1")}});
-            let answer =
-                message::envelope("SYNC", &peer.id, peer.address, WALL, runner.now().wall, data);
-            runner.deliver(peer.address, answer.to_string().as_bytes())?;
-            begins(runner, 2_600)
-        })
+    case.through_adapter(Needs::Core, exchanges_begin_soon)
+}
+
+fn exchanges_begin_soon(adapter: &mut dyn Adapter) -> Result<(), CaseError> {
+    run_timeline(adapter, "MGP1-SYN-008", &Map::new(), WALL, &one_peer(), |runner| {
+        let within = 1_000 + runner.tolerance();
+        let begins = |runner: &mut TimelineRunner<'_>| {
+            runner
+                .expect(format!("a SYNC request for the empty prefix within {within} ms"))
+                .that(runner.sent.iter().any(SentDatagram::starts_exchange), "none")
+        };
+        runner.wait_for(within, begins)?;
+        runner.sent.clear();
+        let data = json!({"prefix": "", "localData": {"k": message::entry(json!(1), WALL, "p1")}});
+        runner.receive_now(one_peer()[0].address, "SYNC", data)?;
+        runner.wait_for(within, begins)
     })
 }
 
@@ -203,8 +215,8 @@ pub(super) fn case<D: Kind + Send + Sync + 'static>(
 }
 
 /// Returns the requirement of each step of a timeline that expects something.
-fn checked_by_steps(vector: &Vector<Timeline>) -> Vec<String> {
-    let steps = vector.data.steps.iter();
+fn checked_by_steps(vector: &Vector<WaitingTimeline>) -> Vec<String> {
+    let steps = vector.data.timeline.steps.iter();
     steps
         .filter(|step| step.expect.as_ref().is_some_and(|expect| *expect != Expect::default()))
         .map(|step| step.requirement.as_ref().unwrap_or(&vector.requirements[0]).clone())
@@ -228,18 +240,17 @@ fn case_checking<D: Kind + Send + Sync + 'static>(
 /// Runs a timeline with several random seeds, the last of which is the largest valid seed.
 fn timeline(
     rule: &str,
-    vector: &Timeline,
+    vector: &WaitingTimeline,
     seed: Seed,
     repetitions: usize,
     adapter: &mut dyn Adapter,
 ) -> Result<(), CaseError> {
     let seeds = [seed.number("timeline"), seed.number("timeline again"), (1 << 53) - 1];
+    let Timeline { config, wall, peers, .. } = &vector.timeline;
     for seed in seeds.into_iter().take(repetitions) {
-        let mut config = vector.config.clone();
+        let mut config = config.clone();
         config.insert("randomSeed".to_owned(), json!(seed));
-        run_timeline(adapter, rule, &config, vector.wall, &vector.peers, |runner| {
-            vector.steps.iter().try_for_each(|step| runner.step(step))
-        })?;
+        run_timeline(adapter, rule, &config, *wall, peers, |runner| runner.run(vector))?;
     }
     Ok(())
 }
@@ -254,7 +265,8 @@ fn merge(
         run_timeline(adapter, rule, &vector.config, vector.wall, &one_peer(), |runner| {
             for _ in 0..2 {
                 order.iter().try_for_each(|index| tell(runner, &vector.local_data[*index]))?;
-                runner.check(&vector.expect)?;
+                // A node may apply the limits of its store in its next tick.
+                runner.check_within(runner.tolerance(), &vector.expect)?;
             }
             Ok(())
         })
@@ -268,10 +280,9 @@ fn merge(
 /// The first peer sends these entries in a GOSSIP.
 pub(super) fn tell(runner: &mut TimelineRunner<'_>, entries: &Value) -> Result<(), CaseError> {
     let peer = &one_peer()[0];
-    let now = runner.now();
     let data = json!({"localData": entries});
-    let gossip =
-        message::envelope("GOSSIP", &peer.id, peer.address, now.wall - now.mono, now.wall, data);
+    let (updated, wall) = (runner.created(), runner.now().wall);
+    let gossip = message::envelope("GOSSIP", &peer.id, peer.address, updated, wall, data);
     runner.deliver(peer.address, gossip.to_string().as_bytes())
 }
 

@@ -23,8 +23,9 @@ impl TimelineRunner<'_> {
             let entry = self.ask("get", json!({"key": key}))?;
             self.holds(wanted, entry.get("entry"), &format!("the entry {key:?} that readers see"))?;
         }
+        let [wanted_outcome, outcome] = [&expect.outcome, &self.outcome].map(in_order);
         for (subject, wanted, actual) in [
-            ("the outcome of the datagram", &expect.outcome, &self.outcome),
+            ("the outcome of the datagram", &wanted_outcome, &outcome),
             ("the reason for refusing the write", &expect.refused, &self.refused),
         ] {
             if let Some(wanted) = wanted {
@@ -147,6 +148,15 @@ impl TimelineRunner<'_> {
         }
         Ok(())
     }
+}
+
+/// Sorts the skipped items of an outcome, which an adapter may list in any order.
+fn in_order(outcome: &Option<Value>) -> Option<Value> {
+    let mut outcome = outcome.clone()?;
+    if let Some(Value::Array(items)) = outcome.get_mut("skipped") {
+        items.sort_by_key(|item| (item["name"].to_string(), item["reason"].to_string()));
+    }
+    Some(outcome)
 }
 
 /// The fields of a message beside those of its datagram, so that paths read as in the message.

@@ -11,8 +11,10 @@ use crate::blame::blame_acceptance;
 use crate::checks::{Evidence, Expectation, expect};
 use crate::implementation::{Adapter, AdapterError};
 use crate::oracle::Key;
-use crate::spec::fixtures::{Arrival, LocalWrite, PeerSpec, TimelineStep, one_peer};
-use crate::spec::message;
+use crate::spec::fixtures::{
+    Arrival, Expect, LocalWrite, PeerSpec, TimelineStep, WaitingTimeline, one_peer,
+};
+use crate::spec::{message, parameters};
 use crate::verdict::{CaseError, Direction, LoggedDatagram, push};
 
 /// More ticks than any script needs. A node that asks for more ticks is polling.
@@ -31,6 +33,8 @@ pub struct TimelineRunner<'a> {
     created: u64,
     now: Now,
     ticks: u64,
+    /// How late a timer may be: a quarter `gossipInterval`.
+    tolerance: u64,
     peers: Vec<PeerSpec>,
     /// Seals what the peers send, if the node has keys.
     key: Option<Key>,
@@ -117,6 +121,8 @@ impl<'a> TimelineRunner<'a> {
         for (name, value) in config {
             all[name] = value.clone();
         }
+        let interval =
+            all["gossipInterval"].as_u64().unwrap_or_else(|| parameters::default("gossipInterval"));
         let now = Now { wall, mono: 0 };
         let (machine, effects) = AdapterNode::create(adapter, &all, now)?;
         let mut runner = Self {
@@ -126,6 +132,7 @@ impl<'a> TimelineRunner<'a> {
             created: wall,
             now,
             ticks: 0,
+            tolerance: interval.div_ceil(4),
             peers: peers.to_vec(),
             key: keyring(&all).map(|keyring| keyring.keys[0].clone()),
             sent: Vec::new(),
@@ -137,20 +144,60 @@ impl<'a> TimelineRunner<'a> {
             refused: None,
         };
         runner.absorb(effects)?;
-        // A node may leave its first probes to a tick, and its peers are members only after those.
-        if runner.machine.wake == Some(0) {
-            runner.tick(0)?;
-        }
+        runner.run_due_timers()?;
+        runner.wait_for_first_probes(all["seeds"].as_array().map_or(&[], Vec::as_slice))?;
         Ok(runner)
+    }
+
+    /// A node may leave its first probes to a timer, and its peers are members only after those.
+    /// The wall clock stands still meanwhile, so that the timestamps of a script remain true.
+    fn wait_for_first_probes(&mut self, seeds: &[Value]) -> Result<(), CaseError> {
+        loop {
+            let is_probed =
+                |seed: &Value| self.probes.iter().any(|(to, _)| *seed == to.to_string());
+            // The period of MGP1-LIV-014 can pass before the first probe, but not between two seeds.
+            let deadline = if self.probes.is_empty() { 3 * self.tolerance } else { self.tolerance };
+            match self.next_wake() {
+                Some(wake) if wake <= deadline && !seeds.iter().all(is_probed) => {
+                    self.now.mono = wake;
+                    self.tick(wake)?;
+                }
+                _ => return Ok(()),
+            }
+        }
+    }
+
+    /// The wall clock at the node's start, which is also the default `updated` of its peers.
+    pub(crate) fn created(&self) -> u64 {
+        self.created
+    }
+
+    /// How late a timer may be (chapter 1).
+    pub(crate) fn tolerance(&self) -> u64 {
+        self.tolerance
+    }
+
+    /// Runs the steps of a vector. Each wait postpones all later steps.
+    pub(crate) fn run(&mut self, vector: &WaitingTimeline) -> Result<(), CaseError> {
+        let mut delay = self.now.mono;
+        for (step, within) in vector.timeline.steps.iter().zip(&vector.waits) {
+            self.step_at(step.at + delay, step, *within)?;
+            delay = self.now.mono - step.at;
+        }
+        Ok(())
     }
 
     /// Runs one step of a script.
     pub fn step(&mut self, step: &TimelineStep) -> Result<(), CaseError> {
+        self.step_at(step.at, step, 0)
+    }
+
+    fn step_at(&mut self, at: u64, step: &TimelineStep, within: u64) -> Result<(), CaseError> {
         (self.outcome, self.refused) = (None, None);
         if !step.paused {
-            self.advance(step.at)?;
+            self.advance(at)?;
         }
-        self.tick(step.at)?;
+        self.tick(at)?;
         for (ids, answers) in [(&step.silence, false), (&step.speak, true)] {
             for id in ids {
                 let peer = self.peers.iter_mut().find(|peer| peer.id == *id);
@@ -181,9 +228,45 @@ impl<'a> TimelineRunner<'a> {
         let Some(expect) = &step.expect else { return Ok(()) };
         let tested = step.requirement.as_ref().unwrap_or(&self.requirement).clone();
         let usual = std::mem::replace(&mut self.requirement, tested);
-        let result = self.check(expect);
+        let result = self.check_within(within, expect);
         self.requirement = usual;
         result
+    }
+
+    /// Checks the expectations now and after each tick, until they hold or `within` has passed.
+    pub(crate) fn check_within(&mut self, within: u64, expect: &Expect) -> Result<(), CaseError> {
+        self.wait_for(within, |runner| runner.check(expect))
+    }
+
+    /// Ticks the node until an assertion holds. Returns its violation once `within` has passed.
+    pub(crate) fn wait_for<T>(
+        &mut self,
+        within: u64,
+        mut assertion: impl FnMut(&mut Self) -> Result<T, CaseError>,
+    ) -> Result<T, CaseError> {
+        let deadline = self.now.mono + within;
+        self.run_due_timers()?;
+        loop {
+            match assertion(self) {
+                Err(CaseError::Violated(_)) if self.now.mono < deadline => {
+                    self.tick(self.next_wake().map_or(deadline, |wake| wake.min(deadline)))?;
+                }
+                result => return result,
+            }
+        }
+    }
+
+    /// A node may leave what is due at once to a tick in the same millisecond.
+    fn run_due_timers(&mut self) -> Result<(), CaseError> {
+        match self.machine.wake {
+            Some(wake) if wake <= self.now.mono => self.tick(self.now.mono),
+            _ => Ok(()),
+        }
+    }
+
+    /// A call other than a tick can make something due now; the next millisecond does it.
+    fn next_wake(&self) -> Option<u64> {
+        self.machine.wake.map(|wake| wake.max(self.now.mono + 1))
     }
 
     fn change_peer(
@@ -228,10 +311,7 @@ impl<'a> TimelineRunner<'a> {
 
     /// Runs all ticks that the node wants until that time.
     pub fn advance(&mut self, until: u64) -> Result<(), CaseError> {
-        // A call other than a tick can make something due now; the next millisecond does it.
-        while let Some(wake) =
-            self.machine.wake.map(|wake| wake.max(self.now.mono + 1)).filter(|wake| *wake <= until)
-        {
+        while let Some(wake) = self.next_wake().filter(|wake| *wake <= until) {
             self.tick(wake)?;
         }
         Ok(())
@@ -292,6 +372,10 @@ impl<'a> TimelineRunner<'a> {
     pub fn command(&mut self, op: &str, body: Value) -> Result<(), CaseError> {
         let effects = self.machine.command(self.adapter, self.now, op, body)?;
         self.refused = effects.refused.clone().map(Value::from);
+        if op == "leave" {
+            // The `wake` of this response has no meaning.
+            self.machine.wake = self.machine.wake.map(|wake| wake.max(self.now.mono + 1));
+        }
         self.absorb(effects)
     }
 
@@ -429,5 +513,42 @@ impl<'a> TimelineRunner<'a> {
             )
         };
         id.map(|id| (*id).clone()).ok_or_else(missing)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::implementation::adapter::in_process::RustInProcess;
+
+    /// The peer falls silent at 1,000 ms, so it is SUSPECT from about 4,500 ms, and DEAD 2,500 ms later.
+    fn run_after_silence(steps: &[Value]) -> Result<(), CaseError> {
+        let last = json!({"from": "127.0.0.1:9001", "message": {"type": "GOSSIP"}});
+        let steps = [&[json!({"at": 1_000, "silence": ["p1"], "receive": last})], steps].concat();
+        let vector = WaitingTimeline::try_from(json!({"wall": WALL, "steps": steps})).unwrap();
+        let (adapter, peers) = (&mut RustInProcess::default(), one_peer());
+        run_timeline(adapter, "MGP1-LIV-008", &Map::new(), WALL, &peers, |it| it.run(&vector))
+    }
+
+    fn is_in_state(at: u64, within: u64, state: &str) -> Value {
+        let expect = json!({"members": {"127.0.0.1:9001": {"state": state}}});
+        json!({"at": at, "within": within, "expect": expect})
+    }
+
+    #[test]
+    fn a_step_waits_no_longer_than_necessary_and_postpones_the_later_steps() {
+        let steps = [
+            is_in_state(2_000, 60_000, "SUSPECT"),
+            is_in_state(4_000, 0, "SUSPECT"),
+            is_in_state(5_000, 0, "DEAD"),
+        ];
+        assert_eq!(run_after_silence(&steps), Ok(()));
+    }
+
+    #[test]
+    fn a_step_fails_when_its_wait_is_over() {
+        let result = run_after_silence(&[is_in_state(2_000, 2_400, "SUSPECT")]);
+        let Err(CaseError::Violated(violation)) = result else { panic!("{result:?}") };
+        assert!(violation.actual.starts_with("at 4400 ms"), "{}", violation.actual);
     }
 }
