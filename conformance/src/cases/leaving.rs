@@ -2,21 +2,58 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::{Map, json};
+use serde_json::{Map, Value, json};
 
 use super::{Case, Needs, declare};
 
 use crate::implementation::Adapter;
 use crate::spec::fixtures::numbered_peers;
 use crate::verdict::CaseError;
-use crate::virtual_time::{SentDatagram, TimelineRunner, WALL, run_timeline};
+use crate::virtual_time::{SentDatagram, TimelineRunner, WALL, config, run_timeline};
 
 const RULE: &str = "MGP1-REC-010";
 /// When the node is told to stop. Its members fall silent at the same time.
 const STOP: u64 = 6_000;
 
 pub(super) fn cases() -> Vec<Case> {
-    vec![last_thousand(), one_round(), two_rounds()]
+    // An adapter need not have the operation `stop`.
+    let conditional = |case| Case { is_conditional: true, ..case };
+    [rounds(), last_thousand(), one_round(), two_rounds()].map(conditional).into()
+}
+
+/// With these timeouts, no probe to a silent member gets in the way of a round (MGP1-DIS-005).
+fn patient() -> Map<String, Value> {
+    config(json!({"suspectTimeout": 20_000, "failureTimeout": 30_000}))
+}
+
+/// Waits until the node has sent each of these keys. A round may start late, and its broadcast may
+/// take one `broadcastInterval` for each datagram.
+fn expect_repeated(runner: &mut TimelineRunner<'_>, keys: &[String]) -> Result<(), CaseError> {
+    let mut missing: BTreeSet<&String> = keys.iter().collect();
+    let expected = format!("its last {} writes to be broadcast again within 2 s", keys.len());
+    runner.wait_for(2_000, |runner| {
+        for sent in &runner.sent {
+            let entries = sent.message["data"]["localData"].as_object();
+            entries.into_iter().flat_map(Map::keys).for_each(|key| _ = missing.remove(key));
+        }
+        runner.sent.clear();
+        let actual = format!("{} of them", keys.len() - missing.len());
+        runner.expect(&expected).that(missing.is_empty(), actual)
+    })
+}
+
+/// Nobody answers, so the first round is not the last.
+fn rounds() -> Case {
+    let case = declare(
+        "MGP1-REC-010/rounds",
+        "leaves without its last writes, if their first broadcasts are lost",
+    );
+    case.through_adapter(Needs::Core, |adapter| {
+        run_timeline(adapter, RULE, &patient(), WALL, &numbered_peers(1), |runner| {
+            let keys = write_and_stop(runner, &["p1"], 300)?;
+            (0..2).try_for_each(|_| expect_repeated(runner, &keys))
+        })
+    })
 }
 
 /// Writes `count` keys while all members answer. Then the members fall silent, and the node stops.
@@ -41,16 +78,9 @@ fn last_thousand() -> Case {
         "repeats fewer than 1,000 writes, or the first ones instead of the last",
     );
     case.through_adapter(Needs::Core, |adapter| {
-        run_timeline(adapter, RULE, &Map::new(), WALL, &numbered_peers(1), |runner| {
+        run_timeline(adapter, RULE, &patient(), WALL, &numbered_peers(1), |runner| {
             let keys = write_and_stop(runner, &["p1"], 1_020)?;
-            runner.advance(STOP + 1_000)?;
-            let entries =
-                runner.sent.iter().filter_map(|it| it.message["data"]["localData"].as_object());
-            let repeated: BTreeSet<&String> = entries.flat_map(Map::keys).collect();
-            let count = keys[20..].iter().filter(|key| repeated.contains(key)).count();
-
-            let expected = "its last 1,000 writes to be broadcast again within a second of `stop`";
-            runner.expect(expected).that(count == 1_000, format!("{count} of them"))
+            expect_repeated(runner, &keys[20..])
         })
     })
 }
@@ -61,7 +91,7 @@ fn answered_rounds(
     writes: usize,
     needed: usize,
 ) -> Result<(), CaseError> {
-    run_timeline(adapter, RULE, &Map::new(), WALL, &numbered_peers(2), |runner| {
+    run_timeline(adapter, RULE, &patient(), WALL, &numbered_peers(2), |runner| {
         write_and_stop(runner, &["p1", "p2"], writes)?;
         for round in 1..=needed {
             let expected = format!("{needed} answered rounds before it leaves ({writes} writes)");

@@ -14,7 +14,7 @@ use crate::oracle::{sealed, varying_bits};
 use crate::spec::fixtures::{PeerSpec, numbered_peers, one_peer};
 use crate::spec::message::{entry, registration};
 use crate::verdict::CaseError;
-use crate::virtual_time::{WALL, config, run_timeline};
+use crate::virtual_time::{SentDatagram, WALL, config, run_timeline};
 
 /// The largest datagram that fits into 1,280 bytes with its IPv6 and UDP headers.
 pub(super) const SAFE_SIZE: usize = 1_232;
@@ -170,7 +170,7 @@ fn large_store(
                 runner.receive_now(member, "SYNC", json!({"prefix": prefix, "digests": {}}))?;
             }
         }
-        check_sizes(&runner.sent, |sent| sent.bytes.len(), limit)
+        check_sent(&runner.sent, limit)
     })
 }
 
@@ -193,9 +193,19 @@ fn many_members(seed: Seed) -> Case {
                 runner.receive_now(peers[0].address, "GOSSIP", json!({"pingId": "q"}))?;
             }
             runner.advance(2_500)?;
-            check_sizes(&runner.sent, |sent| sent.bytes.len(), SAFE_SIZE)
+            check_sent(&runner.sent, SAFE_SIZE)
         })
     })
+}
+
+/// A node may judge what fits by the uncompressed size, so a long text shows that it filled a
+/// datagram.
+fn check_sent(sent: &[SentDatagram], limit: usize) -> Result<(), CaseError> {
+    let size = |sent: &SentDatagram| sent.bytes.len();
+    match sent.iter().any(|sent| sent.message.to_string().len() > limit * 3 / 4) {
+        true => check_largest(sent, size, limit),
+        false => check_sizes(sent, size, limit),
+    }
 }
 
 /// Checks the largest of the datagrams that a node with many entries or members has sent.
@@ -204,14 +214,22 @@ pub(super) fn check_sizes<D: Evidence>(
     size: fn(&D) -> usize,
     limit: usize,
 ) -> Result<(), CaseError> {
-    let largest = sent.iter().max_by_key(|datagram| size(datagram));
-    let bytes = largest.map_or(0, size);
-    if bytes <= limit / 2 {
+    if sent.iter().all(|datagram| size(datagram) <= limit / 2) {
         return Err(CaseError::inconclusive(
             "a large datagram, although the node has many entries or members",
             "put as many heartbeats and recent entries into a GOSSIP as fit (MGP1-DIS-002)",
         ));
     }
+    check_largest(sent, size, limit)
+}
+
+fn check_largest<D: Evidence>(
+    sent: &[D],
+    size: fn(&D) -> usize,
+    limit: usize,
+) -> Result<(), CaseError> {
+    let largest = sent.iter().max_by_key(|datagram| size(datagram));
+    let bytes = largest.map_or(0, size);
     expect("MGP1-NET-005", format!("datagrams of at most {limit} bytes"))
         .showing(&largest)
         .that(bytes <= limit, format!("one of {bytes} bytes"))

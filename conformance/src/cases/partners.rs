@@ -53,6 +53,12 @@ fn alternates(adapter: &mut dyn Adapter, from: u64, spoiler: &Value) -> Result<(
         runner.play(json!({"at": from, "change": change}))?;
         // By then, both members have answered a probe since they changed.
         runner.play(json!({"at": from + 8_000, "expect": {}}))?;
+        if from == 0 && spoiler["clock"].is_null() {
+            // Otherwise the exchanges are complete for this node, and MGP1-REC-013 does not apply.
+            let incomplete = json!({"synchronized": false});
+            runner
+                .play(json!({"at": 8_000, "requirement": "MGP1-REC-011", "expect": incomplete}))?;
+        }
         runner.advance(from + 40_000)?;
         let requests: Vec<_> = runner.sent.iter().filter(|sent| sent.starts_exchange()).collect();
         expect("MGP1-SYN-001", "an exchange every 2 s")

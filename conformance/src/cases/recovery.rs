@@ -1,31 +1,33 @@
 //! Chapter 16: scenarios after which nodes can lose entries or never rest.
 
-use std::net::SocketAddr;
-
-use serde_json::{Map, Value, json};
+use serde_json::{Map, json};
 use simulation::time::Micros;
 
+use super::core::check_alone;
 use super::{Case, Needs, declare};
 use crate::checks::expect;
 use crate::cluster::{Cluster, Invariant, Scenario, Setup};
 use crate::implementation::Adapter;
 use crate::oracle::store::path;
-use crate::spec::fixtures::{numbered_peers, one_peer};
+use crate::spec::fixtures::{PeerSpec, numbered_peers, one_peer};
 use crate::spec::requirements::RequirementId;
 use crate::verdict::CaseError;
-use crate::virtual_time::{TimelineRunner, WALL, run_timeline};
+use crate::virtual_time::{TimelineRunner, WALL, config, run_timeline};
 
 const TWO_DAYS: i64 = 2 * 86_400_000;
 
 /// A case that replays files of `scenarios/recovery`, in which a node that violates the case's
 /// requirement also violates this invariant.
 macro_rules! scenarios {
-    ($id:literal, $fault:literal, $invariant:expr, $($file:literal),+) => {
-        declare($id, $fault).through_adapter(Needs::Cluster, |adapter| {
+    ($id:literal, $fault:literal, $invariant:expr, $($file:literal),+) => {{
+        let case = declare($id, $fault);
+        // Writes survive their writer only through the optional operation `stop`.
+        let case = if $invariant == Invariant::Survival { case.conditional() } else { case };
+        case.through_adapter(Needs::Cluster, |adapter| {
             let files = [$(include_str!(concat!("../../scenarios/recovery/", $file, ".toml"))),+];
             files.into_iter().try_for_each(|file| replay(adapter, $id, $invariant, file))
         })
-    };
+    }};
 }
 
 pub(super) fn cases() -> Vec<Case> {
@@ -37,7 +39,6 @@ pub(super) fn cases() -> Vec<Case> {
         two_return(),
         short_partition(),
         other_digests(),
-        rounds(),
         least_path(),
         recent_death(),
     ]);
@@ -135,30 +136,66 @@ fn recent_death() -> Case {
     })
 }
 
-/// These members are silent from 1 s until `back`. Each must get a request before `end`.
+/// Runs `body` with a node without seeds, which is synchronized whether or not it follows
+/// MGP1-SYN-008. The members respond to SYNC requests, and a first exchange is over at 2 s.
+fn once_synchronized(
+    adapter: &mut dyn Adapter,
+    requirement: &str,
+    members: u16,
+    body: impl FnOnce(&mut TimelineRunner<'_>, &[PeerSpec]) -> Result<(), CaseError>,
+) -> Result<(), CaseError> {
+    let mut peers = numbered_peers(members);
+    peers.iter_mut().for_each(|peer| peer.sync = Some(Map::new()));
+    let settings = config(json!({"seeds": [], "syncInterval": 3_600_000}));
+    run_timeline(adapter, requirement, &settings, WALL, &peers, |runner| {
+        runner.advance(runner.tolerance())?;
+        peers.iter().try_for_each(|peer| runner.receive_now(peer.address, "GOSSIP", json!({})))?;
+        runner.play(json!({"at": 2_000, "expect": {}}))?;
+        body(runner, &peers)
+    })
+}
+
+/// Waits for a request to each of these members, which may take turns.
+fn expect_exchanges(
+    runner: &mut TimelineRunner<'_>,
+    partners: &[PeerSpec],
+    expected: &str,
+) -> Result<(), CaseError> {
+    let within = (1_000 + runner.tolerance()) * partners.len() as u64;
+    runner.wait_for(within, |runner| {
+        let is_asked = |peer: &PeerSpec| {
+            runner.sent.iter().any(|sent| sent.starts_exchange() && sent.to == peer.address)
+        };
+        let missing = partners.iter().find(|peer| !is_asked(peer));
+        runner.expect(expected).none(missing, |peer| format!("none to {}", peer.id))
+    })
+}
+
+/// So many of three members are silent from 2 s until `back`, and then answer the next probe.
 fn members_return(
     adapter: &mut dyn Adapter,
     requirement: &str,
-    away: &[&str],
+    count: usize,
     back: u64,
-    end: u64,
 ) -> Result<(), CaseError> {
-    let peers = numbered_peers(3);
-    run_timeline(adapter, requirement, &Map::new(), WALL, &peers, |runner| {
-        let mut waiting: Vec<_> = peers.iter().filter(|peer| away.contains(&&*peer.id)).collect();
-        for at in (100..=end).step_by(100) {
-            let is_away = (1_000..back).contains(&at);
-            runner.play(json!({"at": at, if is_away { "silence" } else { "speak" }: away}))?;
-            for sent in std::mem::take(&mut runner.sent) {
-                let is_lost = is_away && waiting.iter().any(|peer| peer.address == sent.to);
-                if sent.message["type"] == "SYNC" && !is_lost {
-                    waiting.retain(|peer| at < back || peer.address != sent.to);
-                    sync(runner, sent.to, json!({"prefix": "", "localData": {}, "more": ""}))?;
-                }
+    once_synchronized(adapter, requirement, 3, |runner, peers| {
+        let away = &peers[1..=count];
+        let ids: Vec<&str> = away.iter().map(|peer| peer.id.as_str()).collect();
+        away.iter().try_for_each(|peer| runner.receive_now(peer.address, "GOSSIP", json!({})))?;
+        runner.play(json!({"at": 2_000, "silence": ids}))?;
+        runner.play(json!({"at": back, "speak": ids, "expect": {}}))?;
+        // Each returns with a message that causes a probe (MGP1-LIV-005), unless it is still a live
+        // member, which the node probes anyway.
+        for at in [back, back + 750] {
+            runner.play(json!({"at": at}))?;
+            let members = runner.ask("state", json!({}))?["members"].take();
+            for peer in away.iter().filter(|it| members[it.address.to_string()]["state"] == "DEAD")
+            {
+                runner.receive_now(peer.address, "GOSSIP", json!({}))?;
             }
         }
         let expected = format!("a SYNC request to each member that answers again from {back} ms");
-        runner.expect(expected).none(waiting.first(), |peer| format!("none to {}", peer.id))
+        expect_exchanges(runner, away, &expected)
     })
 }
 
@@ -168,57 +205,16 @@ fn other_digests() -> Case {
         "does not ask a member whose request shows other entries",
     );
     case.through_adapter(Needs::Core, |adapter| {
-        let peers = numbered_peers(1);
-        run_timeline(adapter, "MGP1-REC-001", &Map::new(), WALL, &peers, |runner| {
-            runner.advance(2_000)?;
-            sync(runner, peers[0].address, json!({"prefix": "", "localData": {}, "more": ""}))?;
-            runner.advance(4_000)?;
-            runner.sent.clear();
-            sync(
+        once_synchronized(adapter, "MGP1-REC-001", 1, |runner, peers| {
+            let request = json!({"prefix": "", "digests": {"0": "0123456789abcdef"}});
+            runner.receive_now(peers[0].address, "SYNC", request)?;
+            expect_exchanges(
                 runner,
-                peers[0].address,
-                json!({"prefix": "", "digests": {"0": "0123456789abcdef"}}),
-            )?;
-            runner.advance(5_250)?;
-            let request = runner.sent.iter().find(|sent| sent.is_request());
-            runner
-                .expect("a SYNC request after one with other digests at 4000 ms")
-                .that(request.is_some(), "none")
+                peers,
+                "a SYNC request after one with other digests at 2000 ms",
+            )
         })
     })
-}
-
-/// The only member is silent from before the writes until after the node was told to stop.
-fn rounds() -> Case {
-    let case = declare(
-        "MGP1-REC-010/rounds",
-        "leaves without its last writes, if their first broadcasts are lost",
-    );
-    case.through_adapter(Needs::Core, |adapter| {
-        run_timeline(adapter, "MGP1-REC-010", &Map::new(), WALL, &numbered_peers(1), |runner| {
-            runner.play(json!({"at": 3_000, "silence": ["p1"]}))?;
-            let keys: Vec<String> = (0..300).map(|number| format!("key-{number}")).collect();
-            for key in &keys {
-                runner.command("set", json!({"key": key, "value": 1}))?;
-            }
-            runner.play(json!({"at": 3_500}))?;
-            runner.stop()?;
-            runner.advance(4_200)?;
-            runner.sent.clear();
-            runner.advance(5_200)?;
-            let entries = || runner.sent.iter().map(|sent| &sent.message["data"]["localData"]);
-            let missing =
-                keys.iter().find(|key| !entries().any(|entries| entries[*key].is_object()));
-            runner
-                .expect("all writes again in each second after `stop`, because nobody has answered")
-                .none(missing, |key| format!("no GOSSIP with {key}"))
-        })
-    })
-}
-
-fn sync(runner: &mut TimelineRunner<'_>, from: SocketAddr, data: Value) -> Result<(), CaseError> {
-    let receive = json!({"from": from, "message": {"type": "SYNC", "data": data}});
-    runner.play(json!({"at": runner.now().mono, "receive": receive}))
 }
 
 /// One node writes and deletes while its clock is fast. Its peers skip both until it is corrected.
@@ -328,6 +324,36 @@ fn oldest_is_fast() -> Case {
     })
 }
 
+/// What a cluster needs in order to keep the writes of a node that stops.
+const SAVING_WRITES: [&str; 7] = [
+    "MGP1-REC-002",
+    "MGP1-REC-010",
+    "MGP1-REC-001",
+    "MGP1-REC-009",
+    "MGP1-REC-008",
+    "MGP1-REC-014",
+    "MGP1-SYN-008",
+];
+
+/// The checker blames MGP1-REC-002 for any write that a stopping node takes with it, but several
+/// SHOULDs work together to save a write. Returns the first that the node also ignores on its own,
+/// starting with that of the case.
+fn ignored_should(
+    adapter: &mut dyn Adapter,
+    own: RequirementId,
+) -> Result<Option<RequirementId>, CaseError> {
+    let own = Some(&*own).filter(|own| SAVING_WRITES.contains(own));
+    for requirement in own.into_iter().chain(SAVING_WRITES) {
+        match check_alone(requirement, adapter) {
+            Ok(()) | Err(CaseError::Inconclusive(_)) => {}
+            Err(CaseError::Violated(_)) => return Ok(Some(RequirementId::new(requirement))),
+            // For example, the adapter lacks `stop`, so its nodes cannot hand over their writes.
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(None)
+}
+
 /// Runs a scenario, which must violate no invariant.
 fn replay(
     adapter: &mut dyn Adapter,
@@ -340,10 +366,8 @@ fn replay(
     let result = scenario.run(adapter)?;
     let own = RequirementId::new(case.split('/').next().unwrap_or(case));
     if let Some(mut violation) = result.violation() {
-        // The checker blames MGP1-REC-002 for any write that a stopping node takes with it. The case
-        // knows which other SHOULD would have saved the write. A MUST is never replaced.
         if violation.requirement == "MGP1-REC-002" && !own.requirement().keyword.is_absolute() {
-            violation.requirement = own;
+            violation.requirement = ignored_should(adapter, own)?.unwrap_or(own);
         }
         return Err(violation.into());
     }
@@ -371,9 +395,7 @@ fn two_return() -> Case {
         "MGP1-REC-001/two-return",
         "compares its store with only one of the members that return together",
     );
-    case.through_adapter(Needs::Core, |adapter| {
-        members_return(adapter, "MGP1-REC-001", &["p2", "p3"], 11_000, 19_000)
-    })
+    case.through_adapter(Needs::Core, |adapter| members_return(adapter, "MGP1-REC-001", 2, 11_000))
 }
 
 fn short_partition() -> Case {
@@ -381,9 +403,7 @@ fn short_partition() -> Case {
         "MGP1-REC-009/short-partition",
         "loses what a member wrote during a partition that ended before it was DEAD",
     );
-    case.through_adapter(Needs::Core, |adapter| {
-        members_return(adapter, "MGP1-REC-009", &["p2"], 4_500, 7_000)
-    })
+    case.through_adapter(Needs::Core, |adapter| members_return(adapter, "MGP1-REC-009", 1, 6_000))
 }
 
 fn least_path() -> Case {
