@@ -42,7 +42,7 @@ impl TimelineRunner<'_> {
             None => {}
         }
         self.check_events(expect)?;
-        self.check_sent(expect)?;
+        self.check_sent(expect, &state)?;
         self.events.clear();
         self.sent.clear();
         Ok(())
@@ -118,7 +118,7 @@ impl TimelineRunner<'_> {
         Ok(())
     }
 
-    fn check_sent(&self, expect: &Expect) -> Result<(), CaseError> {
+    fn check_sent(&self, expect: &Expect, state: &Value) -> Result<(), CaseError> {
         if expect.sent.is_empty() && expect.not_sent.is_empty() {
             return Ok(());
         }
@@ -144,7 +144,7 @@ impl TimelineRunner<'_> {
             let details: Vec<&Condition> = details(&conditions).collect();
             self.expect(format!("no {}", describe_datagram(&conditions)))
                 .showing(&found)
-                .none(fields.first(), |sent| describe_sent(sent, &details))?;
+                .none(fields.first(), |sent| describe_sent(sent, &details) + &hint(sent, state))?;
         }
         Ok(())
     }
@@ -212,6 +212,17 @@ fn describe_sent(sent: &Value, conditions: &[&Condition]) -> String {
     let text = format!("a {kind} to {to}, sent at {} ms", sent["at"]);
     let values: Vec<String> = conditions.iter().map(|it| it.found(Some(sent))).collect();
     if values.is_empty() { text } else { format!("{text}, where {}", values.join(" and ")) }
+}
+
+/// Names the cause if an unwanted datagram is a PING to a live member (MGP1-LIV-012).
+fn hint(sent: &Value, state: &Value) -> String {
+    let member = &state["members"][sent["to"].as_str().unwrap_or_default()];
+    match (sent["type"].as_str(), member["state"].as_str()) {
+        (Some("PING"), Some(state @ ("ALIVE" | "SUSPECT"))) => {
+            format!("; that member is {state}, so its probes must be GOSSIPs with a `pingId`")
+        }
+        _ => String::new(),
+    }
 }
 
 /// The datagram of the right type and destination that differs least from a pattern.
