@@ -12,6 +12,7 @@ from support import SUITE, run
 from support.releases import CHECKOUT, RELEASES
 
 HISTORY = "conformance/case-history.toml"
+SEQUENCES = "MGP1-ERR-004/sequences-1"
 # Two bugs that fit the Python node of every release, by the requirement that each violates.
 BUGS = {
     "MGP1-STO-006": ("return self.text != other.text and self.digest > other.digest", "return False"),
@@ -73,6 +74,9 @@ def test_the_failures_that_a_release_recorded_are_still_known(release, requireme
     head = "".join(f"{name} = {json.dumps(value)}\n" for name, value in fields.items())
     file.write_text(head)
     options = ["run", "--impl", file, "--case", requirement]
+    # One bug often fails several checks of the model, and the releases record those findings differently.
+    if requirement == "MGP1-STO-006" and SEQUENCES in case_ids(release):
+        options += ["--case", SEQUENCES, "--case-timeout", 600]
 
     run(release.suite, *options, "--write-known-failures", file, status=None)
     assert tomllib.loads(file.read_text())["known_failures"]

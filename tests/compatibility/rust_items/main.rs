@@ -2,6 +2,7 @@
 //! struct literals. A change that does not compile here breaks the programs of users too.
 
 mod closed_types;
+mod diagnostics;
 mod keys;
 mod leases;
 mod machine;
