@@ -105,6 +105,14 @@ use_rust_targets() {
   PATH=$TARGET/cross/bin:$PATH
 }
 
+# Provides Traefik, CoreDNS and a recent nginx, which Debian 12 lacks. Without micromamba, their tests are skipped.
+use_consumers() {
+  command -v micromamba >/dev/null || return 0
+  [[ -x $TARGET/consumers/bin/traefik ]] ||
+    micromamba create --quiet --yes --prefix "$TARGET/consumers" --channel conda-forge traefik coredns 'nginx>=1.27.3'
+  PATH=$TARGET/consumers/bin:$PATH
+}
+
 use_actionlint() {
   install_missing shellcheck:shellcheck
   command -v actionlint >/dev/null && return
