@@ -4,6 +4,7 @@
 //! An adapter gives the same responses to the same requests. So the requests of a test case are
 //! recorded on the unpatched node, and replayed on the variant until one response differs.
 
+use std::collections::BTreeSet;
 use std::process::Stdio;
 use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
@@ -70,6 +71,8 @@ pub(crate) struct Comparison<'a> {
     adapter: Mutex<Box<dyn Adapter>>,
     /// Each case is recorded when the first variant needs it.
     cases: Vec<(&'a Case, OnceLock<Recording>)>,
+    /// The ids of the cases in which a second unpatched node gave the recorded responses.
+    repeatable: Mutex<BTreeSet<&'a str>>,
 }
 
 impl<'a> Comparison<'a> {
@@ -79,6 +82,7 @@ impl<'a> Comparison<'a> {
             original,
             adapter: Mutex::new(original.0.implementation.adapter()?),
             cases: cases.map(|case| (case, OnceLock::new())).collect(),
+            repeatable: Mutex::default(),
         })
     }
 
@@ -104,19 +108,23 @@ impl<'a> Comparison<'a> {
         let mut adapter = node.implementation.adapter()?;
         for (case, recording) in order {
             let recording = recording.get_or_init(|| self.record(case));
-            let in_case = |error: AdapterError| format!("{}: {error}", case.id);
-            if differs(adapter.as_mut(), recording).map_err(in_case)? {
-                let mut control = self.original.0.implementation.adapter()?;
-                if differs(control.as_mut(), recording).map_err(in_case)? {
-                    return Err(format!(
-                        "the unpatched node does not repeat itself in {}",
-                        case.id
-                    ));
-                }
+            if differs(adapter.as_mut(), recording).map_err(|e| format!("{}: {e}", case.id))? {
+                self.rule_out_chance(case, recording)?;
                 return Ok(Evidence::Case(case.id.clone()));
             }
         }
         Err("no test case shows a change; correct the patch, or add a `demo`".to_owned())
+    }
+
+    fn rule_out_chance(&self, case: &'a Case, recording: &Recording) -> Result<(), String> {
+        if !lock(&self.repeatable).contains(case.id.as_str()) {
+            let mut control = self.original.0.implementation.adapter()?;
+            if differs(control.as_mut(), recording) != Ok(false) {
+                return Err(format!("the unpatched node does not repeat itself in {}", case.id));
+            }
+            lock(&self.repeatable).insert(&case.id);
+        }
+        Ok(())
     }
 
     fn record(&self, case: &Case) -> Recording {
