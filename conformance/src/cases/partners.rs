@@ -17,7 +17,7 @@ pub(super) fn cases() -> Vec<Case> {
         declare(id, fault)
             .through_adapter(Needs::Core, move |adapter| alternates(adapter, from, &spoiler))
     };
-    let fast = json!({"clock": TWO_DAYS});
+    let fast = json!({"clock": TWO_DAYS, "sync": {}});
     let skipped = json!({"k": entry(json!(1), WALL + TWO_DAYS, "w")});
     vec![
         case(
@@ -46,7 +46,8 @@ pub(super) fn cases() -> Vec<Case> {
 fn alternates(adapter: &mut dyn Adapter, from: u64, spoiler: &Value) -> Result<(), CaseError> {
     const EXCHANGES: usize = 12;
     let mut peers = numbered_peers(2);
-    peers.iter_mut().for_each(|peer| peer.sync = Some(serde_json::Map::new()));
+    // A node can complete an exchange before the first step, so the members may not respond yet.
+    peers.iter_mut().for_each(|peer| peer.sync = (from > 0).then(serde_json::Map::new));
     let change: Value = peers.iter().map(|it| (it.address.to_string(), spoiler.clone())).collect();
     let settings = config(json!({"syncInterval": 2_000}));
     run_timeline(adapter, "MGP1-REC-013", &settings, WALL, &peers, |runner| {
