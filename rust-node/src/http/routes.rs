@@ -183,7 +183,8 @@ async fn write(
     let ttl = ttl.as_deref().map(seconds).transpose()?;
     let value = value(body).await?;
     // Renewals would fight with the other node's deletions, and each round would reload proxies.
-    if (register || ttl.is_some()) && shared.directory.condition().await?.has_lost_id {
+    // A registration without a `ttl` is written only once, and is restored when that node is gone.
+    if ttl.is_some() && shared.directory.condition().await?.has_lost_id {
         return Err(Failure::new(StatusCode::CONFLICT, LOST_ID));
     }
     let before = shared.renewals.set(&key, ttl.map(|ttl| Instant::now() + ttl));

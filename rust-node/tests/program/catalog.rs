@@ -96,6 +96,22 @@ async fn a_clone_refuses_registrations_until_the_original_is_gone() {
 }
 
 #[tokio::test]
+async fn a_replacement_agent_publishes_a_one_time_registration_when_its_predecessor_is_gone() {
+    let (peer, old, new) = (Agent::new(), Agent::new(), Agent::new());
+    let _peer = peer.start(&FAST);
+    let seed = peer.address();
+    let mut predecessor = old.start(&[&FAST[..], &["--seed", &seed]].concat());
+    let flags = ["--id", &old.port, "--seed", &seed, "--seed", &old.address()];
+    let _successor = Process::spawn(new.command("run", &[&flags[..], &FAST].concat()));
+    until("it has lost the id", async || new.get("/ready?connected").contains("node's id")).await;
+    assert_eq!(new.says("set", &["api/1", "a:1", "--register"]), "");
+    until("the predecessor deletes it", async || new.value().is_empty()).await;
+    predecessor.signal("TERM");
+    predecessor.0.wait().unwrap();
+    until("it is published", async || peer.value() == "a:1").await;
+}
+
+#[tokio::test]
 async fn a_client_that_leaks_event_streams_does_not_lock_out_follow() {
     let (agent, list) = (Agent::new(), List::new());
     let _node = agent.start(&["--set=api/1=a:1"]);

@@ -301,7 +301,7 @@ fn the_description_is_complete() {
     until("it sees the conflict", || {
         clone.request("GET /ready?connected", &[], "").body.contains("this node's id")
     });
-    check(&clone, "PUT", "/keys/c?register", "1", 409, "unique --id");
+    check(&clone, "PUT", "/keys/c?register&ttl=9", "1", 409, "unique --id");
     check(&clone, "GET", "/ready", "", 200, "");
 
     let mut documented = BTreeSet::new();
