@@ -254,7 +254,8 @@ impl Template {
         let lookups = Lookups::default();
         let entry = |item: &Arc<Item>| {
             let (item, lookups) = (Arc::clone(item), lookups.clone());
-            Value::from_object(Entry { item, prefix_length: self.prefix.len(), lookups })
+            let (prefix_length, listing) = (self.prefix.len(), Listing::default());
+            Value::from_object(Entry { item, prefix_length, lookups, listing })
         };
         let entries: Value = entries.iter().map(entry).collect();
         let addresses: BTreeSet<_> = all.iter().filter_map(|it| it.address.as_deref()).collect();
@@ -319,12 +320,29 @@ impl Lookups {
     }
 }
 
+/// Tells a template that asks for `address` from one that reads all fields, as `tojson` and `items`
+/// do. Those filters list an object's names, and then read each field once.
+#[derive(Debug, Default)]
+struct Listing(AtomicBool);
+
+impl Listing {
+    fn begin(&self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+
+    /// Records a read of `address`, and returns whether the template asked for it by name.
+    fn read_address(&self) -> bool {
+        !self.0.swap(false, Ordering::Relaxed)
+    }
+}
+
 /// An element of `entries`. Its attributes are converted only when the template uses them.
 #[derive(Debug)]
 struct Entry {
     item: Arc<Item>,
     prefix_length: usize,
     lookups: Lookups,
+    listing: Listing,
 }
 
 impl Object for Entry {
@@ -336,11 +354,11 @@ impl Object for Entry {
             "name" => key.get(self.prefix_length..).unwrap_or(key).into(),
             "value" if value.is_object() => Value::from_object(Fields {
                 entry: Arc::clone(self),
-                is_listed: AtomicBool::new(false),
+                listing: Listing::default(),
             }),
             "value" => Value::from_serialize(value),
             "address" => {
-                self.lookups.lock().has_read_address = true;
+                self.lookups.lock().has_read_address |= self.listing.read_address();
                 address.as_deref().into()
             }
             unknown => {
@@ -351,7 +369,13 @@ impl Object for Entry {
     }
 
     fn enumerate(self: &Arc<Self>) -> Enumerator {
+        self.listing.begin();
         Enumerator::Str(ATTRIBUTES)
+    }
+
+    /// The default would begin a listing for a mere `if entry`.
+    fn enumerator_len(self: &Arc<Self>) -> Option<usize> {
+        Some(ATTRIBUTES.len())
     }
 }
 
@@ -359,8 +383,7 @@ impl Object for Entry {
 #[derive(Debug)]
 struct Fields {
     entry: Arc<Entry>,
-    /// The template uses the whole object, so reading a field shows no interest in that field.
-    is_listed: AtomicBool,
+    listing: Listing,
 }
 
 impl Object for Fields {
@@ -368,7 +391,7 @@ impl Object for Fields {
         let name = name.as_str()?;
         let field = self.entry.item.value.get(name);
         let mut lookups = self.entry.lookups.lock();
-        lookups.has_read_address |= name == "address" && !self.is_listed.load(Ordering::Relaxed);
+        lookups.has_read_address |= name == "address" && self.listing.read_address();
         if field.is_none() {
             lookups.fields.entry(name.to_owned()).or_insert_with(|| self.entry.item.key.clone());
         }
@@ -376,9 +399,13 @@ impl Object for Fields {
     }
 
     fn enumerate(self: &Arc<Self>) -> Enumerator {
-        self.is_listed.store(true, Ordering::Relaxed);
+        self.listing.begin();
         let names = self.entry.item.value.as_object().into_iter().flat_map(|fields| fields.keys());
         Enumerator::Values(names.map(|name| name.as_str().into()).collect())
+    }
+
+    fn enumerator_len(self: &Arc<Self>) -> Option<usize> {
+        self.entry.item.value.as_object().map(|fields| fields.len())
     }
 }
 
@@ -493,6 +520,27 @@ mod tests {
         let items = [Item::new("api/a".into(), json!("#f80;\n"))];
         let mut template = template("bind_address={{ entry.value }};", false).unwrap();
         assert_eq!(template.render(&items).unwrap(), "[bind_address=#f80;\n;]");
+    }
+
+    #[test]
+    fn using_a_whole_entry_does_not_make_a_template_a_list_of_services() {
+        let items = [Item::new("api/a".into(), json!("x;\ny"))];
+        for whole in ["entries | tojson", "entry | items | list", "entry | dictsort", "entry"] {
+            let body = format!("{{% set all = ({whole}) | string %}}{{{{ entry.value }}}};");
+            assert_eq!(template(&body, false).unwrap().render(&items).unwrap(), "[x;\ny;]", "{whole}");
+        }
+    }
+
+    #[test]
+    fn a_list_of_services_stays_protected_if_it_also_uses_whole_entries() {
+        let items = [Item::new("api/a".into(), json!("x;\ny"))];
+        for body in [
+            "{{ entry | tojson }} {{ entry.address or entry.value }};",
+            "{% if entry %}{{ entry.address or entry.value }};{% endif %}",
+            "{% set value = entry.value %}{% if value %}{{ value.address or value }};{% endif %}",
+        ] {
+            assert_eq!(template(body, false).unwrap().render(&items).unwrap(), "", "{body}");
+        }
     }
 
     #[test]
