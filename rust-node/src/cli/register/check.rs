@@ -10,7 +10,8 @@ use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
-use super::http_check::{Url, parse_headers};
+use super::headers::{HeaderFlag, Headers};
+use super::http_check::Url;
 use crate::cli::arguments::{host_and_port, positive_seconds};
 use crate::cli::shell::{self, Capture};
 use crate::services::Address;
@@ -18,6 +19,9 @@ use crate::terminal::report;
 
 /// A service that has not become healthy after this time is reported.
 const SLOW_START: Duration = Duration::from_secs(9);
+/// The minimum time between two publications that differ only in the check's output. Output often
+/// has a timestamp, and each publication is sent to the whole cluster.
+const OUTPUT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// What the checks say about the service.
 #[derive(Debug, Clone, PartialEq)]
@@ -51,9 +55,9 @@ pub(super) struct Checks {
     /// Check that this http:// URL responds with a status below 400; may be repeated
     #[arg(long, value_name = "URL", value_parser = Url::parse)]
     check: Vec<Url>,
-    /// Send this `Name: value`, or the lines of @FILE, with each --check; may be repeated
-    #[arg(long, value_name = "HEADER", value_parser = parse_headers, requires = "check")]
-    check_header: Vec<HeaderMap>,
+    /// Send this `Name: value`, or the current lines of @FILE, with each --check; may be repeated
+    #[arg(long, value_name = "HEADER", value_parser = HeaderFlag::parse, requires = "check")]
+    check_header: Vec<HeaderFlag>,
     /// Check that this port or HOST:PORT accepts TCP connections; may be repeated
     #[arg(long, value_name = "ADDRESS", value_parser = tcp_address)]
     check_tcp: Vec<Address>,
@@ -92,15 +96,14 @@ impl Checks {
         let mut report_at = Some(Instant::now() + SLOW_START);
         let mut ticks = interval(self.check_interval);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        // Output often has a timestamp, so it is published again only if the status changes.
-        let mut published_status = None;
+        let (mut headers, mut pace) = (Headers::new(&self.check_header), Pace::default());
         loop {
             ticks.tick().await;
             let mut output = (self.check_output != OutputUse::Discard).then(Capture::default);
-            let result = self.check_all(&mut output).await;
+            let result = self.check_all(&headers.current(), &mut output).await;
             let has_changed = health.record(result.is_ok());
             if has_changed && health.is_healthy {
-                (report_at, published_status) = (None, None);
+                (report_at, pace) = (None, Pace::default());
                 published.send_replace(Condition::Healthy);
             }
             let (Err(Failure { name, public_name, error }), false) = (result, health.is_healthy)
@@ -116,17 +119,17 @@ impl Checks {
                 report(&format!("the service is not registered yet: {failure}"));
             }
             let status = format!("{public_name}: {error}");
-            if published_status.replace(status.clone()).as_ref() != Some(&status) {
-                let output = if self.publishes_output() { output.as_str() } else { "" };
+            let output = if self.publishes_output() { output.as_str() } else { "" };
+            if pace.admits(&status, output, Instant::now()) {
                 published.send_replace(Condition::Failing(status + output));
             }
         }
     }
 
     /// Runs the checks until one fails. `output` then has the output of that check.
-    async fn check_all(&self, output: &mut Option<Capture>) -> Result<(), Failure> {
+    async fn check_all(&self, headers: &HeaderMap, output: &mut Option<Capture>) -> Result<(), Failure> {
         for url in &self.check {
-            let request = url.get(&self.check_header, output.as_mut());
+            let request = url.get(headers, output.as_mut());
             self.check_one(url.name(), url.public_name(), request).await?;
         }
         for address in &self.check_tcp {
@@ -152,6 +155,29 @@ impl Checks {
         let result = timeout(self.check_timeout, check).await;
         let result = result.unwrap_or_else(|_| Err(shell::timed_out(self.check_timeout)));
         result.map_err(|error| Failure { name, public_name, error })
+    }
+}
+
+/// Decides which failures are published.
+#[derive(Default)]
+struct Pace(Option<Publication>);
+
+struct Publication {
+    status: String,
+    output: String,
+    at: Instant,
+}
+
+impl Pace {
+    /// A new status is admitted at once, and new output after `OUTPUT_INTERVAL`.
+    fn admits(&mut self, status: &str, output: &str, now: Instant) -> bool {
+        let is_due = self.0.as_ref().is_none_or(|last| {
+            last.status != status || (last.output != output && now >= last.at + OUTPUT_INTERVAL)
+        });
+        if is_due {
+            self.0 = Some(Publication { status: status.into(), output: output.into(), at: now });
+        }
+        is_due
     }
 }
 
@@ -197,6 +223,16 @@ mod tests {
             if health.is_healthy { '+' } else { '-' }
         };
         results.chars().map(after).collect()
+    }
+
+    #[test]
+    fn changing_output_is_published_every_ten_seconds_and_a_new_status_at_once() {
+        let (mut pace, start) = (Pace::default(), Instant::now());
+        let is_admitted = |second: &u64| {
+            let status = if *second < 25 { "status 1" } else { "status 2" };
+            pace.admits(status, &second.min(&30).to_string(), start + Duration::from_secs(*second))
+        };
+        assert_eq!((0..60).filter(is_admitted).collect::<Vec<_>>(), [0, 10, 20, 25, 35]);
     }
 
     #[test]

@@ -5,28 +5,23 @@ use std::io;
 use axum::body::Body;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use http_body_util::BodyExt;
-use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
+use hyper::header::{self, HeaderMap};
+use hyper::http::uri::Scheme;
 use hyper::{Request, Uri};
-use percent_encoding::percent_decode_str;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 use crate::cli::shell::Capture;
 use crate::client::Connection;
 use crate::services::Address;
+use crate::terminal::report;
 
-/// Parses `Name: value`, or `@FILE` with one header on each line.
-pub(super) fn parse_headers(text: &str) -> Result<HeaderMap, String> {
-    let lines = text.strip_prefix('@').map_or(Ok(text.to_owned()), crate::text::read)?;
-    let header = |line: &str| {
-        let (name, value) = line.split_once(':')?;
-        Some((name.parse::<HeaderName>().ok()?, value.trim().parse::<HeaderValue>().ok()?))
-    };
-    let headers = lines.lines().filter(|line| !line.trim().is_empty()).map(header);
-    headers.collect::<Option<_>>().ok_or_else(|| "write each header as `Name: value`".to_owned())
-}
+/// The characters to escape in `USER:PASSWORD`, which may already have escapes.
+const IN_CREDENTIALS: &AsciiSet = &NON_ALPHANUMERIC.remove(b':').remove(b'%');
 
 #[derive(Debug, Clone)]
 pub(super) struct Url {
     address: Address,
+    /// The path and the query.
     path: String,
     /// The `Authorization` header for the user name and password in the URL.
     credentials: Option<String>,
@@ -34,20 +29,38 @@ pub(super) struct Url {
 
 impl Url {
     pub(super) fn parse(text: &str) -> Result<Self, &'static str> {
-        let error = "write http://HOST:PORT/PATH, or use --check-tcp or --check-command";
-        let rest = text.strip_prefix("http://").ok_or(error)?;
-        let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+        let url = Self::parse_valid(text).or_else(|| Self::parse_with_raw_credentials(text));
+        url.ok_or("write http://HOST:PORT/PATH, or use --check-tcp or --check-command")
+    }
+
+    fn parse_valid(text: &str) -> Option<Self> {
+        let uri = text.parse::<Uri>().ok().filter(|uri| uri.scheme() == Some(&Scheme::HTTP))?;
+        let authority = uri.authority()?.as_str();
         let (user, host) = authority.rsplit_once('@').unzip();
         let host = host.unwrap_or(authority);
+        let address = Address::parse(host).or_else(|| Address::parse(&format!("{host}:80")))?;
         let credentials = user.map(|user| {
             let user = if user.contains(':') { user.to_owned() } else { format!("{user}:") };
             let bytes: Vec<_> = percent_decode_str(&user).collect();
             format!("Basic {}", BASE64_STANDARD.encode(bytes))
         });
-        let address = Address::parse(host).or_else(|| Address::parse(&format!("{host}:80")));
-        let path = if path.is_empty() { "/" } else { path }.to_owned();
-        path.parse::<Uri>().map_err(|_| error)?;
-        Ok(Self { address: address.ok_or(error)?, path, credentials })
+        let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+        Some(Self { address, path: format!("{}{query}", uri.path()), credentials })
+    }
+
+    /// Accepts a URL that is invalid only because its password has a character such as `#` or a
+    /// space, as released versions did.
+    fn parse_with_raw_credentials(text: &str) -> Option<Self> {
+        let rest = text.strip_prefix("http://")?;
+        let (user, rest) = rest.split_at(rest.split('/').next()?.rfind('@')?);
+        let user = utf8_percent_encode(user, IN_CREDENTIALS);
+        let url = Self::parse_valid(&format!("http://{user}{rest}"))?;
+        report(&format!(
+            "a --check URL is not valid; checking {} with the text before `@` as the user name \
+             and password; percent-encode their special characters",
+            url.address
+        ));
+        Some(url)
     }
 
     /// The URL without its credentials.
@@ -63,7 +76,7 @@ impl Url {
     /// Uses a new connection every time, because a service that accepts none is not healthy.
     pub(super) async fn get(
         &self,
-        headers: &[HeaderMap],
+        headers: &HeaderMap,
         output: Option<&mut Capture>,
     ) -> io::Result<()> {
         let host = self.address.to_string();
@@ -72,7 +85,8 @@ impl Url {
             request = request.header(header::AUTHORIZATION, credentials);
         }
         let mut request = request.body(Body::empty()).map_err(io::Error::other)?;
-        headers.iter().for_each(|headers| request.headers_mut().extend(headers.clone()));
+        // The user's headers replace the two above.
+        request.headers_mut().extend(headers.clone());
         let mut connection = Connection::open(&host).await?;
         let mut response = connection.send(request).await?;
         let status = response.status().as_u16();
@@ -87,5 +101,47 @@ impl Url {
             }
         }
         Err(io::Error::other(format!("status {status}")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The URL that is requested, and the credentials that are sent.
+    fn request(text: &str) -> (String, String) {
+        let url = Url::parse(text).unwrap_or_else(|_| panic!("{text} is refused"));
+        let encoded = url.credentials.as_deref().unwrap_or_default().trim_start_matches("Basic ");
+        (url.name(), String::from_utf8(BASE64_STANDARD.decode(encoded).unwrap()).unwrap())
+    }
+
+    #[test]
+    fn the_host_ends_at_the_path_the_query_or_the_fragment() {
+        for (text, requested) in [
+            ("http://a", "http://a:80/"),
+            ("http://[::1]:81//x/../y?z", "http://[::1]:81//x/../y?z"),
+            ("http://my_host:81/me@b", "http://my_host:81/me@b"),
+            ("http://a:81?user=me@b:82", "http://a:81/?user=me@b:82"),
+            ("http://a:81#me@b:82", "http://a:81/"),
+        ] {
+            assert_eq!(request(text), (requested.to_owned(), String::new()), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_password_may_have_special_characters_with_or_without_escapes() {
+        assert_eq!(request("http://me:p%40ss@a/").1, "me:p@ss");
+        assert_eq!(request("http://me@a/").1, "me:");
+        for password in ["p@ss", "p#ss", "p?ss", "p ss", "p:s:s", "p[ss", "{p}^\\", "päss", "100%"] {
+            let expected = ("http://a:81/x".to_owned(), format!("me:{password}"));
+            assert_eq!(request(&format!("http://me:{password}@a:81/x")), expected);
+        }
+    }
+
+    #[test]
+    fn a_url_without_a_valid_host_and_port_is_refused() {
+        for text in ["a:80", "https://a/", "http://", "http://a:0/", "http://a:x/", "http://me@/"] {
+            assert!(Url::parse(text).is_err(), "{text}");
+        }
     }
 }

@@ -2,6 +2,7 @@
 
 mod check;
 mod child;
+mod headers;
 mod http_check;
 mod registration;
 mod status;

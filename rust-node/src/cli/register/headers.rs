@@ -1,0 +1,110 @@
+//! The headers of `--check-header`.
+
+use std::path::Path;
+
+use hyper::header::{AUTHORIZATION, HOST, HeaderMap, HeaderName, HeaderValue};
+
+use crate::terminal::Problem;
+
+/// The headers of one flag.
+#[derive(Debug, Clone)]
+pub(super) struct HeaderFlag {
+    /// The file to read again. A pipe can be read only once, so it does not count.
+    file: Option<String>,
+    headers: Vec<(HeaderName, HeaderValue)>,
+}
+
+impl HeaderFlag {
+    /// Parses `Name: value`, or `@FILE` with one header on each line.
+    pub(super) fn parse(text: &str) -> Result<Self, String> {
+        let Some(path) = text.strip_prefix('@') else {
+            return Ok(Self { file: None, headers: parse_lines(text)? });
+        };
+        let file = Path::new(path).is_file().then(|| path.to_owned());
+        Ok(Self { file, headers: parse_lines(&crate::text::read(path)?)? })
+    }
+
+    fn reload(&mut self) -> Result<(), String> {
+        let Some(path) = &self.file else { return Ok(()) };
+        let headers = parse_lines(&crate::text::read(path)?);
+        let headers = headers.map_err(|error| format!("{path}: {error}"))?;
+        // An empty file is probably being rewritten.
+        if !headers.is_empty() {
+            self.headers = headers;
+        }
+        Ok(())
+    }
+}
+
+fn parse_lines(text: &str) -> Result<Vec<(HeaderName, HeaderValue)>, String> {
+    let header = |line: &str| {
+        let (name, value) = line.split_once(':')?;
+        Some((name.parse().ok()?, value.trim().parse().ok()?))
+    };
+    let headers = text.lines().filter(|line| !line.trim().is_empty()).map(header);
+    headers.collect::<Option<_>>().ok_or_else(|| "write each header as `Name: value`".to_owned())
+}
+
+/// The headers of all flags.
+pub(super) struct Headers(Vec<(HeaderFlag, Problem)>);
+
+impl Headers {
+    pub(super) fn new(flags: &[HeaderFlag]) -> Self {
+        Self(flags.iter().map(|flag| (flag.clone(), Problem::default())).collect())
+    }
+
+    /// Reads the files again, and returns the headers for the next check.
+    pub(super) fn current(&mut self) -> HeaderMap {
+        let mut all = HeaderMap::new();
+        for (flag, problem) in &mut self.0 {
+            match flag.reload() {
+                Ok(()) => problem.clear(),
+                Err(error) => problem.report(format!("{error}; keeping the previous headers")),
+            }
+            for (name, value) in flag.headers.iter().cloned() {
+                // Servers reject a request that repeats one of these two headers.
+                if name == HOST || name == AUTHORIZATION {
+                    all.insert(name, value);
+                } else {
+                    all.append(name, value);
+                }
+            }
+        }
+        all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::fs;
+
+    fn headers(flags: &[&str]) -> Headers {
+        Headers::new(&flags.iter().map(|it| HeaderFlag::parse(it).unwrap()).collect::<Vec<_>>())
+    }
+
+    fn values(headers: &mut Headers, name: &str) -> String {
+        headers.current().get_all(name).iter().map(|value| value.to_str().unwrap()).collect()
+    }
+
+    #[test]
+    fn a_repeated_header_is_sent_each_time_unless_a_request_may_have_only_one() {
+        let mut headers = headers(&["X-Role: a", "Host: a", "x-role: b", "Host: b"]);
+        assert_eq!([values(&mut headers, "x-role"), values(&mut headers, "host")], ["ab", "b"]);
+    }
+
+    #[test]
+    fn a_file_is_read_again_and_its_last_valid_contents_are_kept() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("headers");
+        fs::write(&path, "X-Token: old").unwrap();
+        let mut headers = headers(&[&format!("@{}", path.display())]);
+        assert_eq!(values(&mut headers, "x-token"), "old");
+        for contents in ["X-Token: new", "", "X-Tok"] {
+            fs::write(&path, contents).unwrap();
+            assert_eq!(values(&mut headers, "x-token"), "new");
+        }
+        fs::remove_file(&path).unwrap();
+        assert_eq!(values(&mut headers, "x-token"), "new");
+    }
+}
