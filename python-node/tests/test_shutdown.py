@@ -83,6 +83,14 @@ class UnacknowledgedWrites(unittest.TestCase):
         cluster.write(1, "k")
         self.assert_warns_at_stop(cluster, 1, warns=False)
 
+    def test_the_last_node_is_quiet_about_acknowledged_writes_after_a_peer_has_crashed(self) -> None:
+        cluster = joined(2)
+        cluster.write(1, "k")
+        cluster.run(2_000)
+        cluster.is_cut = lambda _source, _to: True
+        cluster.run(7_000)
+        self.assert_warns_at_stop(cluster, 1, warns=False)
+
     def test_the_last_node_is_quiet_about_deleting_its_own_registrations(self) -> None:
         cluster = joined(2)
         cluster.write(1, "service", registered=True)

@@ -81,6 +81,19 @@ fn a_cluster_whose_writes_were_acknowledged_stops_without_warnings() {
 }
 
 #[test]
+fn the_last_node_does_not_warn_about_acknowledged_writes_because_a_peer_has_crashed() {
+    let mut net = Network::cluster(2, 1, |_| {});
+    // Write between two syncs, because a sync makes the node forget its pending writes.
+    net.run(3_000);
+    net.set(host(0), "k", 1);
+    net.run(2_000);
+    net.cut = |_, _| true;
+    net.run(7_000);
+    assert!(must_wait(&mut net, 0));
+    assert!(!warns_at_shutdown(&mut net, 0));
+}
+
+#[test]
 fn a_write_after_leaving_stays_local_and_causes_a_warning() {
     let mut net = Network::cluster(2, 1, |_| {});
     net.call(host(1), Machine::leave);

@@ -66,9 +66,17 @@ def _is_joining(node: State) -> bool:
     return node.has_seeds and not node.has_joined
 
 
+def _may_lose_writes(node: State) -> bool:
+    """Returns whether leaving now deserves a warning.
+
+    A handover that only DEAD members could answer does not, if a peer has acknowledged the writes before.
+    """
+    return node.pending_writes.has_data_at_risk or (has_unsent_entries(node) and node.members.has_staying_live_member())
+
+
 def leave(node: State) -> None:
     """Sends the leave message to all live members (MGP1-LIV-019), and warns if writes may be lost."""
-    if has_unsent_entries(node) or node.pending_writes.has_data_at_risk:
+    if _may_lose_writes(node):
         node.warnings.warn(WarningKind.UNACKNOWLEDGED_WRITES, node.now.mono)
     for address in node.members.live():
         send.send(node, address, "MEMBERSHIP")

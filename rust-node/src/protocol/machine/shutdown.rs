@@ -69,6 +69,13 @@ impl Machine {
         is_joining && has_entries && !self.members.have_all_departed()
     }
 
+    /// Whether leaving now deserves a warning. A handover that only DEAD members could answer does
+    /// not, if a peer has acknowledged the writes before.
+    fn may_lose_writes(&self) -> bool {
+        self.pending_writes.has_data_at_risk()
+            || (self.has_unsent_entries() && self.members.has_staying_live_member())
+    }
+
     /// Tells all live members that this node is leaving. This is the last step of a
     /// [clean shutdown](Self#example). The node sends nothing after these
     /// [effects](Self::take_effects).
@@ -80,7 +87,7 @@ impl Machine {
             return;
         }
         self.step(now, |machine| {
-            if machine.has_unsent_entries() || machine.pending_writes.has_data_at_risk() {
+            if machine.may_lose_writes() {
                 machine.warnings.raise(Warning::UnacknowledgedWrites, machine.now.mono);
             }
             let members = machine.members.live().to_vec();

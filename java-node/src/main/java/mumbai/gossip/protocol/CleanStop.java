@@ -65,9 +65,17 @@ final class CleanStop {
                 && !node.members.haveAllDeparted();
     }
 
+    /**
+     * Returns whether leaving now deserves a warning. A handover that only DEAD members could answer does not, if a
+     * peer has acknowledged the writes before.
+     */
+    private boolean mayLoseWrites() {
+        return node.pendingWrites.hasDataAtRisk() || (hasUnsentEntries() && node.members.hasStayingLiveMember());
+    }
+
     /** Sends the leave message to all live members (MGP1-LIV-019), and warns if writes may be lost. */
     void leave() {
-        if (hasUnsentEntries() || node.pendingWrites.hasDataAtRisk()) {
+        if (mayLoseWrites()) {
             node.warnings.warn(Warning.UNACKNOWLEDGED_WRITES, node.mono());
         }
         byte[] message = requireNonNull(node.outbox.encode(Message.Type.MEMBERSHIP, Body.EMPTY));

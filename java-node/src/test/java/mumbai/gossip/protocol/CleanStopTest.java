@@ -96,6 +96,16 @@ class CleanStopTest {
     }
 
     @Test
+    void theLastNodeIsQuietAboutAcknowledgedWritesAfterAPeerHasCrashed() {
+        Node last = joined(2).get(1);
+        last.write("k", 1);
+        network.run(2_000);
+        network.loss = 1;
+        network.run(7_000);
+        assertEquals(List.of(), warningsDuring(last::stop, last));
+    }
+
+    @Test
     void theLastNodeIsQuietAboutDeletingItsOwnRegistrations() {
         List<Node> nodes = joined(2);
         Node last = nodes.get(1);
