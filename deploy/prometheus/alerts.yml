@@ -31,7 +31,7 @@ groups:
         for: 1m
         annotations:
           summary: "{{ $labels.instance }} sees no passing instance of {{ $labels.service }}"
-          action: Run `mumbai-gossip services` on that host.
+          action: Run `mumbai-gossip services` on that host. Remove a retired instance with `mumbai-gossip delete --force KEY`.
       - alert: GossipOneWayPeer
         expr: mumbai_gossip_one_way_peers > 0
         for: 1m

@@ -67,3 +67,15 @@ tests:
           - {labels: 'ALERTS{alertname="GossipNotSynchronized", alertstate="firing", instance="b"}', value: 1}
           - {labels: 'ALERTS{alertname="GossipRefusesInput", alertstate="firing", instance="a", reason="seal.key"}', value: 1}
           - {labels: 'ALERTS{alertname="GossipStoreFull", alertstate="firing", instance="b"}', value: 1}
+  - name: GossipServiceDown keeps firing when the host of a failing instance dies, until the instance is removed
+    interval: 1m
+    input_series:
+      - {series: 'mumbai_gossip_service_instances{instance="a", service="api", state="passing"}', values: 1 0x9}
+      - {series: 'mumbai_gossip_service_instances{instance="a", service="api", state="failing"}', values: 0 1x3 0x5}
+      - {series: 'mumbai_gossip_service_instances{instance="a", service="api", state="unreachable"}', values: 0x4 1x3 0x1}
+      - {series: 'mumbai_gossip_service_instances{instance="a", service="api", state="deregistered"}', values: 0x8 1x1}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertstate="firing"}[8m30s])
+        eval_time: 10m
+        # Every minute from 2 to 8.
+        exp_samples: [{labels: '{alertname="GossipServiceDown", alertstate="firing", instance="a", service="api"}', value: 7}]

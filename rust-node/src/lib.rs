@@ -134,7 +134,8 @@
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 
-// The agent's modules use the library through its public paths, as any application would.
+// The agent's modules use the library through its public paths, as any application would. The
+// exception is the catalog, which also needs `protocol/machine/agent.rs`.
 #[cfg(feature = "cli")]
 extern crate self as mumbai_gossip;
 

@@ -63,6 +63,9 @@ enum Action {
     Delete {
         /// Key to delete
         key: String,
+        /// Also remove an instance that is failing or unreachable, such as one on a retired host
+        #[arg(long)]
+        force: bool,
         /// Exit silently with this status if the key does not exist
         #[arg(long, value_name = "STATUS")]
         missing_status: Option<u8>,
@@ -147,8 +150,9 @@ async fn execute(
             client.request(Method::PUT, &path, &json).await?;
             return Ok(Ok(()));
         }
-        Action::Delete { key, missing_status } => {
-            or_missing(client.request(Method::DELETE, &path(&key), "").await, missing_status)?;
+        Action::Delete { key, force, missing_status } => {
+            let path = path(&key) + if force { "?force" } else { "" };
+            or_missing(client.request(Method::DELETE, &path, "").await, missing_status)?;
             return Ok(Ok(()));
         }
         Action::Watch { prefix } => return watch(client, &prefix, output).await,

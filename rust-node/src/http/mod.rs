@@ -81,9 +81,9 @@ impl Server {
         listener.set_nonblocking(true)?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let expiring = Arc::clone(&shared);
-        runtime.spawn(
-            async move { expiring.renewals.expire(&expiring.node, expiring.own.id()).await },
-        );
+        runtime.spawn(async move {
+            expiring.renewals.expire(&expiring.directory, expiring.own.id()).await
+        });
         let (stop, stopping) = watch::channel(());
         let (ended, stopped) = oneshot::channel();
         thread::Builder::new().name("http".to_owned()).spawn(move || {

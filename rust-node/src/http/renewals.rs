@@ -7,8 +7,7 @@ use std::time::{Duration, Instant};
 
 use tokio::time::sleep;
 
-use mumbai_gossip::Node;
-use mumbai_gossip::wire::Entry;
+use crate::services::Directory;
 
 /// Time between two searches for keys that were not renewed.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -31,15 +30,14 @@ impl Renewals {
     }
 
     /// Deletes the registrations that were not renewed in time.
-    pub(super) async fn expire(&self, node: &Node, own_id: &str) {
+    pub(super) async fn expire(&self, directory: &Directory, own_id: &str) {
         loop {
             sleep(INTERVAL).await;
             for key in self.due() {
                 // A renewal may have come meanwhile. One that comes later finds the key deleted.
                 if self.take(&key) {
-                    let id = own_id.to_owned();
                     // Somebody else may have deleted or replaced the entry.
-                    let _ = node.delete_if(key, move |entry| is_own(entry, &id)).await;
+                    let _ = directory.expire(key, own_id.to_owned()).await;
                 }
             }
         }
@@ -56,9 +54,4 @@ impl Renewals {
         let is_due = ends.get(key).is_some_and(|end| *end <= Instant::now());
         is_due && ends.remove(key).is_some()
     }
-}
-
-/// Whether this node has registered an entry.
-fn is_own(entry: &Entry, id: &str) -> bool {
-    entry.registered && entry.source_node == id
 }

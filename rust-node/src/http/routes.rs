@@ -26,6 +26,7 @@ use super::metrics::Services;
 use super::shared::Shared;
 use super::streams::{MAX_STREAMS, Owner};
 use super::{events, members, metrics, targets};
+use crate::services::{self, Address, Cause};
 use mumbai_gossip::wire::Reason;
 use mumbai_gossip::{Node, NodeError};
 
@@ -38,6 +39,8 @@ const MAX_BODY: usize = 1 << 16;
 
 /// The longest time between two renewals of a registration, in seconds.
 const MAX_TTL: u64 = 86_400;
+
+const KEEP_MAINTENANCE: &str = "keep-maintenance";
 
 const NOT_SYNCED: &str = "the node has not finished its initial sync";
 const LOST_ID: &str =
@@ -106,8 +109,7 @@ async fn ready(State(shared): State<Arc<Shared>>, uri: Uri) -> Result<Response, 
     }
     if is_loaded(&shared.node).await? {
         // This route ignores unknown parameters, so an older agent responds as if it were connected.
-        let mut query = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
-        if query.any(|(name, value)| name == "connected" && value != "false") {
+        if parameter(&uri, "connected").is_some_and(|value| value != "false") {
             check_connected(&shared).await?;
         }
         return Ok(json(&"ready"));
@@ -178,9 +180,13 @@ async fn write(
     body: Body,
 ) -> Result<StatusCode, Failure> {
     let key = key(&uri)?;
-    let [register, ttl] = parameters(&uri, ["register", "ttl"])?;
+    let [register, ttl, keeps] = parameters(&uri, ["register", "ttl", KEEP_MAINTENANCE])?;
+    let keeps_maintenance = flag(KEEP_MAINTENANCE, keeps.as_deref())?;
     let register = flag("register", register.as_deref())?;
     let ttl = ttl.as_deref().map(seconds).transpose()?;
+    if keeps_maintenance && ttl.is_none() {
+        return Err(Failure::new(StatusCode::BAD_REQUEST, "`keep-maintenance` needs a `ttl`"));
+    }
     let value = value(body).await?;
     // Renewals would fight with the other node's deletions, and each round would reload proxies.
     // A registration without a `ttl` is written only once, and is restored when that node is gone.
@@ -188,17 +194,24 @@ async fn write(
         return Err(Failure::new(StatusCode::CONFLICT, LOST_ID));
     }
     let before = shared.renewals.set(&key, ttl.map(|ttl| Instant::now() + ttl));
-    let written = if ttl.is_some() {
-        shared.node.register_leased(key.as_str(), value, shared.lease).await
+    let written = if keeps_maintenance {
+        shared.directory.register_unless_in_maintenance(key.clone(), value, shared.lease).await
+    } else if ttl.is_some() {
+        shared.node.register_leased(key.as_str(), value, shared.lease).await.map(|()| true)
     } else if register {
-        shared.node.register(key.as_str(), value).await
+        shared.node.register(key.as_str(), value).await.map(|()| true)
     } else {
-        shared.node.set(key.as_str(), value).await
+        shared.node.set(key.as_str(), value).await.map(|()| true)
     };
-    if written.is_err() {
+    if written != Ok(true) {
         shared.renewals.set(&key, before);
     }
-    written?;
+    if !written? {
+        return Err(Failure::new(
+            StatusCode::CONFLICT,
+            "the key is in maintenance until it is deleted",
+        ));
+    }
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -223,9 +236,33 @@ fn seconds(text: &str) -> Result<Duration, Failure> {
 
 async fn delete(State(shared): State<Arc<Shared>>, uri: Uri) -> Result<StatusCode, Failure> {
     let key = key(&uri)?;
+    let force = flag("force", parameter(&uri, "force").as_deref())?;
+    let keeps_maintenance = flag(KEEP_MAINTENANCE, parameter(&uri, KEEP_MAINTENANCE).as_deref())?;
+    let failure = instance_failure(&uri)?;
     shared.loaded().await?;
-    shared.node.delete(key).await?;
+    let deleted = match failure {
+        Some(failure) => shared.directory.fail(key.clone(), failure).await,
+        None if force => shared.directory.force_delete(key.clone(), keeps_maintenance).await,
+        None => shared.node.delete(key.as_str()).await,
+    };
+    if deleted == Err(NodeError::Refused(Reason::EntryUnknown)) {
+        let outage = shared.directory.explain_outage(&key).await?;
+        let advice = "to remove the instance, use `delete --force` or add `?force`";
+        return Err(Failure::unknown_key(outage.map(|outage| format!("{outage}; {advice}"))));
+    }
+    deleted?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+/// The failure that a deletion reports with `failed` and `address`.
+fn instance_failure(uri: &Uri) -> Result<Option<services::Failure>, Failure> {
+    let Some(cause) = parameter(uri, "failed") else { return Ok(None) };
+    let address = parameter(uri, "address").as_deref().and_then(Address::parse);
+    let (cause, address) = Cause::parse(&cause).zip(address).ok_or_else(|| {
+        let error = "`failed` must be check, exit or expiry, and needs `address=HOST:PORT`";
+        Failure::new(StatusCode::BAD_REQUEST, error)
+    })?;
+    Ok(Some(services::Failure { cause, address }))
 }
 
 async fn follow(
@@ -300,6 +337,12 @@ fn key(uri: &Uri) -> Result<String, Failure> {
     let key = percent_decode_str(path).decode_utf8();
     let error = "the key in the path must be percent-encoded UTF-8";
     key.map(Into::into).map_err(|_| Failure::new(StatusCode::BAD_REQUEST, error))
+}
+
+/// The value of one parameter, for a route that ignores unknown parameters.
+fn parameter(uri: &Uri, name: &str) -> Option<String> {
+    let mut query = form_urlencoded::parse(uri.query()?.as_bytes());
+    query.find(|(known, _)| known == name).map(|(_, value)| value.into_owned())
 }
 
 /// The values of the parameters with these names. Others are a mistake of the client.

@@ -21,36 +21,80 @@ struct Streak {
     count: u32,
 }
 
+impl Streak {
+    fn outlasts(&self, timeout: Millis) -> bool {
+        self.last.since(self.first) > timeout
+    }
+}
+
 #[derive(Debug, Default)]
-pub(super) struct OneWayLinks(BTreeMap<SocketAddr, Streak>);
+pub(super) struct OneWayLinks {
+    streaks: BTreeMap<SocketAddr, Streak>,
+    mute: Option<Mute>,
+}
+
+/// At least two members, and most of them, miss our answers, so the fault is on our side.
+#[derive(Debug, Clone, Copy)]
+struct Mute {
+    /// The number of live members that got our answers when this began. The condition lasts until
+    /// more members do, because those that miss our answers give up and become DEAD one by one.
+    reached: usize,
+}
 
 impl OneWayLinks {
     /// Records a message from a live member.
     pub(super) fn record(&mut self, member: SocketAddr, kind: Type, now: Mono) {
         if kind == Type::Ping {
-            let streak = self.0.entry(member).or_insert(Streak { first: now, last: now, count: 0 });
+            let new = Streak { first: now, last: now, count: 0 };
+            let streak = self.streaks.entry(member).or_insert(new);
             streak.last = now;
             streak.count = streak.count.saturating_add(1);
         } else {
-            self.0.remove(&member);
+            self.streaks.remove(&member);
         }
     }
 
-    pub(super) fn retain(&mut self, is_live: impl Fn(SocketAddr) -> bool) {
-        self.0.retain(|member, _| is_live(*member));
+    /// Follows the member list, which has `live_count` live members.
+    pub(super) fn update(
+        &mut self,
+        is_live: impl Fn(SocketAddr) -> bool,
+        live_count: usize,
+        timeout: Millis,
+    ) {
+        self.streaks.retain(|member, _| is_live(*member));
+        let reached = live_count.saturating_sub(self.streaks.len());
+        // Packet loss does not affect most members for this long, so few PINGs are enough here.
+        let missing = self.streaks.values().filter(|streak| streak.outlasts(timeout)).count();
+        match self.mute {
+            None if missing >= 2 && 2 * missing > live_count => self.mute = Some(Mute { reached }),
+            // The remaining streaks were our fault too, so their members must not be blamed.
+            Some(mute) if reached > mute.reached || self.streaks.is_empty() => {
+                *self = Self::default()
+            }
+            _ => {}
+        }
     }
 
-    /// The members that have missed our answers for longer than `timeout`. If none of the `alive`
-    /// members gets our answers, the fault is this node's own, and no member is blamed.
+    /// The members that have missed our answers for longer than `timeout`. No member is blamed
+    /// while more members miss our answers than there are `alive` members that get them.
     pub(super) fn members(
         &self,
-        mut alive: impl Iterator<Item = SocketAddr>,
+        alive: impl Iterator<Item = SocketAddr>,
         timeout: Millis,
     ) -> Vec<SocketAddr> {
-        if alive.all(|member| self.0.contains_key(&member)) {
+        // Streaks begin at different times, so even a short one counts here.
+        let unaffected = alive.filter(|member| !self.streaks.contains_key(member)).count();
+        if self.mute.is_some() || self.streaks.len() > unaffected {
             return Vec::new();
         }
-        let is_long = |it: &Streak| it.count >= MIN_PINGS && it.last.since(it.first) > timeout;
-        self.0.iter().filter(|(_, streak)| is_long(streak)).map(|(member, _)| *member).collect()
+        let is_long = |streak: &Streak| streak.count >= MIN_PINGS && streak.outlasts(timeout);
+        let long = self.streaks.iter().filter(|(_, streak)| is_long(streak));
+        long.map(|(member, _)| *member).collect()
+    }
+
+    /// The members that miss our answers because this node is mute.
+    #[cfg(feature = "cli")]
+    pub(super) fn unreached(&self) -> impl Iterator<Item = SocketAddr> {
+        self.streaks.keys().copied().filter(|_| self.mute.is_some())
     }
 }

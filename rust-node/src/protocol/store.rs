@@ -12,6 +12,9 @@ use super::visible::VisibleEntries;
 use super::{Counters, Event};
 use crate::wire::{Digests, Entry, Reason};
 
+/// Tombstones with this prefix are indexed by key, because an agent keeps its notes in them.
+pub(crate) const NOTE_PREFIX: &str = ".note/";
+
 /// The SHA-256 of a key.
 type Path = [u8; 32];
 
@@ -59,6 +62,8 @@ pub(super) struct Store {
     /// Tombstones and registrations by timestamp: the oldest go first.
     tombstones: BTreeSet<(Wall, Path)>,
     registrations: BTreeSet<(Wall, Path)>,
+    /// The tombstones whose keys start with [`NOTE_PREFIX`].
+    pub(super) notes: BTreeMap<String, Arc<Entry>>,
     max_entries: usize,
     max_tombstones: usize,
     max_future_skew: Millis,
@@ -75,6 +80,7 @@ impl Store {
             blocks: vec![Block::default(); 256],
             tombstones: BTreeSet::new(),
             registrations: BTreeSet::new(),
+            notes: BTreeMap::new(),
             max_entries: count(p.max_entries),
             max_tombstones: count(p.max_tombstones),
             max_future_skew: p.max_future_skew(),
@@ -245,6 +251,9 @@ impl Store {
         if entry.deleted || entry.registered {
             self.by_age(entry.deleted).insert((Wall(entry.timestamp), path));
         }
+        if entry.deleted && entry.key.starts_with(NOTE_PREFIX) {
+            self.notes.insert(entry.key.clone(), Arc::clone(&entry));
+        }
         self.latest = self.latest.max(Wall(entry.timestamp));
         let (digest, size) = entry.digest_and_size();
         let block = &mut self.blocks[usize::from(path[0])];
@@ -268,6 +277,9 @@ impl Store {
         let Held { entry, digest, .. } = self.held.remove(&path)?;
         if entry.deleted || entry.registered {
             self.by_age(entry.deleted).remove(&(Wall(entry.timestamp), path));
+        }
+        if entry.deleted {
+            self.notes.remove(&entry.key);
         }
         let block = &mut self.blocks[usize::from(path[0])];
         block.entries -= 1;

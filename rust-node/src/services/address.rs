@@ -48,6 +48,12 @@ impl Address {
         self.host.parse().ok()
     }
 
+    /// Says why no other host can connect to this address, if that is certain.
+    pub(crate) fn problem(&self) -> Option<String> {
+        let ip = self.ip().filter(IpAddr::is_unspecified)?;
+        Some(format!("other hosts cannot connect to {ip}; register the host's own IP address"))
+    }
+
     pub(crate) fn port(&self) -> u16 {
         self.port
     }

@@ -1,17 +1,23 @@
 //! Keeps the catalog in step with the node, and shares it between the servers.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use futures_util::FutureExt;
+use serde_json::Value;
 use tokio::sync::{Mutex, MutexGuard};
 
 use super::catalog::{Catalog, Overrides};
 use super::instance::Instance;
+use super::notes::{self, Cause, Failure, Note};
 use super::partition::{Connectivity, Peer, Timeouts};
+use super::remains::Remains;
+use super::{Address, CheckStatus};
 use crate::terminal::one_line;
-use mumbai_gossip::wire::Entry;
+use mumbai_gossip::protocol::Machine;
+use mumbai_gossip::wire::{Entry, Reason};
 use mumbai_gossip::{Event, Node, NodeError, State, Subscription};
 
 /// The longest time for which the node's events wait.
@@ -30,7 +36,7 @@ const MAX_LOG_LINES: usize = 100;
 /// The agent's own condition.
 #[derive(Debug, Default, Clone, Copy)]
 pub(crate) struct Condition {
-    /// The agent has lost most of its peers at once.
+    /// The agent has lost most of its peers at once, or they do not hear it.
     pub(crate) is_partitioned: bool,
     /// The agent is partitioned, and hears no peer at all.
     pub(crate) is_isolated: bool,
@@ -123,13 +129,93 @@ impl Directory {
     pub(crate) async fn condition(&self) -> Result<Condition, NodeError> {
         Ok(self.current().await?.condition)
     }
+
+    /// Says why a key is missing, if its instance is failing or unreachable.
+    pub(crate) async fn explain_outage(&self, key: &str) -> Result<Option<String>, NodeError> {
+        let catalog = &self.current().await?.catalog;
+        let instance = catalog.instance(key, unix_seconds()).filter(|_| catalog.is_missing(key));
+        Ok(instance.map(|instance| instance.summary()))
+    }
+
+    /// Registers a value unless the key is in maintenance. Returns whether it did. A client cannot
+    /// do this by itself, because maintenance could begin between its read and its write.
+    pub(crate) async fn register_unless_in_maintenance(
+        &self,
+        key: String,
+        value: Value,
+        lease: Duration,
+    ) -> Result<bool, NodeError> {
+        let lease = u64::try_from(lease.as_millis()).unwrap_or(u64::MAX);
+        let register = self.node.write(move |machine, now| {
+            if is_in_maintenance(machine, &key) {
+                return Ok(false);
+            }
+            machine.register_leased(now, &key, &value, lease).map(|()| true)
+        });
+        register.await
+    }
+
+    /// Deletes a key, if it exists, and tells all agents that its instance has failed. A failure
+    /// does not end maintenance.
+    pub(crate) async fn fail(&self, key: String, failure: Failure) -> Result<(), NodeError> {
+        let fail = self.node.write(move |machine, now| {
+            if !is_in_maintenance(machine, &key) {
+                notes::record_failure(machine, now, &key, failure);
+            }
+            Ok(())
+        });
+        fail.await
+    }
+
+    /// Deletes a registration that was not renewed, unless somebody has replaced it.
+    pub(crate) async fn expire(&self, key: String, own_id: String) -> Result<(), NodeError> {
+        let expire = self.node.write(move |machine, now| {
+            let own = machine.get(&key).filter(|it| it.registered && it.source_node == own_id);
+            let Some(address) = Address::of(&own.ok_or(Reason::EntryUnknown)?.value.to_value())
+            else {
+                return machine.delete(now, &key);
+            };
+            notes::record_failure(machine, now, &key, Failure { cause: Cause::Expiry, address });
+            Ok(())
+        });
+        expire.await
+    }
+
+    /// Deletes a key and its status, even if the instance is failing or unreachable.
+    pub(crate) async fn force_delete(
+        &self,
+        key: String,
+        keeps_maintenance: bool,
+    ) -> Result<(), NodeError> {
+        // Notes cause no events, so only a survey tells whether the instance is missing, or still is.
+        self.tracker.lock().await.require(Need::Survey);
+        let is_missing = self.current().await?.catalog.is_missing(&key);
+        let delete = self.node.write(move |machine, now| {
+            if keeps_maintenance && is_in_maintenance(machine, &key) {
+                return Ok(());
+            }
+            if is_missing {
+                machine.force_delete(now, &key)?;
+            } else {
+                machine.delete(now, &key)?;
+            }
+            let status = CheckStatus::key(&key);
+            if machine.stored_entry(&status).is_some_and(|status| !status.deleted) {
+                machine.force_delete(now, &status)?;
+            }
+            Ok(())
+        });
+        delete.await?;
+        self.tracker.lock().await.require(Need::Survey);
+        Ok(())
+    }
 }
 
 /// What the tracker must ask the node for, because events do not tell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Need {
     Nothing,
-    /// The peers and the hidden registrations.
+    /// The peers, and what the store has about keys that are not visible.
     Survey,
     /// The visible entries as well.
     Reload,
@@ -153,11 +239,16 @@ struct Tracker {
 }
 
 impl Tracker {
+    fn require(&mut self, need: Need) {
+        self.need = self.need.max(need);
+    }
+
     /// A caller may drop this future at any point, so `need` is lowered only after it has been met.
     async fn update(&mut self) -> Result<(), NodeError> {
         let (now, was_loaded) = (Instant::now(), self.is_loaded);
-        if self.next_survey <= now {
-            self.need = self.need.max(Need::Survey);
+        // The first query after the initial sync must see all that the sync has brought.
+        if self.next_survey <= now || !was_loaded {
+            self.require(Need::Survey);
         }
         self.take_events();
         for _ in 0..MAX_SURVEYS {
@@ -188,58 +279,98 @@ impl Tracker {
         // Without `unconstrained`, Tokio could end the loop before the queue is empty.
         while let Some(Some(event)) = tokio::task::unconstrained(self.events.next()).now_or_never()
         {
-            let need = match event {
-                Ok(Event::Entry { after: Some(entry), .. }) => {
-                    self.catalog.show(&entry);
-                    Need::Nothing
-                }
-                Ok(Event::Entry { key, .. }) => {
-                    if self.catalog.remove(&key) {
-                        Need::Survey
-                    } else {
-                        Need::Nothing
-                    }
-                }
-                Ok(_) => Need::Survey,
-                Err(_) => Need::Reload,
+            let needs_survey = match &event {
+                Ok(Event::Entry { after: Some(entry), .. }) => self.catalog.show(entry),
+                Ok(Event::Entry { key, .. }) => self.catalog.remove(key),
+                _ => true,
             };
-            self.need = self.need.max(need);
+            if event.is_err() {
+                self.require(Need::Reload);
+            } else if needs_survey {
+                self.require(Need::Survey);
+            }
         }
     }
 
     async fn survey(&mut self) -> Result<(), NodeError> {
+        let is_loaded = self.node.is_loaded().await?;
         let members = self.node.members().await?;
         let departed = self.node.departed_members().await?;
         let diagnostics = self.node.diagnostics().await?;
-        self.is_loaded = self.node.is_loaded().await?;
+        let keys = self.catalog.absent_keys();
+        let read = self
+            .node
+            .call(|machine, _| (Remains::read(machine, keys), machine.unreached_members()));
+        let (remains, unreached) = read.await?;
+        self.is_loaded = is_loaded;
+        // An agent that is cut off cannot tell on which side of a link the fault is.
+        let one_way: &[_] =
+            if self.connectivity.is_cut_off() { &[] } else { &diagnostics.one_way_members };
         let peers = members.into_iter().map(|(address, member)| Peer {
             id: member.id,
             state: member.state,
             silence: member.silence,
+            started: member.updated,
             has_departed: departed.contains(&address),
-            is_one_way: diagnostics.one_way_members.contains(&address),
+            is_one_way: one_way.contains(&address),
+            is_unreached: unreached.contains(&address),
         });
         let peers: Vec<_> = peers.collect();
-        let before = mem::take(&mut self.connectivity);
-        let kind = mem::discriminant(&before);
-        self.connectivity = before.next(&peers, Instant::now(), self.timeouts);
+        let kind = mem::discriminant(&self.connectivity);
+        self.follow_connectivity(&peers, &remains);
         let is_partitioned = self.connectivity.is_cut_off();
         let condition = Condition {
             is_partitioned,
             is_isolated: is_partitioned && peers.iter().all(|peer| peer.state != State::Alive),
             has_id_conflict: peers.iter().any(|it| it.id == self.id && it.state != State::Dead),
             has_lost_id: !diagnostics.holds_id,
-            one_way_peers: diagnostics.one_way_members.len(),
+            one_way_peers: one_way.len(),
             failed_saves: diagnostics.failed_saves,
         };
         let before = mem::replace(&mut self.condition, condition);
         let has_become_isolated = condition.is_isolated && !before.is_isolated;
         if kind != mem::discriminant(&self.connectivity) || has_become_isolated {
-            self.log_connectivity(before.is_partitioned);
+            self.log_connectivity(before.is_partitioned, !unreached.is_empty());
         }
         self.catalog.set_peers(&peers, self.connectivity.outage(), unix_seconds());
-        self.catalog.set_hidden(&diagnostics.hidden_registrations);
+        self.catalog.explain_absences(&remains);
         Ok(())
+    }
+
+    /// Updates the connectivity, and notes its changes for agents that start during a partition.
+    fn follow_connectivity(&mut self, peers: &[Peer], remains: &Remains) {
+        let (now, timeouts) = (Instant::now(), self.timeouts);
+        let age = |at: &u64| Duration::from_secs(unix_seconds().saturating_sub(*at));
+        let noted = remains.lost_hosts.iter().map(|(id, at)| (id.as_str(), age(at)));
+        let noted: BTreeMap<_, _> =
+            noted.filter(|(id, age)| *id != self.id && *age < timeouts.retention).collect();
+        let (before, was_connected) = (self.lost_peers(), self.is_connected());
+        self.connectivity.adopt(&noted, peers, now, timeouts);
+        self.connectivity = mem::take(&mut self.connectivity).next(peers, now, timeouts);
+        let mut lost = &self.lost_peers() - &before;
+        lost.retain(|id| !noted.contains_key(id.as_str()));
+        let has_healed = !was_connected && self.is_connected();
+        if has_healed || !lost.is_empty() {
+            // The write has its own task, because a caller may drop the survey.
+            let node = Arc::clone(&self.node);
+            tokio::spawn(async move {
+                let write = node.call(move |machine, now| {
+                    let lost = lost.iter().map(|id| Note::Lost(id));
+                    for note in lost.chain(has_healed.then_some(Note::Healed)) {
+                        note.write(machine, now);
+                    }
+                });
+                write.await
+            });
+        }
+    }
+
+    fn is_connected(&self) -> bool {
+        matches!(self.connectivity, Connectivity::Connected)
+    }
+
+    fn lost_peers(&self) -> BTreeSet<String> {
+        self.connectivity.outage().iter().flat_map(|outage| outage.peers.keys()).cloned().collect()
     }
 
     fn log_instance(&mut self, key: &str) {
@@ -253,9 +384,13 @@ impl Tracker {
         }
     }
 
-    fn log_connectivity(&self, was_partitioned: bool) {
+    fn log_connectivity(&self, was_partitioned: bool, is_mute: bool) {
         let seconds = self.timeouts.retention.as_secs();
         match &self.connectivity {
+            Connectivity::Partitioned(_) if is_mute => tracing::warn!(
+                "this node is partitioned: most peers receive nothing from it; keeping their \
+                 services for up to {seconds} s; check the firewall rules for outgoing gossip"
+            ),
             Connectivity::Partitioned(outage) if self.condition.is_isolated => tracing::warn!(
                 "this node is isolated: it lost all {} peers at once; keeping their services in \
                  DNS, /targets and follow for up to {seconds} s; check this host's network",
@@ -274,6 +409,11 @@ impl Tracker {
             _ => {}
         }
     }
+}
+
+/// Whether the key has a permanent value without an address.
+fn is_in_maintenance(machine: &Machine, key: &str) -> bool {
+    machine.get(key).is_some_and(|it| !it.registered && Address::of(&it.value.to_value()).is_none())
 }
 
 fn unix_seconds() -> u64 {

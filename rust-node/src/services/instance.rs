@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum InstanceState {
     Passing,
-    /// The instance is deregistered, and has published the failure of a check.
+    /// The instance has lost its key although nobody stopped it.
     Failing,
     /// A value without an address has replaced the instance.
     Maintenance,
@@ -56,6 +56,11 @@ impl Instance {
         let separator = if detail.is_empty() { "" } else { ": " };
         format!("{} on {host} is {state}{separator}{detail}", key.escape_debug())
     }
+}
+
+/// Whether a value marks its key as being in maintenance, whatever the key held before.
+pub(crate) fn is_maintenance(value: &serde_json::Value) -> bool {
+    value == "maintenance"
 }
 
 /// Splits a key into the names of the service and of the instance.

@@ -4,12 +4,15 @@ mod address;
 mod catalog;
 mod directory;
 mod instance;
+mod notes;
 mod partition;
+mod remains;
 mod status;
 
 pub(crate) use address::Address;
 pub(crate) use catalog::Overrides;
 pub(crate) use directory::{Condition, Directory};
-pub(crate) use instance::{Instance, InstanceState, dns_problem, duration_text};
+pub(crate) use instance::{Instance, InstanceState, dns_problem, duration_text, is_maintenance};
+pub(crate) use notes::{Cause, Failure};
 pub(crate) use partition::Timeouts;
 pub(crate) use status::CheckStatus;

@@ -35,10 +35,14 @@ pub(super) struct Peer {
     pub(super) id: String,
     pub(super) state: State,
     pub(super) silence: Duration,
+    /// When the peer started, in Unix milliseconds by its own clock.
+    pub(super) started: u64,
     /// The peer announced that it was leaving.
     pub(super) has_departed: bool,
     /// The peer sends, but receives nothing.
     pub(super) is_one_way: bool,
+    /// The peer is among a majority that receives nothing from this agent.
+    pub(super) is_unreached: bool,
 }
 
 /// The peers that were lost together, and when their services stop being retained.
@@ -77,8 +81,9 @@ pub(super) enum Connectivity {
 
 impl Connectivity {
     pub(super) fn next(self, peers: &[Peer], now: Instant, timeouts: Timeouts) -> Self {
-        let alive = ids(peers.iter().filter(|peer| peer.state == State::Alive));
-        let lost = lost_together(peers, timeouts.together);
+        let alive =
+            ids(peers.iter().filter(|peer| peer.state == State::Alive && !peer.is_unreached));
+        let lost = &lost_together(peers, timeouts.together) | &unreached(peers, timeouts.together);
         let (mut outage, until) = match self {
             Self::Connected | Self::Expired if lost.is_empty() && !alive.is_empty() => {
                 return Self::Connected;
@@ -100,6 +105,29 @@ impl Connectivity {
         }
     }
 
+    /// Takes over an outage that peers have noted, because an agent that starts during a partition
+    /// cannot see it happen. `noted` has the id of each lost host, and the time since it was lost.
+    pub(super) fn adopt(
+        &mut self,
+        noted: &BTreeMap<&str, Duration>,
+        peers: &[Peer],
+        now: Instant,
+        timeouts: Timeouts,
+    ) {
+        let listed = ids(peers.iter());
+        let unknown = || noted.iter().filter(|(id, _)| !listed.contains(*id));
+        let alive = ids(peers.iter().filter(|peer| peer.state == State::Alive));
+        if let (Self::Connected, Some(age)) = (&self, unknown().map(|(_, age)| *age).max())
+            && unknown().count() > alive.len().max(1)
+        {
+            let deadline = now + timeouts.retention.saturating_sub(age);
+            *self = Self::Partitioned(Outage { peers: BTreeMap::new(), deadline });
+        }
+        if let Self::Partitioned(outage) = self {
+            outage.peers.extend(unknown().map(|(id, _)| ((*id).to_owned(), None)));
+        }
+    }
+
     pub(super) fn is_cut_off(&self) -> bool {
         matches!(self, Self::Partitioned(_) | Self::Expired)
     }
@@ -116,6 +144,16 @@ impl Connectivity {
 /// A peer that restarted at another address is listed twice, but has one id.
 fn ids<'a>(peers: impl Iterator<Item = &'a Peer>) -> BTreeSet<&'a str> {
     peers.map(|peer| peer.id.as_str()).collect()
+}
+
+/// The ids of the peers that do not hear this agent, if it is mute. They fall silent one by one, and
+/// the first may do so before the agent knows that it is mute.
+fn unreached(peers: &[Peer], together: Duration) -> BTreeSet<&str> {
+    let is_mute = peers.iter().any(|peer| peer.is_unreached);
+    let has_just_died = |peer: &Peer| {
+        peer.state == State::Dead && !peer.has_departed && peer.silence <= 3 * together
+    };
+    ids(peers.iter().filter(|peer| peer.is_unreached || (is_mute && has_just_died(peer))))
 }
 
 /// The ids of the peers that fell silent last, if they are at least two and were the majority.
@@ -148,7 +186,15 @@ pub(super) mod tests {
                 _ => State::Dead,
             };
             let has_departed = word.starts_with('-');
-            Peer { id: id.into(), state, silence, has_departed, is_one_way: false }
+            Peer {
+                id: id.into(),
+                state,
+                silence,
+                started: 0,
+                has_departed,
+                is_one_way: false,
+                is_unreached: false,
+            }
         };
         text.split_whitespace().map(peer).collect()
     }
@@ -206,6 +252,30 @@ pub(super) mod tests {
         assert_eq!((state.is_cut_off(), retained(&state).as_str()), (false, "ab"));
         assert!(after(&[(0, lost), (20, one_is_back), (30, one_is_back)]).outage().is_none());
         assert!(after(&[(0, lost), (20, one_is_back), (25, "a4")]).is_cut_off());
+    }
+
+    #[test]
+    fn a_noted_outage_is_adopted_for_its_remaining_time_if_most_hosts_are_missing() {
+        let timeouts = Timeouts::new(Duration::from_secs(100), &Parameters::default());
+        let noted = ["a", "b", "c"].map(|id| (id, Duration::from_secs(60))).into();
+        let after = |members, second| {
+            let (mut state, start) = (Connectivity::Connected, Instant::now());
+            state.adopt(&noted, &peers(members), start, timeouts);
+            retained(&state.next(&peers(members), start + Duration::from_secs(second), timeouts))
+        };
+        assert_eq!([after("d0 e0", 39), after("d0 e0", 40)], ["abc", ""]);
+        assert_eq!([after("d0 e0 f0", 0), after("a0 b0", 0), after("a0 d0", 0)], ["", "", ""]);
+    }
+
+    #[test]
+    fn an_agent_that_most_peers_do_not_hear_is_partitioned_even_before_they_fall_silent() {
+        let timeouts = Timeouts::new(Duration::from_secs(100), &Parameters::default());
+        let (mut heard, now) = (peers("a0 b0 c0 d10 e40"), Instant::now());
+        heard[..2].iter_mut().for_each(|peer| peer.is_unreached = true);
+        let state = Connectivity::Connected.next(&heard, now, timeouts);
+        assert!(state.is_cut_off());
+        let state = state.next(&peers("a30 b7 c0"), now + Duration::from_secs(70), timeouts);
+        assert_eq!((state.is_cut_off(), retained(&state).as_str()), (true, "abd"));
     }
 
     #[test]

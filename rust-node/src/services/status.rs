@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use mumbai_gossip::wire::Entry;
+
 /// The key of a status is this prefix followed by the key of its instance.
 const PREFIX: &str = ".status/";
 /// The bytes that a registration has for its key and value, even with the longest node id.
@@ -23,6 +25,10 @@ impl CheckStatus {
     /// The key of the instance, if `key` is the key of a status.
     pub(super) fn instance_key(key: &str) -> Option<&str> {
         key.strip_prefix(PREFIX)
+    }
+
+    pub(super) fn of(entry: &Entry) -> Option<Self> {
+        serde_json::from_str(entry.value.as_str()).ok()
     }
 
     /// The value for the entry at `key`, with the failure shortened to fit.

@@ -33,6 +33,23 @@ fn no_member_is_blamed_for_packet_loss_or_for_a_node_that_cannot_send() {
 }
 
 #[test]
+fn no_member_is_blamed_by_a_rack_that_cannot_send_or_just_after_it_heals() {
+    for heals_at in [400, 1_200] {
+        let mut net = Network::cluster(8, 1, |_| {});
+        net.cut = |from, to| from <= host(1) && to > host(1);
+        for step in 0..1_200 {
+            if step == heals_at {
+                net.cut = |_, _| false;
+            }
+            net.run(100);
+            for node in [host(0), host(1)] {
+                assert_eq!(net.machine(node).one_way_members(), [], "{node} at step {step}");
+            }
+        }
+    }
+}
+
+#[test]
 fn renewing_spreads_a_registration_that_was_made_before_joining() {
     let mut net = Network::new(1);
     net.join(1, "early");

@@ -68,6 +68,35 @@ async fn a_crashed_host_a_deletion_and_a_typo_are_told_apart() {
     assert_eq!(agent.says("get", &["aip/1"]), "mumbai-gossip: no such key\n");
 }
 
+#[tokio::test]
+async fn an_agent_that_starts_later_knows_that_a_service_was_killed_and_no_reader_sees_how() {
+    let (host, late) = (Agent::new(), Agent::new());
+    let _host = host.start(&[]);
+    host.says("set", &["api/1", "a:1", "--ttl=1"]);
+    until_listed(&host, "was not renewed").await;
+    let _late = late.start(&["--seed", &host.address()]);
+    until_listed(&late, "failing").await;
+    assert!(late.get("/metrics").contains("{service=\"api\",state=\"failing\"} 1\n"));
+    assert!(late.get("/keys").ends_with("{}\n"));
+}
+
+#[tokio::test]
+async fn the_instance_of_a_retired_host_is_removed_everywhere_only_by_force() {
+    let (agent, list) = (Agent::new(), List::new());
+    let _node = agent.start(&FAST);
+    let host = ["run", "--id=retired", "--register=api/1=a:1", "--seed", &agent.address()];
+    let host = Process::spawn(program(&[&host[..], &FAST].concat()));
+    let _follow = list.follow(&agent, &[]);
+    list.becomes("[a:1]").await;
+    drop(host);
+    until_listed(&agent, "unreachable").await;
+    assert!(agent.says("delete", &["api/1"]).contains("use `delete --force`"));
+    assert_eq!(agent.says("delete", &["api/1", "--force"]), "");
+    assert!(agent.says("services", &[]).contains("deregistered"));
+    list.becomes("[]").await;
+    assert_eq!(agent.says("delete", &["api/1", "--force"]), "mumbai-gossip: no such key\n");
+}
+
 #[test]
 fn keys_stay_text_in_the_table_and_in_the_metrics() {
     let agent = Agent::new();

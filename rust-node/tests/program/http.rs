@@ -278,6 +278,7 @@ fn the_description_is_complete() {
         check(&free, method, "/keys/a", "1", 403, "Host header");
         check(&free, method, "/keys/%ff", "1", 400, "percent-encoded UTF-8");
     }
+    check(&free, "DELETE", "/keys/a?failed=check", "", 400, "needs `address=HOST:PORT`");
     check(&free, "GET", "/keys/%ff", "", 400, "percent-encoded UTF-8");
     for path in ["/keys?prefx=a", "/events?prefx=a", "/services?prefx=a", "/targets?prefx=a"] {
         check(&free, "GET", path, "", 400, "unknown parameter `prefx`; use `prefix`");
@@ -296,6 +297,10 @@ fn the_description_is_complete() {
     for path in ["/members", "/keys", "/keys/a", "/services", "/targets", "/metrics"] {
         check(&free, "GET", path, "", 200, "");
     }
+    check(&free, "PUT", "/keys/a?ttl=9&keep-maintenance", "1", 409, "in maintenance");
+    check(&free, "DELETE", "/keys/a?force&keep-maintenance", "", 204, "");
+    check(&free, "DELETE", "/keys/a?failed=check&address=a:1", "", 204, "");
+    check(&free, "GET", "/keys/a", "", 200, &largest);
     check(&free, "DELETE", "/keys/a", "", 204, "");
     let clone = Node::join("a", &free);
     until("it sees the conflict", || {

@@ -103,3 +103,26 @@ async fn clients_leave_an_agent_that_is_cut_off_but_keep_the_service_registered_
     register.status().await;
     assert_eq!([agent.value(), other.value()], ["", ""]);
 }
+
+#[tokio::test]
+async fn an_agent_that_restarts_during_a_partition_keeps_serving_what_its_partner_serves() {
+    let (agent, _node, peers) = cluster(&[]).await;
+    let (partner, list, seed) = (Agent::new(), List::new(), agent.address());
+    let flags = [&FAST[..], &["--seed", &seed]].concat();
+    let first_run = partner.start(&flags);
+    until("the partner has both", async || targets(&partner) == 2).await;
+    drop(peers);
+    until_hidden(&agent).await;
+    drop(first_run);
+    let _second_run = partner.start(&flags);
+    until("it is ready", async || partner.get("/ready").contains(" 200 ")).await;
+    assert_eq!(targets(&partner), 2);
+    assert!(partner.get("/metrics").contains("_partitioned 1\n"));
+    assert!(partner.get("/keys").ends_with("{}\n"), "no reader sees the notes");
+    let _follow = list.follow(&partner, &[]);
+    list.becomes("[a:1 b:1]").await;
+    for key in ["api/a", "api/b"] {
+        assert_eq!(agent.says("delete", &[key, "--force"]), "");
+    }
+    list.becomes("[]").await;
+}

@@ -246,3 +246,22 @@ fn a_key_that_dns_cannot_name_causes_a_warning() {
     let register = Running::start(agent.command("register", &["My.Api/1", "a:1", "--", "cat"]));
     register.told("\"My.Api\" cannot be part of a DNS name");
 }
+
+#[tokio::test]
+async fn a_restart_ends_maintenance_unless_a_flag_keeps_it() {
+    let agent = Agent::new();
+    let _node = agent.start(&["--set=api/1=maintenance"]);
+    let mut keeping = agent.register_with("a:1", &["--keep-maintenance"], "exec cat");
+    keeping.told("not registering until the key is deleted");
+    keeping.process.signal("TERM");
+    keeping.status().await;
+    assert_eq!(agent.value(), "maintenance");
+    agent.register("a:1", "exec cat").told("registered api/1");
+}
+
+#[test]
+fn an_address_that_other_hosts_cannot_use_causes_a_warning() {
+    let agent = Agent::new();
+    let _node = agent.start(&[]);
+    agent.register("0.0.0.0:80", "exec cat").told("other hosts cannot connect to 0.0.0.0");
+}

@@ -127,7 +127,11 @@ impl Checks {
     }
 
     /// Runs the checks until one fails. `output` then has the output of that check.
-    async fn check_all(&self, headers: &HeaderMap, output: &mut Option<Capture>) -> Result<(), Failure> {
+    async fn check_all(
+        &self,
+        headers: &HeaderMap,
+        output: &mut Option<Capture>,
+    ) -> Result<(), Failure> {
         for url in &self.check {
             let request = url.get(headers, output.as_mut());
             self.check_one(url.name(), url.public_name(), request).await?;

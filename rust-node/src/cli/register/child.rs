@@ -53,13 +53,15 @@ impl Child {
     pub(super) async fn run(&mut self) -> End {
         loop {
             tokio::select! {
-                status = self.process.wait() => return End::Exited(status),
+                // If a supervisor signals both processes, the service's exit is not a crash.
+                biased;
                 signal = self.signals.next() => {
                     if matches!(signal, Signal::INT | Signal::TERM) {
                         return End::Requested(signal);
                     }
                     system::signal(&mut self.process, signal);
                 }
+                status = self.process.wait() => return End::Exited(status),
             }
         }
     }

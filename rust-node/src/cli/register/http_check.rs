@@ -132,7 +132,8 @@ mod tests {
     fn a_password_may_have_special_characters_with_or_without_escapes() {
         assert_eq!(request("http://me:p%40ss@a/").1, "me:p@ss");
         assert_eq!(request("http://me@a/").1, "me:");
-        for password in ["p@ss", "p#ss", "p?ss", "p ss", "p:s:s", "p[ss", "{p}^\\", "päss", "100%"] {
+        for password in ["p@ss", "p#ss", "p?ss", "p ss", "p:s:s", "p[ss", "{p}^\\", "päss", "100%"]
+        {
             let expected = ("http://a:81/x".to_owned(), format!("me:{password}"));
             assert_eq!(request(&format!("http://me:{password}@a:81/x")), expected);
         }

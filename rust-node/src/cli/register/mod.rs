@@ -2,6 +2,7 @@
 
 mod check;
 mod child;
+mod claim;
 mod headers;
 mod http_check;
 mod registration;
@@ -18,10 +19,11 @@ use super::arguments::positive_seconds;
 use super::error::CliError;
 use super::signals::{Signal, Signals, stop_signal};
 use crate::client::Client;
+use crate::services::Cause;
 use crate::text::json_or_text;
 use check::{Checks, Condition};
 use child::{Child, End};
-use registration::Registration;
+use registration::{Ending, Registration};
 
 #[derive(Debug, Args)]
 pub(super) struct Options {
@@ -45,6 +47,9 @@ pub(super) struct Options {
     /// Tell other hosts why the service is failing, in the key `.status/KEY`
     #[arg(long)]
     publish_status: bool,
+    /// Stay unregistered if the key is already in maintenance, instead of ending the maintenance
+    #[arg(long)]
+    keep_maintenance: bool,
     #[command(flatten)]
     checks: Checks,
     /// Command that runs the service
@@ -59,6 +64,9 @@ pub(super) async fn run(client: Client, options: Options) -> Result<(), CliError
     if options.publish_status || options.checks.publishes_output() {
         registration.publish_status();
     }
+    if options.keep_maintenance {
+        registration.keep_maintenance();
+    }
     let mut service = start(&options.command, options.stop_signal)?;
     let (health, health_changes) = watch::channel(Condition::Starting);
     let end = tokio::select! {
@@ -69,14 +77,15 @@ pub(super) async fn run(client: Client, options: Options) -> Result<(), CliError
             return Err(refusal);
         }
     };
-    // Callers must learn of the shutdown before the service does.
-    let had_callers = registration.end().await;
     let crash = match &end {
         End::Exited(Ok(status)) if !status.success() => {
             Some(format!("the service exited ({status})"))
         }
         _ => None,
     };
+    let ending = if crash.is_some() { Ending::Failed(Cause::Exit) } else { Ending::Stopped };
+    // Callers must learn of the shutdown before the service does.
+    let had_callers = registration.end(ending).await;
     registration.leave_status(crash).await;
     let status = match end {
         End::Exited(status) => status,

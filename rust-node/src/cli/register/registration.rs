@@ -9,10 +9,11 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::check::Condition;
+use super::claim::{Claim, Holder};
 use super::status::Publisher;
 use crate::cli::error::CliError;
-use crate::client::{Client, ClientError, SIDE_REQUEST, path};
-use crate::services::{Address, dns_problem};
+use crate::client::{Client, ClientError, SIDE_REQUEST, encoded, path};
+use crate::services::{Address, Cause, dns_problem};
 use crate::terminal::{Problem, report};
 use mumbai_gossip::wire::CanonicalJson;
 
@@ -32,26 +33,38 @@ pub(super) struct Registration {
     key: String,
     value: Value,
     ttl: u32,
-    state: State,
+    claim: Claim,
+    keeps_maintenance: bool,
     problem: Problem,
 }
 
-#[derive(Clone, Copy, PartialEq)]
-enum State {
-    /// No agent has accepted the registration yet.
-    New,
-    Registered,
-    /// Another process, such as this one's successor, has overwritten the key.
-    Replaced,
-    Ended,
+/// Why the service gives up its key.
+#[derive(Clone, Copy)]
+pub(super) enum Ending {
+    Stopped,
+    Failed(Cause),
 }
 
 impl Registration {
     pub(super) fn new(client: Client, key: String, value: Value, ttl: u32) -> Self {
         // The value is compared with what the agent returns, and the agent turns 1.0 into 1.
         let value = CanonicalJson::from_value(&value).map_or(value, |json| json.to_value());
-        let (state, problem) = (State::New, Problem::default());
-        Self { client, left_behind: None, publisher: None, key, value, ttl, state, problem }
+        Self {
+            client,
+            left_behind: None,
+            publisher: None,
+            key,
+            value,
+            ttl,
+            claim: Claim::New,
+            keeps_maintenance: false,
+            problem: Problem::default(),
+        }
+    }
+
+    /// Respects maintenance even if it began before this process started.
+    pub(super) fn keep_maintenance(&mut self) {
+        (self.claim, self.keeps_maintenance) = (Claim::Waiting, true);
     }
 
     pub(super) fn publish_status(&mut self) {
@@ -84,7 +97,8 @@ impl Registration {
             }
             let condition = health.borrow_and_update().clone();
             match condition {
-                Condition::Starting => {}
+                // Maintenance may begin before the first check has passed.
+                Condition::Starting => drop(timeout(SIDE_REQUEST, self.read_if_ready()).await),
                 Condition::Healthy => {
                     self.renew().await?;
                     let _ = timeout(SIDE_REQUEST, self.renew_left_behind()).await;
@@ -93,7 +107,7 @@ impl Registration {
                 Condition::Failing(failure) => {
                     // The status goes first, so that other hosts log the reason with the removal.
                     let _ = timeout(SIDE_REQUEST, self.set_status(Some(&failure), self.ttl)).await;
-                    self.end().await;
+                    self.end(Ending::Failed(Cause::Check)).await;
                 }
             }
             let has_callers = self.has_callers();
@@ -106,33 +120,54 @@ impl Registration {
         }
     }
 
-    /// Deregisters the service. Returns whether callers may have known about it.
-    pub(super) async fn end(&mut self) -> bool {
-        if !self.has_callers() {
-            return false;
+    /// Deregisters the service, and tells the agent why. Returns whether callers may have known
+    /// about the service.
+    pub(super) async fn end(&mut self, ending: Ending) -> bool {
+        let (had_callers, path) = (self.has_callers(), self.deletion_path(ending));
+        if self.claim != Claim::Registered {
+            // Even without a key, the catalog must learn that a failure has begun or is over.
+            let tell = async {
+                if let Ok(Holder::Nobody) = self.read_if_ready().await {
+                    let _ = self.client.request(Method::DELETE, &path, "").await;
+                }
+            };
+            let _ = timeout(SIDE_REQUEST, tell).await;
+            return had_callers;
         }
         let deadline = Instant::now() + AGENT_RESTART;
-        while self.state == State::Registered
-            && let Err(error) = self.delete().await
-        {
+        while let Err(error) = self.delete(&path).await {
             if Instant::now() >= deadline {
                 report(&format!("cannot deregister {}: {error}", self.key));
                 break;
             }
             sleep(RETRY).await;
         }
-        if let Some(client) = self.left_behind.as_mut().filter(|_| self.state == State::Registered)
-        {
+        if self.claim == Claim::Registered {
             // If this fails, the key expires there after its `ttl`.
-            let _ =
-                timeout(SIDE_REQUEST, client.request(Method::DELETE, &path(&self.key), "")).await;
+            let _ = timeout(SIDE_REQUEST, self.tell_left_behind(Method::DELETE, &path, "")).await;
+            self.claim = Claim::Withdrawn;
         }
-        self.state = State::Ended;
-        true
+        had_callers
+    }
+
+    /// An agent of an earlier release ignores the parameters.
+    fn deletion_path(&self, ending: Ending) -> String {
+        let query = match (ending, Address::of(&self.value)) {
+            (Ending::Stopped, _) => "?force&keep-maintenance".to_owned(),
+            (Ending::Failed(cause), Some(address)) => {
+                format!("?failed={}&address={}", cause.name(), encoded(&address.to_string()))
+            }
+            (Ending::Failed(_), None) => String::new(),
+        };
+        path(&self.key) + &query
     }
 
     fn has_callers(&self) -> bool {
-        matches!(self.state, State::Registered | State::Replaced)
+        matches!(self.claim, Claim::Registered | Claim::Yielded)
+    }
+
+    fn has_never_registered(&self) -> bool {
+        matches!(self.claim, Claim::New | Claim::Waiting)
     }
 
     async fn renew(&mut self) -> Result<(), CliError> {
@@ -140,7 +175,7 @@ impl Registration {
             Ok(()) => {}
             // If only a later agent refuses the entry, for example because its id is longer,
             // that is no reason to stop a running service.
-            Err(ClientError::Invalid(reason)) if self.state == State::New => {
+            Err(ClientError::Invalid(reason)) if self.has_never_registered() => {
                 return Err(CliError::usage(format!("cannot register {}: {reason}", self.key)));
             }
             Err(error) => {
@@ -152,13 +187,22 @@ impl Registration {
 
     /// Renews the key at the agent that was left, for as long as that agent is cut off.
     async fn renew_left_behind(&mut self) {
-        let path = self.renewal_path();
         let Some(client) = &mut self.left_behind else { return };
         if client.why_cut_off().await.is_none() {
             self.left_behind = None;
-        } else if self.state == State::Registered {
-            // The agent in use reports the errors that matter.
-            let _ = client.request(Method::PUT, &path, &self.value.to_string()).await;
+        } else if self.claim == Claim::Registered {
+            self.tell_left_behind(Method::PUT, &self.renewal_path(), &self.value.to_string()).await;
+        }
+    }
+
+    /// Sends a request to the agent that was left, unless the instance is in maintenance there.
+    /// Errors are ignored, because the agent in use reports the errors that matter.
+    async fn tell_left_behind(&mut self, method: Method, path: &str, body: &str) {
+        if let Some(client) = &mut self.left_behind
+            && let Ok(found) = value_of(client, &self.key).await
+            && Holder::of(found.as_ref(), &self.value) != Holder::Operator
+        {
+            let _ = client.request(method, path, body).await;
         }
     }
 
@@ -167,31 +211,24 @@ impl Registration {
     }
 
     async fn try_renew(&mut self) -> Result<(), ClientError> {
-        let unready = match self.client.check_ready().await {
-            Err(error @ ClientError::Unreachable(_)) => return Err(error),
-            ready => ready.err(),
-        };
-        // An agent that is not ready delays reads, and may not know who has the key.
-        let is_replaced = match unready {
-            None => self.check_replaced().await?,
-            Some(_) => self.state == State::Replaced,
-        };
-        if is_replaced {
+        let mut unready = self.why_unready().await?;
+        // An agent that has just started delays the read until it has synced, for a few seconds at
+        // most. If it is still not ready then, it may not know who has the key.
+        let can_read = unready.is_none() || !matches!(self.claim, Claim::New | Claim::Yielded);
+        let holder = if can_read { Some(self.read().await?) } else { None };
+        if unready.is_some() {
+            unready = self.why_unready().await?;
+        }
+        if self.claim == Claim::Yielded {
             return Ok(());
         }
-        self.client.request(Method::PUT, &self.renewal_path(), &self.value.to_string()).await?;
-        if self.state == State::New
-            && let Some(problem) = Address::of(&self.value).and(dns_problem(&self.key))
-        {
-            report(&format!("{}: {problem}", self.key));
+        if let Some(reason) = unready.as_ref().filter(|_| self.keeps_maintenance) {
+            return Err(ClientError::Failed(format!("the node is not ready ({reason})")));
         }
-        if self.state != State::Registered {
-            self.state = State::Registered;
-            let note = match Address::of(&self.value) {
-                Some(_) => "",
-                None => "; the value has no HOST:PORT, so proxies and DNS ignore it",
-            };
-            report(&format!("registered {} as {}{note}", self.key, self.value));
+        self.write(matches!(holder, Some(Holder::Nobody | Holder::This))).await?;
+        if self.claim != Claim::Registered {
+            self.report_registration();
+            self.claim = Claim::Registered;
         }
         match unready {
             Some(reason) => self.problem.report(format!(
@@ -204,39 +241,81 @@ impl Registration {
         Ok(())
     }
 
-    /// Whether a later process has the key. Without this check, the two would keep overwriting it.
-    async fn check_replaced(&mut self) -> Result<bool, ClientError> {
-        if !self.has_callers() {
-            return Ok(false);
+    /// Writes the key. If it `was_free`, the agent makes sure that no maintenance has begun since.
+    async fn write(&mut self, was_free: bool) -> Result<(), ClientError> {
+        let (path, value) = (self.renewal_path(), self.value.to_string());
+        if was_free {
+            match self
+                .client
+                .request(Method::PUT, &format!("{path}&keep-maintenance"), &value)
+                .await
+            {
+                // Older agents refuse the parameter.
+                Err(ClientError::Invalid(_)) => {}
+                result => return result.map(drop),
+            }
         }
-        let Some(other) = self.other_value().await? else { return Ok(false) };
-        if self.state == State::Registered {
-            self.state = State::Replaced;
+        self.client.request(Method::PUT, &path, &value).await.map(drop)
+    }
+
+    fn report_registration(&self) {
+        let address = Address::of(&self.value);
+        if let Some(address) = address.as_ref().filter(|_| self.has_never_registered()) {
+            for problem in [dns_problem(&self.key), address.problem()].into_iter().flatten() {
+                report(&format!("{}: {problem}", self.key));
+            }
+        }
+        let note = match address {
+            Some(_) => "",
+            None => "; the value has no HOST:PORT, so proxies and DNS ignore it",
+        };
+        report(&format!("registered {} as {}{note}", self.key, self.value));
+    }
+
+    async fn why_unready(&mut self) -> Result<Option<ClientError>, ClientError> {
+        match self.client.check_ready().await {
+            Err(error @ ClientError::Unreachable(_)) => Err(error),
+            ready => Ok(ready.err()),
+        }
+    }
+
+    async fn read_if_ready(&mut self) -> Result<Holder, ClientError> {
+        self.client.check_ready().await?;
+        self.read().await
+    }
+
+    /// Finds out who has the key. Without that, two processes would keep overwriting it.
+    async fn read(&mut self) -> Result<Holder, ClientError> {
+        let found = value_of(&mut self.client, &self.key).await?;
+        let holder = Holder::of(found.as_ref(), &self.value);
+        let before = self.claim;
+        self.claim = before.after(holder);
+        if let Some(other) = found.filter(|_| self.claim == Claim::Yielded && before != self.claim)
+        {
             report(&format!(
                 "another process has set {} to {other}; not registering until the key is deleted",
                 self.key
             ));
         }
-        Ok(true)
-    }
-
-    /// The key's value, if it has one that is not this service's.
-    async fn other_value(&mut self) -> Result<Option<Value>, ClientError> {
-        match self.client.get(&path(&self.key)).await {
-            Ok(value) => Ok((value != self.value).then_some(value)),
-            Err(ClientError::UnknownKey(_)) => Ok(None),
-            Err(error) => Err(error),
-        }
+        Ok(holder)
     }
 
     /// Deletes the key, unless it belongs to another process by now.
-    async fn delete(&mut self) -> Result<(), ClientError> {
-        if self.other_value().await?.is_some() {
+    async fn delete(&mut self, path: &str) -> Result<(), ClientError> {
+        if let Holder::Other | Holder::Operator = self.read().await? {
             return Ok(());
         }
-        match self.client.request(Method::DELETE, &path(&self.key), "").await {
+        match self.client.request(Method::DELETE, path, "").await {
             Ok(_) | Err(ClientError::UnknownKey(_)) => Ok(()),
             Err(error) => Err(error),
         }
+    }
+}
+
+async fn value_of(client: &mut Client, key: &str) -> Result<Option<Value>, ClientError> {
+    match client.get(&path(key)).await {
+        Ok(value) => Ok(Some(value)),
+        Err(ClientError::UnknownKey(_)) => Ok(None),
+        Err(error) => Err(error),
     }
 }

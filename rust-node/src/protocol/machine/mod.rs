@@ -12,6 +12,8 @@
 //! | `exchange` | SYNC (chapter 8), and the recovery rules that depend on it (chapter 16) |
 //! | `shutdown` | the handover of the last writes, and the leave message |
 
+#[cfg(feature = "cli")]
+mod agent;
 mod exchange;
 mod receive;
 mod send;

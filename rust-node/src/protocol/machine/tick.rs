@@ -126,7 +126,8 @@ impl Machine {
         let in_doubt = self.members.check(now, &mut self.events);
         self.leases.follow(&self.events[first_event..], now);
         self.leases.expire(now);
-        self.one_way_links.retain(|member| self.members.is_live(member));
+        let (live, timeout) = (self.members.live().len(), self.config.parameters.failure_timeout());
+        self.one_way_links.update(|member| self.members.is_live(member), live, timeout);
         for address in in_doubt {
             self.probe(address);
         }

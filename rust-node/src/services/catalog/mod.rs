@@ -1,14 +1,18 @@
 //! Every instance that this agent knows of, its state, and the rule that decides whether it is
 //! served. This module does no I/O.
 
+mod absence;
+mod lifecycle;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use super::instance::{Instance, InstanceState, duration_text, names};
+use super::instance::{Instance, InstanceState, duration_text, is_maintenance, names};
 use super::partition::{Outage, Peer};
-use super::{Address, CheckStatus};
+use super::{Address, Cause, CheckStatus};
+use lifecycle::{Event, Phase};
 use mumbai_gossip::State;
 use mumbai_gossip::wire::Entry;
 
@@ -16,25 +20,10 @@ use mumbai_gossip::wire::Entry;
 const REMEMBER: u64 = 3_600;
 /// The number of deleted instances that are remembered.
 const MAX_DELETED: usize = 10_000;
-/// The value that marks a key as being in maintenance, even if the instance was never seen.
-const MAINTENANCE: &str = "maintenance";
 
 /// The keys for which the served entry differs from the visible entry: `Some` for a hidden
 /// registration that is served, and `None` for a visible registration that is not.
 pub(crate) type Overrides = BTreeMap<String, Option<Arc<Entry>>>;
-
-/// What the store has for the key of an instance.
-#[derive(Debug, PartialEq)]
-enum Presence {
-    Visible,
-    /// The registration was visible until its host was lost.
-    Hidden,
-    /// The registration is hidden, and nothing suggests that its service is still running.
-    Stale,
-    Deleted,
-    /// This entry, which has no address, has replaced the instance.
-    Overwritten(Arc<Entry>),
-}
 
 /// How this agent sees the node that wrote a registration. The best state comes first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,12 +41,33 @@ struct Verdict {
     is_served: bool,
 }
 
-#[derive(Debug)]
-struct Record {
-    /// The last entry that described the instance.
+/// The last entry that told of an instance, and what it told.
+#[derive(Debug, PartialEq)]
+struct Description {
+    /// The instance's own entry, its status, or the note of its failure.
     entry: Arc<Entry>,
     address: Option<Address>,
-    presence: Presence,
+    cause: Option<Cause>,
+}
+
+impl Description {
+    fn of(entry: &Arc<Entry>) -> Self {
+        Self {
+            entry: Arc::clone(entry),
+            address: Address::of(&entry.value.to_value()),
+            cause: None,
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Record {
+    about: Description,
+    phase: Phase,
+    /// The entry that last put the instance into maintenance.
+    marker: Option<Arc<Entry>>,
+    /// The store has nothing left that shows the phase, so only this catalog remembers it.
+    is_memory: bool,
     /// `None` until the first call of [`Catalog::evaluate`].
     verdict: Option<Verdict>,
     /// When the state last changed. All times in this module are Unix seconds.
@@ -65,6 +75,11 @@ struct Record {
 }
 
 impl Record {
+    /// Whether readers see a value under the instance's key.
+    fn has_value(&self) -> bool {
+        self.phase.is_visible() || self.phase == Phase::Maintenance
+    }
+
     fn is_served(&self) -> bool {
         self.verdict.is_some_and(|verdict| verdict.is_served)
     }
@@ -81,9 +96,13 @@ enum Outdated {
 pub(super) struct Catalog {
     own_id: String,
     records: BTreeMap<String, Record>,
-    /// The published failure of each instance that has one.
-    failures: BTreeMap<String, String>,
+    /// The instances whose keys have just disappeared, for a reason that is not known yet.
+    vanished: BTreeSet<String>,
+    /// The visible status of each instance that has one.
+    statuses: BTreeMap<String, Arc<Entry>>,
     hosts: BTreeMap<String, Host>,
+    /// When each listed host started, in Unix milliseconds by its own clock.
+    starts: BTreeMap<String, u64>,
     /// The hosts of the current outage.
     lost: BTreeSet<String>,
     overrides: Overrides,
@@ -95,8 +114,10 @@ impl Catalog {
         Self {
             own_id: own_id.to_owned(),
             records: BTreeMap::new(),
-            failures: BTreeMap::new(),
+            vanished: BTreeSet::new(),
+            statuses: BTreeMap::new(),
             hosts: BTreeMap::new(),
+            starts: BTreeMap::new(),
             lost: BTreeSet::new(),
             overrides: Overrides::new(),
             outdated: Outdated::All,
@@ -109,93 +130,73 @@ impl Catalog {
         for key in self.records.keys().filter(is_missing).cloned().collect::<Vec<_>>() {
             self.remove(&key);
         }
-        self.failures.clear();
-        visible.iter().for_each(|entry| self.show(entry));
+        self.statuses.clear();
+        for entry in visible {
+            self.show(entry);
+        }
         self.outdated = Outdated::All;
     }
 
-    /// Records that an entry has become visible.
-    pub(super) fn show(&mut self, entry: &Arc<Entry>) {
-        let value = entry.value.to_value();
+    /// Records that an entry has become visible. Returns true if the change takes effect only with
+    /// [`explain_absences`](Self::explain_absences).
+    pub(super) fn show(&mut self, entry: &Arc<Entry>) -> bool {
         if let Some(key) = CheckStatus::instance_key(&entry.key)
-            && let Ok(CheckStatus { instance, failure }) = serde_json::from_value(value.clone())
+            && CheckStatus::of(entry).is_some()
         {
-            self.failures.insert(key.to_owned(), failure);
-            if self
-                .records
-                .get(key)
-                .is_none_or(|it| matches!(it.presence, Presence::Deleted | Presence::Stale))
-            {
-                let address = instance.as_deref().and_then(Address::parse);
-                self.insert(key, entry, address, Presence::Deleted);
-            }
-            return self.touch(key);
+            self.statuses.insert(key.to_owned(), Arc::clone(entry));
+            return true;
         }
-        let (address, record) = (Address::of(&value), self.records.get_mut(&entry.key));
-        let had_address = record.as_ref().is_some_and(|record| record.address.is_some());
-        if address.is_some() || (entry.registered && !had_address && value != MAINTENANCE) {
-            self.insert(&entry.key, entry, address, Presence::Visible);
-        } else if let Some(record) = record {
-            record.presence = Presence::Overwritten(Arc::clone(entry));
-            self.touch(&entry.key);
-        } else if value == MAINTENANCE {
-            self.insert(&entry.key, entry, None, Presence::Overwritten(Arc::clone(entry)));
+        let (key, about) = (&entry.key, Description::of(entry));
+        let (record, is_marker) = (self.records.get(key), is_maintenance(&entry.value.to_value()));
+        let had_address = record.is_some_and(|record| record.about.address.is_some());
+        if about.address.is_some() || (entry.registered && !had_address && !is_marker) {
+            self.apply(key, Event::Registered, Some(about));
+        } else if record.is_some() || is_marker {
+            self.apply(key, Event::Overwritten, record.is_none().then_some(about));
+            self.records.entry(key.clone()).and_modify(|it| it.marker = Some(Arc::clone(entry)));
         }
+        false
     }
 
-    /// Records that a key is no longer visible. Returns true if only [`set_hidden`](Self::set_hidden)
-    /// can tell whether it was hidden or deleted.
+    /// Records that a key is no longer visible. Returns true in the same case as
+    /// [`show`](Self::show).
     pub(super) fn remove(&mut self, key: &str) -> bool {
-        if let Some(key) = CheckStatus::instance_key(key) {
-            self.failures.remove(key);
-            self.touch(key);
+        let was_status = CheckStatus::instance_key(key).and_then(|key| self.statuses.remove(key));
+        let was_instance = self.records.get(key).is_some_and(Record::has_value);
+        if was_instance {
+            self.vanished.insert(key.to_owned());
         }
-        let Some(record) = self.records.get_mut(key) else { return false };
-        match record.presence {
-            Presence::Visible if record.entry.registered => record.presence = Presence::Hidden,
-            Presence::Visible | Presence::Overwritten(_) => record.presence = Presence::Deleted,
-            _ => {}
-        }
-        let is_unclear = record.presence == Presence::Hidden;
-        self.touch(key);
-        is_unclear
+        was_instance || was_status.is_some()
     }
 
-    /// Takes over the node's hidden registrations. Call [`set_peers`](Self::set_peers) first.
-    pub(super) fn set_hidden(&mut self, hidden: &[Arc<Entry>]) {
-        let keys: BTreeSet<_> = hidden.iter().map(|entry| entry.key.as_str()).collect();
-        for (key, record) in &mut self.records {
-            let is_live = || {
-                let host = &record.entry.source_node;
-                *host == self.own_id || self.hosts.get(host) == Some(&Host::Live)
-            };
-            record.presence = match record.presence {
-                Presence::Hidden | Presence::Stale if !keys.contains(key.as_str()) => {
-                    Presence::Deleted
-                }
-                Presence::Hidden if is_live() => Presence::Stale,
-                _ => continue,
-            };
-            self.outdated.add(key);
+    /// Applies an event to the instance at `key`. An unknown instance is added if it is described.
+    fn apply(&mut self, key: &str, event: Event, about: Option<Description>) {
+        let is_memory = about.is_none() && event != Event::Overwritten;
+        let mut has_changed = self.vanished.remove(key);
+        if let Some(record) = self.records.get_mut(key) {
+            let phase = record.phase.after(event);
+            has_changed |= mem::replace(&mut record.phase, phase) != phase;
+            record.is_memory = is_memory;
+            if let Some(about) = about.filter(|about| *about != record.about) {
+                (record.about, has_changed) = (about, true);
+            }
+        } else if let Some(about) = about {
+            let (phase, since) = (Phase::Stopped.after(event), about.entry.timestamp / 1_000);
+            let record = Record { about, phase, marker: None, is_memory, verdict: None, since };
+            self.records.insert(key.to_owned(), record);
+            has_changed = true;
         }
-        for entry in hidden.iter().filter(|it| CheckStatus::instance_key(&it.key).is_none()) {
-            let presence = match self.records.get(&entry.key) {
-                Some(record) if record.entry == *entry => continue,
-                // The event that hides or shows the key has yet to be applied.
-                Some(Record { presence: Presence::Visible | Presence::Overwritten(_), .. }) => {
-                    continue;
-                }
-                Some(Record { presence: Presence::Hidden, .. }) => Presence::Hidden,
-                _ if self.failures.contains_key(&entry.key) => continue,
-                _ => Presence::Stale,
-            };
-            self.insert(&entry.key, entry, Address::of(&entry.value.to_value()), presence);
+        if has_changed {
+            self.outdated.add(key);
         }
     }
 
     pub(super) fn set_peers(&mut self, peers: &[Peer], outage: Option<&Outage>, now: u64) {
         let mut hosts = BTreeMap::new();
+        self.starts.clear();
         for peer in peers {
+            let started = self.starts.entry(peer.id.clone()).or_default();
+            *started = peer.started.max(*started);
             let host = match (peer.state, self.hosts.get(&peer.id)) {
                 (State::Dead, _) if peer.has_departed => Host::Left,
                 (State::Dead, Some(dead @ Host::Dead { .. })) => *dead,
@@ -221,55 +222,44 @@ impl Catalog {
     }
 
     /// Drops the instances that were deleted long ago, and the lost hosts that have no instances.
+    /// An outage is dropped only if its service has a passing instance, so that no alert resolves
+    /// merely because time has passed.
     pub(super) fn forget(&mut self, now: u64) {
-        let is_forgettable = |key: &str, record: &Record| {
-            record.presence == Presence::Deleted && !self.failures.contains_key(key)
-        };
-        let deleted = self.records.iter().filter(|(key, record)| is_forgettable(key, record));
-        let mut times: Vec<_> = deleted.map(|(_, record)| record.since).collect();
+        let passing = self.records.iter().filter(|(_, record)| record.phase == Phase::Passing);
+        let running: BTreeSet<_> = passing.map(|(key, _)| names(key).0.to_owned()).collect();
+        let memories = self.records.values().filter(|record| record.is_memory);
+        let mut times: Vec<_> = memories.map(|record| record.since).collect();
         times.sort_unstable();
         let overflow = times.iter().rev().nth(MAX_DELETED).copied();
-        let limit = now.saturating_sub(REMEMBER).max(overflow.unwrap_or(0));
-        self.records.retain(|key, record| record.since > limit || !is_forgettable(key, record));
-        let writers: BTreeSet<_> = self.records.values().map(|it| &it.entry.source_node).collect();
+        self.records.retain(|key, record| {
+            let is_settled = record.phase == Phase::Stopped
+                || record.about.address.is_none()
+                || running.contains(names(key).0);
+            let is_old = is_settled && record.since <= now.saturating_sub(REMEMBER);
+            !(record.is_memory && (is_old || Some(record.since) <= overflow))
+        });
+        let writers = self.records.values().map(|record| &record.about.entry.source_node);
+        let writers: BTreeSet<_> = writers.collect();
         self.hosts.retain(|id, host| *host <= Host::OneWay || writers.contains(id));
     }
 
-    fn insert(
-        &mut self,
-        key: &str,
-        entry: &Arc<Entry>,
-        address: Option<Address>,
-        presence: Presence,
-    ) {
-        let before = self.records.get(key).map(|record| (record.verdict, record.since));
-        let (verdict, since) = before.unwrap_or((None, entry.timestamp / 1_000));
-        let record = Record { entry: Arc::clone(entry), address, presence, verdict, since };
-        self.records.insert(key.to_owned(), record);
-        self.touch(key);
-    }
-
-    fn touch(&mut self, key: &str) {
-        self.outdated.add(key);
-    }
-
     fn host(&self, record: &Record) -> Host {
-        let id = &record.entry.source_node;
-        // An entry that is not a registration does not depend on its writer.
-        if !record.entry.registered || *id == self.own_id {
+        let Entry { source_node: id, registered, deleted: is_note, .. } = &*record.about.entry;
+        // A permanent entry does not depend on its writer.
+        if !(*registered || *is_note) || *id == self.own_id {
             return Host::Live;
         }
         self.hosts.get(id).copied().unwrap_or(Host::Unknown)
     }
 
-    fn state(&self, key: &str, record: &Record) -> InstanceState {
-        match (&record.presence, self.host(record)) {
-            (Presence::Overwritten(_), _) => InstanceState::Maintenance,
-            (Presence::Visible, Host::Live) => InstanceState::Passing,
-            (Presence::Visible, _) => InstanceState::Unreachable,
-            _ if self.failures.contains_key(key) => InstanceState::Failing,
-            (Presence::Deleted, _) | (_, Host::Live) => InstanceState::Deregistered,
-            _ => InstanceState::Unreachable,
+    fn host_event(&self, record: &Record) -> Event {
+        // A host that restarted during a partition is back before its new registrations are.
+        let is_returning =
+            record.phase == Phase::Lost && self.lost.contains(&record.about.entry.source_node);
+        if self.host(record) == Host::Live && !is_returning {
+            Event::HostLive
+        } else {
+            Event::HostLost
         }
     }
 
@@ -277,27 +267,25 @@ impl Catalog {
     /// lost. If the host was lost in a partition, the instance stays served unless its service is
     /// `covered`.
     fn verdict(&self, key: &str, record: &Record, covered: &BTreeSet<&str>) -> Verdict {
-        let state = self.state(key, record);
-        let is_served = match (state, &record.presence) {
-            (InstanceState::Passing, _) => true,
-            (InstanceState::Unreachable, Presence::Visible) => self.host(record) != Host::OneWay,
-            (InstanceState::Unreachable, Presence::Hidden) => {
-                self.lost.contains(&record.entry.source_node) && !covered.contains(names(key).0)
+        let is_served = match record.phase {
+            Phase::Passing => true,
+            Phase::Leased => self.host(record) != Host::OneWay,
+            Phase::Lost => {
+                self.lost.contains(&record.about.entry.source_node)
+                    && !covered.contains(names(key).0)
             }
-            _ => false,
+            Phase::Failing | Phase::Down | Phase::Maintenance | Phase::Stopped => false,
         };
-        Verdict { state, is_served }
+        Verdict { state: record.phase.state(), is_served }
     }
 
     /// The services that have a passing instance on a peer that the outage has spared.
     fn covered(&self) -> BTreeSet<&str> {
-        let covers = |(key, record): &(&String, &Record)| {
-            let Entry { registered, source_node: host, .. } = &*record.entry;
+        let covers = |(_, record): &(&String, &Record)| {
+            let Entry { registered, source_node: host, .. } = &*record.about.entry;
             let is_on_spared_peer =
                 *registered && *host != self.own_id && !self.lost.contains(host);
-            is_on_spared_peer
-                && record.address.is_some()
-                && self.state(key, record) == InstanceState::Passing
+            is_on_spared_peer && record.about.address.is_some() && record.phase == Phase::Passing
         };
         self.records.iter().filter(covers).map(|(key, _)| names(key).0).collect()
     }
@@ -305,11 +293,18 @@ impl Catalog {
     /// Applies the rule to what has changed. Returns the keys of the known instances whose verdicts
     /// have changed. Before the node `is_loaded`, such a change only means that it has learned more.
     pub(super) fn evaluate(&mut self, now: u64, is_loaded: bool) -> Vec<String> {
-        let keys = match mem::replace(&mut self.outdated, Outdated::Keys(BTreeSet::new())) {
+        let mut keys = match mem::replace(&mut self.outdated, Outdated::Keys(BTreeSet::new())) {
             // In an outage, one instance can cover or uncover its whole service.
             Outdated::Keys(keys) if keys.is_empty() || self.lost.is_empty() => keys,
             _ => self.records.keys().cloned().collect(),
         };
+        keys.retain(|key| !self.vanished.contains(key));
+        for key in &keys {
+            let event = self.records.get(key).map(|record| self.host_event(record));
+            if let Some((record, event)) = self.records.get_mut(key).zip(event) {
+                record.phase = record.phase.after(event);
+            }
+        }
         let needs_cover = !keys.is_empty() && !self.lost.is_empty();
         let covered = if needs_cover { self.covered() } else { BTreeSet::new() };
         let judge =
@@ -318,9 +313,9 @@ impl Catalog {
         let mut changed = Vec::new();
         for (verdict, key) in verdicts {
             let Some(record) = self.records.get_mut(&key) else { continue };
-            match (verdict.is_served, record.presence == Presence::Visible) {
+            match (verdict.is_served, record.phase.is_visible()) {
                 (true, false) => {
-                    self.overrides.insert(key.clone(), Some(Arc::clone(&record.entry)))
+                    self.overrides.insert(key.clone(), Some(Arc::clone(&record.about.entry)))
                 }
                 (false, true) => self.overrides.insert(key.clone(), None),
                 _ => self.overrides.remove(&key),
@@ -340,7 +335,7 @@ impl Catalog {
     /// The entries of the served instances whose keys start with `prefix`, ordered by key.
     pub(super) fn served(&self, prefix: &str) -> Vec<Arc<Entry>> {
         let served = with_prefix(&self.records, prefix).filter(|(_, record)| record.is_served());
-        served.map(|(_, record)| Arc::clone(&record.entry)).collect()
+        served.map(|(_, record)| Arc::clone(&record.about.entry)).collect()
     }
 
     pub(super) fn overrides(&self, prefix: &str) -> Overrides {
@@ -352,6 +347,11 @@ impl Catalog {
         with_prefix(&self.records, prefix).filter_map(|(key, _)| self.instance(key, now)).collect()
     }
 
+    /// Whether the instance at `key` has lost its key although nobody stopped it.
+    pub(super) fn is_missing(&self, key: &str) -> bool {
+        self.records.get(key).is_some_and(|record| record.phase.is_missing())
+    }
+
     pub(super) fn instance(&self, key: &str, now: u64) -> Option<Instance> {
         let record = self.records.get(key)?;
         let (verdict, (service, instance)) = (record.verdict?, names(key));
@@ -359,10 +359,10 @@ impl Catalog {
             key: key.to_owned(),
             service: service.to_owned(),
             instance: instance.to_owned(),
-            address: record.address.as_ref().map(Address::to_string),
+            address: record.about.address.as_ref().map(Address::to_string),
             state: verdict.state.name().to_owned(),
-            served: verdict.is_served,
-            host: record.entry.source_node.clone(),
+            served: verdict.is_served && record.about.address.is_some(),
+            host: record.about.entry.source_node.clone(),
             since: record.since,
             age: now.saturating_sub(record.since),
             detail: self.detail(key, record, verdict, now),
@@ -370,16 +370,25 @@ impl Catalog {
     }
 
     fn detail(&self, key: &str, record: &Record, verdict: Verdict, now: u64) -> String {
-        let reason = match (verdict.state, &record.presence, self.host(record)) {
-            (InstanceState::Passing, ..) => return String::new(),
-            (InstanceState::Failing, ..) => {
-                return self.failures.get(key).cloned().unwrap_or_default();
+        let reason = match (record.phase, &record.marker, self.host(record)) {
+            (Phase::Passing, ..) => {
+                return record
+                    .about
+                    .address
+                    .as_ref()
+                    .and_then(Address::problem)
+                    .unwrap_or_default();
             }
-            (_, Presence::Overwritten(by), _) => {
+            (Phase::Maintenance, Some(by), _) => {
                 format!("{} set the key to {:.80}", by.source_node, by.value.as_str())
             }
-            (_, Presence::Deleted, _) => "the key was deleted".to_owned(),
-            (.., Host::Live) => "its agent restarted, and it has not registered again".to_owned(),
+            (Phase::Stopped, ..) => "the key was deleted".to_owned(),
+            (.., Host::Live) => {
+                let status = self.statuses.get(key).and_then(|status| CheckStatus::of(status));
+                let restart = "its agent restarted, and it has not registered again";
+                let cause = record.about.cause.map_or(restart, Cause::explanation);
+                status.map_or_else(|| cause.to_owned(), |status| status.failure)
+            }
             (.., Host::OneWay) => "its agent sends gossip but receives none".to_owned(),
             (.., Host::Left) => "its agent left the cluster".to_owned(),
             (.., Host::Dead { last_heard }) => {
@@ -390,9 +399,9 @@ impl Catalog {
                 "its agent is down, or has no direct link to this agent".to_owned()
             }
         };
-        match record.presence {
+        match record.phase {
             _ if !verdict.is_served => reason,
-            Presence::Visible => reason + "; served until its lease expires",
+            Phase::Leased => reason + "; served until its lease expires",
             _ => reason + "; served because most peers were lost at once",
         }
     }

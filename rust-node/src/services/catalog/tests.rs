@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::services::partition::tests::peers;
 use crate::services::partition::{Connectivity, Timeouts};
+use crate::services::remains::Remains;
 use mumbai_gossip::wire::CanonicalJson;
 
 fn registration(key: &str, host: &str, value: &Value) -> Arc<Entry> {
@@ -23,6 +24,12 @@ fn service(key: &str) -> Arc<Entry> {
     registration(key, &key[key.len() - 1..], &json!("10.0.0.1:80"))
 }
 
+/// The tombstone that replaces an entry after this many milliseconds.
+fn tombstone(entry: &Entry, after: u64) -> Arc<Entry> {
+    let timestamp = entry.timestamp + after;
+    Arc::new(Entry { timestamp, deleted: true, registered: false, ..entry.clone() })
+}
+
 struct Agent {
     catalog: Catalog,
     connectivity: Connectivity,
@@ -33,7 +40,9 @@ impl Agent {
     fn with(keys: &str) -> Self {
         let (connectivity, start) = (Connectivity::Connected, Instant::now());
         let mut agent = Self { catalog: Catalog::new("z"), connectivity, start };
-        keys.split(' ').for_each(|key| agent.catalog.show(&service(key)));
+        for key in keys.split_whitespace() {
+            agent.catalog.show(&service(key));
+        }
         agent.sees(0, "a0 b0 c0 d0", "");
         agent
     }
@@ -48,10 +57,16 @@ impl Agent {
         let (peers, now) = (peers(members), self.start + Duration::from_secs(second));
         self.connectivity = mem::take(&mut self.connectivity).next(&peers, now, timeouts);
         self.catalog.set_peers(&peers, self.connectivity.outage(), 1_000 + second);
-        self.catalog.set_hidden(&hidden);
+        self.finds(&hidden);
         self.catalog.evaluate(1_000 + second, true);
         let served = self.catalog.served("");
         served.iter().map(|entry| entry.key.as_str()).collect::<Vec<_>>().join(" ")
+    }
+
+    /// Applies the hidden registrations and tombstones in the store.
+    fn finds(&mut self, entries: &[Arc<Entry>]) {
+        let entries = entries.iter().map(|entry| (entry.key.clone(), Arc::clone(entry))).collect();
+        self.catalog.explain_absences(&Remains { entries, ..Remains::default() });
     }
 
     fn explains(&mut self, key: &str) -> String {
@@ -87,7 +102,7 @@ fn a_partition_keeps_the_instances_of_services_that_no_reachable_peer_has() {
 fn a_partition_does_not_revive_instances_that_were_already_gone() {
     let mut agent = Agent::with("api/a api/b api/c api/d");
     assert_eq!(agent.sees(30, "a30 b0 c0 d0", "api/a api/b"), "api/c api/d");
-    assert!(agent.explains("api/b").contains("deregistered: its agent restarted"));
+    assert!(agent.explains("api/b").contains("failing: its agent restarted"));
     assert_eq!(
         agent.sees(37, "a37 b7 c7 d7", "api/a api/b api/c api/d api/never-c"),
         "api/c api/d"
@@ -124,6 +139,7 @@ fn an_instance_is_explained_through_failure_maintenance_and_deletion() {
     agent.catalog.show(&registration("api/a", "b", &json!("off")));
     assert_eq!(agent.explains("api/a"), r#"api/a on a is in maintenance: b set the key to "off""#);
     agent.catalog.reload(&[]);
+    agent.finds(&[tombstone(&service("api/a"), 50)]);
     assert_eq!(agent.explains("api/a"), "api/a on a is deregistered: the key was deleted");
     agent.catalog.forget(1_100 + REMEMBER);
     assert!(agent.catalog.instances("", 0).is_empty());
@@ -137,4 +153,67 @@ fn a_setting_is_not_an_instance() {
     agent.catalog.show(&Arc::new(setting));
     assert_eq!(agent.sees(1, "a0", ""), "api/a");
     assert_eq!(agent.catalog.instances("", 0).len(), 1);
+}
+
+#[test]
+fn a_host_that_restarted_during_a_partition_is_served_until_its_entries_arrive() {
+    let mut agent = Agent::with("api/a api/b");
+    agent.sees(7, "a7 b7", "api/a api/b");
+    assert_eq!(agent.sees(20, "a0 b0", "api/a api/b"), "api/a api/b");
+    assert_eq!(agent.sees(30, "a0 b0", "api/a api/b"), "");
+}
+
+#[test]
+fn an_agent_that_starts_during_a_partition_serves_only_the_hosts_that_peers_lost_in_it() {
+    let mut agent = Agent::with("");
+    assert_eq!(agent.sees(1, "p0", "api/e api/f api/g"), "");
+    let noted = [("e", Duration::ZERO), ("f", Duration::ZERO)].into();
+    let timeouts = Timeouts::new(Duration::from_secs(100), &Default::default());
+    agent.connectivity.adopt(&noted, &peers("p0"), agent.start, timeouts);
+    assert_eq!(agent.sees(2, "p0", "api/e api/f api/g"), "api/e api/f");
+}
+
+#[test]
+fn a_hidden_status_keeps_an_instance_from_looking_stopped() {
+    let mut agent = Agent::with("api/a");
+    let status = json!({"instance": "10.0.0.1:80", "failure": "GET /: status 503"});
+    agent.sees(7, "a7 b0 c0", "api/a");
+    agent.finds(&[registration(".status/api/a", "a", &status), tombstone(&service("api/a"), 50)]);
+    assert!(agent.explains("api/a").contains("unreachable: its agent is DEAD"));
+}
+
+#[test]
+fn a_registration_that_a_restart_deletes_is_failing_but_one_that_a_clean_stop_deletes_is_not() {
+    for (started, state) in [(500, "deregistered"), (9_000, "failing")] {
+        let (mut agent, mut peers) = (Agent::with("api/a"), peers("a0"));
+        peers[0].started = started;
+        agent.catalog.set_peers(&peers, None, 1_000);
+        agent.catalog.remove("api/a");
+        for _ in 0..2 {
+            agent.finds(&[tombstone(&service("api/a"), 1)]);
+            assert!(agent.explains("api/a").contains(state), "{state}");
+        }
+    }
+}
+
+#[test]
+fn an_outage_outlives_the_stores_entry_until_its_service_has_a_passing_instance() {
+    let (mut agent, next_week) = (Agent::with("api/a"), 7 * 24 * 3_600);
+    agent.sees(30, "a30 b0 c0", "api/a");
+    agent.sees(100, "b0 c0", "");
+    agent.catalog.forget(next_week);
+    assert!(agent.explains("api/a").contains("unreachable"));
+    agent.catalog.show(&service("api/b"));
+    agent.catalog.forget(next_week);
+    assert!(agent.catalog.instance("api/a", 0).is_none());
+}
+
+#[test]
+fn an_address_that_nobody_can_use_is_pointed_out() {
+    let mut agent = Agent::with("");
+    agent.catalog.show(&registration("api/any", "a", &json!("0.0.0.0:80")));
+    agent.catalog.show(&registration("api/none", "a", &json!(80)));
+    assert!(agent.explains("api/any").contains("other hosts cannot connect to 0.0.0.0"));
+    let served = agent.catalog.instances("", 0).into_iter().map(|instance| instance.served);
+    assert_eq!(served.collect::<Vec<_>>(), [true, false]);
 }

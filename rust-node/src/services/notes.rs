@@ -1,0 +1,105 @@
+//! Notes, through which agents tell each other what the keys alone do not show.
+//!
+//! A deletion does not say whether a service was stopped or has failed, and a hidden registration
+//! does not say whether its host crashed or was cut off. A note is the tombstone of a key that says
+//! so. Nodes of every release replicate a tombstone and drop it after a day, and no program that
+//! reads keys ever sees one.
+
+use super::Address;
+use mumbai_gossip::protocol::{Machine, NOTE_PREFIX, Now};
+use mumbai_gossip::wire::Entry;
+
+/// Why an instance is down although nobody stopped it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Cause {
+    Check,
+    Exit,
+    Expiry,
+}
+
+impl Cause {
+    /// The name in notes and in the HTTP API.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Check => "check",
+            Self::Exit => "exit",
+            Self::Expiry => "expiry",
+        }
+    }
+
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        [Self::Check, Self::Exit, Self::Expiry].into_iter().find(|cause| cause.name() == name)
+    }
+
+    pub(super) fn explanation(self) -> &'static str {
+        match self {
+            Self::Check => "a health check is failing",
+            Self::Exit => "the service exited with an error",
+            Self::Expiry => "its registration was not renewed, so its process was probably killed",
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Failure {
+    pub(crate) cause: Cause,
+    pub(crate) address: Address,
+}
+
+#[derive(Debug, PartialEq)]
+pub(super) enum Note<'a> {
+    /// The instance with this key has failed. Any later write to the key ends the failure.
+    Failed(&'a str, Failure),
+    /// The writer lost the host with this id in a partition.
+    Lost(&'a str),
+    /// The writer's partition has healed, which cancels all earlier `Lost` notes.
+    Healed,
+}
+
+impl<'a> Note<'a> {
+    /// Returns `None` for a note that this version does not know.
+    pub(super) fn parse(tombstone: &'a Entry) -> Option<Self> {
+        let text = tombstone.key.strip_prefix(NOTE_PREFIX)?;
+        match text.split_once('/') {
+            Some(("failed", rest)) => {
+                let (cause, rest) = rest.split_once('/')?;
+                let (address, key) = rest.split_once('/')?;
+                let (cause, address) = (Cause::parse(cause)?, Address::parse(address)?);
+                Some(Self::Failed(key, Failure { cause, address }))
+            }
+            Some(("lost", host)) => Some(Self::Lost(host)),
+            _ => (text == "healed").then_some(Self::Healed),
+        }
+    }
+
+    fn key(&self) -> String {
+        match self {
+            Self::Failed(key, Failure { cause, address }) => {
+                format!("{NOTE_PREFIX}failed/{}/{address}/{key}", cause.name())
+            }
+            Self::Lost(host) => format!("{NOTE_PREFIX}lost/{host}"),
+            Self::Healed => format!("{NOTE_PREFIX}healed"),
+        }
+    }
+
+    pub(super) fn write(&self, machine: &mut Machine, now: Now) {
+        // This fails only if the key is too long. The catalog then has to do without the note.
+        let _ = machine.write_note(now, self.key());
+    }
+}
+
+/// Whether a note of a failure is still the last word on the instance at `key`.
+pub(super) fn is_current(machine: &Machine, note: &Entry, key: &str) -> bool {
+    machine.get(key).is_none()
+        && machine.stored_entry(key).is_none_or(|entry| entry.timestamp <= note.timestamp)
+}
+
+/// Deletes the key, if it exists, and notes the failure. Repeating the call writes nothing.
+pub(super) fn record_failure(machine: &mut Machine, now: Now, key: &str, failure: Failure) {
+    let was_visible = machine.get(key).is_some() && machine.delete(now, key).is_ok();
+    let note = Note::Failed(key, failure);
+    let stored = machine.stored_entry(&note.key());
+    if was_visible || !stored.is_some_and(|stored| is_current(machine, stored, key)) {
+        note.write(machine, now);
+    }
+}
