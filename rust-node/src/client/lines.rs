@@ -4,26 +4,30 @@ use std::time::Duration;
 
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout_at};
 
 /// The whole lines of a response, as they arrive.
 pub(crate) struct Lines {
     body: Incoming,
     /// After so long without data, the response is dead.
     silence: Duration,
+    /// When the current wait fails. It outlives a call that the caller has cancelled.
+    deadline: Option<Instant>,
     /// The beginning of the next line.
     waiting: Vec<u8>,
 }
 
 impl Lines {
     pub(super) fn new(body: Incoming, silence: Duration) -> Self {
-        Self { body, silence, waiting: Vec::new() }
+        Self { body, silence, deadline: None, waiting: Vec::new() }
     }
 
     /// The next lines, at least one. `None` at the end.
     pub(crate) async fn next(&mut self) -> Result<Option<String>, String> {
         loop {
-            let frame = timeout(self.silence, self.body.frame()).await;
+            let deadline = *self.deadline.get_or_insert(Instant::now() + self.silence);
+            let frame = timeout_at(deadline, self.body.frame()).await;
+            self.deadline = None;
             let frame = frame.map_err(|_| format!("no data for {} s", self.silence.as_secs()))?;
             let Some(frame) = frame.transpose().map_err(|why| why.to_string())? else {
                 return Ok(None);

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use serde_json::Value;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::output::Output;
 use super::view::View;
-use crate::client::{Client, ClientError, Lines, encoded};
+use crate::client::{Client, ClientError, Lines, SIDE_REQUEST, encoded};
+use crate::services::Instance;
 use crate::terminal::Problem;
 
 /// The pause before reconnecting.
@@ -18,6 +19,8 @@ const RETRY: Duration = Duration::from_millis(500);
 const RENEWAL: Duration = Duration::from_secs(10);
 /// The time between two checks of whether the agent is cut off.
 const CONNECTIVITY_CHECK: Duration = Duration::from_secs(2);
+/// The time between two looks at the catalog while the file has keys that the agent does not serve.
+const REVIEW: Duration = Duration::from_secs(2);
 /// The silence after which an agent counts as hung. It sends a keep-alive every 10 seconds.
 const SILENCE: Duration = Duration::from_secs(15);
 
@@ -39,6 +42,7 @@ struct Stream {
     /// When to stop waiting for services to register again. The wait starts over on each
     /// connection, because nothing can register while the agent is down.
     settles_at: Option<Instant>,
+    next_review: Instant,
 }
 
 /// What a part of the stream told.
@@ -85,7 +89,14 @@ impl Feed<'_> {
             lines => lines?,
         };
         let (event, comment) = Default::default();
-        Ok(Stream { lines, event, comment, has_state: false, settles_at: None })
+        Ok(Stream {
+            lines,
+            event,
+            comment,
+            has_state: false,
+            settles_at: None,
+            next_review: Instant::now() + REVIEW,
+        })
     }
 
     /// Follows one stream until it is time to reconnect.
@@ -125,11 +136,17 @@ impl Feed<'_> {
     /// Waits for the next lines and applies them. The error says why the stream ended.
     async fn advance(&self, stream: &mut Stream) -> Result<Progress, String> {
         let settles_at = stream.settles_at;
+        let has_doubts = stream.has_state && self.view.borrow().has_doubts();
         let text = tokio::select! {
             text = stream.lines.next() => text?.ok_or("it has stopped")?,
             () = sleep_until(settles_at.unwrap_or_else(Instant::now)), if settles_at.is_some() => {
                 stream.settles_at = None;
                 self.view.send_modify(View::settle);
+                return Ok(Progress::Applied);
+            }
+            () = sleep_until(stream.next_review), if has_doubts => {
+                self.review().await;
+                stream.next_review = Instant::now() + REVIEW;
                 return Ok(Progress::Applied);
             }
         };
@@ -150,6 +167,17 @@ impl Feed<'_> {
             }
         }
         Ok(progress)
+    }
+
+    /// Does nothing if the agent is busy, or is too old to have a catalog.
+    async fn review(&self) {
+        let mut client = self.client.only(self.client.agent());
+        let path = format!("/services?prefix={}", encoded(self.prefix));
+        if let Ok(Ok(catalog)) = timeout(SIDE_REQUEST, client.get(&path)).await
+            && let Ok(catalog) = serde_json::from_value::<Vec<Instance>>(catalog)
+        {
+            self.view.send_if_modified(|view| view.review(&catalog, Instant::now()));
+        }
     }
 
     fn apply_state(&self, stream: &mut Stream, mut data: Value) -> Progress {

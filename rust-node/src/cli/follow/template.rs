@@ -352,10 +352,9 @@ impl Object for Entry {
         Some(match name.as_str()? {
             "key" => key.as_str().into(),
             "name" => key.get(self.prefix_length..).unwrap_or(key).into(),
-            "value" if value.is_object() => Value::from_object(Fields {
-                entry: Arc::clone(self),
-                listing: Listing::default(),
-            }),
+            "value" if value.is_object() => {
+                Value::from_object(Fields { entry: Arc::clone(self), listing: Listing::default() })
+            }
             "value" => Value::from_serialize(value),
             "address" => {
                 self.lookups.lock().has_read_address |= self.listing.read_address();
@@ -527,7 +526,11 @@ mod tests {
         let items = [Item::new("api/a".into(), json!("x;\ny"))];
         for whole in ["entries | tojson", "entry | items | list", "entry | dictsort", "entry"] {
             let body = format!("{{% set all = ({whole}) | string %}}{{{{ entry.value }}}};");
-            assert_eq!(template(&body, false).unwrap().render(&items).unwrap(), "[x;\ny;]", "{whole}");
+            assert_eq!(
+                template(&body, false).unwrap().render(&items).unwrap(),
+                "[x;\ny;]",
+                "{whole}"
+            );
         }
     }
 

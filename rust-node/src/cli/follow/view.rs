@@ -14,7 +14,7 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use super::injection;
-use crate::services::Address;
+use crate::services::{Address, Instance, InstanceState};
 
 /// Registrations that are hidden within this time of each other count as hidden together.
 const TOGETHER: Duration = Duration::from_secs(1);
@@ -111,6 +111,29 @@ impl View {
         self.items.append(&mut missing);
     }
 
+    /// Whether the file has keys that the agent does not serve, and that [`review`](Self::review)
+    /// could change.
+    pub(super) fn has_doubts(&self) -> bool {
+        !self.unconfirmed.is_empty() || (!self.hidden.is_empty() && !self.has_service())
+    }
+
+    /// Compares the keys that the agent does not serve with its catalog. No event tells that an
+    /// instance was hidden before the connection was made, or was deleted while it was hidden.
+    /// Returns whether the view has changed.
+    pub(super) fn review(&mut self, catalog: &[Instance], now: Instant) -> bool {
+        let mut has_changed = false;
+        for Instance { key, state, .. } in catalog {
+            let is_unreachable = state == InstanceState::Unreachable.name();
+            if is_unreachable && self.unconfirmed.remove(key) {
+                self.hide(key, now);
+                has_changed = true;
+            } else if !is_unreachable && state != InstanceState::Passing.name() {
+                has_changed |= self.hidden.remove(key).is_some();
+            }
+        }
+        has_changed
+    }
+
     /// Stops waiting for services to register again.
     pub(super) fn settle(&mut self) {
         for key in mem::take(&mut self.unconfirmed) {
@@ -172,6 +195,31 @@ mod tests {
         assert_eq!(keys(&view), None);
         view.settle();
         assert_eq!(keys(&view).unwrap(), "b");
+    }
+
+    fn catalog(states: &[(&str, &str)]) -> Vec<Instance> {
+        let instance = |(key, state): &(&str, &str)| {
+            serde_json::from_value(serde_json::json!({
+                "key": key, "state": state, "service": "", "instance": "", "served": false,
+                "host": "", "since": 0, "age": 0, "detail": "",
+            }))
+        };
+        states.iter().map(instance).collect::<Result<_, _>>().unwrap()
+    }
+
+    #[test]
+    fn a_restarted_agent_empties_the_list_only_once_no_instance_is_unreachable() {
+        let (mut view, now) = (View::default(), Instant::now());
+        view.replace(entries("abcd"));
+        view.merge(entries(""));
+        view.review(
+            &catalog(&[("a", "unreachable"), ("b", "unreachable"), ("c", "deregistered")]),
+            now,
+        );
+        view.settle();
+        assert_eq!(keys(&view).unwrap(), "ab");
+        view.review(&catalog(&[("a", "deregistered"), ("b", "failing")]), now);
+        assert_eq!((keys(&view).unwrap().as_str(), view.has_doubts()), ("", false));
     }
 
     #[test]
