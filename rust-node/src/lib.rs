@@ -135,7 +135,7 @@
 #![deny(missing_docs)]
 
 // The agent's modules use the library through its public paths, as any application would. The
-// exception is the catalog, which also needs `protocol/machine/agent.rs`.
+// exceptions are atomic steps on the node's task, and `protocol/machine/agent.rs`.
 #[cfg(feature = "cli")]
 extern crate self as mumbai_gossip;
 

@@ -27,6 +27,7 @@ use super::shared::Shared;
 use super::streams::{MAX_STREAMS, Owner};
 use super::{events, members, metrics, targets};
 use crate::services::{self, Address, Cause};
+use mumbai_gossip::protocol::Machine;
 use mumbai_gossip::wire::Reason;
 use mumbai_gossip::{Node, NodeError};
 
@@ -184,9 +185,6 @@ async fn write(
     let keeps_maintenance = flag(KEEP_MAINTENANCE, keeps.as_deref())?;
     let register = flag("register", register.as_deref())?;
     let ttl = ttl.as_deref().map(seconds).transpose()?;
-    if keeps_maintenance && ttl.is_none() {
-        return Err(Failure::new(StatusCode::BAD_REQUEST, "`keep-maintenance` needs a `ttl`"));
-    }
     let value = value(body).await?;
     // Renewals would fight with the other node's deletions, and each round would reload proxies.
     // A registration without a `ttl` is written only once, and is restored when that node is gone.
@@ -194,14 +192,17 @@ async fn write(
         return Err(Failure::new(StatusCode::CONFLICT, LOST_ID));
     }
     let before = shared.renewals.set(&key, ttl.map(|ttl| Instant::now() + ttl));
+    let lease = u64::try_from(shared.lease.as_millis()).unwrap_or(u64::MAX);
+    let write = move |machine: &mut Machine, now, key: &str| match (ttl, register) {
+        (Some(_), _) => machine.register_leased(now, key, &value, lease),
+        (None, true) => machine.register(now, key, &value),
+        (None, false) => machine.set(now, key, &value),
+    };
     let written = if keeps_maintenance {
-        shared.directory.register_unless_in_maintenance(key.clone(), value, shared.lease).await
-    } else if ttl.is_some() {
-        shared.node.register_leased(key.as_str(), value, shared.lease).await.map(|()| true)
-    } else if register {
-        shared.node.register(key.as_str(), value).await.map(|()| true)
+        shared.directory.unless_in_maintenance(key.clone(), write).await
     } else {
-        shared.node.set(key.as_str(), value).await.map(|()| true)
+        let key = key.clone();
+        shared.node.write(move |machine, now| write(machine, now, &key)).await.map(|()| true)
     };
     if written != Ok(true) {
         shared.renewals.set(&key, before);
@@ -257,12 +258,13 @@ async fn delete(State(shared): State<Arc<Shared>>, uri: Uri) -> Result<StatusCod
 /// The failure that a deletion reports with `failed` and `address`.
 fn instance_failure(uri: &Uri) -> Result<Option<services::Failure>, Failure> {
     let Some(cause) = parameter(uri, "failed") else { return Ok(None) };
-    let address = parameter(uri, "address").as_deref().and_then(Address::parse);
-    let (cause, address) = Cause::parse(&cause).zip(address).ok_or_else(|| {
-        let error = "`failed` must be check, exit or expiry, and needs `address=HOST:PORT`";
+    let cause = Cause::parse(&cause).ok_or_else(|| {
+        let error = format!("`failed` must be check, exit or expiry, not `{cause}`");
         Failure::new(StatusCode::BAD_REQUEST, error)
     })?;
-    Ok(Some(services::Failure { cause, address }))
+    // As everywhere, something without a valid address is not an instance.
+    let address = parameter(uri, "address").as_deref().and_then(Address::parse);
+    Ok(address.map(|address| services::Failure { cause, address }))
 }
 
 async fn follow(

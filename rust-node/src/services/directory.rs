@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use futures_util::FutureExt;
-use serde_json::Value;
 use tokio::sync::{Mutex, MutexGuard};
 
 use super::catalog::{Catalog, Overrides};
@@ -16,7 +15,7 @@ use super::partition::{Connectivity, Peer, Timeouts};
 use super::remains::Remains;
 use super::{Address, CheckStatus};
 use crate::terminal::one_line;
-use mumbai_gossip::protocol::Machine;
+use mumbai_gossip::protocol::{Machine, Now};
 use mumbai_gossip::wire::{Entry, Reason};
 use mumbai_gossip::{Event, Node, NodeError, State, Subscription};
 
@@ -137,34 +136,30 @@ impl Directory {
         Ok(instance.map(|instance| instance.summary()))
     }
 
-    /// Registers a value unless the key is in maintenance. Returns whether it did. A client cannot
-    /// do this by itself, because maintenance could begin between its read and its write.
-    pub(crate) async fn register_unless_in_maintenance(
+    /// Makes a write unless the key is in maintenance. Returns whether it did. A client cannot do
+    /// this by itself, because maintenance could begin between its read and its write.
+    pub(crate) async fn unless_in_maintenance(
         &self,
         key: String,
-        value: Value,
-        lease: Duration,
+        write: impl FnOnce(&mut Machine, Now, &str) -> Result<(), Reason> + Send + 'static,
     ) -> Result<bool, NodeError> {
-        let lease = u64::try_from(lease.as_millis()).unwrap_or(u64::MAX);
-        let register = self.node.write(move |machine, now| {
+        let guarded = self.node.write(move |machine, now| {
             if is_in_maintenance(machine, &key) {
                 return Ok(false);
             }
-            machine.register_leased(now, &key, &value, lease).map(|()| true)
+            write(machine, now, &key).map(|()| true)
         });
-        register.await
+        guarded.await
     }
 
     /// Deletes a key, if it exists, and tells all agents that its instance has failed. A failure
     /// does not end maintenance.
     pub(crate) async fn fail(&self, key: String, failure: Failure) -> Result<(), NodeError> {
-        let fail = self.node.write(move |machine, now| {
-            if !is_in_maintenance(machine, &key) {
-                notes::record_failure(machine, now, &key, failure);
-            }
+        let fail = self.unless_in_maintenance(key, |machine, now, key| {
+            notes::record_failure(machine, now, key, failure);
             Ok(())
         });
-        fail.await
+        fail.await.map(drop)
     }
 
     /// Deletes a registration that was not renewed, unless somebody has replaced it.

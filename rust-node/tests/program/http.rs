@@ -278,7 +278,7 @@ fn the_description_is_complete() {
         check(&free, method, "/keys/a", "1", 403, "Host header");
         check(&free, method, "/keys/%ff", "1", 400, "percent-encoded UTF-8");
     }
-    check(&free, "DELETE", "/keys/a?failed=check", "", 400, "needs `address=HOST:PORT`");
+    check(&free, "DELETE", "/keys/a?failed=often", "", 400, "check, exit or expiry");
     check(&free, "GET", "/keys/%ff", "", 400, "percent-encoded UTF-8");
     for path in ["/keys?prefx=a", "/events?prefx=a", "/services?prefx=a", "/targets?prefx=a"] {
         check(&free, "GET", path, "", 400, "unknown parameter `prefx`; use `prefix`");
