@@ -49,7 +49,13 @@ pub(crate) struct Failure {
 #[derive(Debug, PartialEq)]
 pub(super) enum Note<'a> {
     /// The instance with this key has failed. Any later write to the key ends the failure.
-    Failed(&'a str, Failure),
+    Failed {
+        key: &'a str,
+        failure: Failure,
+        /// The timestamp of the key's entry, if that is ahead of the writer's clock. The entry would
+        /// otherwise pass for a later write.
+        ahead: Option<u64>,
+    },
     /// The writer lost the host with this id in a partition.
     Lost(&'a str),
     /// The writer's partition has healed, which cancels all earlier `Lost` notes.
@@ -64,8 +70,12 @@ impl<'a> Note<'a> {
             Some(("failed", rest)) => {
                 let (cause, rest) = rest.split_once('/')?;
                 let (address, key) = rest.split_once('/')?;
+                let (cause, ahead) = match cause.split_once('@') {
+                    Some((cause, ahead)) => (cause, Some(ahead.parse().ok()?)),
+                    None => (cause, None),
+                };
                 let (cause, address) = (Cause::parse(cause)?, Address::parse(address)?);
-                Some(Self::Failed(key, Failure { cause, address }))
+                Some(Self::Failed { key, failure: Failure { cause, address }, ahead })
             }
             Some(("lost", host)) => Some(Self::Lost(host)),
             _ => (text == "healed").then_some(Self::Healed),
@@ -74,8 +84,9 @@ impl<'a> Note<'a> {
 
     fn key(&self) -> String {
         match self {
-            Self::Failed(key, Failure { cause, address }) => {
-                format!("{NOTE_PREFIX}failed/{}/{address}/{key}", cause.name())
+            Self::Failed { key, failure: Failure { cause, address }, ahead } => {
+                let ahead = ahead.map(|timestamp| format!("@{timestamp}")).unwrap_or_default();
+                format!("{NOTE_PREFIX}failed/{}{ahead}/{address}/{key}", cause.name())
             }
             Self::Lost(host) => format!("{NOTE_PREFIX}lost/{host}"),
             Self::Healed => format!("{NOTE_PREFIX}healed"),
@@ -83,23 +94,52 @@ impl<'a> Note<'a> {
     }
 
     pub(super) fn write(&self, machine: &mut Machine, now: Now) {
-        // This fails only if the key is too long. The catalog then has to do without the note.
-        let _ = machine.write_note(now, self.key());
+        // This fails only if the key is too long or the store is full. The catalog then has to do
+        // without the note.
+        let _ = machine.write_note(now, &self.key());
     }
 }
 
 /// Whether a note of a failure is still the last word on the instance at `key`.
-pub(super) fn is_current(machine: &Machine, note: &Entry, key: &str) -> bool {
+pub(super) fn is_current(machine: &Machine, note: &Entry, key: &str, ahead: Option<u64>) -> bool {
+    let covered = note.timestamp.max(ahead.unwrap_or(0));
     machine.get(key).is_none()
-        && machine.stored_entry(key).is_none_or(|entry| entry.timestamp <= note.timestamp)
+        && machine.stored_entry(key).is_none_or(|entry| entry.timestamp <= covered)
 }
 
 /// Deletes the key, if it exists, and notes the failure. Repeating the call writes nothing.
 pub(super) fn record_failure(machine: &mut Machine, now: Now, key: &str, failure: Failure) {
     let was_visible = machine.get(key).is_some() && machine.delete(now, key).is_ok();
-    let note = Note::Failed(key, failure);
+    let ahead = machine.stored_entry(key).map(|it| it.timestamp).filter(|at| *at > now.wall);
+    let note = Note::Failed { key, failure, ahead };
     let stored = machine.stored_entry(&note.key());
-    if was_visible || !stored.is_some_and(|stored| is_current(machine, stored, key)) {
+    if was_visible || !stored.is_some_and(|stored| is_current(machine, stored, key, ahead)) {
         note.write(machine, now);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::services::remains::Remains;
+    use mumbai_gossip::Config;
+
+    fn at(wall: u64) -> Now {
+        Now { wall, mono: 0 }
+    }
+
+    #[test]
+    fn a_failure_lasts_until_the_next_write_even_if_the_key_is_dated_ahead_of_the_clock() {
+        for registered_at in [1_000, 60_000] {
+            let config = Config::new("a", "127.0.0.1:1".parse().unwrap());
+            let mut machine = Machine::new(config, at(1_000), 1).unwrap();
+            machine.register(at(registered_at), "api/1", &"a:1".into()).unwrap();
+            let failure = Failure { cause: Cause::Exit, address: Address::parse("a:1").unwrap() };
+            record_failure(&mut machine, at(2_000), "api/1", failure);
+            let failures = |machine: &Machine| Remains::read(machine, [].into()).failures.len();
+            assert_eq!((failures(&machine), machine.entries("").count()), (1, 0));
+            machine.force_delete(at(3_000), "api/1").unwrap();
+            assert_eq!(failures(&machine), 0);
+        }
     }
 }

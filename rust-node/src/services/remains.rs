@@ -46,14 +46,16 @@ impl Remains {
         let (mut lost, mut healed) = (Vec::new(), 0);
         for note in machine.notes() {
             match Note::parse(note) {
-                Some(Note::Failed(key, failure)) if notes::is_current(machine, note, key) => {
+                Some(Note::Failed { key, failure, ahead })
+                    if notes::is_current(machine, note, key, ahead) =>
+                {
                     if self.failures.get(key).is_none_or(|(_, it)| it.timestamp < note.timestamp) {
                         self.failures.insert(key.to_owned(), (failure, Arc::clone(note)));
                     }
                 }
                 Some(Note::Lost(host)) => lost.push((host, note.timestamp)),
                 Some(Note::Healed) => healed = note.timestamp,
-                Some(Note::Failed(..)) | None => {}
+                Some(Note::Failed { .. }) | None => {}
             }
         }
         let lost = lost.into_iter().filter(|(_, at)| *at > healed);

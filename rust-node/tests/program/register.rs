@@ -265,3 +265,10 @@ fn an_address_that_other_hosts_cannot_use_causes_a_warning() {
     let _node = agent.start(&[]);
     agent.register("0.0.0.0:80", "exec cat").told("other hosts cannot connect to 0.0.0.0");
 }
+
+#[test]
+fn a_permanent_copy_of_a_value_without_an_address_is_taken_over() {
+    let agent = Agent::new();
+    let _node = agent.start(&["--set=api/1=x"]);
+    agent.register("x", "exec cat").told("registered api/1");
+}

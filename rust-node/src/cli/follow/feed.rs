@@ -8,15 +8,13 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::output::Output;
-use super::view::View;
+use super::view::{RENEWAL, View};
 use crate::client::{Client, ClientError, Lines, SIDE_REQUEST, encoded};
 use crate::services::Instance;
 use crate::terminal::Problem;
 
 /// The pause before reconnecting.
 const RETRY: Duration = Duration::from_millis(500);
-/// The time that services get to register again with an agent that has just started.
-const RENEWAL: Duration = Duration::from_secs(10);
 /// The time between two checks of whether the agent is cut off.
 const CONNECTIVITY_CHECK: Duration = Duration::from_secs(2);
 /// The time between two looks at the catalog while the file has keys that the agent does not serve.

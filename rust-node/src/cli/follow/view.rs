@@ -16,6 +16,8 @@ use tokio::time::Instant;
 use super::injection;
 use crate::services::{Address, Instance, InstanceState};
 
+/// The time that services get to register again with an agent that has just started.
+pub(super) const RENEWAL: Duration = Duration::from_secs(10);
 /// Registrations that are hidden within this time of each other count as hidden together.
 const TOGETHER: Duration = Duration::from_secs(1);
 
@@ -122,12 +124,14 @@ impl View {
     /// Returns whether the view has changed.
     pub(super) fn review(&mut self, catalog: &[Instance], now: Instant) -> bool {
         let mut has_changed = false;
-        for Instance { key, state, .. } in catalog {
+        for Instance { key, state, age, .. } in catalog {
             let is_unreachable = state == InstanceState::Unreachable.name();
+            // After its agent has returned, a running service is failing until it renews.
+            let may_return = state == InstanceState::Failing.name() && *age < RENEWAL.as_secs();
             if is_unreachable && self.unconfirmed.remove(key) {
                 self.hide(key, now);
                 has_changed = true;
-            } else if !is_unreachable && state != InstanceState::Passing.name() {
+            } else if !is_unreachable && !may_return && state != InstanceState::Passing.name() {
                 has_changed |= self.hidden.remove(key).is_some();
             }
         }
@@ -197,11 +201,11 @@ mod tests {
         assert_eq!(keys(&view).unwrap(), "b");
     }
 
-    fn catalog(states: &[(&str, &str)]) -> Vec<Instance> {
+    fn catalog(age: u64, states: &[(&str, &str)]) -> Vec<Instance> {
         let instance = |(key, state): &(&str, &str)| {
             serde_json::from_value(serde_json::json!({
                 "key": key, "state": state, "service": "", "instance": "", "served": false,
-                "host": "", "since": 0, "age": 0, "detail": "",
+                "host": "", "since": 0, "age": age, "detail": "",
             }))
         };
         states.iter().map(instance).collect::<Result<_, _>>().unwrap()
@@ -213,12 +217,14 @@ mod tests {
         view.replace(entries("abcd"));
         view.merge(entries(""));
         view.review(
-            &catalog(&[("a", "unreachable"), ("b", "unreachable"), ("c", "deregistered")]),
+            &catalog(0, &[("a", "unreachable"), ("b", "unreachable"), ("c", "deregistered")]),
             now,
         );
         view.settle();
         assert_eq!(keys(&view).unwrap(), "ab");
-        view.review(&catalog(&[("a", "deregistered"), ("b", "failing")]), now);
+        view.review(&catalog(9, &[("a", "deregistered"), ("b", "failing")]), now);
+        assert_eq!(keys(&view).unwrap(), "b");
+        view.review(&catalog(10, &[("b", "failing")]), now);
         assert_eq!((keys(&view).unwrap().as_str(), view.has_doubts()), ("", false));
     }
 

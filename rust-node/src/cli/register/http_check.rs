@@ -51,6 +51,10 @@ impl Url {
     /// Accepts a URL that is invalid only because its password has a character such as `#` or a
     /// space, as released versions did.
     fn parse_with_raw_credentials(text: &str) -> Option<Self> {
+        // If the text up to a `?` or `#` is a URL, its host is meant, and the mistake is elsewhere.
+        if text.split(['?', '#']).next().and_then(Self::parse_valid).is_some() {
+            return None;
+        }
         let rest = text.strip_prefix("http://")?;
         let (user, rest) = rest.split_at(rest.split('/').next()?.rfind('@')?);
         let user = utf8_percent_encode(user, IN_CREDENTIALS);
@@ -141,7 +145,15 @@ mod tests {
 
     #[test]
     fn a_url_without_a_valid_host_and_port_is_refused() {
-        for text in ["a:80", "https://a/", "http://", "http://a:0/", "http://a:x/", "http://me@/"] {
+        for text in [
+            "a:80",
+            "https://a/",
+            "http://",
+            "http://a:0/",
+            "http://a:x/",
+            "http://me@/",
+            "http://a:81?q=x y&u=me@b",
+        ] {
             assert!(Url::parse(text).is_err(), "{text}");
         }
     }

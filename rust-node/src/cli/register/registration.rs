@@ -225,7 +225,9 @@ impl Registration {
         if let Some(reason) = unready.as_ref().filter(|_| self.keeps_maintenance) {
             return Err(ClientError::Failed(format!("the node is not ready ({reason})")));
         }
-        self.write(matches!(holder, Some(Holder::Nobody | Holder::This))).await?;
+        // The agent would take a permanent copy of a value without an address for maintenance.
+        let is_own = holder == Some(Holder::This) && Address::of(&self.value).is_some();
+        self.write(is_own || holder == Some(Holder::Nobody)).await?;
         if self.claim != Claim::Registered {
             self.report_registration();
             self.claim = Claim::Registered;

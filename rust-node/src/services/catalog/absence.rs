@@ -66,7 +66,12 @@ impl Catalog {
             }
             Some(_) => (Event::Deleted, None),
             // The service never had its key, and has withdrawn its status.
-            None if stored_status.is_some_and(|status| status.deleted) => (Event::Deleted, None),
+            None if stored_status.is_some_and(|status| {
+                status.deleted && record.is_some_and(|it| it.about.entry.key == status.key)
+            }) =>
+            {
+                (Event::Deleted, None)
+            }
             None => (Event::Dropped, None),
         }
     }

@@ -3,6 +3,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use super::*;
+use crate::services::Failure;
 use crate::services::partition::tests::peers;
 use crate::services::partition::{Connectivity, Timeouts};
 use crate::services::remains::Remains;
@@ -216,4 +217,15 @@ fn an_address_that_nobody_can_use_is_pointed_out() {
     assert!(agent.explains("api/any").contains("other hosts cannot connect to 0.0.0.0"));
     let served = agent.catalog.instances("", 0).into_iter().map(|instance| instance.served);
     assert_eq!(served.collect::<Vec<_>>(), [true, false]);
+}
+
+#[test]
+fn a_crash_outlives_its_note_even_if_the_tombstone_of_its_status_lasts_longer() {
+    let mut agent = Agent::with("api/a");
+    let failure = Failure { cause: Cause::Exit, address: Address::parse("10.0.0.1:80").unwrap() };
+    let failures = [("api/a".to_owned(), (failure, tombstone(&service(".note/a"), 50)))].into();
+    agent.catalog.remove("api/a");
+    agent.catalog.explain_absences(&Remains { failures, ..Remains::default() });
+    agent.finds(&[tombstone(&service(".status/api/a"), 3_600_000)]);
+    assert_eq!(agent.explains("api/a"), "api/a on a is failing: the service exited with an error");
 }
