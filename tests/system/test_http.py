@@ -9,7 +9,7 @@ import urllib.request
 
 import pytest
 
-from support import NODE, built, require
+from support import NODE, ROOT, built, require
 from support.pages import SIZES, Checks, check_looks
 
 TOKEN = "0123456789abcdef"
@@ -198,9 +198,11 @@ def test_the_page_asks_for_the_token(scene):
     assert not scene.checks.broken
 
 
-def test_responses_match_the_openapi_description(tmp_path):
+def test_responses_match_the_openapi_description(tmp_path, monkeypatch):
     """A stream has no end, so /events is left out."""
     require("schemathesis")
+    monkeypatch.setenv("SCHEMATHESIS_HOOKS", "openapi_hooks")
+    monkeypatch.setenv("PYTHONPATH", str(ROOT / "tests/system"))
     limits = ["--max-examples", "30", "--generation-deterministic", "--exclude-path", "/events"]
     with Node(built(NODE), "described", "--http", "0") as node:
         subprocess.run(["schemathesis", "run", f"{node.http}/openapi.json", *limits], cwd=tmp_path, check=True)
