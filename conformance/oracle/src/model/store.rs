@@ -496,9 +496,11 @@ impl Model {
                 || self.is_over_limit(&self.entries, is_tombstone)
             {
                 // A tick may evict entries and then write, so every change restarts the deadline.
-                let has_changed = self.entries != self.step.entries_before;
-                let restarted = if has_changed { self.now } else { NEVER };
-                self.due(name, "an eviction".to_owned(), tick, restarted)?;
+                let what = "an eviction".to_owned();
+                if self.entries != self.step.entries_before {
+                    self.deadlines.restart(name, what.clone());
+                }
+                self.due(name, what, tick, NEVER)?;
             }
         }
         Ok(())

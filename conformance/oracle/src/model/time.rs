@@ -86,6 +86,11 @@ pub(super) struct Deadlines {
 }
 
 impl Deadlines {
+    /// Makes the condition count as new in this step.
+    pub fn restart(&mut self, name: Name, what: String) {
+        self.previous.remove(&(name, what));
+    }
+
     /// Forgets the conditions that did not hold in this step.
     pub fn end_step(&mut self) {
         self.previous = std::mem::take(&mut self.current);
