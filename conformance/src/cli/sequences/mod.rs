@@ -18,7 +18,7 @@ use crate::spec::message::wall_ms;
 
 pub(super) const EXIT_STATUS: &str = "\
 Exit status: 0 if the model found nothing, 1 if it found something, even if `run` would only warn,
-2 for invalid options, 3 if an adapter could not run, a sequence could not be played to its end,
+2 for invalid options, 3 if an adapter could not run or had an error, a replay did not finish,
 or the only findings did not repeat";
 
 /// The exit status if the model found something.

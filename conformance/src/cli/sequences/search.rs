@@ -12,7 +12,7 @@ use crate::implementation::command::quote;
 use crate::oracle::model::Check;
 use crate::report::printable;
 use crate::sequences::{
-    Counterexample, Detail, MAX_ATTEMPTS, Sequence, Subject, Tally, Trial, describe, generate,
+    Counterexample, Detail, End, MAX_ATTEMPTS, Sequence, Subject, Tally, Trial, describe, generate,
 };
 
 /// The time between two progress lines grows with the length of the search, within these limits.
@@ -33,7 +33,7 @@ pub(super) struct Search<'a> {
     tally: Tally,
     /// The checks that have a finding that repeats.
     confirmed: BTreeSet<Check>,
-    /// The number of sequences that could not be played to their end.
+    /// The number of sequences that ended with an error.
     errors: u64,
 }
 
@@ -58,11 +58,14 @@ impl<'a> Search<'a> {
             let began = Instant::now();
             let Trial { played, end } = self.subject.trial(&sequence, Detail::Actions);
             spent += began.elapsed();
-            if let Some(why) = end.obstacle() {
+            if let End::Failed(error) = &end {
                 consecutive_errors += 1;
-                self.report_error(&sequence, number, &why);
+                self.report_error(&sequence, number, &error.to_string());
             } else {
                 consecutive_errors = 0;
+                if let Some(why) = end.obstacle() {
+                    eprintln!("warning: sequence {number} was not played to its end: {why}");
+                }
             }
             self.tally.add(&sequence, &played);
             for finding in &played.findings {

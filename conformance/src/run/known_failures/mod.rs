@@ -28,8 +28,8 @@ const REATTRIBUTED: [[&str; 3]; 10] = [
     ["*", "MGP1-STO-005", "MGP1-STO-002"],
     ["*", "MGP1-STO-005", "MGP1-STO-003"],
     ["*", "MGP1-STO-005", "MGP1-STO-004"],
+    ["*", "MGP1-LIV-011", "MGP1-LIV-012"],
     ["*/datagrams", "MGP1-NET-003", "MGP1-LIV-001"],
-    ["MGP1-ERR-004/sequences-*", "MGP1-LIV-006", "MGP1-NET-002"],
     ["MGP1-LIV-004/unsolicited-answers", "MGP1-LIV-004", "MGP1-ERR-002"],
     ["MGP1-SEA-009/reflected-datagram", "MGP1-LIV-001", "MGP1-SEA-009"],
     ["MGP1-SEA-009/replayed-datagrams", "MGP1-LIV-*", "MGP1-SEA-009"],
@@ -79,15 +79,18 @@ fn apply<'a>(
     let mut hiding: Option<&KnownFailure> = None;
     outcome.match_findings(|alone| {
         apply_to_verdict(alone, &entries, history);
-        if let Some(entry) = hiding {
-            entry.cover_later_finding(alone);
-        }
+        // The model used to report a symptom of this requirement, which could be any other one.
+        let is_renamed = alone.case.starts_with(crate::sequences::CASE_PREFIX)
+            && alone.violated() == ["MGP1-NET-002"];
         let hides = |entry: &&KnownFailure| {
             entry.revision(history) < ALL_FINDINGS
                 && entry.names(&alone.case)
-                && entry.objection(alone).is_none()
+                && (is_renamed || entry.objection(alone).is_none())
         };
         hiding = hiding.or_else(|| entries.iter().copied().find(hides));
+        if let Some(entry) = hiding {
+            entry.cover_later_finding(alone);
+        }
     });
 }
 
@@ -291,7 +294,7 @@ impl KnownFailure {
             alone.known_failure = Some(self.reason.clone());
             alone.note = Some(format!(
                 "the known failure at {} is from an earlier suite, so it also covers findings that \
-                 it does not list; remove it and run with --write-known-failures",
+                 it does not list; remove it and record the failures again with --write-known-failures",
                 self.place
             ));
         }
