@@ -1,5 +1,6 @@
 //! The failure to start with, and the order of the others.
 
+use std::cmp::Reverse;
 use std::fmt;
 
 use serde::Serialize;
@@ -20,7 +21,7 @@ pub struct CommonCause {
     pub implementation: String,
     /// Id of the requirement.
     pub requirement: String,
-    /// The number of failed test cases that violated or checked the requirement.
+    /// The number of failed test cases that violated the requirement.
     pub failures: usize,
     /// The number of all failed test cases of the implementation.
     pub all_failures: usize,
@@ -32,12 +33,10 @@ pub struct CommonCause {
 }
 
 impl CommonCause {
-    /// Returns whether `outcome` is one of the failures that share the requirement.
+    /// Returns whether `outcome` is one of the failures that violate the requirement.
     pub fn explains(&self, outcome: &Outcome) -> bool {
-        let is_broken = matches!(&outcome.verdict, Verdict::Fail(it) if it.requirement == self.requirement.as_str());
         outcome.implementation == self.implementation
-            && outcome.status() == OutcomeStatus::Fail
-            && (is_broken || outcome.requirements.contains(&self.requirement))
+            && violated_must(outcome) == Some(&self.requirement)
     }
 }
 
@@ -45,7 +44,7 @@ impl fmt::Display for CommonCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { implementation, requirement, failures, all_failures, first_case, is_basic } =
             self;
-        let sentence = requirements::find(requirement).map_or("", |found| found.sentence.as_str());
+        let sentence = sentence(requirement);
         let why = match failures {
             _ if *is_basic => "; most other cases need it to pass".to_owned(),
             1 => String::new(),
@@ -58,8 +57,93 @@ impl fmt::Display for CommonCause {
     }
 }
 
-/// Sorts the outcomes by status. Failures that rely on the fewest other requirements come first.
+/// Returns the requirement that a failed test case violated.
+fn violated_must(outcome: &Outcome) -> Option<&'static str> {
+    match &outcome.verdict {
+        Verdict::Fail(it) if outcome.status() == OutcomeStatus::Fail => {
+            Some(it.requirement.as_str())
+        }
+        _ => None,
+    }
+}
+
+/// The failures of one implementation, those that rely on the fewest other requirements first.
+struct Failures<'a>(Vec<&'a Outcome>);
+
+impl<'a> Failures<'a> {
+    fn of_each_implementation(results: &'a Results) -> Vec<Self> {
+        let mut all: Vec<Self> = Vec::new();
+        for outcome in by_distance(results).into_iter().filter(|it| violated_must(it).is_some()) {
+            match all.iter_mut().find(|it| it.first().implementation == outcome.implementation) {
+                Some(failures) => failures.0.push(outcome),
+                None => all.push(Self(vec![outcome])),
+            }
+        }
+        all
+    }
+
+    fn first(&self) -> &'a Outcome {
+        self.0[0]
+    }
+
+    /// Counts the failures that violate the same requirement as this failure.
+    fn count_like(&self, failure: &Outcome) -> usize {
+        self.0.iter().filter(|it| violated_must(it) == violated_must(failure)).count()
+    }
+
+    /// Returns the first failure of the requirement that most failures violate.
+    fn most_common(&self) -> &'a Outcome {
+        let most = self.0.iter().min_by_key(|it| Reverse(self.count_like(it)));
+        most.copied().unwrap_or(self.first())
+    }
+
+    /// Describes the requirement that one of the failures violates.
+    fn cause(&self, failure: &Outcome) -> CommonCause {
+        CommonCause {
+            implementation: failure.implementation.clone(),
+            requirement: violated_must(failure).unwrap_or_default().to_owned(),
+            failures: self.count_like(failure),
+            all_failures: self.0.len(),
+            first_case: failure.case.clone(),
+            is_basic: failure.level == Level::Basic,
+        }
+    }
+
+    fn need_a_headline(&self) -> bool {
+        self.0.len() >= MIN_FAILURES || self.first().level == Level::Basic
+    }
+
+    /// Says where to start, and names the most common cause if that is another requirement.
+    fn headline(&self) -> String {
+        let (first, most) = (self.cause(self.first()), self.cause(self.most_common()));
+        if most == first {
+            return first.to_string();
+        }
+        let CommonCause { implementation, requirement, failures, all_failures, first_case, .. } =
+            most;
+        format!(
+            "{first}\n{implementation}: then read {first_case}: it violates {requirement}, which \
+             {failures} of {all_failures} failures share\n  {}",
+            sentence(&requirement)
+        )
+    }
+}
+
+fn sentence(requirement: &str) -> &'static str {
+    requirements::find(requirement).map_or("", |found| found.sentence.as_str())
+}
+
+/// Sorts the outcomes by status. The failures that the headlines name come first, so that a short
+/// report shows them. The other failures follow, those that rely on the fewest requirements first.
 pub fn in_order(results: &Results) -> Vec<&Outcome> {
+    let failures = Failures::of_each_implementation(results);
+    let named = Vec::from_iter(failures.iter().flat_map(|it| [it.first(), it.most_common()]));
+    let mut outcomes = by_distance(results);
+    outcomes.sort_by_key(|outcome| !named.iter().any(|it| std::ptr::eq(*it, *outcome)));
+    outcomes
+}
+
+fn by_distance(results: &Results) -> Vec<&Outcome> {
     let mut outcomes: Vec<&Outcome> = results.outcomes.iter().collect();
     outcomes.sort_by_key(|outcome| (outcome.status(), distance(outcome)));
     outcomes
@@ -84,26 +168,12 @@ fn distance(outcome: &Outcome) -> (bool, Level) {
 
 /// Returns at most one common cause for each implementation.
 pub fn common_causes(results: &Results) -> Vec<CommonCause> {
-    let failures =
-        in_order(results).into_iter().filter(|outcome| outcome.status() == OutcomeStatus::Fail);
-    let mut causes: Vec<CommonCause> = Vec::new();
-    for outcome in failures {
-        let Verdict::Fail(failure) = &outcome.verdict else { continue };
-        let known = causes.iter_mut().find(|cause| cause.implementation == outcome.implementation);
-        let cause = match known {
-            Some(cause) => cause,
-            None => causes.push_mut(CommonCause {
-                implementation: outcome.implementation.clone(),
-                requirement: failure.requirement.to_string(),
-                failures: 0,
-                all_failures: 0,
-                first_case: outcome.case.clone(),
-                is_basic: outcome.level == Level::Basic,
-            }),
-        };
-        cause.all_failures += 1;
-        cause.failures += usize::from(cause.explains(outcome));
-    }
-    causes.retain(|cause| cause.all_failures >= MIN_FAILURES || cause.is_basic);
-    causes
+    let failures = Failures::of_each_implementation(results).into_iter();
+    failures.filter(Failures::need_a_headline).map(|it| it.cause(it.first())).collect()
+}
+
+/// Returns the text with which a report begins, for each implementation that has a common cause.
+pub(super) fn headlines(results: &Results) -> Vec<String> {
+    let failures = Failures::of_each_implementation(results).into_iter();
+    failures.filter(Failures::need_a_headline).map(|it| it.headline()).collect()
 }

@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 
 use console::Style;
 
+use super::cause::headlines;
 use super::facts::{self, Depth, clip};
 use super::{CommonCause, common_causes, in_order, matrix, printable, shorten};
 use crate::run::{Conformance, Mode, NotRun, Outcome, Part, Results, Retry, StatusCounts};
@@ -52,9 +53,8 @@ pub(crate) enum Matrix {
 /// Works like [`render`], but can leave out the matrix.
 pub(crate) fn render_with(table: Matrix, results: &Results, seed: u64, has_colors: bool) -> String {
     let mut text = String::new();
-    let causes = common_causes(results);
-    for cause in &causes {
-        let _ = writeln!(text, "{}\n", printable(&cause.to_string()));
+    for headline in headlines(results) {
+        let _ = writeln!(text, "{}\n", printable(&headline));
     }
     let problems = Vec::from_iter(in_order(results).into_iter().filter(|it| it.is_problem()));
     // The reader starts with the first problem of each implementation.
@@ -81,7 +81,7 @@ pub(crate) fn render_with(table: Matrix, results: &Results, seed: u64, has_color
         let _ = writeln!(text, "{notes}");
     }
     text.push_str(&verdicts(results, has_colors));
-    for CommonCause { implementation, first_case, .. } in &causes {
+    for CommonCause { implementation, first_case, .. } in &common_causes(results) {
         let _ = writeln!(text, "{}: start with {first_case}", printable(implementation));
     }
     let style = if results.exit_status() == 0 { Style::new().green() } else { Style::new().red() };
@@ -164,7 +164,8 @@ pub(super) fn totals(results: &Results, seed: u64) -> String {
     text
 }
 
-/// Counts the problems that are not described, by requirement or by scenario.
+/// Counts the problems that are not described, by requirement or by scenario, the most frequent
+/// first.
 pub(super) fn others(problems: &[&Outcome]) -> String {
     if problems.is_empty() {
         return String::new();
@@ -173,8 +174,11 @@ pub(super) fn others(problems: &[&Outcome]) -> String {
     for outcome in problems {
         let own = outcome.requirements.first().unwrap_or(&outcome.case);
         let topic = outcome.cluster.as_ref().map(|cluster| cluster.scenario);
-        *counts.entry(topic.or(outcome.violated().pop()).unwrap_or(own)).or_default() += 1;
+        *counts.entry(topic.or(outcome.violated().first().copied()).unwrap_or(own)).or_default() +=
+            1;
     }
+    let mut counts = Vec::from_iter(counts);
+    counts.sort_by_key(|(_, count)| Reverse(*count));
     let counts = Vec::from_iter(counts.iter().map(|(topic, count)| format!("{topic} ({count})")));
     format!("{} more: {}\n", problems.len(), shorten(&counts.join(", "), 600))
 }

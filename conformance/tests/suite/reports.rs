@@ -233,6 +233,37 @@ fn the_console_counts_failures_that_hardly_anybody_would_read() {
     assert!(text.contains("\n40 more: MGP1-STO-006 (40)\n"));
 }
 
+/// Twelve failures about the store, then 24 about answers. The second case only lists the
+/// requirement that the first case violates.
+fn failures_with_two_causes() -> Results {
+    let failure = |case: String, violated: &str| {
+        outcome(&case, Needs::Core, Verdict::fail(violated, "one thing", "another thing"))
+    };
+    let mut outcomes = vec![failure("MGP1-STO-006/first".to_owned(), "MGP1-STO-006")];
+    outcomes.push(failure("MGP1-STO-006/listed".to_owned(), "MGP1-LIV-001"));
+    outcomes.extend((0..10).map(|n| failure(format!("MGP1-STO-010/{n}"), "MGP1-STO-010")));
+    outcomes.extend((0..24).map(|n| failure(format!("MGP1-DIS-003/{n}"), "MGP1-LIV-002")));
+    Results { outcomes, ..Results::default() }
+}
+
+#[test]
+fn a_common_cause_counts_only_the_failures_that_violate_its_requirement() {
+    let causes = conformance::report::common_causes(&failures_with_two_causes());
+    let counts = causes.iter().map(|it| (&*it.requirement, it.failures, it.all_failures));
+    assert_eq!(Vec::from_iter(counts), [("MGP1-STO-006", 1, 36)]);
+}
+
+#[test]
+fn the_console_names_and_shows_the_most_common_cause_even_if_its_cases_come_last() {
+    let text = console::render(&failures_with_two_causes(), 1, false);
+    assert!(text.starts_with("broken: start with MGP1-STO-006/first: it violates MGP1-STO-006\n"));
+    let most = "then read MGP1-DIS-003/0: it violates MGP1-LIV-002, which 24 of 36 failures share";
+    assert!(text.contains(most), "{text}");
+    let second = text.lines().filter(|line| line.starts_with("FAIL ")).nth(1);
+    assert_eq!(second, Some("FAIL broken MGP1-DIS-003/0"));
+    assert!(text.contains("\n26 more: MGP1-LIV-002 (23), MGP1-STO-010 (2), "), "{text}");
+}
+
 #[test]
 fn ten_long_failures_fit_on_two_screens_and_show_their_culprits() {
     let failure = |number: usize| {
