@@ -279,7 +279,8 @@ impl TrafficChecker {
             if let Some(known_age) = known_age
                 && Some(known_age) <= age.as_u64()
             {
-                let expected = "only heartbeats that the probe lacks or has older";
+                let expected = "only heartbeats that the probe lacks or has older, that is, with a \
+                    greater number, whatever its time in transit";
                 return Err(Violation::new(
                     "MGP1-LIV-002",
                     expected,

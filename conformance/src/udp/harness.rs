@@ -162,6 +162,11 @@ impl<'a> UdpHarness<'a> {
         Ok(Pacer::new(peer, node.timing.gossip_interval, self.timeout()))
     }
 
+    /// Returns a harness for an experiment whose datagrams and nodes stay out of the case's report.
+    pub(super) fn aside(&self) -> Self {
+        Self::new(self.case, self.nodes)
+    }
+
     /// Returns whether an earlier attempt at this case did not pass.
     pub fn is_retry(&self) -> bool {
         self.nodes.is_retry
@@ -221,6 +226,16 @@ impl<'a> UdpHarness<'a> {
     /// The node that most cases share. It has no seeds: peers contact it.
     pub fn shared_node(&self) -> Result<Arc<Node>, CaseError> {
         self.shared_node_with("default", NodeSettings::default())
+    }
+
+    /// The node for cases that conclude something from a missing heartbeat or recent entry. A node
+    /// may leave out what does not fit (chapter 7), and the usual shared node has too many members
+    /// and entries. With `--target`, there is no other node.
+    pub(crate) fn uncrowded_node(&self) -> Result<Arc<Node>, CaseError> {
+        match self.shared_node_with("uncrowded", NodeSettings::default()) {
+            Err(CaseError::Skipped(_)) => self.shared_node(),
+            node => node,
+        }
     }
 
     /// Another node that cases share. The same name must always have the same settings.

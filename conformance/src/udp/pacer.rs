@@ -59,4 +59,10 @@ impl Pacer {
     pub fn wait(&self, millis: u64) -> Result<(), CaseError> {
         self.within(millis, || false).map(drop)
     }
+
+    /// Lets the node read the datagrams that were sent so far, and do what it may leave to its next
+    /// tick (chapter 1).
+    pub(crate) fn wait_for_tick(&self) -> Result<(), CaseError> {
+        self.wait(u64::try_from((2 * self.step).as_millis()).unwrap_or(u64::MAX))
+    }
 }

@@ -11,7 +11,7 @@ use crate::checks::expect;
 use crate::implementation::NodeSettings;
 use crate::oracle::store::{Entry, MAX_ENTRY_SIZE};
 use crate::spec::message::{entry, registration, tombstone, wall_ms};
-use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
+use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer, relying_on_probe_types};
 use crate::verdict::CaseError;
 
 pub(super) fn cases(seed: Seed) -> Vec<Case> {
@@ -23,14 +23,14 @@ fn newest_heartbeats(seed: Seed) -> Case {
         "MGP1-DIS-002/newest-heartbeats",
         "leaves out the newest heartbeats when not all of them fit",
     );
-    case.over_udp(move |harness| {
+    case.over_udp(relying_on_probe_types(move |harness| {
         let node = harness.start_node(NodeSettings::patient())?;
         let times = node.timing;
         if times.suspect_timeout < 3_000 {
             return Err(CaseError::Skipped("the command has no {failure_timeout_ms}".to_owned()));
         }
         let watcher = harness.member("watcher", &node)?;
-        let active = join_crowd(harness, &node, seed)?;
+        let active = join_crowd(harness, &node, &watcher, seed)?;
         // Heartbeats count tenths of a second, so the two groups must be several tenths apart.
         harness.sleep_until(wall_ms() + 400);
         let refreshed = wall_ms();
@@ -74,7 +74,7 @@ fn newest_heartbeats(seed: Seed) -> Case {
                     )
                 })
         })
-    })
+    }))
 }
 
 /// Adds more members than a GOSSIP has room for. Random hosts keep their heartbeats from
@@ -82,11 +82,19 @@ fn newest_heartbeats(seed: Seed) -> Case {
 fn join_crowd(
     harness: &UdpHarness<'_>,
     node: &Node,
+    watcher: &UdpPeer,
     seed: Seed,
 ) -> Result<Vec<UdpPeer>, CaseError> {
     const MEMBERS: usize = 180;
     let (mut random, mut active) = (seed.rng("crowd"), Vec::new());
+    let (mut heartbeats, mut refreshed) = (json!({}), wall_ms());
     for index in 0..MEMBERS {
+        // If the crowd fell silent while it is still joining, a slow node would have no time for
+        // anything but the probes of MGP1-LIV-012.
+        if wall_ms() > refreshed + node.timing.suspect_timeout / 8 {
+            watcher.send("GOSSIP", json!({"heartbeats": heartbeats}));
+            refreshed = wall_ms();
+        }
         let [a, b, c] = [(); 3].map(|()| random.random_range(10..=254));
         let host = IpAddr::V4(Ipv4Addr::new(127, a, b, c));
         let member =
@@ -97,6 +105,7 @@ fn join_crowd(
             member.wait_within(0, harness.timeout() / 8, ReceivedDatagram::is_probe)
         });
         expect("MGP1-LIV-005", "a PING to a new sender after its PING").some(probe, "no probe")?;
+        heartbeats[member.address().to_string()] = json!(1);
         active.extend((index % 15 == 7).then_some(member));
     }
     Ok(active)

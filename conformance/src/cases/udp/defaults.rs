@@ -9,13 +9,14 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::failure_detection::pauses;
+use super::joining::has_joining_rate;
 use super::sync::starts_exchange;
 use super::{Case, declare, sorted_gaps};
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
 use crate::spec::message::wall_ms;
 use crate::spec::parameters;
-use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
+use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer, relying_on_probe_types};
 use crate::verdict::CaseError;
 
 pub(super) fn cases() -> Vec<Case> {
@@ -29,7 +30,7 @@ fn failure_detection() -> Case {
     )
     .also(&["MGP1-DIS-001", "MGP1-LIV-008", "MGP1-LIV-010"])
     .optional();
-    case.over_udp(only_warning(|harness| {
+    case.over_udp(relying_on_probe_types(only_warning(|harness| {
         let node = harness.start_with_default_timing(NodeSettings::default())?;
         let watcher = Watcher::new(harness.member("watcher", &node)?);
         watcher.check_interval("MGP1-DIS-001", "gossipInterval", &watcher.member, is_gossip)?;
@@ -60,7 +61,7 @@ fn failure_detection() -> Case {
             watcher.check(requirement, parameter, is_default, format!("{bound} {measured} ms"))?;
         }
         Ok(())
-    }))
+    })))
 }
 
 fn reconnect_interval() -> Case {
@@ -85,7 +86,15 @@ fn reconnect_interval() -> Case {
         // Until an answer has had heartbeats, the node probes its seeds more often (MGP1-LIV-014).
         live.wait_within(0, Duration::from_millis(2 * node.timing.gossip_interval), is_gossip);
         harness.sleep_until(wall_ms() + node.timing.gossip_interval);
-        Watcher::new(live).check_interval(
+        let (watcher, mark) = (Watcher::new(live), silent.mark());
+        watcher.watch(wall_ms() + 2 * node.timing.gossip_interval, || false)?;
+        if has_joining_rate(&silent.probes_since(mark), node.timing) {
+            // Only a remembered address would show the interval, and that takes over a minute.
+            let reason =
+                "the node probes each seed until it answers, which hides reconnectInterval";
+            return Err(CaseError::Skipped(reason.to_owned()));
+        }
+        watcher.check_interval(
             "MGP1-LIV-017",
             "reconnectInterval",
             &silent,

@@ -14,7 +14,7 @@ use crate::implementation::{NodeSettings, Timing};
 use crate::oracle::{self, Sender};
 use crate::spec::message::{entry, wall_ms};
 use crate::spec::parameters;
-use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
+use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer, relying_on_probe_types};
 use crate::verdict::CaseError;
 
 pub(super) fn cases() -> Vec<Case> {
@@ -59,57 +59,89 @@ fn periodic_gossip() -> Case {
         "sends its periodic GOSSIPs too often, too seldom, without jitter, or strictly in turn",
     );
     case.over_udp(|harness| {
-        // A busy machine lengthens some gaps even if the node has no jitter, so only a short gap
-        // proves jitter. A coarse timer hides short gaps, so the second node has a longer interval.
+        // A coarse timer hides jitter, so the second node has a longer interval. That interval also
+        // shows the jitter of a node that only lengthens its gaps.
         let slower = NodeSettings { gossip_interval_ms: 300, ..NodeSettings::default() };
-        let has_jitter =
-            has_short_gaps(harness, NodeSettings::default())? || has_short_gaps(harness, slower)?;
-        let expected =
-            "gaps between GOSSIPs that are up to 10 % shorter than `gossipInterval`, too";
-        expect("MGP1-DIS-001", expected).that(has_jitter, "none in 40 rounds")
+        let mut gaps = periodic_gaps(harness, NodeSettings::default())?;
+        let has_jitter = gaps.has_short_ones() || {
+            gaps = periodic_gaps(harness, slower)?;
+            gaps.has_short_ones() || gaps.are_scattered()
+        };
+        let (least, most) = gaps.quartiles();
+        expect("MGP1-DIS-001", format!("gaps of {} ms, ± 10 % at random", gaps.interval))
+            .that(has_jitter, format!("most gaps between GOSSIPs are from {least} to {most} ms"))
     })
 }
 
-/// Checks the periodic GOSSIPs of a new node. Returns whether one of them came early.
-fn has_short_gaps(harness: &UdpHarness<'_>, settings: NodeSettings) -> Result<bool, CaseError> {
+/// The times between the periodic GOSSIPs of a node.
+struct Gaps {
+    interval: u64,
+    sorted: Vec<u64>,
+    /// How long the node took to answer PINGs in the meantime, in ascending order.
+    delays: Vec<u64>,
+}
+
+/// Returns the time that this many quarters of the times do not exceed, or 0 without times.
+fn quartile(sorted: &[u64], quarters: usize) -> u64 {
+    sorted.get(sorted.len() * quarters / 4).copied().unwrap_or_default()
+}
+
+impl Gaps {
+    /// A busy machine distorts the shortest and the longest gaps, so the case uses the quartiles.
+    fn quartiles(&self) -> (u64, u64) {
+        (quartile(&self.sorted, 1), quartile(&self.sorted, 3))
+    }
+
+    /// A busy machine only lengthens gaps, so short gaps prove jitter.
+    fn has_short_ones(&self) -> bool {
+        let (least, most) = self.quartiles();
+        let short = self.interval * 85 / 100..self.interval * 98 / 100;
+        most - least >= self.interval / 40 && self.sorted.iter().any(|gap| short.contains(gap))
+    }
+
+    /// Returns whether the gaps differ by more than the delays of a busy machine can explain.
+    fn are_scattered(&self) -> bool {
+        let (least, most) = self.quartiles();
+        most - least >= self.interval / 60 && most - least > 2 * quartile(&self.delays, 3)
+    }
+}
+
+/// Checks the rate and the recipients of a new node's periodic GOSSIPs, and returns their gaps.
+fn periodic_gaps(harness: &UdpHarness<'_>, settings: NodeSettings) -> Result<Gaps, CaseError> {
     let node = harness.start_node(settings)?;
     let interval = node.timing.gossip_interval;
     let peers = harness.members(&["first", "second", "third", "fourth"], &node)?;
     let started = wall_ms() + interval;
-    let (mut gaps, mut is_random) = (Vec::new(), false);
-    // A busy machine distorts the shortest and the longest gaps, so the case uses the quartiles.
-    let most_gaps = |gaps: &[u64]| (gaps[gaps.len() / 4], gaps[gaps.len() * 3 / 4]);
-    let is_early = |gap: &u64| (interval * 85 / 100..interval * 98 / 100).contains(gap);
+    let (mut gaps, mut is_random) =
+        (Gaps { interval, sorted: Vec::new(), delays: Vec::new() }, false);
     for rounds in 1..=40 {
+        let asked = wall_ms();
+        gaps.delays.push(peers[0].probe("PING", json!({}))?.sent().saturating_sub(asked));
+        gaps.delays.sort_unstable();
         // Members that are not silent get no other probes.
         peers.iter().for_each(|peer| peer.send("GOSSIP", json!({})));
         harness.sleep_until(started + rounds * interval);
         let (recipients, gossips) = gossips_since(&peers, started);
-        gaps = sorted_gaps(&gossips);
+        gaps.sorted = sorted_gaps(&gossips);
         // A node that takes its four members in turn picks the same member as four rounds earlier.
         let is_other = |turn: &&[&UdpPeer]| turn[0].address() != turn[4].address();
         is_random = recipients.windows(5).filter(is_other).count() >= 12;
         // Stop early once there are enough samples to rule out chance.
-        if rounds >= 24 && is_random && gaps.len() >= 12 {
-            let (least, most) = most_gaps(&gaps);
-            if most - least >= interval / 25 && gaps.iter().any(is_early) {
-                break;
-            }
+        if rounds >= 24 && is_random && gaps.sorted.len() >= 12 && gaps.has_short_ones() {
+            break;
         }
     }
     let expected = format!("a GOSSIP every {interval} ms, ± 10 %, to a random one of 4 members");
-    let median = gaps.get(gaps.len() / 2).copied().unwrap_or_default();
-    let actual = format!("{} gaps between GOSSIPs, with a median of {median} ms", gaps.len());
+    let (count, median) = (gaps.sorted.len(), quartile(&gaps.sorted, 2));
+    let actual = format!("{count} gaps between GOSSIPs, with a median of {median} ms");
     expect("MGP1-DIS-001", &expected)
         .that((interval * 9 / 10 - 3..=interval * 6 / 5).contains(&median), actual)?;
-    let (least, most) = most_gaps(&gaps);
-    expect("MGP1-DIS-001", &expected).that(
-        (interval / 25..=interval / 4).contains(&(most - least)),
-        format!("most gaps are from {least} to {most} ms"),
-    )?;
+    let (least, most) = gaps.quartiles();
+    expect("MGP1-DIS-001", &expected)
+        .that(most - least <= interval / 4, format!("most gaps are from {least} to {most} ms"))?;
     expect("MGP1-DIS-001", expected)
         .that(is_random, "the members in turn, or always the same one")?;
-    Ok(gaps.iter().any(is_early))
+    Ok(gaps)
 }
 
 /// Six members get too few periodic GOSSIPs to stay ALIVE, so the node must send further probes.
@@ -119,7 +151,7 @@ fn six_members() -> Case {
         "probes many members too seldom, or sends its periodic GOSSIPs without content",
     )
     .also(&["MGP1-LIV-012"]);
-    case.over_udp(|harness| {
+    case.over_udp(relying_on_probe_types(|harness| {
         let node = harness.start_node(NodeSettings::default())?;
         let ids = ["first", "second", "third", "fourth", "fifth", "sixth"];
         let peers = harness.members(&ids, &node)?;
@@ -130,7 +162,7 @@ fn six_members() -> Case {
         check_members_are_probed(&peers, started, node.timing)?;
         check_heartbeats_are_complete(&peers, started, node.timing)?;
         check_recent_entries(&peers, started, node.timing)
-    })
+    }))
 }
 
 /// A busy machine delays a few datagrams, but a node with a bug violates a rule frequently.

@@ -10,7 +10,10 @@ use super::{Case, declare};
 use crate::checks::expect;
 use crate::implementation::{NodeSettings, Timing};
 use crate::spec::message::{wall_ms, with};
-use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
+use crate::udp::{
+    Node, PROBE_TYPES_CASE, ReceivedDatagram, UdpHarness, UdpPeer, check_probe_types,
+    relying_on_probe_types,
+};
 use crate::verdict::CaseError;
 
 pub(super) fn cases() -> Vec<Case> {
@@ -43,16 +46,9 @@ fn signs_of_life() -> Case {
     )
     .also(&["MGP1-LIV-006", "MGP1-LIV-008", "MGP1-MSG-003"]);
     case.over_udp(|harness| {
-        let node = harness.shared_node()?;
+        let node = harness.uncrowded_node()?;
         let signs = Signs::join(harness, &node)?;
-        let mark = signs.present.mark();
         signs.check_valid_signs_count(node.timing)?;
-        let ping = signs.present.probes_since(mark).into_iter().find(|it| it.kind() == "PING");
-        let expected = "a member that answers to stay ALIVE when an old message of it arrives";
-        expect("MGP1-LIV-011", expected)
-            .showing(&signs.present.last_sent())
-            .showing(&ping)
-            .that(ping.is_none(), "a PING to it, as to a DEAD member")?;
         signs.check_invalid_signs_do_not_count()
     })
 }
@@ -110,7 +106,7 @@ impl Signs {
         let copy = self.replayed.message("GOSSIP", json!({})).to_string();
         let [valid, invalid, rumored] =
             [&self.vouched_for, &self.misnamed, &self.rumored].map(|it| it.address().to_string());
-        let (started, mut missing) = (wall_ms(), [0; 2]);
+        let (started, mut missing) = (wall_ms(), [0; 3]);
         let end = started + latest(times.failure_timeout, times.gossip_interval);
         let would_be_suspect = started + times.suspect_timeout + times.gossip_interval;
         // A busy machine yields few answers, so the loop also runs until it has enough late ones.
@@ -124,18 +120,20 @@ impl Signs {
             let answer = self.watcher.heartbeats()?;
             answers_left -= usize::from(answers_left > 0 && wall_ms() > would_be_suspect);
             let signs = [
-                (&self.vouched_for, "whose heartbeats another member sends"),
-                (&self.sender, "that sends GOSSIPs, with a clock that is an hour behind,"),
+                (&self.vouched_for, "that only has heartbeats from another member"),
+                (&self.sender, "that only sends GOSSIPs, with a clock that is an hour behind,"),
+                (&self.present, "that answers probes, and also sends a GOSSIP from an hour ago,"),
             ];
             for ((peer, sign), missing) in signs.into_iter().zip(&mut missing) {
                 // After a delayed sign of life, a member is ALIVE again only at the next tick.
-                *missing =
-                    if answer.heartbeat(peer.address()).is_some() { 0 } else { *missing + 1 };
-                let expected = format!("a member {sign} to stay ALIVE without answering probes");
+                let age = answer.heartbeat(peer.address());
+                let is_alive = age.is_some_and(|tenths| tenths <= times.failure_timeout / 100 + 1);
+                *missing = if is_alive { 0 } else { *missing + 1 };
+                let expected = format!("a member {sign} to stay ALIVE");
                 let after = answer.sent().saturating_sub(started);
                 expect("MGP1-LIV-011", expected)
                     .showing(&answer)
-                    .that(*missing <= 4, format!("no heartbeat of it after {after} ms"))?;
+                    .that(*missing <= 4, format!("no recent heartbeat of it after {after} ms"))?;
             }
             std::thread::sleep(Duration::from_millis(times.gossip_interval / 4));
         }
@@ -159,15 +157,17 @@ impl Signs {
 
 fn leave_and_restart() -> Case {
     let case = declare(
-        "MGP1-LIV-010/leave-and-restart",
-        "removes a member that only seems to leave, or keeps one that left",
+        PROBE_TYPES_CASE,
+        "removes a member that only seems to leave, keeps one that left, or sends a PING to a live \
+         member",
     )
     .also(&["MGP1-LIV-003", "MGP1-LIV-011", "MGP1-LIV-012"]);
     case.over_udp(|harness| {
-        let node = harness.shared_node()?;
+        check_probe_types(harness)?;
+        let node = harness.uncrowded_node()?;
         let watcher = harness.member("watcher", &node)?;
         let limit = verification_time(node.timing);
-        let mut most_probes = 0;
+        let mut probes = 0;
         for departure in [Departure::Leave, Departure::Restart] {
             check_answering_member_stays(harness, &node, &watcher, departure)?;
             let quiet = harness.member("quiet", &node)?;
@@ -175,13 +175,13 @@ fn leave_and_restart() -> Case {
             let mark = quiet.mark();
             departure.announce(&quiet);
             harness.sleep_until(wall_ms() + limit);
-            most_probes = most_probes.max(quiet.probes_since(mark).len());
+            probes += quiet.probes_since(mark).len();
             check_silent_member_dies(harness, &node, &watcher, departure)?;
         }
         let expected =
             format!("a probe every {} ms to an unverified member", node.timing.gossip_interval / 2);
         expect("MGP1-LIV-012", expected)
-            .that(most_probes >= 2, format!("{most_probes} in {limit} ms"))
+            .that(probes >= 4, format!("{probes} to two members in {limit} ms each"))
     })
 }
 
@@ -274,7 +274,7 @@ fn check_silent_member_dies(
 fn same_id() -> Case {
     let case = declare("MGP1-LIV-011/same-id", "replaces a member by another one with the same id");
     case.over_udp(|harness| {
-        let node = harness.shared_node()?;
+        let node = harness.uncrowded_node()?;
         let watcher = harness.member("watcher", &node)?;
         // The last member has the id of the node itself.
         let twins = harness.members(&["twin", "twin", "iut"], &node)?;
@@ -295,7 +295,7 @@ fn paused_process() -> Case {
         "MGP1-LIV-013/paused-process",
         "marks all members DEAD when its own process resumes after a pause",
     );
-    case.over_udp(|harness| {
+    case.over_udp(relying_on_probe_types(|harness| {
         let node = harness.start_node(NodeSettings::default())?;
         let members = [harness.member("one", &node)?, harness.member("other", &node)?];
         // This member has some of its `verifyTimeout` left when the node is paused.
@@ -329,5 +329,5 @@ fn paused_process() -> Case {
             !unverified.probes_since(mark).iter().all(|probe| probe.kind() == "PING"),
             "none, as to a DEAD member",
         )
-    })
+    }))
 }

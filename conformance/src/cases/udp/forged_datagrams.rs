@@ -14,7 +14,7 @@ use crate::checks::expect;
 use crate::implementation::NodeSettings;
 use crate::oracle::frame;
 use crate::spec::message::{entry, wall_ms, with};
-use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
+use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer, relying_on_probe_types};
 use crate::verdict::CaseError;
 
 pub(super) fn cases() -> Vec<Case> {
@@ -128,8 +128,8 @@ fn forged_datagrams() -> Case {
     )
     .also(&["MGP1-LIV-011", "MGP1-DIS-007"])
     .at_level(Level::Flood);
-    case.over_udp(|harness| {
-        let attacked = AttackedNode::new(harness, harness.shared_node()?)?;
+    case.over_udp(relying_on_probe_types(|harness| {
+        let attacked = AttackedNode::new(harness, harness.uncrowded_node()?)?;
         for (sender, what, message) in attacked.forged() {
             let marks = attacked.victims.each_ref().map(UdpPeer::mark);
             sender.send_bytes(&datagram(&message));
@@ -146,7 +146,7 @@ fn forged_datagrams() -> Case {
         let times = attacked.node.timing;
         harness.sleep_until(wall_ms() + times.failure_timeout + times.gossip_interval);
         attacked.check_all_alive(harness, "forged datagrams")
-    })
+    }))
 }
 
 fn flood() -> Case {
@@ -156,7 +156,7 @@ fn flood() -> Case {
     )
     .also(&["MGP1-DIS-005", "MGP1-DIS-007", "MGP1-LIV-011", "MGP1-ERR-004"])
     .at_level(Level::Flood);
-    case.over_udp(|harness| {
+    case.over_udp(relying_on_probe_types(|harness| {
         const DATAGRAMS: usize = 2_000;
         /// Bytes that may reach hosts that never answered, for each byte that the attacker sends.
         const LARGEST_GAIN: usize = 10;
@@ -196,5 +196,5 @@ fn flood() -> Case {
         let expected = "a node that stores the entries of a member after a flood";
         expect("MGP1-ERR-004", expected).that(is_stored, "no entry")?;
         attacked.check_all_alive(harness, "a flood of forged datagrams")
-    })
+    }))
 }

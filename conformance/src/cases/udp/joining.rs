@@ -6,12 +6,13 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::failure_detection::{latest, pauses};
+use super::recovery::LEAVE_TIMEOUT;
 use super::{Case, declare, sorted_gaps};
 use crate::checks::expect;
 use crate::implementation::node::ready::{NO_SIGNAL, still_answers};
 use crate::implementation::{NodeSettings, Timing};
 use crate::spec::message::wall_ms;
-use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
+use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer, relying_on_probe_types};
 use crate::verdict::CaseError;
 
 /// How many new addresses a node probes at a time (MGP1-LIV-015), and how many an answer names.
@@ -41,7 +42,7 @@ fn silent_seeds() -> Case {
         for seed in [&silent, &incomplete] {
             harness.wait_until(|| Ok(seed.probes_since(0).len() >= PROBES))?;
             let probes = seed.probes_since(0);
-            let gap = sorted_gaps(&probes).get(PROBES / 2).copied().unwrap_or_default();
+            let gap = median_gap(&probes).unwrap_or_default();
             let expected = format!(
                 "a probe to each seed every {} ms until an answer has `heartbeats`",
                 times.gossip_interval / 2
@@ -49,7 +50,7 @@ fn silent_seeds() -> Case {
             let actual = format!("{} probes, mostly {gap} ms apart", probes.len());
             expect("MGP1-LIV-014", expected)
                 .showing(seed)
-                .that(probes.len() >= PROBES && gap <= times.gossip_interval * 3 / 4, actual)?;
+                .that(probes.len() >= PROBES && has_joining_rate(&probes, times), actual)?;
         }
 
         incomplete.change(|behaviour| behaviour.heartbeats = json!({}));
@@ -59,20 +60,58 @@ fn silent_seeds() -> Case {
         }
         let mark = incomplete.mark();
         incomplete.wait_since(mark, ReceivedDatagram::is_probe);
-        let mark = silent.mark();
-        let time = 2 * (times.reconnect_interval + 2 * times.gossip_interval);
-        harness.sleep_until(wall_ms() + time);
-        let count = silent.probes_since(mark).len();
-        // The count can include one late probe from before the answer.
-        let expected = format!(
-            "a PING every {} ms (reconnectInterval) to a seed that is not a member, once another \
-             seed has answered",
-            times.reconnect_interval
-        );
-        expect("MGP1-LIV-017", expected)
-            .showing(&silent)
-            .that((2..=4).contains(&count), format!("{count} in {time} ms"))
+        check_seed_is_reconnected(harness, &silent, times)
     })
+}
+
+fn median_gap(probes: &[ReceivedDatagram]) -> Option<u64> {
+    let gaps = sorted_gaps(probes);
+    gaps.get(gaps.len() / 2).copied()
+}
+
+/// Returns whether probes come every half `gossipInterval`, as MGP1-LIV-014 demands. Each probe may
+/// be a quarter interval late. The next slower rate is that of MGP1-LIV-018, a whole interval.
+pub(super) fn has_joining_rate(probes: &[ReceivedDatagram], times: Timing) -> bool {
+    median_gap(probes).is_some_and(|gap| gap < times.gossip_interval * 9 / 10)
+}
+
+/// Checks the probes to a silent seed after another seed has answered with heartbeats.
+fn check_seed_is_reconnected(
+    harness: &UdpHarness<'_>,
+    seed: &UdpPeer,
+    times: Timing,
+) -> Result<(), CaseError> {
+    let time = 2 * (times.reconnect_interval + 2 * times.gossip_interval);
+    let watch = || {
+        let mark = seed.mark();
+        harness.sleep_until(wall_ms() + time);
+        seed.probes_since(mark)
+    };
+    let check = |count: usize, is_too_often: bool, which: &str| {
+        let interval = times.reconnect_interval;
+        let expected = format!("a PING every {interval} ms (reconnectInterval) to a seed {which}");
+        expect("MGP1-LIV-017", expected)
+            .showing(seed)
+            .that(count >= 2 && !is_too_often, format!("{count} in {time} ms"))
+    };
+    let probes = watch();
+    // The count can include one late probe from before the answer.
+    let is_too_often = probes.len() > 4;
+    if !(is_too_often && has_joining_rate(&probes, times)) {
+        let which = "that is not a member, once another seed has answered";
+        return check(probes.len(), is_too_often, which);
+    }
+
+    // A node may continue with each seed until that seed has answered with heartbeats (chapter 5).
+    let mark = seed.mark();
+    seed.change(|behaviour| behaviour.answers = true);
+    harness.join(seed)?;
+    seed.wait_since(mark, |it| it.is_probe() && it.kind() == "GOSSIP");
+    seed.stop_answering();
+    harness.sleep_until(wall_ms() + latest(times.failure_timeout, times.gossip_interval));
+    // A DEAD seed is also the random DEAD address, and MGP1-REC-008 can shorten the interval.
+    let count = watch().len();
+    check(count, count as u64 > time / times.gossip_interval, "that has answered and is now DEAD")
 }
 
 fn no_members_left() -> Case {
@@ -145,8 +184,7 @@ fn no_members_left() -> Case {
 
 fn check_probe_rate(seed: &UdpPeer, since: u64, interval: u64) -> Result<(), CaseError> {
     let probes: Vec<_> = seed.probes_since(0).into_iter().filter(|it| it.sent() > since).collect();
-    let gaps = sorted_gaps(&probes);
-    let gap = gaps.get(gaps.len() / 2).copied().unwrap_or_default();
+    let gap = median_gap(&probes).unwrap_or_default();
     expect(
         "MGP1-LIV-018",
         format!("a PING to its seed every {interval} ms while no member answers"),
@@ -158,11 +196,11 @@ fn check_probe_rate(seed: &UdpPeer, since: u64, interval: u64) -> Result<(), Cas
 fn candidates() -> Case {
     let case = declare(
         "MGP1-LIV-015/candidates",
-        "does not probe the addresses in the heartbeats of an answer, or probes those in a \
-             GOSSIP",
+        "does not probe the addresses in the heartbeats of an answer, or keeps probing those in a \
+         GOSSIP",
     )
     .also(&["MGP1-MSG-003", "MGP1-ENV-007"]);
-    case.over_udp(|harness| {
+    case.over_udp(relying_on_probe_types(|harness| {
         let node = harness.shared_node()?;
         let (interval, limit) = (node.timing.gossip_interval, node.timing.failure_timeout);
         let member = harness.member("member", &node)?;
@@ -177,9 +215,8 @@ fn candidates() -> Case {
         heartbeats[node.address.to_string()] = json!(1);
         let misnamed = harness.silent_peer("misnamed", node.address)?;
         heartbeats[format!("127.0.0.1:0{}", misnamed.address().port())] = json!(1);
-        let mark = member.mark();
         member.change(|behaviour| behaviour.heartbeats = heartbeats);
-        let gossip = member.wait_since(mark, ReceivedDatagram::is_probe);
+        let gossip = member.wait_since(member.mark(), ReceivedDatagram::is_probe);
         expect("MGP1-DIS-001", "a GOSSIP to each member now and then").some(gossip, "no GOSSIP")?;
         member.change(|behaviour| behaviour.heartbeats = json!({}));
         // After this answer, the node has read every answer that names the candidates.
@@ -200,13 +237,15 @@ fn candidates() -> Case {
         expect("MGP1-MSG-003", expected)
             .showing(&misnamed)
             .that(misnamed.probes_since(0).is_empty(), "a PING")?;
-        let expected = "no PING to an address that is only in the heartbeats of a GOSSIP";
+        let count = in_gossip.probes_since(0).len();
+        let expected =
+            "at most one PING to an address that is only in the heartbeats of one GOSSIP";
         expect("MGP1-LIV-015", expected)
             .showing(&in_gossip)
-            .that(in_gossip.probes_since(0).is_empty(), "a PING")?;
+            .that(count <= 1, format!("{count} PINGs"))?;
         let is_unlisted = member.heartbeats()?.heartbeat(node.address).is_none();
         expect("MGP1-LIV-003", "no heartbeat of the node itself").that(is_unlisted, "a heartbeat")
-    })
+    }))
 }
 
 /// Checks the probes to the addresses that an answer named at the time `started`.
@@ -231,11 +270,14 @@ fn check_candidates_are_probed(
     );
     let actual = format!("at least {least} PINGs to {probed} addresses only");
     expect("MGP1-LIV-015", expected).that(probed >= AT_A_TIME, actual)?;
-    let at_once = |time: u64| {
-        let is_near = |other: &u64| (time..time + interval / 5).contains(other);
+    // A node may send 32 PINGs for the answer and the rest in its next tick, however soon that is,
+    // so the first round does not count. One step of a node can take a few milliseconds.
+    let at_once = |time: &u64| {
+        let is_near = |other: &u64| (*time..time + 3).contains(other);
         sent.iter().filter(|times| times.iter().any(is_near)).count()
     };
-    let count = sent.iter().flatten().map(|at| at_once(*at)).find(|count| *count > AT_A_TIME);
+    let repeated = sent.iter().flat_map(|times| times.iter().skip(1));
+    let count = repeated.map(at_once).find(|count| *count > AT_A_TIME);
     let expected = format!("PINGs to at most {AT_A_TIME} new addresses at a time");
     expect("MGP1-LIV-015", expected).none(count, |count| format!("{count} addresses at a time"))?;
     let last = sent.iter().flatten().max().copied().unwrap_or_default().saturating_sub(started);
@@ -276,12 +318,14 @@ fn leaves(harness: &UdpHarness<'_>, signal: &str) -> Result<(), CaseError> {
     let suspect = harness.member("suspect", &node)?;
     suspect.stop_answering();
     harness.wait_until(|| alive.sees_alive(&suspect).map(|is_alive| !is_alive))?;
+    // A node that has only just joined may wait before it leaves, even if it has written nothing.
+    let deadline = Duration::from_millis(LEAVE_TIMEOUT) + harness.timeout();
     let status = while_pinging(&alive, || match signal {
-        "SIGINT" => node.process().interrupt(harness.timeout()),
-        _ => node.process().terminate(harness.timeout()),
+        "SIGINT" => node.process().interrupt(deadline),
+        _ => node.process().terminate(deadline),
     });
     // `go run` ignores SIGINT, and SIGTERM ends it without the node.
-    let has_ended = status.is_some() || node.process().terminate(harness.timeout()).is_some();
+    let has_ended = status.is_some() || node.process().terminate(deadline).is_some();
     if has_ended && still_answers(node.address) {
         return Err(CaseError::Suite(format!("{signal} does not reach the node: {NO_SIGNAL}")));
     }

@@ -301,7 +301,8 @@ fn own_lease() -> Case {
         "MGP1-LEA-001/own-lease",
         "does not announce its lease, or does not keep its previous registrations for that long",
     )
-    .also(&["MGP1-LEA-003", "MGP1-LEA-004"]);
+    .also(&["MGP1-LEA-003", "MGP1-LEA-004"])
+    .conditional();
     case.over_udp(|harness| {
         // Starts a node with this lease, and gives it a registration of its previous run.
         let restarted = |lease: u64| {

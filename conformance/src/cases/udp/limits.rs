@@ -10,7 +10,7 @@ use crate::checks::expect;
 use crate::implementation::NodeSettings;
 use crate::oracle::store::path;
 use crate::spec::message::{entry, tombstone, wall_ms};
-use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
+use crate::udp::{Node, Pacer, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
 /// The small limits with which the cases start their nodes.
@@ -82,8 +82,9 @@ fn full_store() -> Case {
         let node = harness.start_node(NodeSettings { register, limits, ..Default::default() })?;
         let peer = harness.member("peer", &node)?;
         let first_written = registered_at(&peer)?;
-        check_greatest_paths_are_dropped(&peer)?;
-        check_oldest_tombstones_are_dropped(&peer)?;
+        let pacer = harness.pacer(&node)?;
+        check_greatest_paths_are_dropped(&peer, &pacer)?;
+        check_oldest_tombstones_are_dropped(&peer, &pacer)?;
         if !harness.claims("membership") {
             return Ok(());
         }
@@ -104,7 +105,7 @@ fn registered_at(peer: &UdpPeer) -> Result<u64, CaseError> {
     Ok(peer.read("service")?.and_then(|entry| entry["timestamp"].as_u64()).unwrap_or_default())
 }
 
-fn check_greatest_paths_are_dropped(peer: &UdpPeer) -> Result<(), CaseError> {
+fn check_greatest_paths_are_dropped(peer: &UdpPeer, pacer: &Pacer) -> Result<(), CaseError> {
     // Each key has a smaller path than the keys before it, but a greater path than the registration.
     let mut keys: Vec<String> = (0..60).map(|index| format!("key-{index}")).collect();
     keys.retain(|key| path(key) > path("service"));
@@ -112,6 +113,7 @@ fn check_greatest_paths_are_dropped(peer: &UdpPeer) -> Result<(), CaseError> {
     for key in &keys {
         peer.send_entries(json!({key: entry(json!(1), wall_ms(), "peer")}));
     }
+    pacer.wait_for_tick()?;
     let (all, kept) = (keys.len() + 1, 2 * MAX_ENTRIES);
     let expected = format!(
         "of {all} entries with maxEntries {MAX_ENTRIES}, the {kept} whose keys have the least paths"
@@ -124,11 +126,12 @@ fn check_greatest_paths_are_dropped(peer: &UdpPeer) -> Result<(), CaseError> {
     Ok(())
 }
 
-fn check_oldest_tombstones_are_dropped(peer: &UdpPeer) -> Result<(), CaseError> {
+fn check_oldest_tombstones_are_dropped(peer: &UdpPeer, pacer: &Pacer) -> Result<(), CaseError> {
     let (now, ages) = (wall_ms(), [3, 6, 1, 5, 2, 4]);
     for age in ages {
         peer.send_entries(json!({format!("deleted-{age}"): tombstone(now - age, "peer")}));
     }
+    pacer.wait_for_tick()?;
     for age in ages {
         let is_held = peer.read(&format!("deleted-{age}"))?.is_some();
         let actual = if is_held { "an older one remains" } else { "a newer one is missing" };
@@ -213,12 +216,15 @@ fn check_candidates_are_limited(
     let named = (0..4 * MAX_MEMBERS).map(|_| harness.silent_peer("candidate", node.address));
     let named = named.collect::<Result<Vec<_>, _>>()?;
     let heartbeats: Value = named.iter().map(|it| (it.address().to_string(), json!(1))).collect();
-    let mark = member.mark();
     member.change(|behaviour| behaviour.heartbeats = heartbeats);
-    member.wait_since(mark, ReceivedDatagram::is_probe);
+    member.wait_since(member.mark(), ReceivedDatagram::is_probe);
     member.change(|behaviour| behaviour.heartbeats = json!({}));
-    harness.sleep_until(wall_ms() + node.timing.failure_timeout);
-    let probes: Vec<_> = named.iter().filter_map(|peer| peer.probes_since(0).pop()).collect();
+    // A node may probe each address while it reads the answer, and then forget it for the next one.
+    // Only later probes show which addresses it remembers.
+    let read = member.probe("PING", json!({}))?.sent();
+    harness.sleep_until(read + node.timing.failure_timeout);
+    let last_probes = named.iter().filter_map(|peer| peer.probes_since(0).pop());
+    let probes: Vec<_> = last_probes.filter(|probe| probe.sent() > read).collect();
     expect("MGP1-LIV-007", format!("probes to at most {MAX_MEMBERS} new addresses (maxMembers)"))
         .showing(&probes)
         .that(probes.len() <= MAX_MEMBERS, format!("probes to {}", probes.len()))

@@ -216,7 +216,11 @@ fn where_replies_go() -> Case {
                     .find(|message| message.kind() == "PONG" && message.get("data/pingId") == &*id)
             };
             harness.wait_until(|| Ok(answer(&nat).or_else(|| answer(&member)).is_some()))?;
-            let is_long = |answer: &ReceivedDatagram| !answer.get("data/heartbeats").is_null();
+            // An answer that has entries may omit empty `heartbeats`.
+            let is_long = |answer: &ReceivedDatagram| {
+                let entries = answer.get("data/localData").as_object();
+                !answer.get("data/heartbeats").is_null() || entries.is_some_and(|it| !it.is_empty())
+            };
             let (at_source, at_address) = (answer(&nat), answer(&member));
             expect("MGP1-LIV-001", format!("a PONG for a {kind}"))
                 .that(at_source.is_some() || at_address.is_some(), "no answer")?;

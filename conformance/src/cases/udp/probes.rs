@@ -21,7 +21,7 @@ fn answers() -> Case {
     )
     .also(&["MGP1-LIV-002", "MGP1-LIV-005"]);
     case.over_udp(|harness| {
-        let node = harness.shared_node()?;
+        let node = harness.uncrowded_node()?;
         let (member, other) = (harness.member("member", &node)?, harness.member("other", &node)?);
         let elsewhere = harness.silent_peer("elsewhere", node.address)?;
         let sender = harness.silent_peer("sender", node.address)?;
@@ -82,7 +82,10 @@ fn check_answer_has_newer_heartbeats(
         );
         expect("MGP1-LIV-002", expected).that(is_right, data.to_string())?;
     }
-    Ok(())
+    // No heartbeat is less than 1, so the traffic checker reports the member's heartbeat in the
+    // answer to this probe, although the probe seems to have been in transit for a second.
+    member.change(|behaviour| behaviour.clock -= 1_000);
+    member.probe("GOSSIP", json!({"heartbeats": {&address: 1}})).map(drop)
 }
 
 fn unsolicited_answers() -> Case {

@@ -15,12 +15,14 @@ use crate::implementation::NodeSettings;
 use crate::implementation::node::Patience;
 use crate::oracle::store::path;
 use crate::spec::message::{entry, registration, tombstone, wall_ms};
-use crate::udp::{Behaviour, Node, Pacer, ReceivedDatagram, UdpHarness, UdpPeer};
+use crate::udp::{
+    Behaviour, Node, Pacer, ReceivedDatagram, UdpHarness, UdpPeer, relying_on_probe_types,
+};
 use crate::verdict::CaseError;
 
 const TWO_DAYS: u64 = 48 * HOUR;
 /// How long a leaving node waits for an answer (MGP1-REC-002), in milliseconds.
-const LEAVE_TIMEOUT: u64 = 5_000;
+pub(super) const LEAVE_TIMEOUT: u64 = 5_000;
 
 pub(super) fn cases() -> Vec<Case> {
     vec![
@@ -87,7 +89,7 @@ fn both_triggers() -> Case {
         "MGP1-REC-001/both-triggers",
         "does not sync with a DEAD member that answers, or with one whose digests differ",
     );
-    case.over_udp(|harness| {
+    case.over_udp(relying_on_probe_types(|harness| {
         let cluster = QuietCluster::start(harness, Patience::Long)?;
         let requester = &cluster.members[4];
         let mark = requester.mark();
@@ -116,7 +118,7 @@ fn both_triggers() -> Case {
             )?;
         }
         Ok(())
-    })
+    }))
 }
 
 /// Lets a member leave, and waits until it is DEAD: then its probes are PINGs.
@@ -191,7 +193,7 @@ fn probes_after_a_death() -> Case {
         "MGP1-REC-008/probes-after-a-death",
         "probes a member that has just died only every reconnectInterval",
     );
-    case.over_udp(|harness| {
+    case.over_udp(relying_on_probe_types(|harness| {
         const PROBES: u64 = 5;
         let node = harness.start_node(NodeSettings::patient())?;
         let interval = node.timing.gossip_interval;
@@ -214,7 +216,7 @@ fn probes_after_a_death() -> Case {
         expect("MGP1-REC-008", &expected)
             .showing(&dead)
             .that(span >= 6 * interval, format!("{} in {span} ms", probes.len()))
-    })
+    }))
 }
 
 /// A node that was told to leave, and whose only member does not confirm the node's write.
@@ -297,9 +299,16 @@ fn repeats_until_answered() -> Case {
         expect("MGP1-REC-010", expected)
             .that(count() >= 3, format!("{} broadcasts after SIGTERM", count()))?;
         leaving.member.change(|behaviour| behaviour.heartbeats = json!({}));
-        let has_left = leaving.pacer.within(5 * interval, has_left)?;
-        let expected = "a MEMBERSHIP message once a member has answered a round";
-        expect("MGP1-REC-010", expected).that(has_left, format!("none in {} ms", 5 * interval))
+        // Leaving at once is only recommended, but the rounds must end. With keys, the write also
+        // follows each probe in a GOSSIP of its own for as long as the write is recent.
+        let intervals = if leaving.member.has_keys() { 5 } else { 2 };
+        leaving.pacer.within(intervals * interval, has_left)?;
+        let before = count();
+        leaving.pacer.within(3 * interval, has_left)?;
+        let further = count() - before;
+        expect("MGP1-REC-010", "no further round once a member has answered a round")
+            .showing(&leaving.member)
+            .that(further == 0, format!("{further} broadcasts in {} ms", 3 * interval))
     })
 }
 

@@ -15,13 +15,14 @@ use crate::oracle::sealed::{HIDDEN_KEY, key_line, own_key};
 use crate::oracle::{Key, Plain};
 use crate::spec::message::{entry, tombstone, wall_ms};
 use crate::spec::parameters;
-use crate::udp::{Node, ReceivedDatagram, Timeout, UdpHarness, UdpPeer};
+use crate::udp::{Node, ReceivedDatagram, Timeout, UdpHarness, UdpPeer, relying_on_probe_types};
 use crate::verdict::{CaseError, LoggedDatagram};
 
 /// The key that the node does not have. It has 0 and 1.
 const UNKNOWN: u8 = 2;
-/// How long a node program may take to use a changed key file (MGP1-SEA-013).
-const KEY_CHANGE: Duration = Duration::from_secs(5);
+/// How long a node program may take to use a changed key file: the 5 seconds of MGP1-SEA-013, and a
+/// tick of a node with the default `gossipInterval`.
+const KEY_CHANGE: Duration = Duration::from_millis(5_250);
 
 pub(super) fn cases() -> Vec<Case> {
     vec![
@@ -237,6 +238,7 @@ fn time_window() -> Case {
         // The node warns only if the source is not a member (MGP1-SEA-010).
         let other = harness.silent_peer("wrong-clock", node.address)?;
         let ping = other.message("PING", json!({"pingId": "late"})).to_string();
+        let earlier_log = node.process().log_tail();
         other.send_unsealed(&at(HOURS_7).1(ping.as_bytes()));
         check_not_answered(
             &peer,
@@ -248,13 +250,22 @@ fn time_window() -> Case {
             let expected = format!("an answer to a datagram from {offset} ms after now");
             expect("MGP1-SEA-008", expected).some(answer, "none")?;
         }
-        // 25,200 seconds, or 25,200,000 milliseconds.
         let is_logged = harness.wait_until(|| {
-            Ok(node.process().log_tail().replace([',', '_'], "").contains("25200"))
+            let log = node.process().log_tail();
+            Ok(mentions_seven_hours(log.strip_prefix(&earlier_log).unwrap_or(&log)))
         })?;
         let expected = "a warning with the difference of 25200 s after a datagram from 7 hours ago";
         expect("MGP1-SEA-010", expected).that(is_logged, node.process().log_tail())
     })
+}
+
+/// MGP1-SEA-010 leaves the unit and the format of the time difference to the node.
+fn mentions_seven_hours(log: &str) -> bool {
+    let log = log.replace([',', '_'], "").to_lowercase();
+    let begins_a_number = |at: usize| !log[..at].ends_with(|it: char| it.is_ascii_digit());
+    let forms = ["7h", "7 h", "7.0h", "7.0 h", "7.00 h", "7:00:0", "420m", "420 m"];
+    log.contains("25200")
+        || forms.iter().any(|form| log.match_indices(form).any(|(at, _)| begins_a_number(at)))
 }
 
 /// Messages from a member, one of each type, have no effect if they are plain.
@@ -311,7 +322,7 @@ fn forged_datagrams() -> Case {
         "answers a host without the key, or believes anything that it sends",
     )
     .at_level(Level::Flood);
-    case.over_udp(|harness| {
+    case.over_udp(relying_on_probe_types(|harness| {
         let attacked = AttackedNode::new(harness, shared_node(harness)?)?;
         let mark = attacked.watcher.mark();
         for (sender, _, message) in attacked.forged() {
@@ -329,7 +340,7 @@ fn forged_datagrams() -> Case {
         expect("MGP1-SEA-003", "no entry of a plain datagram")
             .that(!attacked.watcher.received_since(mark).iter().any(changes), "an entry")?;
         attacked.check_all_alive(harness, "plain datagrams")
-    })
+    }))
 }
 
 fn flood() -> Case {
@@ -696,6 +707,8 @@ fn unusable_key_file() -> Case {
     case.over_udp(|harness| {
         let rotation = Rotation::start(harness)?;
         let log = || rotation.node.process().log_tail();
+        // The lines about the new members must not pass for the warning.
+        harness.pacer(&rotation.node)?.wait(2 * rotation.node.timing.gossip_interval)?;
         let before = log();
         rotation.change_keys(&format!("{}{}", key_line(0), &key_line(1)[..40]));
         let warns =
@@ -710,4 +723,20 @@ fn unusable_key_file() -> Case {
         rotation.node.key_file.iter().for_each(KeyFile::delete);
         rotation.wait(KEY_CHANGE / 2, "the key file is missing", || Ok(false)).map(drop)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_difference_counts_in_any_common_format() {
+        for log in ["-25,200,003 ms", "25200 s", "off by -7h0m0.002s", "PT7H", "7 hours", "7:00:00"]
+        {
+            assert!(mentions_seven_hours(log), "{log}");
+        }
+        for log in ["17:00:00 rejected a datagram: seal.time", "the clock is 17 hours off"] {
+            assert!(!mentions_seven_hours(log), "{log}");
+        }
+    }
 }

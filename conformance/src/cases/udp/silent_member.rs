@@ -12,7 +12,7 @@ use super::{Case, declare, sorted_gaps};
 use crate::checks::expect;
 use crate::implementation::Timing;
 use crate::spec::message::wall_ms;
-use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
+use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer, relying_on_probe_types};
 use crate::verdict::CaseError;
 
 pub(super) fn cases() -> Vec<Case> {
@@ -32,7 +32,7 @@ fn silent_member() -> Case {
         "MGP1-LIV-012",
         "MGP1-LIV-024",
     ]);
-    case.over_udp(|harness| {
+    case.over_udp(relying_on_probe_types(|harness| {
         let silence = Silence::observe(harness)?;
         let check_all = || {
             silence.check_heartbeats_age()?;
@@ -49,7 +49,7 @@ fn silent_member() -> Case {
             Err(CaseError::Violated(_)) if !silence.was_steady => Err(busy()),
             result => result,
         }
-    })
+    }))
 }
 
 fn busy() -> CaseError {
@@ -83,7 +83,7 @@ struct Silence {
 
 impl Silence {
     fn observe(harness: &UdpHarness<'_>) -> Result<Self, CaseError> {
-        let node = harness.shared_node()?;
+        let node = harness.uncrowded_node()?;
         let (times, interval) = (node.timing, node.timing.gossip_interval);
         let watcher = harness.member("watcher", &node)?;
         let (lost, late) = (harness.member("lost", &node)?, harness.member("late", &node)?);
