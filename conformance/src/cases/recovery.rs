@@ -171,7 +171,8 @@ fn expect_exchanges(
     })
 }
 
-/// So many of three members are silent from 2 s until `back`, and then answer the next probe.
+/// The node has three members. `count` of them are silent from 2 s until `back`, and then answer
+/// the next probe.
 fn members_return(
     adapter: &mut dyn Adapter,
     requirement: &str,

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use super::{NotRun, Outcome, OutcomeStatus, Part, Progress, Results, run_case};
-use crate::cases::{Case, Level, Needs, Procedure};
+use crate::cases::{Case, Level, Needs, PREREQUISITE_OF_CLUSTERS, Procedure};
 use crate::checks;
 use crate::implementation::adapter::preflight::{self, AdapterInfo};
 use crate::implementation::adapter::recording::RecordingAdapter;
@@ -83,6 +83,7 @@ pub(super) fn run(
     };
     let (mut consecutive, mut lost, mut failed) = (0, Duration::ZERO, 0);
     let mut failed_basic: Option<&str> = None;
+    let mut are_clusters_blocked = false;
     for (done, case) in cases.iter().enumerate() {
         let began = Instant::now();
         if began >= deadline {
@@ -103,6 +104,9 @@ pub(super) fn run(
             (_, Some(basic)) if case.needs != Needs::Codec => {
                 Outcome::blocked(format!("{basic} must pass first"))
             }
+            _ if are_clusters_blocked && case.needs == Needs::Cluster => {
+                Outcome::blocked(format!("{PREREQUISITE_OF_CLUSTERS} must pass first"))
+            }
             (Procedure::Adapter(procedure), _) => {
                 let mut recording = RecordingAdapter::new(&mut monitored);
                 let (verdict, checked) = checks::record(|| procedure(&mut recording));
@@ -121,6 +125,8 @@ pub(super) fn run(
         if case.level == Level::Basic && matches!(outcome.verdict, Verdict::Fail(_)) {
             failed_basic.get_or_insert(&case.id);
         }
+        are_clusters_blocked |=
+            case.id == PREREQUISITE_OF_CLUSTERS && matches!(outcome.verdict, Verdict::Fail(_));
         progress.end(&outcome);
         failed += usize::from(outcome.status() == OutcomeStatus::Fail);
         let is_last = progress.stops_after(&outcome);
