@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::Time;
 use super::members::Status;
+use super::room::is_indented;
 use super::store::{Entries, Stored};
 use crate::store::Entry;
 use crate::{Decoded, Extensions, canonical, frame, is_name, json, message};
@@ -164,6 +165,8 @@ pub struct Message {
     pub(super) has_local_data: bool,
     /// The length of the uncompressed text.
     pub(super) length: usize,
+    /// Whether the text has more white space than single spaces, apart from its end.
+    pub(super) is_indented: bool,
 }
 
 impl Message {
@@ -218,6 +221,7 @@ impl Message {
             has_heartbeats: !raw["data"]["heartbeats"].is_null(),
             has_local_data: !raw["data"]["localData"].is_null(),
             length: text.len(),
+            is_indented: is_indented(&text),
         })
     }
 

@@ -5,8 +5,8 @@
 /// why.
 ///
 /// To measure a node, run `sequences --count 10000 --time 20m --checks` on it, and decide each
-/// finding from the specification. A check that becomes stricter needs a new measurement, and
-/// `docs/model.md` names the checks that still lack one.
+/// finding from the specification. Remove a check from the list when a change makes it stricter.
+/// `docs/model.md` names the exceptions, and what they were measured with.
 #[rustfmt::skip]
 pub const PROVEN: &[&str] = &[
     "DIS-001/late", "DIS-002/heartbeats", "DIS-002/only-recent", "DIS-002/recent", "DIS-003/once",

@@ -2,7 +2,8 @@
 //!
 //! Chapter 7 lets a node judge by the uncompressed size, and MGP1-JSN-008 leaves the spelling of
 //! the text to the sender. The model cannot see how a node would have spelled an item that it left
-//! out, so it assumes the longest spelling that JSON libraries produce on one line.
+//! out, so it assumes the longest spelling that JSON libraries produce on one line. If the node
+//! uses more white space than that, the model demands nothing that depends on room.
 
 use std::collections::BTreeSet;
 
@@ -26,6 +27,16 @@ pub(super) fn longest_spelling(canonical: &str) -> usize {
         _ => 6 * character.len_utf16(),
     };
     canonical.chars().map(length).sum()
+}
+
+/// Whether a text has more white space than [`longest_spelling`] allows for, apart from its end.
+pub(super) fn is_indented(text: &[u8]) -> bool {
+    let is_extra = |pair: &[u8]| match pair {
+        [b' ', next] => b" ,:]}".contains(next),
+        [first, _] => first.is_ascii_whitespace(),
+        _ => false,
+    };
+    text.trim_ascii_end().windows(2).any(is_extra)
 }
 
 /// The bytes that a field adds to an object, given the length of its value.
@@ -57,13 +68,20 @@ pub(super) fn entries_size<'a>(entries: impl IntoIterator<Item = &'a Stored>) ->
 impl Model {
     /// Whether the message would certainly fit into a datagram with this many more bytes.
     pub(super) fn fits(&self, message: &Message, more: usize) -> bool {
-        message.length + more <= self.packet_size().min(MAX_TEXT)
+        !message.is_indented && message.length + more <= self.packet_size().min(MAX_TEXT)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::longest_spelling;
+    use super::{is_indented, longest_spelling};
+
+    #[test]
+    fn only_single_spaces_and_a_final_line_feed_are_not_indentation() {
+        assert!(!is_indented(b"{\"a\": 1, \"b\": 2}\n"));
+        assert!(is_indented(b"{\n\"a\":1}") && is_indented(b"{\"a\":  1}"));
+        assert!(is_indented(b"{\"a\" : 1}"));
+    }
 
     #[test]
     fn the_longest_spelling_has_spaces_and_escapes() {
