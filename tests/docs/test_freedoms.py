@@ -46,11 +46,11 @@ def blocks_of(page: str, markdown: str) -> Iterator[Block]:
 
 
 def unquoted(block: Block, quotations: list[str]) -> Iterator[str]:
-    """Yields each sentence that leaves the node a choice, unless a quotation includes its first such word."""
+    """Yields each sentence that leaves the node a choice, unless quotations include all such words in it."""
     spans = [range(at, at + len(it)) for it in quotations if (at := block.text.find(it)) >= 0]
     for sentence in re.finditer(r"\S.*?(?:\.(?= [^a-z])|$)", block.text):
-        if word := FREEDOM.search(sentence[0]):
-            if not any(sentence.start() + word.start() in span for span in spans):
+        if words := [sentence.start() + word.start() for word in FREEDOM.finditer(sentence[0])]:
+            if not all(any(word in span for span in spans) for word in words):
                 yield sentence[0]
         # A recommendation repeats a choice that another sentence of its block offers.
         elif "recommended" in sentence[0] and not spans:
