@@ -146,6 +146,17 @@ fn try_faults(audit: &Audit, repository: &Path) -> Result<Report, String> {
         runs.extend(plan(Way::Adapter, all.clone()));
     }
     let mut findings = find_all(runs);
+    // A node need not offer an optional feature, so a missing placeholder may hide a fault in that
+    // feature. Such a fault is one that the feature's own cases find if nothing is left out.
+    let conditional: Vec<&Case> = cases.iter().filter(|case| case.is_conditional).collect();
+    findings.retain(|(way, index), found| {
+        let is_in_optional_feature = |index: usize| {
+            audit::find(repository, &conditional, *way, Some(&faults[index]), &[])
+                .is_ok_and(|found| found.case.is_some())
+        };
+        let is_hidden = !omitted.is_empty() && *found == Ok(FirstFailure::default());
+        !(is_hidden && index.is_some_and(is_in_optional_feature))
+    });
     if audit.adapter {
         let missed = all.filter(|index| !is_found(&findings, *index));
         let clusters = find_all(plan(Way::Clusters, missed));
