@@ -23,13 +23,16 @@ pub use recording::{check_known_failures, write_known_failures};
 /// Failures that a release attributed to another requirement, which the implementation files of that
 /// release still name. Each row has patterns for the test case, the former requirement and the
 /// current requirement.
-const REATTRIBUTED: [[&str; 3]; 10] = [
+const REATTRIBUTED: [[&str; 3]; 13] = [
     ["*", "MGP1-STO-005", "MGP1-STO-001"],
     ["*", "MGP1-STO-005", "MGP1-STO-002"],
     ["*", "MGP1-STO-005", "MGP1-STO-003"],
     ["*", "MGP1-STO-005", "MGP1-STO-004"],
     ["*", "MGP1-LIV-011", "MGP1-LIV-012"],
     ["*/datagrams", "MGP1-NET-003", "MGP1-LIV-001"],
+    ["MGP1-LEG-004/holds-no-id", "MGP1-LEG-004", "MGP1-STO-015"],
+    ["MGP1-REC-013/skipped-entries", "MGP1-REC-013", "MGP1-REC-011"],
+    ["MGP1-SEA-001/sealed", "MGP1-SEA-001", "MGP1-LIV-019"],
     ["MGP1-LIV-004/unsolicited-answers", "MGP1-LIV-004", "MGP1-ERR-002"],
     ["MGP1-SEA-009/reflected-datagram", "MGP1-LIV-001", "MGP1-SEA-009"],
     ["MGP1-SEA-009/replayed-datagrams", "MGP1-LIV-*", "MGP1-SEA-009"],
