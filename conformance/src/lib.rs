@@ -1,5 +1,7 @@
 //! Tests implementations of the Mumbai Gossip Protocol and names the requirements that they break.
 //!
+//! This crate is internal. The suite's supported interface is its command line and its file formats.
+//!
 //! The modules form layers, lowest first. Each module imports only from the modules before it.
 //!
 //! | module | contents |
@@ -57,6 +59,10 @@ pub mod verdict;
 pub mod virtual_time;
 
 pub use conformance_oracle as oracle;
+
+// Names from earlier releases.
+#[doc(hidden)]
+pub use self::virtual_time as driver;
 
 /// Locks, also after another thread has panicked with the lock.
 fn lock<T: ?Sized>(shared: &Mutex<T>) -> MutexGuard<'_, T> {

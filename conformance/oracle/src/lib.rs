@@ -37,6 +37,10 @@ pub use message::{MAX_INTEGER, address, heartbeat, integer, is_name};
 pub use sealed::{Key, Keyring, Plain};
 pub use traffic::{TrafficChecker, varying_bits};
 
+// Names from earlier releases.
+#[doc(hidden)]
+pub use self::{TrafficChecker as Watch, check_datagram as judge, verdict::Violation as Breach};
+
 /// The result of decoding a datagram (chapter 10).
 #[derive(Debug, Clone, PartialEq)]
 pub enum Decoded {

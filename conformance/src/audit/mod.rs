@@ -20,6 +20,13 @@ use crate::run::details::Details;
 use crate::run::{self, Conformance, Outcome, OutcomeStatus, Progress, Results};
 use crate::spec::requirements;
 
+// Names from earlier releases.
+#[doc(hidden)]
+pub use {
+    self::{Base as Node, DIRECTORY as FILE, FirstFailure as Finding},
+    crate::run::in_parallel,
+};
+
 /// The directory of the faults, relative to the repository. It has one file for each chapter.
 pub const DIRECTORY: &str = "conformance/audit/faults";
 

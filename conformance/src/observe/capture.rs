@@ -16,6 +16,10 @@ use super::content::node_addresses;
 use super::packet::{self, Packet, Unread};
 use crate::oracle::sealed::{self, Keyring};
 
+// Names from earlier releases.
+#[doc(hidden)]
+pub use self::CapturedDatagram as Datagram;
+
 /// The magic number of gzip.
 const GZIP: &[u8] = &[0x1F, 0x8B];
 /// The magic number of pcapng.

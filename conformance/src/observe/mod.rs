@@ -32,6 +32,10 @@ use entries::ObservedEntries;
 use hints::Traffic;
 use statistics::Statistics;
 
+// Names from earlier releases.
+#[doc(hidden)]
+pub use self::{ObservedNode as Node, ObservedViolation as Finding};
+
 /// A MUST that one node violates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ObservedViolation {

@@ -9,6 +9,10 @@ use crate::implementation::{Needs, check_profiles};
 use crate::oracle;
 use crate::spec::message;
 
+// Names from earlier releases.
+#[doc(hidden)]
+pub use self::{AdapterInfo as Qualified, check as qualify};
+
 const REQUESTS: &str = "`mumbai-conformance spec adapter`, section requests and responses";
 const STDIO: &str = "`mumbai-conformance spec adapter`, section stdio";
 const CODEC: &str = "`mumbai-conformance spec adapter`, section codec";
