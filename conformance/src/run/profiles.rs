@@ -106,6 +106,7 @@ enum Completion {
 /// A test case that applies to an implementation.
 struct Applied<'a> {
     case: &'a Case,
+    is_selected: bool,
     outcome: Option<&'a Outcome>,
     completion: Completion,
 }
@@ -119,12 +120,14 @@ impl Applied<'_> {
     }
 
     /// Returns whether the case should have played generated sequences, and did not play them all.
+    /// A user who selects the cases of one profile asks for a verdict from those cases alone.
     fn lacks_sequences(&self) -> bool {
         let has_finished = |outcome: &Outcome| {
             outcome.checked.model.shortfall.is_none()
                 && matches!(outcome.verdict, Verdict::Pass | Verdict::Fail(_))
         };
-        self.case.id.starts_with(sequences::CASE_PREFIX)
+        self.is_selected
+            && self.case.id.starts_with(sequences::CASE_PREFIX)
             && matches!(self.completion, Completion::Undecided(_))
             && !self.outcome.is_some_and(has_finished)
     }
@@ -165,11 +168,12 @@ pub fn assess<'a>(
             .filter(|case| case.applies_to(&claim.profiles))
             .filter_map(|case| {
                 let outcome = outcomes.get(case.id.as_str()).copied();
+                let is_selected = is_selected(case);
                 let completion = match outcome {
                     Some(outcome) => completion_of(case, outcome)?,
-                    None => explain_absence(case, is_selected(case), claim, results),
+                    None => explain_absence(case, is_selected, claim, results),
                 };
-                Some(Applied { case, outcome, completion })
+                Some(Applied { case, is_selected, outcome, completion })
             })
             .collect();
         let applicable: Vec<&Requirement> =
