@@ -83,12 +83,15 @@ def run(
     return result
 
 
+_PORTS = iter(random.sample(range(10_000, 30_000), 20_000))
+
+
 def free_port() -> int:
-    """Returns a port that is free for both TCP and UDP.
+    """Returns a port that is free for both TCP and UDP, and that this process has not handed out before.
 
     The port is below the ephemeral range, because a client could otherwise take it while an agent is restarting.
     """
-    for port in random.sample(range(10_000, 30_000), 100):
+    for port in _PORTS:
         with socket.socket() as tcp, socket.socket(type=socket.SOCK_DGRAM) as udp, suppress(OSError):
             for probe in (tcp, udp):
                 probe.bind(("127.0.0.1", port))
