@@ -13,10 +13,11 @@ from support.releases import CHECKOUT, RELEASES
 
 HISTORY = "conformance/case-history.toml"
 SEQUENCES = "MGP1-ERR-004/sequences-1"
-# Two bugs that fit the Python node of every release, by the requirement that each violates.
+# Two bugs that fit the Python node of every release, by the requirement that each violates. Each has a pattern for
+# its file, the text to replace, and the replacement.
 BUGS = {
-    "MGP1-STO-006": ("return self.text != other.text and self.digest > other.digest", "return False"),
-    "MGP1-SYN-001": ('{digit: f"{digest:016x}" for', '{digit: f"{digest:x}" for'),
+    "MGP1-STO-006": ("*.py", "return self.text != other.text and self.digest > other.digest", "return False"),
+    "MGP1-SYN-001": ("sync.py", '[""]', '["0"]'),
 }
 
 
@@ -60,16 +61,18 @@ def test_the_history_lists_every_vector_that_changed_since_the_last_release():
 def test_the_failures_that_a_release_recorded_are_still_known(release, requirement, tmp_path):
     shutil.copytree(release.source / "python-node/mumbai_gossip", tmp_path / "mumbai_gossip")
     shutil.copy(release.source / "python-node/adapter.py", tmp_path)
-    old, new = BUGS[requirement]
-    [source] = [file for file in tmp_path.rglob("*.py") if old in file.read_text()]
+    files, old, new = BUGS[requirement]
+    [source] = [file for file in tmp_path.rglob(files) if old in file.read_text()]
     source.write_text(source.read_text().replace(old, new))
     released = tomllib.loads(release.read("implementations/python.toml"))
     fields = {
         "name": "faulty",
         "profiles": released["profiles"],
-        "wire": f"{sys.executable} -m mumbai_gossip run {released['wire'].split(' run ', 1)[1]}",
         "adapter": f"{sys.executable} adapter.py",
     }
+    # The UDP cases of MGP1-SYN-001 wait in real time for exchanges, so only the other bug is tested over UDP.
+    if requirement == "MGP1-STO-006":
+        fields["wire"] = f"{sys.executable} -m mumbai_gossip run {released['wire'].split(' run ', 1)[1]}"
     file = tmp_path / "node.toml"
     head = "".join(f"{name} = {json.dumps(value)}\n" for name, value in fields.items())
     file.write_text(head)
