@@ -8,6 +8,9 @@ FIRST, SECOND, THIRD, FOURTH = "217b640", "a2bc8c2", "a638fad", "eda15fc"
 # Removing these overloads would break the programs of the third release. docs/upgrading.md has the workaround.
 OVERLOADED_JAVA_METHODS = {"MumbaiGossipProtocol.stop", "MumbaiGossipProtocol.getAll", "MumbaiGossipProtocol.watchKeys"}
 
+# The message ends with the age of the deletion, which depends on timing.
+KEY_WAS_DELETED = 'assert!(line(&missing).starts_with("mumbai-gossip: no such key; a deleted it"));'
+
 # Messages for people that were reworded. The tests run with today's text in place of the released text. Each item has
 # the releases, the file, and the replacements.
 REWORDED = [
@@ -49,7 +52,7 @@ REWORDED = [
             ),
         },
     ),
-    ([FIRST, SECOND], "test_sealed.py", {'"is a key"': '"looks like a key"'}),
+    ([FIRST, SECOND], "test_sealed.py", {'"is a key"': '"looks like a key"', '"sealWindow"': '"--seal-window-ms"'}),
     (
         [FIRST, SECOND],
         "MumbaiGossipProtocolTest.java",
@@ -85,11 +88,11 @@ REWORDED = [
             "at least 16 characters": "at least 16 printable",
             "128 streams": "128 event streams",
             "running, but the entries": "running, but the initial sync",
-            "there is no such key\\n": "no such key; a deleted it\\n",
+            'assert_eq!(line(&missing), "mumbai-gossip: there is no such key\\n");': KEY_WAS_DELETED,
             "there is no parameter `prefx`, only `prefix`": "unknown parameter `prefx`; use `prefix`",
         },
     ),
-    ([THIRD], "program/http.rs", {"no such key\\n": "no such key; a deleted it\\n"}),
+    ([THIRD], "program/http.rs", {'assert_eq!(line(&missing), "mumbai-gossip: no such key\\n");': KEY_WAS_DELETED}),
     ([FIRST], "program/key_file.rs", {"line 2 is no key": "line 2 is not a key"}),
     ([FIRST], "program/operation.rs", {"is no address": "is not a valid address"}),
     (
@@ -150,6 +153,7 @@ OUTDATED = [
     ([FOURTH], "program/http.rs", {'"/keys/c?register", "1", 409': '"/keys/c?register&ttl=9", "1", 409'}),
     # The node wrongly took the state file of a later version for a damaged file. It now refuses to start.
     ([FIRST], "program/restart.rs", {"cut, &newer]": "cut]"}),
+    ([FIRST], "test_restart.py", {""", valid.replace('"version":1', '"version":2')):""": "):"}),
 ]
 
 # Tests that are not run. Each item has a reason, the releases to which it applies, and the tests by language.

@@ -27,7 +27,7 @@ class Internal:
 
     def __getattr__(self, attribute):
         # pytest probes every global of a test module for attributes of its own.
-        if attribute.startswith(("_", "pytest")):
+        if attribute.startswith(("__", "_pytest", "pytest")):
             raise AttributeError(attribute)
         return self._skip()
 
