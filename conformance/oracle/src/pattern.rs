@@ -206,7 +206,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_value_matches_by_the_members_of_its_pattern() {
+    fn a_pattern_checks_only_the_fields_and_comparisons_that_it_names() {
         for (pattern, actual, holds) in [
             (json!({"a": {"b": 1}}), json!({"a": {"b": 1.0, "c": 2}, "d": 3}), true),
             (json!({"a": {"b": 1}}), json!({"a": {"b": "1"}}), false),

@@ -405,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn the_reference_has_a_row_for_each_field() {
+    fn the_manual_documents_every_field_of_an_implementation_file() {
         let rows = REFERENCE.lines().filter_map(|line| line.strip_prefix("| `")?.split_once('`'));
         assert_eq!(
             rows.map(|(name, _)| name).collect::<Vec<_>>(),
