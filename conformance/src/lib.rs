@@ -22,10 +22,15 @@
 //! | [`report`] | shows verdicts, and writes what is needed to repeat a case |
 //! | [`audit`] | runs the suite on deliberately broken nodes |
 //! | [`cli`] | the command line |
+//!
+//! The code that runs for each request to an adapter is in the crate [`conformance_driver`], which
+//! the dev profile optimizes. This crate re-exports that code as [`verdict`], [`checks`],
+//! [`virtual_time`] and parts of [`implementation::adapter`].
 #![forbid(unsafe_code)]
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use conformance_driver::blame;
 use files::{read_bytes, read_text};
 
 /// Replaces the standard macro in this crate. The standard one panics if standard error is closed,
@@ -38,9 +43,7 @@ macro_rules! eprintln {
 }
 
 pub mod audit;
-mod blame;
 pub mod cases;
-pub mod checks;
 pub mod cli;
 pub mod cluster;
 mod files;
@@ -55,9 +58,16 @@ pub mod sequences;
 pub mod spec;
 mod text;
 pub mod udp;
-pub mod verdict;
-pub mod virtual_time;
 
+/// The assertions of test cases, and the record of which requirements they checked.
+pub mod checks {
+    pub(crate) use conformance_driver::checks::*;
+    pub use conformance_driver::checks::{
+        CheckedRequirements, Evidence, Expectation, expect, expect_no_mismatch, record,
+    };
+}
+
+pub use conformance_driver::{verdict, virtual_time};
 pub use conformance_oracle as oracle;
 
 // Names from earlier releases.

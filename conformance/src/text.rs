@@ -1,30 +1,7 @@
 //! Shortens and escapes the text that passes between the suite and an implementation.
 
-use serde_json::Value;
-
-/// Returns the first `most` characters of a text, followed by an ellipsis if there are more.
-pub fn shorten(text: &str, most: usize) -> String {
-    match text.char_indices().nth(most) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text.to_owned(),
-    }
-}
-
-/// Serializes a value as JSON in ASCII, which means the same in every locale.
-pub(crate) fn ascii_json(value: &Value) -> String {
-    let text = value.to_string();
-    if text.is_ascii() {
-        return text;
-    }
-    let mut ascii = String::with_capacity(text.len());
-    for unit in text.encode_utf16() {
-        match u8::try_from(unit) {
-            Ok(byte) if byte.is_ascii() => ascii.push(byte.into()),
-            _ => ascii += &format!("\\u{unit:04x}"),
-        }
-    }
-    ascii
-}
+pub(crate) use conformance_driver::text::ascii_json;
+pub use conformance_driver::text::shorten;
 
 /// Makes a node's text safe to print. Removes color codes, and escapes the characters that control
 /// a terminal, change the direction of text, or start a command for a CI runner.
@@ -58,13 +35,6 @@ fn without_ci_command(line: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn json_in_ascii_has_the_same_meaning() {
-        let value = serde_json::json!({"é": "\\मुं😀"});
-        assert_eq!(ascii_json(&value), r#"{"\u00e9":"\\\u092e\u0941\u0902\ud83d\ude00"}"#);
-        assert_eq!(serde_json::from_str::<Value>(&ascii_json(&value)).unwrap(), value);
-    }
 
     #[test]
     fn no_line_of_a_node_is_a_command_for_a_ci_runner() {

@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 
 use crate::assert_none;
 
-/// The top-level modules, lowest first. A module may import only from the modules before it.
+/// The top-level modules of both crates, lowest first. A module may import only from the modules
+/// before it.
 const LAYERS: &[&str] = &[
     "files",
     "text",
@@ -13,6 +14,7 @@ const LAYERS: &[&str] = &[
     "verdict",
     "blame",
     "checks",
+    "adapter",
     "implementation",
     "virtual_time",
     "udp",
@@ -61,9 +63,9 @@ fn names_below(root: &str, source: &str) -> Vec<String> {
     names
 }
 
-#[test]
-fn a_module_imports_only_from_lower_layers() {
-    let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+/// Describes each import in a source directory that violates the order of the layers.
+fn upward_imports(directory: &str) -> Vec<String> {
+    let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join(directory);
     let mut problems = Vec::new();
     for file in rust_files(&sources) {
         let source = std::fs::read_to_string(&file).unwrap();
@@ -83,6 +85,12 @@ fn a_module_imports_only_from_lower_layers() {
             problems.extend(names.iter().map(|name| format!("{} uses {name}", file.display())));
         }
     }
+    problems
+}
+
+#[test]
+fn a_module_imports_only_from_lower_layers() {
+    let problems = ["src", "driver/src"].map(upward_imports).concat();
     assert_none("imports violate the order of the layers", &problems);
 }
 

@@ -11,7 +11,7 @@ const STEPS: [&str; 6] = ["create", "datagram", "tick", "set", "delete", "stop"]
 
 /// Asks for the state together with each step, and answers the next request from it if that request
 /// is `state`. Changes nothing unless the adapter's response to `hello` has the capability.
-pub(crate) struct StatePrefetcher<'a> {
+pub struct StatePrefetcher<'a> {
     adapter: &'a mut dyn Adapter,
     has_capability: bool,
     prefetched: Option<Prefetched>,
@@ -25,7 +25,7 @@ struct Prefetched {
 }
 
 impl<'a> StatePrefetcher<'a> {
-    pub(crate) fn new(adapter: &'a mut dyn Adapter) -> Self {
+    pub fn new(adapter: &'a mut dyn Adapter) -> Self {
         Self { adapter, has_capability: false, prefetched: None }
     }
 }

@@ -7,9 +7,9 @@ use serde_json::{Map, Value, json};
 
 use super::node::keyring;
 use super::{AdapterNode, Effects, Now, SentDatagram, WALL};
+use crate::adapter::{Adapter, AdapterError};
 use crate::blame::blame_acceptance;
 use crate::checks::{Evidence, Expectation, expect};
-use crate::implementation::{Adapter, AdapterError};
 use crate::oracle::Key;
 use crate::spec::fixtures::{
     Arrival, Expect, LocalWrite, PeerSpec, TimelineStep, WaitingTimeline, one_peer,
@@ -168,17 +168,20 @@ impl<'a> TimelineRunner<'a> {
     }
 
     /// The wall clock at the node's start, which is also the default `updated` of its peers.
-    pub(crate) fn created(&self) -> u64 {
+    #[doc(hidden)]
+    pub fn created(&self) -> u64 {
         self.created
     }
 
     /// How late a timer may be (chapter 1).
-    pub(crate) fn tolerance(&self) -> u64 {
+    #[doc(hidden)]
+    pub fn tolerance(&self) -> u64 {
         self.tolerance
     }
 
     /// Runs the steps of a vector. Each wait postpones all later steps.
-    pub(crate) fn run(&mut self, vector: &WaitingTimeline) -> Result<(), CaseError> {
+    #[doc(hidden)]
+    pub fn run(&mut self, vector: &WaitingTimeline) -> Result<(), CaseError> {
         let mut delay = self.now.mono;
         for (step, within) in vector.timeline.steps.iter().zip(&vector.waits) {
             self.step_at(step.at + delay, step, *within)?;
@@ -234,12 +237,14 @@ impl<'a> TimelineRunner<'a> {
     }
 
     /// Checks the expectations now and after each tick, until they hold or `within` has passed.
-    pub(crate) fn check_within(&mut self, within: u64, expect: &Expect) -> Result<(), CaseError> {
+    #[doc(hidden)]
+    pub fn check_within(&mut self, within: u64, expect: &Expect) -> Result<(), CaseError> {
         self.wait_for(within, |runner| runner.check(expect))
     }
 
     /// Ticks the node until an assertion holds. Returns its violation once `within` has passed.
-    pub(crate) fn wait_for<T>(
+    #[doc(hidden)]
+    pub fn wait_for<T>(
         &mut self,
         within: u64,
         mut assertion: impl FnMut(&mut Self) -> Result<T, CaseError>,
@@ -519,7 +524,7 @@ impl<'a> TimelineRunner<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::implementation::adapter::in_process::RustInProcess;
+    use crate::adapter::in_process::RustInProcess;
 
     /// The peer falls silent at 1,000 ms, so it is SUSPECT from about 4,500 ms, and DEAD 2,500 ms later.
     fn run_after_silence(steps: &[Value]) -> Result<(), CaseError> {

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde_json::{Value, json};
 
+use crate::adapter::{Adapter, AdapterError};
 use crate::checks::{self, Evidence};
-use crate::implementation::{Adapter, AdapterError};
 use crate::oracle::frame::Frame;
 use crate::oracle::pattern::short;
 use crate::oracle::{Extensions, Keyring, Plain, Sender, TrafficChecker};

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use serde_json::Value;
 
-use crate::implementation::{Adapter, AdapterError};
+use crate::adapter::{Adapter, AdapterError};
 use crate::verdict::{Direction, LoggedDatagram, push};
 
 /// Passes requests on, and records all datagrams in them with the virtual time of the case.

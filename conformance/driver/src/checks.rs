@@ -5,7 +5,7 @@
 //! returns early gets no credit for the assertions that it did not reach.
 //!
 //! ```
-//! use conformance::checks::{expect, record};
+//! use conformance_driver::checks::{expect, record};
 //!
 //! let (result, checked) = record(|| expect("MGP1-LIV-001", "a PONG").that(true, "no answer"));
 //! assert!(result.is_ok() && checked.contains("MGP1-LIV-001"));
@@ -34,12 +34,13 @@ pub struct CheckedRequirements {
     requirements: BTreeSet<RequirementId>,
     /// For each requirement, the number of generated sequences in which the model applied it.
     pub sequences: BTreeMap<RequirementId, u64>,
-    pub(crate) model: ModelReport,
+    #[doc(hidden)]
+    pub model: ModelReport,
 }
 
 /// What the model found in the generated sequences of a case. A verdict names only one violation.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct ModelReport {
+pub struct ModelReport {
     /// One finding for each check that did not hold, the most serious first.
     pub findings: Vec<ModelFinding>,
     pub shortfall: Option<Shortfall>,
@@ -47,7 +48,7 @@ pub(crate) struct ModelReport {
 
 /// A check of the model that did not hold.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ModelFinding {
+pub struct ModelFinding {
     pub check: Check,
     pub violation: Violation,
     /// The number of sequences in which the check did not hold.
@@ -62,7 +63,7 @@ pub(crate) struct ModelFinding {
 
 /// Why the model did not check all sequences of a case to their end.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Shortfall {
+pub enum Shortfall {
     /// The time or the requests were used up.
     Limit(String),
     /// The adapter failed.
@@ -84,7 +85,8 @@ impl CheckedRequirements {
     }
 
     /// Adds the checks of another thread.
-    pub(crate) fn merge(&mut self, other: &Self) {
+    #[doc(hidden)]
+    pub fn merge(&mut self, other: &Self) {
         self.requirements.extend(&other.requirements);
     }
 }
@@ -97,12 +99,12 @@ pub fn record<T>(case: impl FnOnce() -> T) -> (T, CheckedRequirements) {
 }
 
 /// Returns whether the case on this thread has checked a requirement so far.
-pub(crate) fn has_checked(requirement: &str) -> bool {
+pub fn has_checked(requirement: &str) -> bool {
     RECORD.with_borrow(|record| record.contains(requirement))
 }
 
 /// Records in how many generated sequences the model applied each requirement, and what it found.
-pub(crate) fn of_model(sequences: BTreeMap<RequirementId, u64>, model: ModelReport) {
+pub fn of_model(sequences: BTreeMap<RequirementId, u64>, model: ModelReport) {
     RECORD.with_borrow_mut(|record| (record.sequences, record.model) = (sequences, model));
 }
 
@@ -204,7 +206,7 @@ pub fn expect_no_mismatch(
 
 /// Takes the result of [`TrafficChecker::sent`], and records the requirements that the checker has
 /// applied to that datagram.
-pub(crate) fn of_traffic(
+pub fn of_traffic(
     checker: &TrafficChecker,
     result: Result<Judged, Violation>,
 ) -> Result<Judged, Violation> {

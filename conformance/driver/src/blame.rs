@@ -19,7 +19,7 @@ struct InvalidEntry {
 
 /// If the node only passed on an invalid entry that is in one of the `received` datagrams, blames
 /// the requirement to skip that entry. Returns any other violation unchanged.
-pub(crate) fn blame_acceptance(violation: Violation, received: &[LoggedDatagram]) -> Violation {
+pub fn blame_acceptance(violation: Violation, received: &[LoggedDatagram]) -> Violation {
     let sent = violation.evidence.first().filter(|_| violation.requirement == INVALID_WRITE);
     sent.and_then(|sent| acceptance(sent, received)).unwrap_or(violation)
 }
@@ -34,7 +34,7 @@ fn acceptance(sent: &LoggedDatagram, received: &[LoggedDatagram]) -> Option<Viol
 }
 
 /// Returns whether a datagram has an entry that receivers must skip.
-pub(crate) fn has_invalid_entry(datagram: &[u8]) -> bool {
+pub fn has_invalid_entry(datagram: &[u8]) -> bool {
     !invalid_entries(datagram).is_empty()
 }
 
