@@ -107,7 +107,7 @@ fn describe(finding: &ObservedViolation, text: &mut String) {
 
 fn table(capture: &Capture, nodes: &[ObservedNode]) -> Table {
     let mut table = Table::new();
-    table.load_style(presets::ASCII_MARKDOWN).force_no_tty();
+    table.load_style(presets::ASCII_MARKDOWN);
     table.set_header([
         "node",
         "address",

@@ -3,15 +3,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use comfy_table::{Cell, CellAlignment, Color, Table, presets};
+use comfy_table::{Cell, CellAlignment, Table, presets};
+use console::{Color, Style};
 
 use crate::cases::Needs;
 use crate::interop::{InteropScenario, SCENARIOS};
 use crate::run::{Mode, Outcome, OutcomeStatus, Results, StatusCounts};
 use crate::spec::groups;
 
+/// The number of lines above the first row: the headings and the rule.
+const HEADER_LINES: usize = 2;
+
+/// The colors of the last cells in each line of a table, by line number.
+type LineColors = BTreeMap<usize, Vec<Option<Color>>>;
+
 /// The text and color of one cell: `12 ✓`, or `11/12` and a mark for the worst status.
-fn cell(counts: StatusCounts) -> Cell {
+fn cell(counts: StatusCounts) -> (Cell, Option<Color>) {
     let undecided = counts.inconclusive + counts.error;
     let run = counts.pass + counts.fail + counts.warning + undecided + counts.known;
     let (text, color) = if run == 0 && counts.skipped == 0 {
@@ -29,11 +36,22 @@ fn cell(counts: StatusCounts) -> Cell {
         };
         (format!("{}/{run} {mark}", counts.pass), Some(color))
     };
-    let cell = Cell::new(text).set_alignment(CellAlignment::Right);
-    match color {
-        Some(color) => cell.fg(color),
-        None => cell,
+    (Cell::new(text).set_alignment(CellAlignment::Right), color)
+}
+
+/// Colors the last cells of a rendered line. Coloring comes after the layout, because the table
+/// would count escape codes toward the width of a column.
+fn paint(line: &str, colors: &[Option<Color>]) -> String {
+    // Splitting from the right leaves any `|` in the implementation's name alone.
+    let mut parts = Vec::from_iter(line.rsplitn(colors.len() + 2, '|').map(str::to_owned));
+    for (part, color) in parts.iter_mut().skip(1).zip(colors.iter().rev()) {
+        if let Some(color) = color {
+            let style = Style::new().fg(*color).bright().force_styling(true);
+            *part = style.apply_to(&part).to_string();
+        }
     }
+    parts.reverse();
+    parts.join("|")
 }
 
 /// Returns the code and name of each requirement group that has an outcome.
@@ -47,16 +65,16 @@ fn used_groups(results: &Results) -> Vec<(&'static str, &'static str)> {
 pub fn render(results: &Results, has_colors: bool, escape: fn(&str) -> String) -> String {
     let mut table = Table::new();
     table.load_style(presets::ASCII_MARKDOWN);
-    if has_colors {
-        table.enforce_styling();
-    } else {
-        table.force_no_tty();
-    }
+    let mut colors = LineColors::new();
     match results.mode {
-        Mode::Run => fill_with_groups(&mut table, results, escape),
+        Mode::Run => colors = fill_with_groups(&mut table, results, escape),
         Mode::Interop => fill_with_scenarios(&mut table, results, escape),
     }
-    table.to_string()
+    let lines = table.lines().enumerate().map(|(number, line)| match colors.get(&number) {
+        Some(colors) if has_colors => paint(&line, colors),
+        _ => line,
+    });
+    Vec::from_iter(lines).join("\n")
 }
 
 fn fill_with_scenarios(table: &mut Table, results: &Results, escape: fn(&str) -> String) {
@@ -110,7 +128,11 @@ impl ScenarioGrid {
     }
 }
 
-fn fill_with_groups(table: &mut Table, results: &Results, escape: fn(&str) -> String) {
+fn fill_with_groups(
+    table: &mut Table,
+    results: &Results,
+    escape: fn(&str) -> String,
+) -> LineColors {
     let mut rows: BTreeMap<(&str, Needs), BTreeMap<&str, StatusCounts>> = BTreeMap::new();
     for outcome in &results.outcomes {
         let row = rows.entry((outcome.implementation.as_str(), outcome.needs)).or_default();
@@ -121,12 +143,17 @@ fn fill_with_groups(table: &mut Table, results: &Results, escape: fn(&str) -> St
     columns.push(("all", "all"));
     let codes = columns.iter().map(|(code, _)| *code);
     table.set_header(["implementation", "through"].into_iter().chain(codes));
+    let (mut colors, mut line) = (LineColors::new(), HEADER_LINES);
     for ((implementation, needs), row) in &rows {
-        let mut cells = vec![Cell::new(escape(implementation)), Cell::new(needs.name())];
+        let implementation = escape(implementation);
         let counts = columns.iter().map(|(_, name)| row.get(name).copied().unwrap_or_default());
-        cells.extend(counts.map(cell));
-        table.add_row(cells);
+        let (cells, row_colors): (Vec<_>, _) = counts.map(cell).unzip();
+        colors.insert(line, row_colors);
+        line += implementation.split('\n').count();
+        table
+            .add_row([Cell::new(implementation), Cell::new(needs.name())].into_iter().chain(cells));
     }
+    colors
 }
 
 /// Returns sentences that explain the cells, rows and columns of the matrix.
@@ -152,4 +179,18 @@ pub fn legend(results: &Results) -> Vec<String> {
         format!("Through: {}.", Vec::from_iter(used.into_iter().map(way)).join(", ")),
         format!("Groups: {}.", Vec::from_iter(groups).join(", ")),
     ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_cells_with_results_are_colored_even_if_a_name_contains_a_bar() {
+        let colors = [Some(Color::Green), None, Some(Color::Red)];
+        assert_eq!(
+            paint("| a|b | core | 1 ✓ |  | 1/2 ✗ |", &colors),
+            "| a|b | core |\x1b[38;5;10m 1 ✓ \x1b[0m|  |\x1b[38;5;9m 1/2 ✗ \x1b[0m|"
+        );
+    }
 }
