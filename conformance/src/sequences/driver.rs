@@ -297,7 +297,10 @@ impl Driver<'_, '_> {
                 (0..*count).try_for_each(|it| self.set(&format!("n{it}"), json!(it), false))?
             }
             Action::Delete { key } => self.call(&Input::Delete { key: key.clone() }, 0)?,
-            Action::Wait { ms } => self.wait(*ms)?,
+            Action::Wait { ms } => self.wait(*ms, |_| false)?,
+            Action::AwaitRequest { ms } => {
+                self.wait(*ms, |peers| peers.requested == Some(peers.time))?;
+            }
             Action::Pause { ms, ticks } => {
                 self.resume()?;
                 self.set_time(self.wake().unwrap_or(self.mono) + ms);
@@ -311,6 +314,9 @@ impl Driver<'_, '_> {
                 self.clock += step;
                 self.peers.step_clocks(if *with_peers { step } else { 0 });
                 self.set_time(self.mono);
+            }
+            Action::SetPeerClock { peer, ahead } => {
+                self.peers.get_mut(*peer).peer.clock = self.clock + ahead;
             }
             Action::Stop => {
                 self.stopped.get_or_insert(self.mono);
@@ -364,6 +370,12 @@ impl Driver<'_, '_> {
             Action::Burst { count } => format!("the node writes {count} new keys"),
             Action::Delete { key } => format!("the node deletes {key:?}"),
             Action::Wait { ms } => format!("{ms} ms pass"),
+            Action::AwaitRequest { ms } => {
+                format!("up to {ms} ms pass, until the node sends a SYNC request")
+            }
+            Action::SetPeerClock { peer, ahead } => {
+                format!("the wall clock of {} is set to the node's {ahead:+} ms", name(peer))
+            }
             Action::Pause { ms, .. } => {
                 format!("the node is paused until {ms} ms after its next tick was due")
             }
@@ -397,7 +409,7 @@ impl Driver<'_, '_> {
         if !datagram.may_precede_tick() {
             self.resume()?;
         }
-        let bytes = datagram.message.to_string().into_bytes();
+        let bytes = datagram.text().into_bytes();
         let input = Input::Datagram { from: datagram.from.clone(), bytes };
         self.delivered.push(datagram);
         self.call(&input, depth)
@@ -408,15 +420,19 @@ impl Driver<'_, '_> {
         if std::mem::take(&mut self.is_paused) { self.call(&Input::Tick, 0) } else { Ok(()) }
     }
 
-    fn wait(&mut self, ms: Time) -> Flow {
+    /// Lets time pass, and stops early as soon as `is_over` holds.
+    fn wait(&mut self, ms: Time, is_over: fn(&Peers) -> bool) -> Flow {
         self.resume()?;
         let end = self.mono + ms;
-        while let Some(wake) = self.wake().filter(|wake| *wake <= end) {
+        while !is_over(&self.peers) {
+            let Some(wake) = self.wake().filter(|wake| *wake <= end) else {
+                self.set_time(end);
+                break;
+            };
             self.set_time(wake.max(self.mono));
             self.call(&Input::Tick, 0)?;
             self.leave_if_done()?;
         }
-        self.set_time(end);
         Ok(())
     }
 
@@ -564,8 +580,7 @@ impl Driver<'_, '_> {
         self.model.leave((self.mono, self.peers.wall), &response)?;
         let ping = self.peers.plain(0, &Body::Ping, &self.model);
         self.set_time(self.mono + MAX_WAIT);
-        let datagram =
-            json!({"from": ping.from, "datagram": hex::encode(ping.message.to_string())});
+        let datagram = json!({"from": ping.from, "datagram": hex::encode(ping.text())});
         for (op, body) in [("datagram", datagram), ("tick", json!({}))] {
             match self.ask(op, body) {
                 Ok(effects) => {

@@ -10,6 +10,7 @@ mod generator;
 mod peers;
 mod sequence;
 mod shrinking;
+mod spelling;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

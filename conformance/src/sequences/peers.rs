@@ -5,13 +5,16 @@ use serde_json::{Map, Value, json};
 use super::sequence::{
     Body, DigestChoice, EntryKind, Moment, Oddity, Peer, SymbolicEntry, SymbolicMessage,
 };
+use super::spelling::{Spelling, spell};
 use crate::oracle::model::{MessageType, Model, Sent, Time};
+use crate::oracle::store::Entry;
 
 /// A message on its way to the node.
 #[derive(Debug, Clone)]
 pub(super) struct Datagram {
     pub from: String,
     pub message: Value,
+    spelling: Vec<Spelling>,
 }
 
 pub(super) struct Peers {
@@ -21,6 +24,8 @@ pub(super) struct Peers {
     cluster: Value,
     /// The peer that received the node's last SYNC request, and the prefix of that request.
     request: Option<(usize, String)>,
+    /// The true time of that request.
+    pub requested: Option<Time>,
     /// The node's wall clock, and the true time.
     pub wall: Time,
     pub time: Time,
@@ -52,7 +57,7 @@ impl Peers {
             peer: peer.clone(),
             updated: time + peer.clock - peer.uptime,
             starts: 0,
-            metadata: json!({}),
+            metadata: Value::Object(peer.metadata.clone()),
             is_up: false,
             is_muted: false,
             probes: Vec::new(),
@@ -62,6 +67,7 @@ impl Peers {
             node,
             cluster,
             request: None,
+            requested: None,
             wall: time,
             time,
         }
@@ -97,6 +103,7 @@ impl Peers {
             ("PONG", data)
         } else if message.kind == MessageType::Request {
             self.request = Some((peer, message.prefix.clone()));
+            self.requested = Some(self.time);
             (!running.is_muted).then(|| ("SYNC", json!({"prefix": message.prefix})))?
         } else {
             return None;
@@ -118,7 +125,7 @@ impl Peers {
         }
         let from =
             if peer.is_behind_nat { other_port(&peer.address) } else { peer.address.clone() };
-        Datagram { from, message }
+        Datagram { from, message, spelling: peer.spelling.clone() }
     }
 
     /// A message without entries or anything unusual.
@@ -157,7 +164,8 @@ impl Peers {
     }
 
     pub fn compose(&self, symbolic: &SymbolicMessage, model: &Model) -> Datagram {
-        let Datagram { mut from, mut message } = self.plain(symbolic.peer, &symbolic.body, model);
+        let Datagram { mut from, mut message, spelling } =
+            self.plain(symbolic.peer, &symbolic.body, model);
         let sender = message["senderId"].as_str().unwrap_or_default().to_owned();
         for entry in &symbolic.entries {
             message["data"]["localData"][&entry.key] = self.entry(entry, &sender, model);
@@ -183,7 +191,7 @@ impl Peers {
             Some(Oddity::AddressOf(peer)) => message["address"] = json!(self.address(*peer)),
             Some(Oddity::Field(name, value)) => message[name] = value.clone(),
         }
-        Datagram { from, message }
+        Datagram { from, message, spelling }
     }
 
     fn moment(&self, moment: Moment, key: &str, writer: &str, model: &Model) -> Time {
@@ -203,6 +211,11 @@ impl Peers {
             }
             Moment::Held => model.entries().get(key).map(|held| held.time()),
             Moment::OtherKey => others.next().map(|(_, other)| other.time()),
+            Moment::AfterRegistration(ms) => {
+                let mut entries = model.entries().values();
+                let held = entries.find(|it| it.registered && it.source_node == writer);
+                held.map(|held| held.time() + Time::from(ms))
+            }
         };
         time.unwrap_or(self.wall)
     }
@@ -225,6 +238,13 @@ impl Peers {
         if entry.kind == EntryKind::Registration {
             put("registered", json!(true));
         }
+        if let Some(size) = entry.size.filter(|_| entry.kind != EntryKind::Tombstone) {
+            fields.insert("value".to_owned(), json!(""));
+            let empty = Entry::read(&Value::Object(fields.clone()));
+            let used = empty.map_or(0, |empty| empty.canonical(&entry.key).len());
+            let padding = "x".repeat(usize::from(size).saturating_sub(used));
+            fields.insert("value".to_owned(), json!(padding));
+        }
         fields.extend(entry.overrides.clone());
         Value::Object(fields)
     }
@@ -233,16 +253,23 @@ impl Peers {
 impl Running {
     /// The peer in words.
     pub fn describe(&self) -> String {
-        let Peer { id, address, clock, lease, is_behind_nat, .. } = &self.peer;
+        let Peer { id, address, clock, lease, is_behind_nat, spelling, .. } = &self.peer;
         let mut text = format!("{id} at {address} (updated {}", self.updated);
         text.extend((!lease.is_null()).then(|| format!(", lease {lease}")));
         text.extend((*clock != 0).then(|| format!(", clock {clock:+} ms")));
         text.extend(is_behind_nat.then_some(", behind NAT"));
+        let metadata = self.metadata.to_string().len();
+        text.extend((metadata > "{}".len()).then(|| format!(", {metadata} bytes of metadata")));
+        text.extend(spelling.iter().map(|it| format!(", JSON with {}", it.describe())));
         text + ")"
     }
 }
 
 impl Datagram {
+    pub fn text(&self) -> String {
+        spell(&self.message, &self.spelling)
+    }
+
     /// Whether it may reach a paused node before its tick. The model does not allow for the many
     /// orders in which such a node could handle entries and its overdue timers.
     pub fn may_precede_tick(&self) -> bool {

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use super::spelling::Spelling;
 use crate::oracle::model::Time;
 use crate::read_text;
 
@@ -53,8 +54,12 @@ impl Sequence {
         let sequence: Self =
             Self::deserialize(&value).map_err(|error| invalid(error.to_string()))?;
         let is_valid = |action: &Action| match action {
-            Action::Wait { ms } | Action::Pause { ms, .. } => (0..=MAX_TIME).contains(ms),
-            Action::StepClock { ms: Some(ms), .. } => (-MAX_TIME..=MAX_TIME).contains(ms),
+            Action::Wait { ms } | Action::AwaitRequest { ms } | Action::Pause { ms, .. } => {
+                (0..=MAX_TIME).contains(ms)
+            }
+            Action::StepClock { ms: Some(ms), .. } | Action::SetPeerClock { ahead: ms, .. } => {
+                (-MAX_TIME..=MAX_TIME).contains(ms)
+            }
             _ => true,
         };
         match sequence.actions.iter().position(|action| !is_valid(action)) {
@@ -79,6 +84,11 @@ pub(super) struct Peer {
     pub lease: Value,
     pub has_run: bool,
     pub is_behind_nat: bool,
+    #[serde(default, skip_serializing_if = "Map::is_empty")]
+    pub metadata: Map<String, Value>,
+    /// How it writes its messages.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub spelling: Vec<Spelling>,
 }
 
 /// One thing that happens. A `peer` is an index into the peers, which wraps around.
@@ -137,6 +147,11 @@ pub(super) enum Action {
     Wait {
         ms: Time,
     },
+    /// Time passes until the node sends a SYNC request, but for at most this long. A request in the
+    /// current millisecond counts.
+    AwaitRequest {
+        ms: Time,
+    },
     /// The node's next tick is this late. Unless it `ticks` at once, datagrams can come first.
     Pause {
         ms: Time,
@@ -146,6 +161,11 @@ pub(super) enum Action {
     StepClock {
         ms: Option<Time>,
         with_peers: bool,
+    },
+    /// The peer's wall clock is set to be this far ahead of the node's.
+    SetPeerClock {
+        peer: usize,
+        ahead: Time,
     },
     /// The node is stopped, and leaves as soon as it no longer waits.
     Stop,
@@ -236,6 +256,9 @@ pub(super) struct SymbolicEntry {
     /// Fields that replace those of the entry, which can make it invalid.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub overrides: Map<String, Value>,
+    /// Replaces the value with a string that gives the entry this size in canonical form.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub size: Option<u16>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -263,4 +286,6 @@ pub(super) enum Moment {
     Held,
     /// The `timestamp` of the entry that the node holds for another key.
     OtherKey,
+    /// This long after the `timestamp` of a registration of the writer that the node holds.
+    AfterRegistration(i8),
 }

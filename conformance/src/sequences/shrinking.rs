@@ -3,6 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::sequence::{Action, Peer, Sequence, SymbolicMessage};
+use super::spelling::Spelling;
 use super::{Counterexample, Detail, Subject};
 use crate::oracle::model::Check;
 use crate::verdict::CaseError;
@@ -127,13 +128,19 @@ impl Shrinker<'_, '_> {
         for names in SETTINGS {
             self.attempt(|it| it.config.retain(|name, _| !names.contains(&name.as_str())))?;
         }
-        let changes: [fn(&mut Peer); 3] = [
+        let changes: [fn(&mut Peer); 5] = [
             |peer| (peer.clock, peer.is_behind_nat, peer.has_run) = (0, false, true),
             |peer| peer.lease = Value::Null,
             |peer| peer.uptime = 0,
+            |peer| peer.metadata.clear(),
+            |peer| peer.spelling.clear(),
         ];
         for change in changes {
             self.attempt(|it| it.peers.iter_mut().for_each(change))?;
+        }
+        for spelling in Spelling::ALL {
+            let remove = |peer: &mut Peer| peer.spelling.retain(|it| *it != spelling);
+            self.attempt(|it| it.peers.iter_mut().for_each(remove))?;
         }
         let changes: [fn(&mut SymbolicMessage); 6] = [
             |message| message.oddity = None,
@@ -145,7 +152,7 @@ impl Shrinker<'_, '_> {
                 message
                     .entries
                     .iter_mut()
-                    .for_each(|it| (it.value, it.overrides) = (json!(1), Map::new()))
+                    .for_each(|it| (it.value, it.overrides, it.size) = (json!(1), Map::new(), None))
             },
         ];
         for place in 0..self.best.sequence.length() {

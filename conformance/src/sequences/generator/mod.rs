@@ -3,7 +3,8 @@
 //! Bugs sit where features meet, so the worlds are small: a few keys, shared ids, limits of one or
 //! two, and retention times of seconds. Each sequence has its own weights and leaves some kinds of
 //! action out, which reaches states that a uniform mix would keep disturbing. Some rules need four
-//! or five particular actions in a row, so most sequences also have a [`Theme`].
+//! or five particular actions in a row, so sequences also contain [`motifs`], and most sequences
+//! have a [`Theme`] that repeats one of them.
 
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
@@ -14,11 +15,16 @@ use super::sequence::{
     Action, Body, DigestChoice, EntryKind, Moment, Oddity, Peer, Sequence, SymbolicEntry,
     SymbolicMessage,
 };
+use super::spelling::Spelling;
 use crate::oracle::model::Time;
 use crate::oracle::store::path;
+use crate::spec::parameters;
 
 /// The id of the node under test.
 pub(super) const NODE_ID: &str = "iut";
+
+/// The greatest size of metadata in canonical form (MGP1-MSG-004).
+const MAX_METADATA: usize = 512;
 
 /// Keys that trip up some languages, and last some whose paths begin with the same digit.
 const KEYS: [&str; 16] = [
@@ -48,6 +54,9 @@ macro_rules! pick {
     }};
 }
 
+// Declared here because it uses the macro.
+mod motifs;
+
 /// Makes one kind of action.
 type Maker = fn(&mut Generator) -> Action;
 
@@ -72,6 +81,10 @@ struct Generator {
     interval: Time,
     skew: Time,
     retention: Time,
+    suspect_timeout: Time,
+    failure_timeout: Time,
+    verify_timeout: Time,
+    clock_warning: Time,
     /// The number of peers that join. Two more are strangers.
     peers: usize,
     ids: Vec<&'static str>,
@@ -102,6 +115,10 @@ impl Generator {
             interval: 0,
             skew: 0,
             retention: 0,
+            suspect_timeout: 0,
+            failure_timeout: 0,
+            verify_timeout: 0,
+            clock_warning: parameters::default("clockWarning").cast_signed(),
             peers: 0,
             ids: Vec::new(),
             keys: Vec::new(),
@@ -114,6 +131,9 @@ impl Generator {
         it.interval = pick!(it; 1_000, 1_000, 400);
         it.skew = it.interval * pick!(it; 5, 60);
         it.retention = it.interval * pick!(it; 8, 20, 1_000);
+        it.suspect_timeout = it.interval * pick!(it; 4, 7) / 2;
+        it.failure_timeout = it.interval * pick!(it; 4, 6);
+        it.verify_timeout = it.interval * pick!(it; 1, 2);
         it.peers = pick!(it; 1, 1, 2, 2, 2, 3, 3, 4, 7);
         it.ids = match it.peers {
             7 => vec!["a", "b", "p", "q", "Z", "9"],
@@ -163,6 +183,32 @@ impl Generator {
         self.random.random_bool(probability)
     }
 
+    /// One less than a boundary, the boundary itself, or one more.
+    fn around(&mut self, boundary: Time) -> Time {
+        boundary + pick!(self; -1, 0, 1)
+    }
+
+    /// A string that does not compress well.
+    fn letters(&mut self, length: usize) -> String {
+        (0..length).map(|_| char::from(self.random.sample(rand::distr::Alphanumeric))).collect()
+    }
+
+    /// Metadata of this size in canonical form.
+    fn metadata_of(&mut self, size: usize) -> Map<String, Value> {
+        Map::from_iter([("m".to_owned(), json!(self.letters(size - r#"{"m":""}"#.len())))])
+    }
+
+    fn peer_metadata(&mut self) -> Map<String, Value> {
+        match self.below(20) {
+            0 => {
+                let size = MAX_METADATA - self.below(2);
+                self.metadata_of(size)
+            }
+            1..6 => Map::from_iter([("v".to_owned(), self.unusual_value(2))]),
+            _ => Map::new(),
+        }
+    }
+
     fn peer(&mut self) -> usize {
         self.below(self.peers)
     }
@@ -190,15 +236,18 @@ impl Generator {
                 } else {
                     format!("10.0.0.{host}:{port}")
                 },
-                uptime: pick!(self; 0, 5_000, 99_000),
+                uptime: pick!(self; 0, self.around(0), 5_000, self.around(5_000), 99_000),
                 clock: if self.chance(self.odd) {
-                    pick!(self; -7_000, 7_000, 2 * self.skew, -2 * self.skew)
+                    pick!(self; -1, 1)
+                        * pick!(self; self.around(self.clock_warning), 7_000, 2 * self.skew)
                 } else {
                     0
                 },
                 lease: self.lease(),
                 has_run: self.chance(0.85),
                 is_behind_nat: self.chance(self.odd / 2.0),
+                metadata: self.peer_metadata(),
+                spelling: Spelling::ALL.into_iter().filter(|_| self.chance(0.4)).collect(),
             }
         };
         numbers.map(peer).collect()
@@ -211,15 +260,19 @@ impl Generator {
         let mut seeds: Vec<&str> =
             peers.iter().take(pick!(self; 0, 1, 1, 2)).map(|it| &*it.address).collect();
         seeds.extend(self.chance(0.05).then_some(own));
+        let metadata = match self.chance(if self.has_large_values { 0.5 } else { 0.06 }) {
+            true => Value::Object(self.metadata_of(MAX_METADATA)),
+            false => pick!(self; json!({}), json!({"z": [1]})),
+        };
         let config = json!({
             "nodeId": NODE_ID, "host": host, "port": 9_000, "randomSeed": seed % (1 << 53), "seeds": seeds,
             "cluster": pick!(self; "", "", "c"),
-            "metadata": pick!(self; json!({}), json!({"z": [1]})),
+            "metadata": metadata,
             "lease": interval * pick!(self; 0, 0, 3, 10),
             "gossipInterval": interval,
-            "suspectTimeout": interval * pick!(self; 4, 7) / 2,
-            "failureTimeout": interval * pick!(self; 4, 6),
-            "verifyTimeout": interval * pick!(self; 1, 2),
+            "suspectTimeout": self.suspect_timeout,
+            "failureTimeout": self.failure_timeout,
+            "verifyTimeout": self.verify_timeout,
             "reconnectInterval": interval * pick!(self; 2, 5),
             "deadRetention": interval * pick!(self; 0, 2, 6, 60),
             "rememberedRetention": interval * pick!(self; 3, 1_000),
@@ -259,7 +312,9 @@ impl Generator {
             (|it| if it.chance(0.1) { Action::Burst { count: 11 } } else { it.set() }, 1, true),
             (
                 |it| Action::Pause {
-                    ms: it.interval * pick!(it; 3, 6, 16, 50) / 2,
+                    // Just over one interval is left out, because nodes differ in the timer from
+                    // which they measure a pause.
+                    ms: pick!(it; it.around(it.interval - 1), it.interval * pick!(it; 3, 6, 16, 50) / 2),
                     ticks: it.chance(0.6),
                 },
                 1,
@@ -276,127 +331,35 @@ impl Generator {
         };
         let makers: Vec<(Maker, u32)> = makers[..used].iter().map(weigh).collect();
 
-        let mut actions = Vec::new();
-        if self.theme == Theme::Clocks && self.chance(0.3) {
-            actions
-                .push(Action::StepClock { ms: Some(-2 * self.skew), with_peers: self.chance(0.5) });
-        }
-        if self.chance(0.35) {
-            actions.extend((0..self.peers).map(|peer| Action::Mute { peer, is_muted: true }));
+        let mut actions = self.opening();
+        // Some nodes are stopped while they are still joining.
+        if self.chance(0.06) {
+            actions.extend(self.ending());
+            actions.push(Action::Leave);
+            return actions;
         }
         for peer in 0..self.peers {
             actions.extend(self.chance(0.8).then_some(Action::Join { peer }));
         }
-        let length = actions.len() + pick!(self; 25, 50, 70);
+        let length = actions.len() + pick!(self; 25, 45, 65);
         while actions.len() < length {
-            if self.chance(0.2) {
-                // Other actions can disturb a motif, and can also take the place of a part of it.
-                let mut motif = self.motif();
-                motif.retain(|_| self.chance(0.9));
-                actions.extend(motif);
+            if self.chance(if self.theme == Theme::None { 0.07 } else { 0.18 }) {
+                let motif = self.motif();
+                // A node can handle an event correctly once, and keep state that breaks the next.
+                for _ in 0..pick!(self; 1, 1, 1, 1, 2) {
+                    // Other actions can disturb a motif, and can also take the place of a part of it.
+                    actions.extend(motif.iter().filter(|_| self.chance(0.93)).cloned());
+                }
             }
             let maker =
                 makers.choose_weighted(&mut self.random, |(_, weight)| *weight).map(|it| it.0);
             actions.extend(maker.map(|maker| maker(self)));
         }
         if self.chance(0.5) {
-            self.stop(&mut actions);
+            actions.extend(self.ending());
         }
         actions.push(Action::Leave);
         actions
-    }
-
-    /// A few actions that lead into the situation of the theme.
-    fn motif(&mut self) -> Vec<Action> {
-        let (peer, interval, skew) = (self.peer(), self.interval, self.skew);
-        let wait = |intervals: Time| Action::Wait { ms: intervals * interval };
-        let loss =
-            pick!(self; [Action::Crash { peer }, wait(7)], [Action::Depart { peer }, wait(2)]);
-        let comeback =
-            pick!(self; Action::Join { peer }, self.restart_of(peer), self.restart_of(peer));
-        let step = |ms: Option<Time>, with_peers| Action::StepClock { ms, with_peers };
-        let mut motif = Vec::new();
-        let is_fast = self.chance(0.6);
-        match self.theme {
-            Theme::None => {}
-            Theme::Leases => {
-                motif.extend([self.gossip(), self.gossip()]);
-                motif.extend(loss);
-                motif.extend([
-                    self.request(),
-                    wait(pick!(self; 0, 1, 2, 4, 9)),
-                    comeback,
-                    self.request(),
-                ]);
-            }
-            Theme::OwnRegistrations => {
-                let set = Action::Set { key: self.key(), value: self.value(), registered: true };
-                motif.extend([set, self.gossip(), self.gossip(), wait(pick!(self; 0, 2, 2, 5))]);
-            }
-            Theme::Clocks if is_fast => {
-                motif.extend([
-                    step(Some(skew * pick!(self; 2, 9)), self.chance(0.5)),
-                    self.set(),
-                    self.gossip(),
-                ]);
-                motif.extend([
-                    step(None, self.chance(0.5)),
-                    self.wait(),
-                    self.response(),
-                    wait(2),
-                    self.response(),
-                ]);
-            }
-            Theme::Clocks => {
-                motif.extend([
-                    Action::Mute { peer, is_muted: true },
-                    step(Some(-2 * skew), self.chance(0.6)),
-                ]);
-                motif.extend([
-                    wait(1),
-                    self.response(),
-                    self.response(),
-                    wait(1),
-                    self.response(),
-                    step(None, false),
-                ]);
-            }
-            Theme::LostMembers => {
-                motif.extend(loss);
-                let heartbeats = Some(vec![(Some(peer), pick!(self; 1, 15, 80)), self.heartbeat()]);
-                let (body, peer) =
-                    (pick!(self; Body::Gossip, Body::Pong { ago: 0, of: None }), self.peer());
-                let (entries, leases) = (Vec::new(), Vec::new());
-                motif.push(Action::Send(SymbolicMessage {
-                    peer,
-                    body,
-                    entries,
-                    heartbeats,
-                    leases,
-                    oddity: None,
-                }));
-                motif.extend([
-                    wait(pick!(self; 0, 1, 7)),
-                    Action::Join { peer: self.below(self.peers + 2) },
-                    comeback,
-                ]);
-            }
-        }
-        motif
-    }
-
-    /// A node waits only for writes, and only until a peer answers.
-    fn stop(&mut self, actions: &mut Vec<Action>) {
-        if self.chance(0.6) {
-            actions.extend((0..self.peers).map(|peer| Action::Crash { peer }));
-        }
-        actions.push(pick!(self; self.set(), self.set(), self.wait(), Action::Burst { count: 11 }));
-        actions.push(Action::Stop);
-        for _ in 0..6 {
-            actions
-                .push(pick!(self; self.wait(), self.wait(), self.wait(), self.pong(), self.pong(),
-                self.request(), self.gossip(), self.set(), Action::Join { peer: self.peer() }));
-        }
     }
 
     fn wait(&mut self) -> Action {
@@ -431,7 +394,10 @@ impl Generator {
             peer,
             id: self.chance(0.25).then(|| self.id()),
             lease: self.lease(),
-            metadata: pick!(self; json!({}), json!({"v": self.unusual_value(1)})),
+            metadata: Value::Object(match self.chance(self.odd / 3.0) {
+                true => self.metadata_of(MAX_METADATA + 1),
+                false => self.peer_metadata(),
+            }),
             keeps_updated: self.chance(0.15),
             pings: self.chance(0.8),
         }
@@ -442,11 +408,11 @@ impl Generator {
         let key = if self.chance(0.97) {
             self.key()
         } else {
-            pick!(self; String::new(), "é".repeat(129))
+            pick!(self; String::new(), "é".repeat(129), "k".repeat(257), "k".repeat(255))
         };
         match self.below(40) {
-            0 | 1 => Action::SetSized { key, size: pick!(self; 640, 641), registered },
-            2 => Action::Set { key, value: nested(29), registered },
+            0..3 => Action::SetSized { key, size: pick!(self; 639, 640, 641), registered },
+            3 => Action::Set { key, value: nested(29), registered },
             _ => Action::Set { key, value: self.value(), registered },
         }
     }
@@ -494,12 +460,16 @@ impl Generator {
 
     fn heartbeat(&mut self) -> (Option<usize>, Time) {
         let about = self.chance(0.9).then(|| self.below(self.peers + 2));
-        (about, if self.chance(self.odd / 4.0) { 0 } else { pick!(self; 1, 1, 2, 5, 15, 30, 80) })
+        let timeout = pick!(self; self.suspect_timeout, self.suspect_timeout, self.failure_timeout);
+        let age =
+            pick!(self; 1, 1, 2, 5, 15, 80, self.around(timeout / 100), self.around(timeout / 100));
+        (about, if self.chance(self.odd / 4.0) { 0 } else { age })
     }
 
     fn lease_item(&mut self) -> (String, Time, Moment) {
         let writer = pick!(self; self.id(), self.id(), "away".to_owned(), NODE_ID.to_owned());
-        let cutoff = pick!(self; Moment::Zero, Moment::NodeStart, Moment::Now, Moment::WriterStart);
+        let cutoff = pick!(self; Moment::Zero, Moment::NodeStart, Moment::Now, Moment::WriterStart,
+            Moment::AfterRegistration(pick!(self; -1, 0, 1)), Moment::AfterRegistration(pick!(self; 0, 1)));
         (writer, self.interval * pick!(self; 0, 1, 4, 4, 99, -1), cutoff)
     }
 
@@ -525,11 +495,11 @@ impl Generator {
         let dated = pick!(self;
             (0, Moment::Now), (0, Moment::Now), (0, Moment::Now),
             (pick!(self; -interval, 2 * interval), Moment::Now),
-            (0, Moment::Held), (1, Moment::Held), (-1, Moment::Held), (0, Moment::OtherKey),
-            (pick!(self; 0, -1), Moment::WriterStart), (-3 * interval, Moment::WriterStart),
-            (pick!(self; 0, -1), Moment::NodeStart),
-            (pick!(self; skew, skew + 1, skew - interval, 3 * skew), Moment::Now),
-            (pick!(self; -retention, -retention - 1, interval - retention), Moment::Now),
+            (0, Moment::Held), (1, Moment::Held), (-1, Moment::Held), (pick!(self; 0, self.around(0)), Moment::OtherKey),
+            (self.around(0), Moment::WriterStart), (-3 * interval, Moment::WriterStart),
+            (self.around(0), Moment::NodeStart),
+            (pick!(self; skew - 1, skew, skew + 1, skew - interval, 3 * skew), Moment::Now),
+            (pick!(self; 1 - retention, -retention, -retention - 1, interval - retention), Moment::Now),
         );
         let overrides = match self.chance(self.odd / 3.0) {
             false => json!({}),
@@ -545,14 +515,14 @@ impl Generator {
             value: self.value(),
             dated,
             overrides: overrides.as_object().cloned().unwrap_or_default(),
+            size: self.chance(0.04).then(|| pick!(self; 639, 640, 641)),
         }
     }
 
     fn value(&mut self) -> Value {
         if self.has_large_values && self.chance(0.8) {
-            let letters =
-                (0..pick!(self; 300, 500)).map(|_| self.random.sample(rand::distr::Alphanumeric));
-            return json!(letters.map(char::from).collect::<String>());
+            let length = pick!(self; 300, 500);
+            return json!(self.letters(length));
         }
         match self.below(40) {
             0 => nested(28),
