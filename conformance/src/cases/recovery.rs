@@ -288,12 +288,24 @@ fn writer_is_gone(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
 }
 
 fn writer_goes_on(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
-    step_clocks(cluster, &[0, 3], TWO_DAYS, 4)?;
+    // Node 0 learns the writer's clock only from an answer, and it probes members at random.
+    cluster.step_clock(3, TWO_DAYS);
+    cluster.until(Micros::seconds(60), |cluster| {
+        Ok(cluster.reports_of(0, "clockSkew").next().is_some())
+    })?;
+    cluster.step_clock(0, TWO_DAYS);
     cluster.set(3, "key", "old")?;
     cluster.run(Micros::seconds(1))?;
     step_clocks(cluster, &[0], -TWO_DAYS, 12)?;
+    // Once the writer's clock is right, node 0 may adopt "old" before the writer rewrites "new".
+    cluster.separate(&[0]);
     cluster.set(3, "key", "new")?;
-    step_clocks(cluster, &[3], -TWO_DAYS, 0)
+    cluster.step_clock(3, -TWO_DAYS);
+    cluster.until(Micros::seconds(40), |cluster| {
+        Ok(cluster.get(1, "key")?["value"] == "new" && cluster.get(2, "key")?["value"] == "new")
+    })?;
+    cluster.rejoin(&[0]);
+    Ok(())
 }
 
 fn clocks_are_slow(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
