@@ -131,6 +131,12 @@ impl InvariantChecker<'_> {
         if spread > 0 && (is_expired_for_some || !future.is_empty()) {
             return CheckResult::Exempt(Exemption::PermanentFault);
         }
+        // A node may hold a relayed entry until its next tick applies the limit (MGP1-STO-012).
+        if history.eviction(key) == Some(Exemption::StoreFull)
+            && stores.iter().any(|(_, store)| store.contains_key(key) && history.is_overfull(store))
+        {
+            return CheckResult::Exempt(Exemption::StoreFull);
+        }
         let requirement = match future.iter().find(|(id, entry)| entry.source_node == **id) {
             Some((_, own)) if own.registered => "MGP1-STO-017",
             Some(_) => "MGP1-REC-007",

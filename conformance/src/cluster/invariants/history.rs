@@ -282,6 +282,12 @@ impl History {
             .then_some(Exemption::TombstonesFull)
     }
 
+    /// Whether a store holds more entries than MGP1-STO-012 lets it keep.
+    pub(super) fn is_overfull(&self, store: &Snapshot) -> bool {
+        let entries = store.values().filter(|entry| !entry.deleted).count();
+        entries as u64 > self.max_entries.saturating_mul(2)
+    }
+
     fn may_lose_tombstone(&self, key: &str) -> bool {
         let ends = |write: &&Accepted| write.entry.deleted || write.entry.registered;
         let own = self.writes_of(key).iter().filter(ends).map(|write| write.entry.timestamp).min();

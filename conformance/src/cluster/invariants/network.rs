@@ -43,16 +43,16 @@ impl InvariantChecker<'_> {
         let before = cluster.datagrams;
         self.run(cluster, Micros::seconds(IDLE_SECONDS), |_| ())?;
         let rate = (cluster.datagrams - before) / IDLE_SECONDS / cluster.nodes().len() as u64;
+        let may_evict =
+            |limit| self.history.writes.keys().any(|key| self.history.eviction(key) == Some(limit));
         let outcome = if rate <= MAX_IDLE_RATE {
             CheckResult::Held
+        } else if may_evict(Exemption::StoreFull) {
+            // Nodes that treat an entry dropped on arrival as new relay it forever (MGP1-STO-012).
+            CheckResult::Exempt(Exemption::StoreFull)
         } else {
-            let is_full =
-                |key: &String| self.history.eviction(key) == Some(Exemption::TombstonesFull);
-            let requirement = if self.history.writes.keys().any(is_full) {
-                "MGP1-REC-003"
-            } else {
-                "MGP1-DIS-003"
-            };
+            let requirement =
+                if may_evict(Exemption::TombstonesFull) { "MGP1-REC-003" } else { "MGP1-DIS-003" };
             CheckResult::Violated(requirement, format!("{rate} datagrams per node and second"))
         };
         self.record(cluster.now(), Invariant::Quiet, None, outcome);
