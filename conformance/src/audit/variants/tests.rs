@@ -91,9 +91,10 @@ fn an_alarm_is_traced_to_the_python_variant_that_causes_it() {
 fn a_python_variant_may_get_a_warning_only_for_a_should_that_it_ignores() {
     let file = "_protocol/machine/tick.py";
     let slow = variant("slow", file, "min(pause, 3 * limits.gossip_interval)", "pause");
-    assert!(causes(&[&slow], "MGP1-REC-008")[0].1.contains("MGP1-REC-008"));
+    let case = "MGP1-REC-008/recent-death";
+    assert!(causes(&[&slow], case)[0].1.contains("MGP1-REC-008"));
     let declared = Variant { ignores: vec!["MGP1-REC-008".to_owned()], ..slow };
-    assert_eq!(causes(&[&declared], "MGP1-REC-008"), []);
+    assert_eq!(causes(&[&declared], case), []);
 }
 
 #[test]
