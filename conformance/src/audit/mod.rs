@@ -1,10 +1,12 @@
 //! Deliberately broken nodes, and what the suite says about each. They are the Python node and the
 //! small Go node with one change. The nodes of `variants` are changed too, but are still correct.
 
+pub(crate) mod detection;
 pub mod mutants;
 pub(crate) mod variants;
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -18,6 +20,7 @@ use crate::implementation::{self, Implementation};
 use crate::report::in_order;
 use crate::run::details::Details;
 use crate::run::{self, Conformance, Outcome, OutcomeStatus, Progress, Results};
+use crate::sequences::CASE_PREFIX;
 use crate::spec::requirements;
 
 // Names from earlier releases.
@@ -208,17 +211,26 @@ pub struct FirstFailure {
 
 impl FirstFailure {
     fn of(results: &Results, counts_warnings: bool) -> Self {
-        let is_finding = |outcome: &&Outcome| match outcome.status() {
-            OutcomeStatus::Warning => counts_warnings,
-            status => status == OutcomeStatus::Fail,
-        };
-        let first = in_order(results).into_iter().find(is_finding);
+        let first = in_order(results).into_iter().find(|it| is_finding(it, counts_warnings));
         Self {
             case: first.map(|outcome| outcome.case.clone()),
             names_first: first.and_then(|outcome| Details::of(outcome).broken),
             is_partial: false,
         }
     }
+}
+
+fn is_finding(outcome: &Outcome, counts_warnings: bool) -> bool {
+    match outcome.status() {
+        OutcomeStatus::Warning => counts_warnings,
+        status => status == OutcomeStatus::Fail,
+    }
+}
+
+/// The audit loads the machine, and a time limit that it causes says nothing about a test case.
+fn allow_for_load(implementation: &mut Implementation) {
+    implementation.limits.answer = Duration::from_secs(60);
+    implementation.limits.case = Duration::from_secs(600);
 }
 
 /// A copy of a node in a folder of its own.
@@ -350,7 +362,7 @@ pub enum Way {
     Udp(Base),
     /// The adapter of the Python node.
     Adapter,
-    /// Clusters of the Python node, through its adapter. They are slow.
+    /// The model's sequences and clusters of the Python node, through its adapter. They are slow.
     Clusters,
 }
 
@@ -371,7 +383,7 @@ pub fn find(
     let (node, groups, failures): (_, &[Needs], _) = match way {
         Way::Udp(node) => (node, &[Needs::Wire], None),
         Way::Adapter => (Base::Python, &[Needs::Codec, Needs::Core], Some(MAX_FAILURES)),
-        Way::Clusters => (Base::Python, &[Needs::Cluster], Some(1)),
+        Way::Clusters => (Base::Python, &[Needs::Core, Needs::Cluster], Some(1)),
     };
     let mut copy = Copy::of(node, repository, fault, omitted)?;
     copy.implementation.limits.failures = failures;
@@ -379,8 +391,11 @@ pub fn find(
     copy.implementation.limits.is_shared = true;
     let mut found = FirstFailure::default();
     for needs in groups {
-        // A fault needs a case that is written for it. The optional cases check defaults or run the model.
-        let is_wanted = |case: &&Case| case.needs == *needs && !case.is_optional;
+        // The optional cases check defaults or run the model, which is tried only after the written cases.
+        let is_wanted = |case: &&Case| match (way, needs) {
+            (Way::Clusters, Needs::Core) => case.id.starts_with(CASE_PREFIX),
+            _ => case.needs == *needs && !case.is_optional,
+        };
         let cases: Vec<&Case> = cases.iter().copied().filter(is_wanted).collect();
         if cases.is_empty() {
             continue;

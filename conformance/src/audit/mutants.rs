@@ -7,17 +7,14 @@ use std::process::Command;
 use serde::{Deserialize, Serialize};
 
 use super::{Base, Copy, Fault};
-use crate::cases::glob::matches;
 use crate::cases::{Case, Needs};
 use crate::implementation::Implementation;
 use crate::implementation::reference::python_executable;
 use crate::run::{self, Outcome, OutcomeStatus, Progress, Results};
+use crate::sequences::CASE_PREFIX;
 
 /// The script that enumerates and samples the mutants, relative to the repository.
 const SCRIPT: &str = "conformance/audit/mutants.py";
-
-/// The test cases that check generated sequences against the model.
-const MODEL_CASES: &str = "MGP1-ERR-004/sequences-*";
 
 /// How many UDP cases of one mutant run at once. Several mutants run at the same time, and a
 /// machine with too many nodes spends its time on retries.
@@ -151,7 +148,7 @@ pub fn measure(
     node.limits.is_shared = true;
     node.limits.jobs = UDP_JOBS;
     let (model, written): (Vec<&Case>, Vec<&Case>) =
-        cases.iter().partition(|case| matches(MODEL_CASES, &case.id));
+        cases.iter().partition(|case| case.id.starts_with(CASE_PREFIX));
     let (udp, mut adapter): (Vec<&Case>, Vec<&Case>) =
         written.into_iter().partition(|case| case.needs == Needs::Wire);
     // The cheapest cases come first.

@@ -6,14 +6,14 @@ use crate::implementation::adapter::prefetch::StatePrefetcher;
 use crate::implementation::command::quote;
 use crate::implementation::{Adapter, AdapterError};
 use crate::sequences::{
-    CASE_PREFIX, Counterexample, Detail, End, MAX_ATTEMPTS, Sequence, Subject, Tally, Trial,
-    generate,
+    CASE_PREFIX, Counterexample, Detail, End, FIXED_SEQUENCES, MAX_ATTEMPTS, Sequence, Subject,
+    Tally, Trial, generate,
 };
 use crate::verdict::CaseError;
 
 /// Each case has its own time limit.
 const CASES: u64 = 4;
-const SEQUENCES_PER_CASE: u64 = 30;
+const SEQUENCES_PER_CASE: u64 = FIXED_SEQUENCES / CASES;
 
 /// The attempts to shrink each finding but the first, because one bug can have many symptoms.
 const FURTHER_ATTEMPTS: usize = 50;

@@ -30,11 +30,21 @@ use crate::verdict::{CaseError, Violation};
 /// The beginning of the id of each test case that plays generated sequences.
 pub(crate) const CASE_PREFIX: &str = "MGP1-ERR-004/sequences-";
 
-/// Whether the model has a check that can fail this profile.
-pub(crate) fn can_fail_profile(profile: &str) -> bool {
+/// The number of sequences that those test cases play together. Their random seeds count from 0.
+pub(crate) const FIXED_SEQUENCES: u64 = 120;
+
+/// The requirements for which the model has a check that can fail a run.
+fn modeled_requirements() -> impl Iterator<Item = RequirementId> {
     let ids = PROVEN.iter().filter_map(|check| check.split('/').next());
     ids.map(|id| RequirementId::new(&format!("MGP1-{id}")))
-        .any(|id| id.requirement().profile == profile)
+}
+
+pub(crate) fn can_fail_profile(profile: &str) -> bool {
+    modeled_requirements().any(|id| id.requirement().profile == profile)
+}
+
+pub(crate) fn can_fail_requirement(requirement: &str) -> bool {
+    modeled_requirements().any(|id| id == requirement)
 }
 
 /// The nodes of an adapter, and what the adapter says about them.

@@ -9,11 +9,10 @@ pub(crate) mod groups;
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use serde::Deserialize;
 
-use super::{Base, Copy, Replacement, locate, read_directory, write_node};
+use super::{Base, Copy, Replacement, allow_for_load, locate, read_directory, write_node};
 use crate::cases::seed::Seed;
 use crate::cases::{Case, Needs, declare};
 use crate::checks::expect;
@@ -224,10 +223,7 @@ impl Original {
 
 fn node_with(repository: &Path, group: &[&Variant]) -> Result<Copy, String> {
     let mut copy = Copy::patched(Base::Python, repository, &patch(repository, group)?, &[])?;
-    // The audit loads the machine, and a time limit that it causes says nothing about a test case.
-    let limits = &mut copy.implementation.limits;
-    limits.answer = Duration::from_secs(60);
-    limits.case = Duration::from_secs(600);
+    allow_for_load(&mut copy.implementation);
     Ok(copy)
 }
 

@@ -1,7 +1,8 @@
 //! `audit`: which deliberately broken nodes the suite finds, and what its report names first.
-//! Mechanical mutants and permitted variants have their own modules.
+//! The detection table, mechanical mutants and permitted variants have their own modules.
 
 mod mutants;
+mod table;
 mod variants;
 
 use std::collections::BTreeMap;
@@ -18,13 +19,15 @@ use serde_json::{Value, json};
 
 use super::print;
 use crate::audit::{self, Base, Fault, FirstFailure, Way};
-use crate::cases::{self, Case, glob::matches};
+use crate::cases::{self, Case, glob::matches, seed::Seed};
 use crate::implementation::build::checkout;
 use crate::run::in_parallel;
+use crate::sequences::CASE_PREFIX;
 use crate::spec::message::with;
 
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("instead").args(["mutants", "variants"]))]
+#[command(group = ArgGroup::new("seeded").args(["mutants", "variants", "table"]))]
 pub(super) struct Audit {
     /// Try only the faults or mutants with this name or requirement; * matches anything (repeatable)
     #[arg(long = "fault", value_name = "PATTERN")]
@@ -35,7 +38,7 @@ pub(super) struct Audit {
     /// Break only this node over UDP [default: both]
     #[arg(long, value_enum, conflicts_with = "adapter")]
     node: Option<Base>,
-    /// Also test the Python node through its adapter, and try faults that survive in clusters
+    /// Also test the Python node through its adapter, and try faults that survive on the model and in clusters
     #[arg(long)]
     adapter: bool,
     /// Run only the cases of the requirement that a fault breaks
@@ -44,6 +47,12 @@ pub(super) struct Audit {
     /// Leave these optional placeholders out of the node's command; * matches anything (repeatable)
     #[arg(long, value_name = "PLACEHOLDER", conflicts_with = "adapter")]
     without: Vec<String>,
+    /// Check the faults against the table of the cases and model checks that catch them
+    #[arg(long, conflicts_with_all = ["node", "adapter", "own_cases", "without"])]
+    table: bool,
+    /// Write the results of --table to that table
+    #[arg(long, requires = "table")]
+    update: bool,
     /// Instead of the listed faults, try this many mechanical mutants of the Python node
     #[arg(long, value_name = "N")]
     #[arg(conflicts_with_all = ["sample", "node", "adapter", "own_cases", "without"])]
@@ -54,8 +63,8 @@ pub(super) struct Audit {
     variants: bool,
     #[command(flatten)]
     variant_options: variants::Options,
-    /// Set the random seed that selects the mutants, or groups the variants and generates their input
-    #[arg(long, requires = "instead", default_value_t = cases::seed::DEFAULT)]
+    /// Set the random seed that selects the mutants or the --sample of --table, or groups the variants and generates their input
+    #[arg(long, requires = "seeded", default_value_t = cases::seed::DEFAULT)]
     seed: u64,
     /// Run only the test cases with this id on mutants or variants; * matches anything (repeatable)
     #[arg(long = "case", value_name = "PATTERN", requires = "instead")]
@@ -88,6 +97,7 @@ pub(super) fn main(audit: &Audit) -> Result<u8, String> {
     let report = match audit.mutants {
         Some(count) => mutants::try_sample(audit, &repository, count)?,
         None if audit.variants => variants::try_all(audit, &repository)?,
+        None if audit.table => table::try_faults(audit, &repository)?,
         None => try_faults(audit, &repository)?,
     };
     print(&report.text);
@@ -116,7 +126,9 @@ fn try_faults(audit: &Audit, repository: &Path) -> Result<Report, String> {
             // The node without a fault must pass every case that a broken node runs.
             let tried = fault.map_or(faults.as_slice(), std::slice::from_ref);
             let is_wanted = |case: &&Case| {
-                !audit.own_cases || tried.iter().any(|fault| fault.is_own_case(case))
+                !audit.own_cases
+                    || case.id.starts_with(CASE_PREFIX)
+                    || tried.iter().any(|fault| fault.is_own_case(case))
             };
             let cases: Vec<&Case> = cases.iter().filter(is_wanted).collect();
             let found = audit::find(repository, &cases, *way, fault, &omitted);
@@ -199,6 +211,10 @@ impl Audit {
             format!("--fault '{pattern}' matches no fault in {}{node}", audit::DIRECTORY)
         })?;
         Ok(match self.sample {
+            Some(count) if self.table => {
+                wanted.sort_by_cached_key(|fault| Seed(self.seed).number(&fault.name));
+                wanted.into_iter().take(count).collect()
+            }
             Some(count) => wanted.sample(&mut rand::rng(), count).cloned().collect(),
             None => wanted,
         })
@@ -297,7 +313,7 @@ fn render(faults: &[Fault], findings: &Findings) -> String {
         (Way::Udp(Base::Python), "Python"),
         (Way::Udp(Base::Go), "Go"),
         (Way::Adapter, "Python, adapter"),
-        (Way::Clusters, "Python, clusters"),
+        (Way::Clusters, "Python, model and clusters"),
     ];
     let columns = columns.into_iter().filter(|(way, _)| findings.contains_key(&(*way, None)));
     let columns: Vec<(Way, &str)> = columns.collect();

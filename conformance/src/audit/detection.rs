@@ -1,0 +1,233 @@
+//! The detection table: which test cases, and which checks of the model, catch each fault.
+//!
+//! The table is committed, so a change that blunts a case or a check shows up as a changed row.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use super::{Base, Copy, Fault, Silent, Way, allow_for_load, find, is_finding};
+use crate::cases::{Case, Needs};
+use crate::implementation::Implementation;
+use crate::implementation::adapter::in_process::RustInProcess;
+use crate::implementation::adapter::prefetch::StatePrefetcher;
+use crate::run;
+use crate::sequences::{
+    Detail, End, FIXED_SEQUENCES, Sequence, Subject, can_fail_requirement, generate,
+};
+use crate::spec::requirements::RequirementId;
+
+/// The table's file, relative to the repository.
+pub(crate) const FILE: &str = "conformance/audit/detection.tsv";
+
+const HEADER: &str = "breaks\tfault\tadapter cases\tmodel checks\tother case";
+
+/// The cell of a column whose cases or checks were not tried on the fault.
+const NOT_TRIED: &str = "-";
+/// The cell of a column whose cases or checks all passed.
+const NOTHING: &str = "none";
+
+/// All fixed sequences on every fault would take over an hour, so a fault gets only this many. It gets
+/// no more once `FAILED_SEQUENCES` have failed.
+const MAX_SEQUENCES: usize = 30;
+const FAILED_SEQUENCES: usize = 2;
+
+/// What catches one fault.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Row {
+    breaks: String,
+    fault: String,
+    /// The adapter cases of the broken requirement that catch the fault, without that requirement's id.
+    cases: Vec<String>,
+    /// The checks that fail, in the order in which they first do. `None` if the model has no check for
+    /// the broken requirement.
+    checks: Option<Vec<String>>,
+    /// If neither of those catches the fault, the first UDP or cluster case that does.
+    other_case: Option<String>,
+}
+
+impl Row {
+    /// Runs the adapter cases and the model on the Python node with the fault. Their results repeat.
+    pub(crate) fn measure(
+        repository: &Path,
+        suite: &[Case],
+        sequences: &Sequences,
+        fault: &Fault,
+    ) -> Result<Self, String> {
+        let mut copy = Copy::new(repository, Some(fault))?;
+        allow_for_load(&mut copy.implementation);
+        let node = &copy.implementation;
+        let mut broken = std::iter::once(&fault.breaks).chain(&fault.also);
+        let is_modeled = broken.any(|id| can_fail_requirement(id));
+        Ok(Self {
+            breaks: fault.breaks.clone(),
+            fault: fault.name.clone(),
+            cases: failed_cases(node, suite, fault)?,
+            checks: is_modeled.then(|| failed_checks(node, sequences.select(fault))).transpose()?,
+            other_case: None,
+        })
+    }
+
+    /// Tries the slow cases of the broken requirement, unless something has caught the fault.
+    pub(crate) fn with_other_case(
+        self,
+        repository: &Path,
+        suite: &[Case],
+        fault: &Fault,
+    ) -> Result<Self, String> {
+        if self.is_caught_quickly() || fault.survives.is_some() {
+            return Ok(self);
+        }
+        let cases = Vec::from_iter(
+            suite.iter().filter(|case| !case.is_optional && fault.is_own_case(case)),
+        );
+        let over_udp = fault.udp.is_none().then_some(Way::Udp(Base::Python));
+        for way in over_udp.into_iter().chain([Way::Clusters]) {
+            if let Some(case) = find(repository, &cases, way, Some(fault), &[])?.case {
+                return Ok(Self { other_case: Some(case), ..self });
+            }
+        }
+        Ok(self)
+    }
+
+    fn is_caught_quickly(&self) -> bool {
+        !self.cases.is_empty() || self.checks().is_some_and(|checks| !checks.is_empty())
+    }
+
+    pub(crate) fn is_about(&self, fault: &Fault) -> bool {
+        self.breaks == fault.breaks && self.fault == fault.name
+    }
+
+    /// Whether the rows agree in the columns that [`Row::measure`] fills.
+    pub(crate) fn agrees_with(&self, other: &Self) -> bool {
+        (&self.cases, &self.checks) == (&other.cases, &other.checks)
+    }
+
+    /// The model's failed checks, if the model was tried on the fault.
+    pub(crate) fn checks(&self) -> Option<&[String]> {
+        self.checks.as_deref()
+    }
+
+    /// The row as a line of the table.
+    pub(crate) fn line(&self) -> String {
+        let list =
+            |items: &[String]| if items.is_empty() { NOTHING.to_owned() } else { items.join(" ") };
+        let checks = self.checks().map_or(NOT_TRIED.to_owned(), list);
+        let other_case = self.other_case.as_deref().unwrap_or(NOT_TRIED);
+        [&self.breaks, &self.fault, &list(&self.cases), &checks, other_case].join("\t")
+    }
+
+    fn parse(line: &str) -> Option<Self> {
+        let [breaks, fault, cases, checks, other_case] = Vec::from_iter(line.split('\t'))[..]
+        else {
+            return None;
+        };
+        let list = |cell: &str| {
+            Vec::from_iter(cell.split(' ').filter(|it| *it != NOTHING).map(str::to_owned))
+        };
+        Some(Self {
+            breaks: breaks.to_owned(),
+            fault: fault.to_owned(),
+            cases: list(cases),
+            checks: (checks != NOT_TRIED).then(|| list(checks)),
+            other_case: (other_case != NOT_TRIED).then(|| other_case.to_owned()),
+        })
+    }
+}
+
+/// The requirement of a check as the table names it.
+pub(crate) fn requirement_of(check: &str) -> String {
+    format!("MGP1-{}", check.split('/').next().unwrap_or_default())
+}
+
+fn failed_cases(
+    node: &Implementation,
+    suite: &[Case],
+    fault: &Fault,
+) -> Result<Vec<String>, String> {
+    let is_wanted = |case: &&Case| {
+        matches!(case.needs, Needs::Codec | Needs::Core)
+            && !case.is_optional
+            && fault.is_own_case(case)
+    };
+    let cases = Vec::from_iter(suite.iter().filter(is_wanted));
+    if cases.is_empty() {
+        return Ok(Vec::new());
+    }
+    let results = run::run(std::slice::from_ref(node), &cases, 1, &Silent);
+    if let Some(part) =
+        results.not_run.iter().find(|part| !part.asked && results.outcomes.is_empty())
+    {
+        return Err(part.why.clone());
+    }
+    let failed = results.outcomes.iter().filter(|outcome| is_finding(outcome, fault.is_advisory()));
+    let mut names =
+        Vec::from_iter(failed.filter_map(|it| Some(it.case.split_once('/')?.1.to_owned())));
+    names.sort();
+    Ok(names)
+}
+
+/// The fixed sequences, each with the requirements that it exercises on the Rust node.
+pub(crate) struct Sequences(Vec<(Sequence, BTreeSet<RequirementId>)>);
+
+impl Sequences {
+    pub(crate) fn new() -> Result<Self, String> {
+        let mut adapter = RustInProcess::default();
+        let mut subject = Subject::new(&mut adapter).map_err(|error| error.to_string())?;
+        let with_requirements = |sequence: Sequence| {
+            let reached = subject.trial(&sequence, Detail::None).played.reached;
+            (sequence, reached.iter().map(|check| check.requirement()).collect())
+        };
+        Ok(Self((0..FIXED_SEQUENCES).map(generate).map(with_requirements).collect()))
+    }
+
+    /// Selects the sequences for a fault. Those that exercise its requirement come first.
+    fn select(&self, fault: &Fault) -> impl Iterator<Item = &Sequence> {
+        let mut all = Vec::from_iter(&self.0);
+        all.sort_by_key(|(_, reached)| !reached.iter().any(|id| *id == fault.breaks.as_str()));
+        all.into_iter().map(|(sequence, _)| sequence).take(MAX_SEQUENCES)
+    }
+}
+
+/// Plays sequences without shrinking them.
+fn failed_checks<'a>(
+    node: &Implementation,
+    sequences: impl Iterator<Item = &'a Sequence>,
+) -> Result<Vec<String>, String> {
+    let mut adapter = node.adapter()?;
+    let mut adapter = StatePrefetcher::new(adapter.as_mut());
+    let mut subject = Subject::new(&mut adapter).map_err(|error| error.to_string())?;
+    let (mut checks, mut failed) = (Vec::new(), 0);
+    for sequence in sequences {
+        let name = match subject.trial(sequence, Detail::None).end {
+            End::Violated(finding) => finding.check.to_string().replacen("MGP1-", "", 1),
+            End::Failed(error) => return Err(error.to_string()),
+            End::Done | End::OutOfRequests => continue,
+        };
+        if !checks.contains(&name) {
+            checks.push(name);
+        }
+        failed += 1;
+        if failed == FAILED_SEQUENCES {
+            break;
+        }
+    }
+    Ok(checks)
+}
+
+/// Reads the committed table.
+pub(crate) fn read(repository: &Path) -> Result<Vec<Row>, String> {
+    let text =
+        std::fs::read_to_string(repository.join(FILE)).map_err(|e| format!("{FILE}: {e}"))?;
+    let parse = |(index, line)| {
+        Row::parse(line)
+            .ok_or_else(|| format!("{FILE}:{}: expected five columns; restore the file", index + 1))
+    };
+    text.lines().enumerate().skip(1).map(parse).collect()
+}
+
+/// Writes the first row for each fault, in the order of the faults.
+pub(crate) fn write(repository: &Path, faults: &[Fault], rows: &[Row]) -> Result<(), String> {
+    let rows = faults.iter().filter_map(|fault| rows.iter().find(|row| row.is_about(fault)));
+    let text = rows.fold(format!("{HEADER}\n"), |text, row| text + &row.line() + "\n");
+    std::fs::write(repository.join(FILE), text).map_err(|e| format!("{FILE}: {e}"))
+}

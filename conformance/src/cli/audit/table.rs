@@ -1,0 +1,75 @@
+//! `audit --table`: checks or updates the table of what catches each fault.
+
+use std::fmt::Write as _;
+use std::path::Path;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use serde_json::json;
+
+use super::{Audit, Report, workers};
+use crate::audit::detection::{self, FILE, Row, Sequences, requirement_of};
+use crate::audit::{self, Fault};
+use crate::cases;
+use crate::run::in_parallel;
+
+/// Measures the selected faults. A row that differs from the table is a problem unless it is updated.
+pub(super) fn try_faults(audit: &Audit, repository: &Path) -> Result<Report, String> {
+    let (all, committed) = (audit::read(repository)?, detection::read(repository)?);
+    let faults = audit.select_faults(all.clone())?;
+    let (suite, sequences, done) = (cases::quick(1), Sequences::new()?, AtomicUsize::new(0));
+    let measured = in_parallel(&faults, workers(), |fault| {
+        let row = Row::measure(repository, &suite, &sequences, fault).and_then(|row| {
+            match audit.update {
+                true => row.with_other_case(repository, &suite, fault),
+                false => Ok(row),
+            }
+        });
+        let count = done.fetch_add(1, Ordering::Relaxed) + 1;
+        let checks = row
+            .as_ref()
+            .map_or("error".to_owned(), |row| row.checks().unwrap_or_default().join(" "));
+        eprintln!("{count}/{} {}: {checks}", faults.len(), fault.name);
+        row
+    });
+    let (mut rows, mut problems) = (Vec::new(), Vec::new());
+    for (fault, row) in faults.iter().zip(measured) {
+        let old = committed.iter().find(|row| row.is_about(fault));
+        match row {
+            Err(why) => problems.push(format!("error: the node with `{}` was not tested: {why}", fault.name)),
+            Ok(row) if audit.update || old.is_some_and(|old| old.agrees_with(&row)) => rows.push(row),
+            Ok(row) => problems.push(format!(
+                "{FILE} differs; if the change is intended, run this command with --update\n- {}\n+ {}",
+                old.map(Row::line).unwrap_or_default(),
+                row.line()
+            )),
+        }
+    }
+    let mut text = problems.iter().fold(String::new(), |text, problem| text + problem + "\n");
+    let verb = if audit.update { "updated" } else { "unchanged" };
+    let _ = writeln!(text, "{} of {} rows {verb}", rows.len(), faults.len());
+    let json = json!({"rows": Vec::from_iter(rows.iter().map(Row::line)), "problems": problems});
+    if audit.update {
+        rows.extend(committed);
+        detection::write(repository, &all, &rows)?;
+    }
+    text += &summary(&all, &detection::read(repository)?);
+    Ok(Report { text, json, has_problems: !problems.is_empty() })
+}
+
+/// Says how well the model does in the whole table.
+fn summary(faults: &[Fault], rows: &[Row]) -> String {
+    let (mut tried, mut found, mut named) = (0, 0, 0);
+    for fault in faults {
+        let Some(checks) = rows.iter().find(|row| row.is_about(fault)).and_then(Row::checks) else {
+            continue;
+        };
+        tried += 1;
+        found += usize::from(!checks.is_empty());
+        named += usize::from(checks.first().is_some_and(|it| fault.breaks(&requirement_of(it))));
+    }
+    format!(
+        "In the whole table, the model fails {found} of the {tried} faults that it is tried on, and names a \
+         broken requirement first for {named} ({} %).\n",
+        100 * named / found.max(1)
+    )
+}
