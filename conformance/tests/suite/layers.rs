@@ -30,7 +30,7 @@ const LAYERS: &[&str] = &[
     "cli",
 ];
 
-fn rust_files(directory: &Path) -> Vec<PathBuf> {
+pub fn rust_files(directory: &Path) -> Vec<PathBuf> {
     let paths = std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
     paths
         .flat_map(|path| if path.is_dir() { rust_files(&path) } else { vec![path] })

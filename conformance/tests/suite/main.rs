@@ -6,6 +6,7 @@ mod credit;
 mod invariants;
 mod layers;
 mod limits;
+mod model_structure;
 mod null;
 mod observe;
 mod oracle;

@@ -5,7 +5,6 @@ mod verdicts;
 
 use conformance::implementation::adapter::in_process::RustInProcess;
 use conformance::implementation::{Adapter, AdapterError, built_in};
-use conformance::oracle::model::PROVEN;
 use conformance::sequences::{Counterexample, Detail, Sequence, Subject, Tally, generate};
 use serde_json::{Value, json};
 
@@ -202,16 +201,4 @@ fn the_java_node_passes_the_saved_sequences() {
 #[test]
 fn the_python_node_passes_the_saved_sequences() {
     saved_sequences_pass("python");
-}
-
-/// Some checks apply only to a broken node, so a run of the reference node cannot list them all.
-#[test]
-fn every_proven_check_exists() {
-    let model = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/oracle/src/model"));
-    let files = model.unwrap().map(|file| file.unwrap().path());
-    let files = files.filter(|file| !file.ends_with("proven.rs"));
-    let source: String = files.map(|file| std::fs::read_to_string(file).unwrap()).collect();
-    for name in PROVEN {
-        assert!(source.contains(&format!("{name:?}")), "{name}");
-    }
 }

@@ -2,9 +2,14 @@
 
 use serde_json::{Value, json};
 
-use super::Time;
+use super::freedoms::LATE_TICK;
+use super::time::Time;
 use crate::canonical;
 use crate::spec::parameters;
+
+/// The default of `maxPacketSize`, and the size that a node with this default should not exceed.
+pub(super) const DEFAULT_PACKET_SIZE: usize = 1_400;
+pub(super) const SAFE_PACKET_SIZE: usize = 1_232;
 
 /// The parameters of chapter 11 under their own names, and the other settings of a node.
 #[derive(Clone)]
@@ -93,12 +98,29 @@ impl Config {
         self.gossip_interval / 2
     }
 
-    /// Freedom: what a node checks in its tick may happen this late.
+    /// How late anything may happen that a node checks in its tick.
     pub fn tick(&self) -> Time {
-        self.gossip_interval / 4 + 1
+        LATE_TICK.allows(self.gossip_interval / 4 + 1)
     }
 
     pub fn is_seed(&self, address: &str) -> bool {
         self.seeds.iter().any(|seed| seed == address)
+    }
+
+    pub fn other_seeds(&self) -> impl Iterator<Item = &String> {
+        self.seeds.iter().filter(|seed| **seed != self.address)
+    }
+
+    /// The number of tombstones, or of other entries, that the node may hold.
+    pub fn store_limit(&self, is_tombstone: bool) -> usize {
+        if is_tombstone { self.max_tombstones } else { 2 * self.max_entries }
+    }
+
+    /// The size up to which a message certainly fits (MGP1-NET-005).
+    pub fn packet_size(&self) -> usize {
+        match self.max_packet_size {
+            DEFAULT_PACKET_SIZE => SAFE_PACKET_SIZE,
+            size => size,
+        }
     }
 }

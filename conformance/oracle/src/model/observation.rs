@@ -5,10 +5,9 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::Time;
-use super::members::Status;
-use super::room::is_indented;
-use super::store::{Entries, Stored};
+use super::spelling::is_indented;
+use super::stored::{Entries, Stored};
+use super::time::Time;
 use crate::store::Entry;
 use crate::{Decoded, Extensions, canonical, frame, is_name, json, message};
 
@@ -70,6 +69,14 @@ pub struct State {
     pub(super) counters: BTreeMap<String, usize>,
     #[serde(default)]
     pub(super) synchronized: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "UPPERCASE")]
+pub(super) enum Status {
+    Alive,
+    Suspect,
+    Dead,
 }
 
 /// A member as the node lists it.

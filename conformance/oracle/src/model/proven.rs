@@ -1,12 +1,11 @@
 //! The checks that may fail a run.
 
-/// The checks about a MUST that raised no false alarm in 10,000 sequences on each reference node,
-/// and on a node that is not a port of them. Every other check only warns, and `docs/model.md` says
-/// why.
+/// The checks about a MUST that fire for a planted fault, and that raise no false alarm on the reference
+/// nodes or on the permitted variants. Every other check only warns, and `docs/model.md` says why.
 ///
-/// To measure a node, run `sequences --count 10000 --time 20m --checks` on it, and decide each
-/// finding from the specification. Remove a check from the list when a change makes it stricter.
-/// `docs/model.md` names the exceptions, and what they were measured with.
+/// Before you list a check or make a listed one stricter, run `sequences --time 5m` and
+/// `audit --variants --only alarms --kind model --sequences 300`. Decide each finding from the
+/// specification.
 #[rustfmt::skip]
 pub const PROVEN: &[&str] = &[
     "DIS-001/late", "DIS-002/heartbeats", "DIS-002/only-recent", "DIS-002/recent", "DIS-003/once",

@@ -7,8 +7,10 @@
 
 use std::collections::BTreeSet;
 
-use super::store::Stored;
-use super::{Message, Model};
+use super::config::Config;
+use super::freedoms::UNCOMPRESSED_SIZE;
+use super::observation::Message;
+use super::stored::Stored;
 
 /// The longest text of a message (MGP1-FRM-002).
 const MAX_TEXT: usize = 16_384;
@@ -16,28 +18,6 @@ const MAX_TEXT: usize = 16_384;
 const INTEGER: usize = 16;
 /// The optional fields of an entry, which the canonical form omits if they are false.
 const DEFAULTS: &str = r#", "deleted": false, "registered": false"#;
-
-/// The length of a canonical text with a space after each separator, and with `\u` escapes for the
-/// characters outside ASCII and for those that libraries escape for HTML.
-pub(super) fn longest_spelling(canonical: &str) -> usize {
-    let length = |character: char| match character {
-        ',' | ':' | '/' => 2,
-        '<' | '>' | '&' => 6,
-        _ if character.is_ascii() => 1,
-        _ => 6 * character.len_utf16(),
-    };
-    canonical.chars().map(length).sum()
-}
-
-/// Whether a text has more white space than [`longest_spelling`] allows for, apart from its end.
-pub(super) fn is_indented(text: &[u8]) -> bool {
-    let is_extra = |pair: &[u8]| match pair {
-        [b' ', next] => b" ,:]}".contains(next),
-        [first, _] => first.is_ascii_whitespace(),
-        _ => false,
-    };
-    text.trim_ascii_end().windows(2).any(is_extra)
-}
 
 /// The bytes that a field adds to an object, given the length of its value.
 fn field(name: &str, value: usize) -> usize {
@@ -65,27 +45,8 @@ pub(super) fn entries_size<'a>(entries: impl IntoIterator<Item = &'a Stored>) ->
     field("localData", "{}".len()) + items + leases_size(writers)
 }
 
-impl Model {
-    /// Whether the message would certainly fit into a datagram with this many more bytes.
-    pub(super) fn fits(&self, message: &Message, more: usize) -> bool {
-        !message.is_indented && message.length + more <= self.packet_size().min(MAX_TEXT)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::{is_indented, longest_spelling};
-
-    #[test]
-    fn only_single_spaces_and_a_final_line_feed_are_not_indentation() {
-        assert!(!is_indented(b"{\"a\": 1, \"b\": 2}\n"));
-        assert!(is_indented(b"{\n\"a\":1}") && is_indented(b"{\"a\":  1}"));
-        assert!(is_indented(b"{\"a\" : 1}"));
-    }
-
-    #[test]
-    fn the_longest_spelling_has_spaces_and_escapes() {
-        let spelled = r#"{"\u00e9": ["\ud83d\ude00", "\u003c\/"]}"#;
-        assert_eq!(longest_spelling(r#"{"é":["😀","</"]}"#), spelled.len());
-    }
+/// Whether the message would certainly fit into a datagram with this many more bytes.
+pub(super) fn fits(config: &Config, message: &Message, more: usize) -> bool {
+    let length = UNCOMPRESSED_SIZE.allows(message.length) + more;
+    !message.is_indented && length <= config.packet_size().min(MAX_TEXT)
 }

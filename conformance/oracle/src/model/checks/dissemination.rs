@@ -1,0 +1,283 @@
+//! Chapter 7: the periodic GOSSIP, broadcasts, and the limits on probes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::leases;
+use crate::model::duty::Duty;
+use crate::model::finding::Checked;
+use crate::model::freedoms::{
+    ANY_SELECTION, COLLECT_ENTRIES, LATE_STATE, OLD_VERSIONS, OMIT_EXPIRED, RANDOM_NEIGHBORS,
+    RECENT_AGAIN, REPLY_FIRST, ROOM_FOR_ENTRIES, SPREAD_BROADCAST,
+};
+use crate::model::ledger::{Ledger, require};
+use crate::model::observation::{Message, MessageType, Status};
+use crate::model::room::{entries_size, fits, heartbeats_size};
+use crate::model::state::deadlines::Due;
+use crate::model::state::handled::Received;
+use crate::model::state::members::List;
+use crate::model::state::node::Node;
+use crate::model::state::rates::host;
+use crate::model::stored::{Stored, describe};
+use crate::model::time::{NEVER, Span, Time};
+
+// Periodic gossip
+
+/// Checks the time of a GOSSIP that can only be the periodic one.
+pub fn periodic(ledger: &Ledger, node: &Node) -> Checked {
+    let pause = node.now() - node.rates.last_periodic();
+    require!(ledger, "DIS-001/early" => node.rates.may_be_periodic(&node.me, node.now()),
+        expected "one periodic GOSSIP per gossipInterval, ± 10 %", got "two within {pause} ms");
+    Ok(())
+}
+
+/// Checks the heartbeats and recent entries in a probe, or in the answer to `probe`.
+pub fn payload(
+    ledger: &Ledger,
+    node: &Node,
+    message: &Message,
+    probe: Option<&Received>,
+) -> Checked {
+    let addresses = node.members.list().keys().chain(message.heartbeats.keys());
+    for address in BTreeSet::from_iter(addresses) {
+        heartbeat(ledger, node, message, address, probe)?;
+    }
+    for entry in message.entries.values() {
+        recent_entry(ledger, node, entry, probe.is_some())?;
+    }
+    all_recent_entries(ledger, node, message, probe.is_some())?;
+    leases::items(ledger, node, message)
+}
+
+/// Whether a probe, or the answer to `probe`, needs a heartbeat of the address if there is room.
+pub fn needs_heartbeat(node: &Node, address: &str, probe: Option<&Received>) -> bool {
+    let theirs = probe.and_then(|probe| probe.message.heartbeats.get(address));
+    REPLY_FIRST.allows(node.members.both()).iter().all(|list| {
+        list.get(address).is_some_and(|member| {
+            member.status == Status::Alive
+                && !LATE_STATE.allows(member.may_be_suspect(&node.me))
+                && theirs.is_none_or(|theirs| *theirs > member.greatest_age(&node.me))
+        })
+    })
+}
+
+/// Checks the heartbeat of one address in a probe, or in the answer to `probe`, or its absence.
+fn heartbeat(
+    ledger: &Ledger,
+    node: &Node,
+    message: &Message,
+    address: &String,
+    probe: Option<&Received>,
+) -> Checked {
+    let name = if probe.is_some() { "LIV-002/heartbeats" } else { "DIS-002/heartbeats" };
+    let versions = REPLY_FIRST.allows(node.members.both()).map(|list| list.get(address));
+    let versions = || versions.into_iter().flatten();
+    let Some(heard) = versions().map(|member| member.heard).reduce(Span::or) else {
+        require!(ledger, name => false, expected "heartbeats of members only", got "one of {address}");
+        return Ok(());
+    };
+    let Some(age) = message.heartbeats.get(address) else {
+        let has_room = || {
+            ROOM_FOR_ENTRIES.allows(has_room_for_all(node, message))
+                || message.heartbeats.is_empty()
+                    && fits(node.config(), message, heartbeats_size([address]))
+        };
+        require!(ledger, name => !needs_heartbeat(node, address, probe) || !has_room(),
+            expected "a heartbeat of {address}, which is ALIVE", got "none");
+        return Ok(());
+    };
+    require!(ledger, name => versions().any(|member| member.status == Status::Alive),
+        expected "heartbeats of ALIVE members only", got "one of {address}");
+    let least = ((node.now() - heard.max + 99) / 100).max(1);
+    let most = versions().map(|member| member.greatest_age(&node.me)).fold(1, Time::max);
+    require!(ledger, name => (least..=most).contains(age),
+        expected "a heartbeat of {address} from {least} to {most}", got "{age}");
+    if let Some(theirs) = probe.and_then(|probe| probe.message.heartbeats.get(address)) {
+        require!(ledger, "LIV-002/only-newer" => theirs > age,
+            expected "no heartbeat of {address}, because the probe has {theirs}", got "{age}");
+    }
+    Ok(())
+}
+
+/// Whether the message has room for the heartbeats of all live members, and for all entries that the
+/// node may regard as recent.
+fn has_room_for_all(node: &Node, message: &Message) -> bool {
+    let members = &node.members;
+    let live = members.list().keys().filter(|it| members.is_live(it) || members.was_live(it));
+    let heartbeats = live.filter(|address| !message.heartbeats.contains_key(*address));
+    let recent = node.gossip.recent().values().map(|recent| &recent.entry);
+    let entries = recent.filter(|entry| !message.entries.contains_key(&*entry.key));
+    fits(node.config(), message, heartbeats_size(heartbeats) + entries_size(entries))
+}
+
+/// Checks that an entry in a probe or an answer is unaltered and recent.
+fn recent_entry(ledger: &Ledger, node: &Node, entry: &Stored, is_answer: bool) -> Checked {
+    let (config, store, key) = (node.config(), &node.store, &*entry.key);
+    let (held, recent) = (store.get(key), node.gossip.recent().get(key));
+    let is_known = [held, store.before().get(key), store.merged(key)].contains(&Some(entry))
+        || recent.is_none_or(|it| OLD_VERSIONS.allows(&it.versions).contains(&entry.digest));
+    let holds = describe(held);
+    require!(ledger, "JSN-014/relayed" => is_known, expected "{key:?} as {holds}", got "{entry}");
+    let limit = 3 * config.gossip_interval + config.half_interval();
+    let is_recent = recent.is_some_and(|it| node.now() - node.me.resumed().max(it.since) <= limit);
+    let name = match recent {
+        None if entry.deleted && config.implements.recovery => "REC-003/not-recent",
+        _ if is_answer => "LIV-002/only-recent",
+        _ => "DIS-002/only-recent",
+    };
+    require!(ledger, name => is_recent || RECENT_AGAIN.allows(node.leaving.is_stopping()),
+        expected "only recent entries", got "{key:?}, which holds {entry}");
+    Ok(())
+}
+
+/// Checks that a probe or an answer has the recent entries that fit.
+fn all_recent_entries(ledger: &Ledger, node: &Node, message: &Message, is_answer: bool) -> Checked {
+    let (me, recent_for) = (&node.me, 3 * node.config().gossip_interval);
+    let is_required = |entry: &&Stored| {
+        let recent = node.gossip.recent().get(&*entry.key);
+        recent.is_some_and(|it| it.repeat == Duty::Must && me.now() - it.since < recent_for)
+            && REPLY_FIRST.allows(node.store.before().get(&*entry.key) == Some(entry))
+            && !OMIT_EXPIRED.allows(me.is_expired(entry))
+    };
+    let required = Vec::from_iter(node.store.entries().values().filter(is_required));
+    if required.is_empty() {
+        return Ok(());
+    }
+    let is_missing = |entry: &&Stored| {
+        // A version that the node has dropped may take the place of the held one if it would win.
+        let wins = |sent: &Stored| {
+            !me.is_future(sent.time())
+                && (sent.timestamp, sent.digest) >= (entry.timestamp, entry.digest)
+        };
+        let sent = message.entries.get(&*entry.key);
+        !sent.is_some_and(|sent| sent == *entry || OLD_VERSIONS.allows(wins(sent)))
+    };
+    let missing = Vec::from_iter(required.into_iter().filter(is_missing));
+    let all_fit =
+        has_room_for_all(node, message) && !RECENT_AGAIN.allows(node.leaving.is_stopping());
+    let one_fits = message.entries.is_empty()
+        && missing.iter().any(|entry| fits(node.config(), message, entries_size([*entry])));
+    let keys = Vec::from_iter(missing.iter().map(|entry| &*entry.key));
+    let name = if is_answer { "LIV-002/recent" } else { "DIS-002/recent" };
+    require!(ledger, name => missing.is_empty() || ANY_SELECTION.allows(!all_fit && !one_fits),
+        expected "the recent entries that fit", got "a message without {keys:?}");
+    Ok(())
+}
+
+// Broadcasts
+
+/// The entries of a step's broadcasts by digest, each with its destinations.
+pub type Broadcast<'a> = BTreeMap<u64, (&'a Stored, Vec<&'a String>)>;
+
+/// Checks the time, the entries and the destinations of a broadcast.
+pub fn broadcast(ledger: &Ledger, node: &Node, broadcast: &Broadcast<'_>) -> Checked {
+    if let Some(last) = node.gossip.last_broadcast() {
+        let (pause, interval) = (node.now() - last, node.config().broadcast_interval);
+        require!(ledger, "DIS-004/early" => pause >= interval,
+            expected "{interval} ms between two broadcasts", got "{pause} ms");
+    }
+    broadcast
+        .values()
+        .try_for_each(|(entry, targets)| broadcast_entry(ledger, node, entry, targets))
+}
+
+fn broadcast_entry(ledger: &Ledger, node: &Node, entry: &Stored, targets: &[&String]) -> Checked {
+    let key = &*entry.key;
+    let is_evicted = entry.deleted && node.store.get(key).is_none();
+    let name = if is_evicted && node.config().implements.recovery {
+        "REC-003/not-new"
+    } else {
+        "DIS-003/once"
+    };
+    let may_repeat = node.leaving.may_broadcast_again(&node.me, &node.store, entry);
+    require!(ledger, name => node.gossip.may_broadcast(entry) || may_repeat,
+        expected "broadcasts of new entries only", got "{key:?} with {entry}");
+    let live = Vec::from_iter(node.members.live().map(|(address, _)| address));
+    require!(ledger, "DIS-003/targets" =>
+        node.members.both().iter().any(|list| are_targets(node, targets, list)),
+        expected "{key:?} to go once to the neighbors and to `fanout` random members of {live:?}",
+        got "{targets:?}");
+    Ok(())
+}
+
+/// Whether a node with these members can choose these targets for a broadcast.
+fn are_targets(node: &Node, targets: &[&String], members: &List) -> bool {
+    let (own, fanout) = ((&node.config().id, &node.config().address), node.config().fanout);
+    let live = members.iter().filter(|(_, member)| member.is_live());
+    let mut ring = Vec::from_iter(live.map(|(address, member)| (&member.id, address)));
+    ring.sort_by_key(|place| (*place < own, *place));
+    let count = ring.len();
+    let is_needed = |place: usize| count < fanout + 4 || place < 2 || place >= count - 2;
+    let distinct = BTreeSet::from_iter(targets.iter().copied());
+    distinct.len() == targets.len()
+        && (RANDOM_NEIGHBORS.allows(fanout.min(count))..=fanout + 4).contains(&targets.len())
+        && (0..count).all(|place| !is_needed(place) || distinct.contains(ring[place].1))
+}
+
+/// Checks what is still queued after a broadcast whose first datagram has the message `first`.
+pub fn queue_after(
+    ledger: &Ledger,
+    node: &Node,
+    broadcast: &Broadcast<'_>,
+    first: &Message,
+) -> Checked {
+    let left = node.gossip.due().filter(|(_, since)| *since < node.now());
+    let left = Vec::from_iter(left.map(|(key, _)| key));
+    // The writes that a leaving node broadcasts again take room too.
+    let queued = node.store.entries().values().filter(|entry| {
+        node.gossip.is_queued(&entry.key)
+            || node.leaving.may_broadcast_again(&node.me, &node.store, entry)
+    });
+    let is_small =
+        broadcast.len() == first.entries.len() && fits(node.config(), first, entries_size(queued));
+    require!(ledger, "DIS-004/complete" => left.is_empty() || SPREAD_BROADCAST.allows(!is_small),
+        expected "a broadcast of all new entries", got "one without {left:?}");
+    Ok(())
+}
+
+// Limits on probes
+
+/// Checks the rate of probes to an address, including the probe that was just noted.
+pub fn address_rate(ledger: &Ledger, node: &Node, to: &str) -> Checked {
+    let (count, has_periodic) = node.rates.latest_probes(&node.me, to);
+    let half = node.config().half_interval();
+    require!(ledger, "DIS-005/rate" => count <= 1 + usize::from(has_periodic),
+        expected "one probe of {to} per {half} ms, apart from the periodic GOSSIP", got "{count}");
+    Ok(())
+}
+
+/// Checks a probe against the last probe of its host.
+pub fn host_rate(ledger: &Ledger, node: &Node, to: &str) -> Checked {
+    if let Some(last) = node.rates.last_probe_of_stranger(&node.me, &node.members, to) {
+        let (host, half, pause) = (host(to), node.config().half_interval(), node.now() - last);
+        require!(ledger, "DIS-006/rate" => pause >= half,
+            expected "one probe per {half} ms to the host {host}, which has no member",
+            got "two within {pause} ms");
+    }
+    Ok(())
+}
+
+pub fn destination(ledger: &Ledger, node: &Node, to: &str, kind: MessageType) -> Checked {
+    if !matches!(kind, MessageType::Ping | MessageType::Pong) {
+        require!(ledger, "DIS-007/live" => node.members.is_live(to) || node.members.was_live(to),
+            expected "only PING and PONG to {to}, which is not a live member", got "a {kind}");
+    }
+    Ok(())
+}
+
+// Deadlines
+
+pub fn due(node: &Node) -> Vec<Due> {
+    if node.members.live().next().is_none() {
+        return Vec::new();
+    }
+    let config = node.config();
+    let limit = config.gossip_interval * 11 / 10 + 1;
+    let gossip = Due::within("DIS-001/late", "a GOSSIP with a pingId", limit)
+        .after(node.rates.last_gossip());
+    let last = node.gossip.last_broadcast().unwrap_or(NEVER);
+    let broadcasts = node.gossip.due().map(|(key, since)| {
+        Due::within("DIS-004/late", format!("a broadcast of {key:?}"), config.broadcast_interval)
+            .after(COLLECT_ENTRIES.allows(since).max(last))
+    });
+    [gossip].into_iter().chain(broadcasts).collect()
+}

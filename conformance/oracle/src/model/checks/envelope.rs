@@ -1,0 +1,40 @@
+//! Chapters 2 to 4: what every datagram of a node has in common.
+
+use crate::beginning;
+use crate::model::finding::{Checked, Finding};
+use crate::model::ledger::{Ledger, require};
+use crate::model::observation::Message;
+use crate::model::state::node::Node;
+
+/// The shortest `pingId` that can have 64 random bits.
+const MIN_PING_ID: usize = 11;
+
+/// Checks the size and the envelope of a datagram that the node sent, and returns its message.
+pub fn datagram(ledger: &Ledger, node: &Node, datagram: &[u8]) -> Checked<Message> {
+    let config = node.config();
+    let (size, limit) = (datagram.len(), config.max_packet_size);
+    require!(ledger, "FRM-002/size" => size <= limit,
+        expected "at most {limit} bytes", got "{size} bytes");
+    let invalid = |reason: &str| {
+        let actual = format!("{reason} in {}", beginning(datagram));
+        Finding::new("JSN-009/valid", "a message that every node accepts in full", actual)
+    };
+    let message = Message::read(datagram, &config.cluster).map_err(invalid)?;
+    if let Some((_, reason)) = message.invalid.first() {
+        return Err(invalid(reason));
+    }
+    ledger.reach("JSN-009/valid");
+
+    let wanted = (&config.id, &config.address, node.me.updated(), node.me.wall());
+    let actual = (&message.id, &message.address, message.updated, message.timestamp);
+    require!(ledger, "ENV-001/fields" => actual == wanted,
+        expected "the id, address, `updated` and `timestamp` {wanted:?}", got "{actual:?}");
+    Ok(message)
+}
+
+pub fn ping_id(ledger: &Ledger, node: &Node, probe: &Message) -> Checked {
+    let id = &probe.ping_id;
+    require!(ledger, "ENV-007/new" => !node.probes.has_used(id) && id.len() >= MIN_PING_ID,
+        expected "a new pingId with 64 random bits", got "{id:?}");
+    Ok(())
+}

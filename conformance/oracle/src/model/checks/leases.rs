@@ -1,0 +1,125 @@
+//! Chapter 18: the fields `lease` and `leases` in the node's messages.
+//!
+//! Which registrations readers see is part of the state, and `store::read` checks it.
+
+use std::collections::BTreeSet;
+
+use crate::LeaseItem;
+use crate::model::finding::Checked;
+use crate::model::freedoms::{
+    CUTOFF_WITHOUT_LEASE, ITEM_FOR_NAMESAKE, LIMIT_LEASES, OMIT_LEASES, REPLY_FIRST,
+};
+use crate::model::ledger::{Ledger, require};
+use crate::model::observation::{Message, MessageType};
+use crate::model::room::{fits, leases_size};
+use crate::model::state::leases::Leases;
+use crate::model::state::members::{List, named};
+use crate::model::state::node::Node;
+use crate::model::time::{Span, Time, to_time};
+
+/// Checks the `lease` in a PONG of the node.
+pub fn announced(ledger: &Ledger, node: &Node, answer: &Message) -> Checked {
+    let (wanted, actual) = (node.config().lease, to_time(answer.extensions.lease));
+    if wanted > 0 || actual > 0 {
+        require!(ledger, "LEA-001/announced" => actual == wanted,
+            expected "the lease {wanted} in every PONG", got "{actual}");
+    }
+    Ok(())
+}
+
+/// Checks the item of `leases` for the writer of each registration in a message.
+pub fn items(ledger: &Ledger, node: &Node, message: &Message) -> Checked {
+    let registrations = message.entries.values().filter(|entry| entry.registered);
+    for writer in BTreeSet::from_iter(registrations.map(|entry| &entry.source_node)) {
+        let item = message.extensions.leases.get(writer);
+        let lacks_room = message.kind == MessageType::Response
+            && message.entries.len() == 1
+            && !fits(node.config(), message, leases_size([writer]));
+        let wanted = wanted_item(node, writer, item, node.members.list(), &node.leases);
+        let was_right =
+            |list: &&List| wanted_item(node, writer, item, list, &node.leases_before).is_none();
+        let is_right = wanted.is_none()
+            || OMIT_LEASES.allows(item.is_none() && lacks_room)
+            || REPLY_FIRST.allows(node.members.both().iter().any(was_right));
+        if item.is_some() || !is_right {
+            let wanted = wanted.unwrap_or_default();
+            let actual = item.map_or("none".to_owned(), LeaseItem::to_string);
+            require!(ledger, "LEA-004/item" => is_right,
+                expected "{wanted} for {writer} in `leases`", got "{actual}");
+        }
+    }
+    Ok(())
+}
+
+/// A row of the table under MGP1-LEA-004 that can apply to a writer.
+struct Row {
+    time: Span,
+    cutoff: Span,
+    is_certain: bool,
+}
+
+fn time_left(node: &Node, until: Span) -> Span {
+    Span { min: until.min - node.now(), max: (until.max - node.now()).max(0) }
+}
+
+/// The rows for a live member that has a lease, and for a running lease.
+fn rows(node: &Node, writer: &str, members: &List, leases: &Leases) -> Vec<Row> {
+    let shortest = |lease: Time| LIMIT_LEASES.allows(lease.min(node.config().tombstone_retention));
+    let live = named(members, writer).filter(|member| member.lease > 0).map(|member| Row {
+        time: Span { min: shortest(member.lease), max: member.lease },
+        cutoff: member.cutoff,
+        is_certain: true,
+    });
+    let running = leases.running(&node.me, writer).map(|lease| Row {
+        time: time_left(node, lease.until),
+        cutoff: lease.cutoff,
+        is_certain: node.now() < lease.until.min,
+    });
+    live.chain(running).collect()
+}
+
+/// The row for the node's own id, while it keeps the registrations of its previous run.
+fn own_row(node: &Node, leases: &Leases) -> Option<Row> {
+    let (now, keep, synchronized) =
+        (node.now(), leases.keep_until(), node.exchanges.synchronized_since());
+    let may_keep = node.config().lease > 0 && now <= keep.max + node.config().tick();
+    // A SYNC response can make the node synchronized in this step.
+    let may_be_synchronized = synchronized.is_some() || node.handled.is_response();
+    (may_keep && may_be_synchronized).then(|| Row {
+        time: time_left(node, keep),
+        cutoff: Span::at(0),
+        is_certain: now < keep.min && synchronized.is_some_and(|since| since < now),
+    })
+}
+
+/// Describes the item that a message needs for the writer, or returns `None` if `item` is right.
+fn wanted_item(
+    node: &Node,
+    writer: &str,
+    item: Option<&LeaseItem>,
+    members: &List,
+    leases: &Leases,
+) -> Option<String> {
+    let mut rows = rows(node, writer, members, leases);
+    if writer == node.config().id {
+        if ITEM_FOR_NAMESAKE.allows(!rows.is_empty()) {
+            return None;
+        }
+        rows.extend(own_row(node, leases));
+    }
+    let any_time = rows.iter().map(|row| row.time).reduce(Span::or);
+    let any_cutoff = rows.iter().map(|row| row.cutoff).reduce(Span::or);
+    let Some((any_time, any_cutoff)) = any_time.zip(any_cutoff) else {
+        return item.map(|_| "no item".to_owned());
+    };
+    // The item has the longest time and the smallest cutoff of the rows that apply.
+    let certain = || rows.iter().filter(|row| row.is_certain);
+    let times = certain().map(|row| row.time.min).max().unwrap_or(0)..=any_time.max;
+    let namesakes = CUTOFF_WITHOUT_LEASE.allows(named(members, writer));
+    let least = namesakes.map(|member| member.cutoff.min).fold(any_cutoff.min, Time::min);
+    let cutoffs = least..=certain().map(|row| row.cutoff.max).min().unwrap_or(any_cutoff.max);
+    let is_right = item.map_or(certain().next().is_none(), |item| {
+        times.contains(&to_time(item.time)) && cutoffs.contains(&to_time(item.cutoff))
+    });
+    (!is_right).then(|| format!("a time in {times:?} and a cutoff in {cutoffs:?}"))
+}

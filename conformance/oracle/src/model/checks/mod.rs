@@ -1,0 +1,15 @@
+//! The requirements, in one file for each chapter of the specification.
+//!
+//! A check reads the state and the node's output, and changes neither. Each chapter's function `due`
+//! lists what the node has yet to do, and [`deadlines`] fails a duty that stays listed for too long.
+
+pub mod deadlines;
+pub mod dissemination;
+pub mod envelope;
+pub mod errors;
+pub mod leases;
+pub mod members;
+pub mod networks;
+pub mod recovery;
+pub mod store;
+pub mod sync;

@@ -1,0 +1,103 @@
+//! Chapter 16: preferred partners, slow and fast clocks, and waiting before leaving.
+//!
+//! Several requirements of this chapter change what an earlier chapter expects. The checks of that
+//! chapter then report them: MGP1-REC-003 in `dissemination`, and MGP1-REC-004 and MGP1-REC-005 in `store`.
+
+use crate::model::finding::{Checked, Finding, Name};
+use crate::model::freedoms::{POSTPONE_ROUND, WAIT_LONGER};
+use crate::model::ledger::{Ledger, require};
+use crate::model::observation::{Message, Response};
+use crate::model::state::deadlines::Due;
+use crate::model::state::exchanges::{Exchange, Hypothesis};
+use crate::model::state::node::Node;
+use crate::model::state::repairs::repair_rule;
+use crate::model::stored::Stored;
+use crate::model::time::Time;
+
+/// Checks that a node that has had no exchange for the time `idle` keeps no preferred member waiting.
+pub fn preferred_partners(
+    ledger: &Ledger,
+    node: &Node,
+    hypothesis: &Hypothesis,
+    idle: Time,
+) -> Checked<Option<Finding>> {
+    let limit = node.config().gossip_interval + node.config().tick();
+    let mut advice = None;
+    for (address, name, since) in
+        hypothesis.preferences().demands().filter(|_| hypothesis.is_synchronized())
+    {
+        let (holds, expected) =
+            (idle.min(node.now() - since) <= limit, format!("an exchange with {address}"));
+        advice =
+            advice.or(ledger.suppose(name, holds, &expected, "none within a gossipInterval")?);
+    }
+    Ok(advice)
+}
+
+/// Whether MGP1-REC-003 applies to an entry of this step's input.
+pub fn is_evicted_on_arrival(ledger: &Ledger, node: &Node, entry: &Stored) -> bool {
+    let is_evicted = node.store.is_evicted_on_arrival(&node.me, &node.handled, entry);
+    if is_evicted {
+        ledger.reach("REC-003/not-new");
+    }
+    is_evicted
+}
+
+/// The check under which an exchange that ends with the response `last` is not complete, if any.
+pub fn slow_clock(node: &Node, exchange: &Exchange, last: &Message) -> Option<Name> {
+    let me = &node.me;
+    if me.is_future(last.timestamp) {
+        return Some("REC-006/incomplete");
+    }
+    let is_slow = me.is_future(last.updated) || node.members.has_fast_clock(me);
+    (exchange.has_skipped_future() && is_slow).then_some("REC-011/incomplete")
+}
+
+/// Checks the hypothesis that such an exchange has made the node synchronized anyway.
+pub fn synchronized_despite(ledger: &Ledger, name: Name) -> Checked<Option<Finding>> {
+    ledger.reach(name);
+    let expected = "an exchange that reveals a slow clock not to make the node synchronized";
+    ledger.suppose(name, false, expected, "`synchronized`")
+}
+
+/// Checks whether a stopping node still waits.
+pub fn waiting(ledger: &Ledger, node: &Node, response: &Response) -> Checked {
+    let (me, leaving, waits) = (&node.me, &node.leaving, response.unsent);
+    if leaving.needs_round(me, &node.members, &node.store) {
+        require!(ledger, "REC-010/waits" => waits,
+            expected "the node to wait until its writes were answered in a round", got "`unsent` false");
+    }
+    if leaving.needs_answer(me, &node.members, &node.store) {
+        require!(ledger, "REC-002/waits" => waits,
+            expected "the node to wait for an answer to a GOSSIP after its last write", got "`unsent` false");
+    }
+    let is_long_ago = |since: Time| me.now() - since > 4 * me.config().gossip_interval;
+    let has_settled = me.config().seeds.is_empty()
+        || [node.exchanges.synchronized_since(), node.members.has_partner_since(me)]
+            .iter()
+            .all(|since| since.is_some_and(is_long_ago));
+    let may_wait_longer = WAIT_LONGER.allows(!has_settled || !node.gossip.is_queue_empty());
+    if leaving.is_acknowledged() && !may_wait_longer {
+        require!(ledger, "REC-010/done" => !waits,
+            expected "a node whose writes were all answered not to wait", got "`unsent` true");
+    }
+    Ok(())
+}
+
+pub fn due(node: &Node) -> Vec<Due> {
+    let (me, config, leaving) = (&node.me, node.config(), &node.leaving);
+    let mut due = Vec::from_iter(node.repairs.due().map(|entry| {
+        let what = format!("a repair of {:?}, which holds {entry},", entry.key);
+        Due::within(repair_rule(me, entry), what, config.tick())
+    }));
+    let has_target = node.members.live().any(|(_, member)| !member.has_left);
+    if has_target && leaving.needs_round(me, &node.members, &node.store) {
+        let limit = POSTPONE_ROUND.allows(config.gossip_interval + config.broadcast_interval)
+            + config.tick();
+        due.extend(leaving.open_writes(&node.store).map(|entry| {
+            Due::within("REC-010/repeats", format!("another broadcast of {:?}", entry.key), limit)
+                .after(leaving.last_broadcast(&entry.key))
+        }));
+    }
+    due
+}

@@ -1,0 +1,283 @@
+//! Chapter 6: local writes, what readers see, expiry, the limits of the store, and registrations.
+
+use serde_json::Value;
+
+use crate::json_equal;
+use crate::model::duty::Duty;
+use crate::model::finding::{Checked, Finding, Name};
+use crate::model::freedoms::{EITHER_REASON, LATE_TICK, LIMITS_AT_ANY_TIME, REFUSE_FUTURE_WRITE};
+use crate::model::ledger::{Ledger, require};
+use crate::model::state::deadlines::Due;
+use crate::model::state::members::named;
+use crate::model::state::node::Node;
+use crate::model::state::registrations::needs_renewal;
+use crate::model::state::store::is_over_limit;
+use crate::model::stored::{Entries, Stored, describe};
+use crate::store::Entry;
+
+/// The deepest value that a message can carry.
+const MAX_VALUE_DEPTH: usize = 28;
+
+// Local writes and reads
+
+/// Checks whether the node `refused` the write that would make this entry, and for which reason.
+pub fn set(ledger: &Ledger, node: &Node, entry: &Stored, refused: Option<&str>) -> Checked {
+    let mut reasons = Vec::from_iter(Entry::check(&entry.key, &entry.to_value()).err());
+    if EITHER_REASON.allows(depth(&entry.value) > MAX_VALUE_DEPTH) {
+        reasons.push("entry.shape");
+    }
+    // An expired registration counts until the node's tick drops it.
+    let may_count = |entry: &&Stored| !entry.deleted;
+    let counts = |entry: &&Stored| !entry.deleted && !LATE_TICK.allows(node.me.is_expired(entry));
+    let (entries, limit) = (node.store.entries(), node.config().max_entries);
+    let is_full = entries.values().filter(counts).count() >= limit;
+    let may_be_full = entries.values().filter(may_count).count() >= limit;
+    let held = node.store.get(&entry.key);
+    let may_lack_room = may_be_full && held.filter(counts).is_none();
+    let (name, duty) = if !reasons.is_empty() {
+        ("STO-005/refuses", Duty::Must)
+    } else if is_full && held.filter(may_count).is_none() {
+        ("STO-011/refuses", Duty::Must)
+    } else if may_lack_room {
+        ("STO-011/refuses", Duty::May)
+    } else {
+        (if may_be_full { "STO-011/accepts" } else { "STO-005/accepts" }, Duty::MustNot)
+    };
+    reasons.extend(may_lack_room.then_some("entry.capacity"));
+    refusal(ledger, node, entry, Refusal { name, duty, reasons }, refused)
+}
+
+/// Checks whether the node `refused` the deletion that would make this tombstone.
+pub fn delete(ledger: &Ledger, node: &Node, tombstone: &Stored, refused: Option<&str>) -> Checked {
+    let duty = match node.visibility(&tombstone.key).0 {
+        Duty::Must => Duty::MustNot,
+        Duty::May => Duty::May,
+        Duty::MustNot => Duty::Must,
+    };
+    let mut reasons = Vec::from_iter(Entry::check(&tombstone.key, &tombstone.to_value()).err());
+    reasons.extend((duty != Duty::MustNot).then_some("entry.unknown"));
+    refusal(ledger, node, tombstone, Refusal { name: "STO-009/refuses", duty, reasons }, refused)
+}
+
+/// Whether the node has to refuse a write, the reasons that it may give, and the check that says so.
+struct Refusal {
+    name: Name,
+    duty: Duty,
+    reasons: Vec<&'static str>,
+}
+
+fn refusal(
+    ledger: &Ledger,
+    node: &Node,
+    entry: &Stored,
+    wanted: Refusal,
+    refused: Option<&str>,
+) -> Checked {
+    let Refusal { name, duty, mut reasons } = wanted;
+    if REFUSE_FUTURE_WRITE.allows(node.me.is_future(entry.time())) {
+        reasons.push("entry.future");
+    }
+    match refused {
+        Some(reason) => require!(ledger, name => reasons.contains(&reason),
+            expected "a refusal only for one of the reasons {reasons:?}", got "{reason}"),
+        None => require!(ledger, name => duty != Duty::Must,
+            expected "a refusal for one of the reasons {reasons:?}", got "none"),
+    }
+    Ok(())
+}
+
+fn depth(value: &Value) -> usize {
+    match value {
+        Value::Array(items) => 1 + items.iter().map(depth).max().unwrap_or(0),
+        Value::Object(fields) => 1 + fields.values().map(depth).max().unwrap_or(0),
+        _ => 0,
+    }
+}
+
+/// Checks the `entry` that the operation `get` returned.
+pub fn read(ledger: &Ledger, node: &Node, key: &str, entry: &Value) -> Checked {
+    let (held, (duty, name)) = (node.store.get(key), node.visibility(key));
+    let (is_shown, holds) = (!entry.is_null(), describe(held));
+    match duty {
+        Duty::Must => require!(ledger, name => is_shown,
+            expected "readers to see {key:?}, which holds {holds}", got "no entry"),
+        Duty::MustNot => require!(ledger, name => !is_shown,
+            expected "readers not to see {key:?}, which holds {holds}", got "the entry"),
+        Duty::May => {}
+    }
+    if let Some(held) = held.filter(|_| is_shown) {
+        require!(ledger, "JSN-014/read" => json_equal(&entry["value"], &held.value),
+            expected "readers of {key:?} to see {holds}", got "{entry}");
+    }
+    Ok(())
+}
+
+// Differences between the node's store and the model's
+
+/// Why the node holds another entry than the input alone explains.
+pub enum Origin {
+    /// The node wrote the entry of its own accord.
+    Written,
+    /// The node dropped the held entry first, so an older entry of the input won.
+    Merged,
+    /// No rule explains the entry, but the check only warns.
+    Unexplained,
+}
+
+/// Checks an entry of the node's `actual` store that the model does not hold.
+pub fn other_entry(
+    ledger: &Ledger,
+    node: &Node,
+    entry: &Stored,
+    actual: &Entries,
+) -> Checked<Origin> {
+    let (me, key) = (&node.me, &*entry.key);
+    let held = node.store.get(key);
+    let may_be_dropped =
+        LIMITS_AT_ANY_TIME.allows(held.is_some_and(|held| node.store.may_drop(me, held, actual)));
+    let mut options = node.own_writes(key, held);
+    if may_be_dropped {
+        options.extend(node.own_writes(key, None));
+    }
+    if let Some((rule, _)) = options.iter().find(|(_, option)| option == entry) {
+        ledger.reach(rule);
+        return Ok(Origin::Written);
+    }
+    if may_be_dropped && node.store.outvoted(key) == Some(entry) {
+        return Ok(Origin::Merged);
+    }
+    let similar = options.iter().find(|(_, option)| option.deleted == entry.deleted);
+    // The specification does not say when a node finds a future-dated entry, so the check for a
+    // repair that comes too early is one that only warns.
+    let needs_repair = held.is_some_and(|it| me.is_writer_of(it) && me.is_future(it.time()));
+    let (rule, wanted) = match (node.store.rules().get(key), similar) {
+        (Some(rule), _) => (*rule, held),
+        (None, Some((rule, option))) => (*rule, Some(option)),
+        (None, None) if node.handled.is_rejected() => ("ERR-002/unchanged", held),
+        (None, None) if entry.registered => ("STO-017/needless", held),
+        (None, None) if held.is_some_and(|held| held.registered) => ("STO-015/needless", held),
+        (None, None) if needs_repair => ("REC-007/repairs", held),
+        (None, None) => ("STO-006/needless", held),
+    };
+    ledger.report(difference(ledger, key, rule, wanted, Some(entry)))?;
+    Ok(Origin::Unexplained)
+}
+
+/// Whether the node has to count an entry that it dropped.
+#[derive(PartialEq, Eq)]
+pub enum Removal {
+    Counted,
+    Uncounted,
+}
+
+/// Checks an entry that the model holds for a key that the node's `actual` store lacks.
+/// `may_be_rewritten` says that the node may have written the key and dropped that new entry.
+pub fn missing_entry(
+    ledger: &Ledger,
+    node: &Node,
+    held: &Stored,
+    actual: &Entries,
+    may_be_rewritten: bool,
+) -> Checked<Removal> {
+    let (me, store) = (&node.me, &node.store);
+    let has_other_reason = may_be_rewritten || node.repairs.may_drop(me, &node.members, held);
+    if me.is_expired(held) {
+        ledger.reach("STO-010/drops");
+    } else if store.may_evict(me, held, actual) {
+        ledger.reach(eviction_rule(node, held));
+        if !held.deleted && !has_other_reason {
+            return Ok(Removal::Counted);
+        }
+    } else if !has_other_reason {
+        let rule = match store.rules().get(&*held.key) {
+            _ if is_over_limit(me, store.entries(), held.deleted) => eviction_rule(node, held),
+            Some(rule) => rule,
+            None => "STO-010/early",
+        };
+        return Err(difference(ledger, &held.key, rule, Some(held), None));
+    }
+    Ok(Removal::Uncounted)
+}
+
+/// A store that differs for no reason is a violation even if the closest rule is not a claimed MUST.
+fn difference(
+    ledger: &Ledger,
+    key: &str,
+    rule: Name,
+    wanted: Option<&Stored>,
+    actual: Option<&Stored>,
+) -> Finding {
+    let expected = format!("{key:?} to hold {}", describe(wanted));
+    let finding = Finding::new(rule, expected, describe(actual));
+    match ledger.applies(finding.check) && finding.check.is_absolute() {
+        true => finding,
+        false => Finding::new("STO-006/needless", finding.expected, finding.actual),
+    }
+}
+
+/// The check that decides whether this entry is the one to evict.
+fn eviction_rule(node: &Node, entry: &Stored) -> Name {
+    let is_tied =
+        |it: &Stored| it.deleted && it.timestamp == entry.timestamp && it.key != entry.key;
+    let has_tie =
+        || node.config().implements.recovery && node.store.entries().values().any(is_tied);
+    match entry.deleted {
+        false => "STO-012/order",
+        true if has_tie() => "REC-004/order",
+        true => "STO-013/order",
+    }
+}
+
+// Deadlines
+
+pub fn due(ledger: &Ledger, node: &Node) -> Vec<Due> {
+    let (me, store, tick) = (&node.me, &node.store, node.config().tick());
+    let expired = store.entries().values().filter(|entry| me.is_expired(entry));
+    let mut due = Vec::from_iter(expired.map(|entry| {
+        let what = format!("the expiry of {:?}, which holds {entry},", entry.key);
+        Due::within("STO-010/drops", what, tick)
+    }));
+    for (name, is_tombstone) in [("STO-012/limit", false), ("STO-013/limit", true)] {
+        if [store.before(), store.entries()].iter().any(|it| is_over_limit(me, it, is_tombstone)) {
+            // A tick may evict entries and then write, so every change restarts the deadline.
+            due.push(Due {
+                restarts: store.has_changed(),
+                ..Due::within(name, "an eviction", tick)
+            });
+        }
+    }
+    due.extend(due_registrations(ledger, node));
+    due
+}
+
+/// What MAINTAIN REGISTRATIONS has yet to do.
+fn due_registrations(ledger: &Ledger, node: &Node) -> Vec<Due> {
+    let (me, config) = (&node.me, node.config());
+    // The tolerance of chapter 1 adds to the `gossipInterval` of MGP1-STO-015 and MGP1-STO-016.
+    let (interval, with_tick) = (config.gossip_interval, config.gossip_interval + config.tick());
+    let mut due = Vec::new();
+    for own in node.registrations.certain() {
+        let what =
+            || format!("a new write of the registration {:?} dated {}", own.key, own.timestamp);
+        match node.store.get(&own.key) {
+            Some(held) if held != own => {
+                due.push(Due::within("STO-016/writes-again", what(), with_tick))
+            }
+            Some(held) if !needs_renewal(me, held, 0) => {}
+            _ => due.push(Due::within("STO-017/renews", what(), interval)),
+        }
+    }
+    let [_, is_holder] = node.members.holds_id(me);
+    if is_holder && me.now() >= node.leases.keep_until().max {
+        for held in
+            node.store.entries().values().filter(|it| node.registrations.is_left_over(me, it))
+        {
+            let what = format!("the deletion of {:?}, which holds {held},", held.key);
+            due.push(Due::within("STO-015/deletes", what, with_tick));
+            if named(node.members.list(), &config.id).next().is_some() {
+                ledger.reach("LIV-022/holder");
+            }
+        }
+    }
+    due
+}

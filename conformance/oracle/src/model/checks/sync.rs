@@ -1,0 +1,235 @@
+//! Chapter 8: responses to SYNC requests, and the node's own exchanges.
+//!
+//! The checks of an exchange apply to one hypothesis. Those that return a finding inside `Ok` have
+//! found a violated SHOULD, which does not rule the hypothesis out.
+
+use super::{leases, networks, recovery};
+use crate::model::finding::{Check, Checked, Finding, Name};
+use crate::model::freedoms::{
+    EXCHANGES_WHILE_LEAVING, MISSED_EXCHANGE, OLD_DIGESTS, REPLY_FIRST, SHARED_RETRY_TIMER,
+    TIMERS_FIRST,
+};
+use crate::model::ledger::{Ledger, require};
+use crate::model::observation::{Message, MessageType, Sent, Status};
+use crate::model::room::{entries_size, fits};
+use crate::model::state::exchanges::{Exchange, Hypothesis};
+use crate::model::state::members::Member;
+use crate::model::state::node::Node;
+use crate::model::stored::{Stored, digest_of, digests, groups};
+use crate::model::time::{NEVER, Time};
+
+/// The check that fails a request that belongs to no exchange.
+pub const STRAY: Name = "SYN-005/stray";
+
+// Digests and responses
+
+/// Checks the response of the operation `digest` for the empty prefix.
+pub fn root_digest(ledger: &Ledger, node: &Node, actual: Option<&str>) -> Checked {
+    let all = Vec::from_iter(node.store.entries().values());
+    let wanted = (!all.is_empty()).then(|| format!("{:016x}", digest_of(&all)));
+    require!(ledger, "SYN-003/digest" =>
+        actual == wanted.as_deref() || node.store.has_expired_entries(&node.me),
+        expected "the digest of the entries that the node holds, {wanted:?}", got "{actual:?}");
+    Ok(())
+}
+
+/// Checks that the node sent one right response if a verified sender sent a request, and otherwise none.
+pub fn responses(ledger: &Ledger, node: &Node, sent: &[Sent]) -> Checked {
+    let received = node.handled.received();
+    let is_request = received.is_some_and(|it| it.message.kind == MessageType::Request);
+    let verified = received.filter(|it| it.is_verified());
+    let responses =
+        Vec::from_iter(sent.iter().filter(|it| it.message.kind == MessageType::Response));
+    let (wanted, count) = (usize::from(is_request && verified.is_some()), responses.len());
+    if is_request || count > 0 {
+        let is_proved = verified.is_some_and(|it| it.is_relocated());
+        let name = if is_proved { "NET-002/response" } else { "SYN-002/one-response" };
+        require!(ledger, name => count == wanted, expected "{wanted} SYNC response", got "{count}");
+    }
+    let Some((request, reply)) = received.zip(responses.first()) else { return Ok(()) };
+    response(ledger, node, &request.message, &reply.message)?;
+    networks::reply_address(ledger, node, request, reply)
+}
+
+fn response(ledger: &Ledger, node: &Node, request: &Message, response: &Message) -> Checked {
+    let (prefix, actual) = (&request.prefix, &response.prefix);
+    require!(ledger, "SYN-002/prefix" => actual == prefix,
+        expected "a response for the prefix {prefix:?}", got "one for {actual:?}");
+    if node.store.has_expired_entries(&node.me) || REPLY_FIRST.allows(node.store.has_changed()) {
+        return Ok(());
+    }
+    let mut differing = groups(node.store.entries(), prefix);
+    differing.retain(|digit, group| request.digests.get(digit) != Some(&digest_of(group)));
+    let is_whole = |group: &Vec<&Stored>| {
+        group.iter().all(|entry| response.entries.get(&*entry.key) == Some(entry))
+    };
+    for (digit, group) in &differing {
+        require!(ledger, "SYN-003/complete" => is_whole(group) || response.more.contains(*digit),
+            expected "all entries below {prefix}{digit}, or that digit in `more`", got "neither");
+    }
+    for digit in response.more.chars() {
+        require!(ledger, "SYN-003/more" => differing.contains_key(&digit),
+            expected "only digits in `more` below which entries differ", got "{digit}");
+    }
+    for (key, entry) in &response.entries {
+        require!(ledger, "SYN-003/entries" => differing.values().flatten().any(|held| *held == entry),
+            expected "only held entries below digits that differ", got "{key:?} with {entry}");
+    }
+    let would_fit =
+        |group: &Vec<&Stored>| fits(node.config(), response, entries_size(group.clone()));
+    if differing.values().any(would_fit) {
+        require!(ledger, "SYN-004/one-digit" => differing.values().any(is_whole),
+            expected "all entries below at least one digit", got "no complete digit");
+    }
+    leases::items(ledger, node, response)
+}
+
+// Requests
+
+/// Checks the digests of a request. `may_be_first` says that the node may have sent the request before
+/// it handled the input.
+pub fn request_digests(
+    ledger: &Ledger,
+    node: &Node,
+    request: &Message,
+    may_be_first: bool,
+) -> Checked {
+    let (store, prefix, actual) = (&node.store, &request.prefix, &request.digests);
+    let wanted = digests(store.entries(), prefix);
+    // A request can also come between two changes of the store.
+    let is_older =
+        store.was_maintained() || may_be_first && *actual == digests(store.before(), prefix);
+    let is_excused = OLD_DIGESTS.allows(node.exchanges.may_repeat(request))
+        || TIMERS_FIRST.allows(is_older)
+        || store.has_expired_entries(&node.me);
+    require!(ledger, "SYN-001/digests" => *actual == wanted || is_excused,
+        expected "the digests of the node's entries below {prefix:?}, {wanted:x?}", got "{actual:x?}");
+    Ok(())
+}
+
+/// Checks that a request continues the hypothesis's exchange, or may start one.
+pub fn request(
+    ledger: &Ledger,
+    node: &Node,
+    hypothesis: &Hypothesis,
+    request: &Sent,
+) -> Checked<Option<Finding>> {
+    let (to, prefix) = (&request.to, &request.message.prefix);
+    match hypothesis.exchange() {
+        Some(exchange) => further_request(ledger, node, exchange, to, prefix).map(|()| None),
+        None => first_request(ledger, node, hypothesis, to, prefix),
+    }
+}
+
+fn further_request(
+    ledger: &Ledger,
+    node: &Node,
+    exchange: &Exchange,
+    to: &str,
+    prefix: &str,
+) -> Checked {
+    let (partner, open) = (exchange.partner(), exchange.open_prefixes());
+    require!(ledger, STRAY => to == partner && exchange.is_open(prefix),
+        expected "requests to {partner} for the prefixes {open:?}", got "one to {to} for {prefix:?}");
+    if let Some(last) = exchange.last_request(prefix).filter(|_| !exchange.is_doubled(prefix)) {
+        let (pause, half) = (node.now() - last, node.config().half_interval());
+        require!(ledger, "SYN-005/early" => pause >= half - SHARED_RETRY_TIMER.allows(node.config().tick()),
+            expected "a request to be repeated after {half} ms", got "a repetition after {pause} ms");
+    }
+    Ok(())
+}
+
+fn first_request(
+    ledger: &Ledger,
+    node: &Node,
+    hypothesis: &Hypothesis,
+    to: &str,
+    prefix: &str,
+) -> Checked<Option<Finding>> {
+    require!(ledger, STRAY => prefix.is_empty(),
+        expected "no request outside an exchange", got "one to {to} for {prefix:?}");
+    let (members, is_preferred) = (&node.members, hypothesis.preferences().may_include(to));
+    // A queued member replaces the random partner (MGP1-REC-001), and no requirement takes it out of
+    // the queue when it becomes SUSPECT.
+    let is_queued = node.config().implements.recovery && is_preferred;
+    let is_eligible = |it: &Member| it.status == Status::Alive || is_queued && it.is_live();
+    require!(ledger, "SYN-001/alive" => members.both().iter().filter_map(|it| it.get(to)).any(is_eligible),
+        expected "an exchange with an ALIVE member", got "one with {to}");
+    ledger.reach("SYN-001/early");
+
+    let Some((avoided, name)) = hypothesis.avoided() else { return Ok(None) };
+    let is_sound =
+        |address| members.both().iter().all(|list| list.get(address).is_some_and(Member::is_sound));
+    if !members.list().keys().any(|address| address != avoided && is_sound(address)) {
+        return Ok(None);
+    }
+    let expected = format!("the next exchange with another member than {to}");
+    ledger.suppose(name, to != avoided || is_preferred, &expected, "the same partner")
+}
+
+/// Reports that an exchange started only `pause` after the previous one under every hypothesis.
+pub fn early_start(ledger: &Ledger, node: &Node, pause: Time) -> Checked {
+    let interval = node.config().sync_interval;
+    require!(ledger, "SYN-001/early" => false,
+        expected "{interval} ms between the starts of two exchanges", got "{pause} ms");
+    Ok(())
+}
+
+/// Checks the state `synchronized`, and that no request is overdue.
+pub fn progress(
+    ledger: &Ledger,
+    node: &Node,
+    hypothesis: &Hypothesis,
+    is_synchronized: bool,
+) -> Checked<Option<Finding>> {
+    let incomplete =
+        hypothesis.incomplete().filter(|it| is_synchronized && Check(it).is_absolute());
+    let wanted = hypothesis.is_synchronized();
+    require!(ledger, incomplete.unwrap_or("SYN-007/reports") => is_synchronized == wanted,
+        expected "`synchronized` to be {wanted}", got "{is_synchronized}");
+    if node.me.is_paused() || EXCHANGES_WHILE_LEAVING.allows(node.leaving.is_stopping()) {
+        return Ok(None);
+    }
+    match hypothesis.exchange() {
+        Some(exchange) => running(ledger, node, exchange).map(|()| None),
+        None => idle(ledger, node, hypothesis),
+    }
+}
+
+fn running(ledger: &Ledger, node: &Node, exchange: &Exchange) -> Checked {
+    let (me, config, partner) = (&node.me, node.config(), exchange.partner());
+    if exchange.overtime(me) > -config.tick() {
+        let overtime = exchange.overtime(me).min(me.now() - me.resumed() - config.suspect_timeout);
+        require!(ledger, "SYN-006/gives-up" => overtime <= config.tick(),
+            expected "the node to give up the exchange with {partner}", got "{overtime} ms more of it");
+    }
+    // MGP1-DIS-007 forbids requests to a DEAD partner.
+    let Some(member) = node.members.live_member(partner) else { return Ok(()) };
+    let waited = me.now() - exchange.waits_since().max(me.resumed()).max(member.since);
+    let open = exchange.open_prefixes();
+    require!(ledger, "SYN-005/late" => waited <= config.half_interval() + config.tick(),
+        expected "a request to {partner} for the prefixes {open:?}", got "none for {waited} ms");
+    Ok(())
+}
+
+fn idle(ledger: &Ledger, node: &Node, hypothesis: &Hypothesis) -> Checked<Option<Finding>> {
+    let Some(since) = node.members.has_partner_since(&node.me) else { return Ok(None) };
+    let (config, (started, ended)) = (node.config(), hypothesis.last_exchange());
+    let idle = node.now() - since.max(ended);
+    let is_prompt = idle <= config.gossip_interval + config.tick();
+    let (waited, interval) =
+        (node.now() - started.max(MISSED_EXCHANGE.allows(since)), config.sync_interval);
+    require!(ledger, "SYN-001/late" => is_prompt || waited <= interval + config.tick(),
+        expected "an exchange every {interval} ms", got "none for {waited} ms");
+    let suppose =
+        |name, expected| ledger.suppose(name, is_prompt, expected, "none within a gossipInterval");
+    let mut advice = None;
+    if started == NEVER && !hypothesis.is_synchronized() {
+        advice = suppose("SYN-008/first", "the first exchange as soon as the node has a member")?;
+    }
+    if hypothesis.has_brought() && since <= ended {
+        advice = advice
+            .or(suppose("SYN-008/next", "another exchange after one that brought new entries")?);
+    }
+    Ok(advice.or(recovery::preferred_partners(ledger, node, hypothesis, idle)?))
+}

@@ -1,0 +1,42 @@
+//! How much longer than its canonical form a JSON text can be, because MGP1-JSN-008 leaves the
+//! spelling to the sender.
+
+/// The length of a canonical text with a space after each separator, and with `\u` escapes for the
+/// characters outside ASCII and for those that libraries escape for HTML.
+pub(super) fn longest_spelling(canonical: &str) -> usize {
+    let length = |character: char| match character {
+        ',' | ':' | '/' => 2,
+        '<' | '>' | '&' => 6,
+        _ if character.is_ascii() => 1,
+        _ => 6 * character.len_utf16(),
+    };
+    canonical.chars().map(length).sum()
+}
+
+/// Whether a text has more white space than [`longest_spelling`] allows for, apart from its end.
+pub(super) fn is_indented(text: &[u8]) -> bool {
+    let is_extra = |pair: &[u8]| match pair {
+        [b' ', next] => b" ,:]}".contains(next),
+        [first, _] => first.is_ascii_whitespace(),
+        _ => false,
+    };
+    text.trim_ascii_end().windows(2).any(is_extra)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{is_indented, longest_spelling};
+
+    #[test]
+    fn only_single_spaces_and_a_final_line_feed_are_not_indentation() {
+        assert!(!is_indented(b"{\"a\": 1, \"b\": 2}\n"));
+        assert!(is_indented(b"{\n\"a\":1}") && is_indented(b"{\"a\":  1}"));
+        assert!(is_indented(b"{\"a\" : 1}"));
+    }
+
+    #[test]
+    fn the_longest_spelling_has_spaces_and_escapes() {
+        let spelled = r#"{"\u00e9": ["\ud83d\ude00", "\u003c\/"]}"#;
+        assert_eq!(longest_spelling(r#"{"é":["😀","</"]}"#), spelled.len());
+    }
+}

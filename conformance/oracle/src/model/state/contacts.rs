@@ -1,0 +1,222 @@
+//! The addresses that the node has a reason to probe, other than its live members.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::me::Me;
+use super::members::Members;
+use crate::model::duty::Duty;
+use crate::model::finding::Name;
+use crate::model::freedoms::{
+    ANSWER_WITHOUT_ROOM, CANDIDATE_TIMEOUT, FORGET_ADDRESS, IGNORE_CANDIDATES, POSTPONED_PROBE,
+    PROBE_EACH_SEED,
+};
+use crate::model::observation::Message;
+use crate::model::time::{NEVER, Time};
+
+/// The checks that demand the probe of an unverified sender, a new candidate, and a DEAD member.
+pub const PROBE_OF_SENDER: Name = "LIV-005/at-once";
+pub const PROBE_OF_CANDIDATE: Name = "LIV-015/at-once";
+pub const PROBE_OF_DEAD: Name = "LIV-024/probes";
+
+#[derive(Clone, Default)]
+pub struct Contacts {
+    /// The probes that a message asked for and that the node has not sent yet, by address.
+    wanted: BTreeMap<String, Wanted>,
+    candidates: BTreeMap<String, Candidate>,
+    remembered: BTreeMap<String, Remembered>,
+    /// The members that sent an answer with `heartbeats`.
+    joined_through: BTreeSet<String>,
+    /// Whether any node sent such an answer, even one that did not become a member.
+    may_have_joined: bool,
+    /// The last two reconnection probes of each seed, and under `None` those of lost members.
+    reconnections: BTreeMap<Option<String>, Vec<Reconnection>>,
+}
+
+#[derive(Clone)]
+struct Wanted {
+    since: Time,
+    /// The check that demands the probe, unless the probe is optional.
+    demand: Option<Name>,
+}
+
+/// Until when the node has to probe a candidate, and until when it may.
+#[derive(Clone)]
+struct Candidate {
+    must_until: Time,
+    may_until: Time,
+    was_probed: bool,
+}
+
+#[derive(Clone)]
+struct Remembered {
+    since: Time,
+    /// False if the node may have forgotten the address.
+    is_certain: bool,
+}
+
+/// A probe of MGP1-LIV-017.
+#[derive(Clone, Copy)]
+pub struct Reconnection {
+    pub at: Time,
+    /// The shortest period that the node may have used since that probe.
+    pub period: Time,
+}
+
+/// The latest time at which a candidate's `failureTimeout` can end if it starts now.
+fn latest_timeout(me: &Me) -> Time {
+    CANDIDATE_TIMEOUT.allows(me.now() + me.config().failure_timeout + me.config().tick())
+}
+
+fn reconnection_group(me: &Me, address: &str) -> Option<String> {
+    me.config().is_seed(address).then(|| address.to_owned())
+}
+
+impl Contacts {
+    /// Whether the node has joined (MGP1-LIV-014).
+    pub fn has_joined(&self, me: &Me, members: &Members) -> Duty {
+        match self.may_have_joined {
+            false => Duty::MustNot,
+            true if members.is_full(me) || self.joined_through.is_empty() => {
+                ANSWER_WITHOUT_ROOM.allows(Duty::May)
+            }
+            true => Duty::Must,
+        }
+    }
+
+    /// Whether the node may probe the address as a seed, as a candidate, or because of a message.
+    pub fn may_probe(&self, me: &Me, members: &Members, address: &str) -> bool {
+        let timeout = me.config().failure_timeout;
+        let is_within = |until: Time| me.now() <= until || me.now() - me.resumed() <= timeout;
+        let has_answered = PROBE_EACH_SEED.allows(self.joined_through.contains(address));
+        let is_wanted = |it: &Wanted| POSTPONED_PROBE.allows(is_within(it.since + timeout));
+        me.config().is_seed(address)
+            && !(has_answered && self.has_joined(me, members) == Duty::Must)
+            || self.wanted.get(address).is_some_and(is_wanted)
+            || self
+                .candidates
+                .get(address)
+                .is_some_and(|it| !it.was_probed || is_within(it.may_until))
+    }
+
+    /// The probes that a message has demanded, each with its check.
+    pub fn demanded(&self) -> impl Iterator<Item = (Name, &String)> {
+        self.wanted.iter().filter_map(|(address, it)| Some((it.demand?, address)))
+    }
+
+    /// The candidates that the node still has to probe.
+    pub fn candidates(&self, me: &Me) -> impl Iterator<Item = &String> {
+        let now = me.now();
+        self.candidates
+            .iter()
+            .filter(move |(_, it)| now < it.must_until)
+            .map(|(address, _)| address)
+    }
+
+    /// The addresses that the node has ever had to remember, unless they have answered since.
+    pub fn remembered(&self) -> impl Iterator<Item = &String> {
+        self.remembered.keys()
+    }
+
+    pub fn remembered_since(&self, address: &str) -> Option<Time> {
+        self.remembered.get(address).map(|it| it.since)
+    }
+
+    /// Whether there is an address that the node certainly still remembers.
+    pub fn remembers_any(&self, me: &Me) -> bool {
+        let retention = me.config().remembered_retention;
+        self.remembered.values().any(|it| it.is_certain && me.now() - it.since < retention)
+    }
+
+    /// The last but one reconnection probe that counts against a probe of this address.
+    pub fn second_last_reconnection(&self, me: &Me, address: &str) -> Option<Reconnection> {
+        self.reconnections.get(&reconnection_group(me, address))?.iter().rev().nth(1).copied()
+    }
+
+    pub fn note_answer(&mut self, answer: &Message, is_listed: bool) {
+        let address = &answer.address;
+        self.may_have_joined |= answer.has_heartbeats;
+        if is_listed {
+            self.joined_through.extend(answer.has_heartbeats.then(|| address.clone()));
+            self.candidates.remove(address);
+            self.remembered.remove(address);
+        } else if let Some(remembered) = self.remembered.get_mut(address) {
+            remembered.is_certain = false;
+        }
+    }
+
+    pub fn remember(&mut self, me: &Me, members: &Members, address: &str) {
+        self.remembered
+            .insert(address.to_owned(), Remembered { since: me.now(), is_certain: true });
+        self.apply_limits(me, members);
+    }
+
+    /// Notes a reason to probe the address. Without a `demand`, the probe is optional.
+    pub fn want_probe(&mut self, me: &Me, address: &str, demand: Option<Name>) {
+        let earlier = self.wanted.get(address).and_then(|wanted| wanted.demand);
+        self.wanted
+            .insert(address.to_owned(), Wanted { since: me.now(), demand: demand.or(earlier) });
+    }
+
+    pub fn add_candidate(&mut self, me: &Me, members: &Members, address: &str) {
+        let known = self.candidates.get_mut(address);
+        if let Some(candidate) = known.filter(|it| me.now() <= it.may_until || !it.was_probed) {
+            (candidate.may_until, candidate.was_probed) = (latest_timeout(me), false);
+            return;
+        }
+        let must_until = me.now() + me.config().failure_timeout;
+        let candidate = Candidate { must_until, may_until: latest_timeout(me), was_probed: false };
+        self.candidates.insert(address.to_owned(), candidate);
+        self.apply_limits(me, members);
+        self.want_probe(me, address, Some(PROBE_OF_CANDIDATE));
+    }
+
+    /// Stops demanding probes of the addresses for which the node may have no room (MGP1-LIV-007).
+    pub fn apply_limits(&mut self, me: &Me, members: &Members) {
+        let count = self.candidates.len() + self.remembered.len();
+        let is_crowded = FORGET_ADDRESS.allows(count > me.config().max_members);
+        self.remembered.values_mut().for_each(|it| it.is_certain &= !is_crowded);
+        if is_crowded || IGNORE_CANDIDATES.allows(members.is_full(me)) {
+            self.candidates.values_mut().for_each(|candidate| candidate.must_until = NEVER);
+        }
+    }
+
+    /// Makes each demanded probe optional if its reason is gone, or if the address `is_limited`.
+    pub fn waive_demands(&mut self, members: &Members, is_limited: impl Fn(&str) -> bool) {
+        for (address, wanted) in &mut self.wanted {
+            wanted.demand.take_if(|check| {
+                let has_reason = match *check {
+                    PROBE_OF_CANDIDATE => {
+                        self.candidates.get(address).is_some_and(|it| it.must_until > NEVER)
+                    }
+                    PROBE_OF_DEAD => members.get(address).is_some_and(|it| !it.is_live()),
+                    _ => true,
+                };
+                !has_reason || is_limited(address)
+            });
+        }
+    }
+
+    /// Notes a probe that the node sent. Returns the check that demanded the probe, if any.
+    pub fn note_probe(&mut self, me: &Me, to: &str) -> Option<Name> {
+        if let Some(candidate) = self.candidates.get_mut(to).filter(|it| !it.was_probed) {
+            (candidate.may_until, candidate.was_probed) = (latest_timeout(me), true);
+        }
+        self.wanted.remove(to)?.demand
+    }
+
+    pub fn note_reconnection(&mut self, me: &Me, members: &Members, to: &str) {
+        let earlier = self.reconnections.entry(reconnection_group(me, to)).or_default();
+        earlier.push(Reconnection { at: me.now(), period: shortest_period(me, members) });
+        earlier.drain(..earlier.len().saturating_sub(2));
+    }
+
+    /// Notes that the node may be using the shortest of the periods that apply now.
+    pub fn note_periods(&mut self, me: &Me, members: &Members) {
+        let period = shortest_period(me, members);
+        self.reconnections.values_mut().flatten().for_each(|it| it.period = it.period.min(period));
+    }
+}
+
+fn shortest_period(me: &Me, members: &Members) -> Time {
+    members.reconnect_periods(me).map(|(_, period)| period).min().unwrap_or_default()
+}

@@ -1,0 +1,215 @@
+//! The running leases, and the cutoffs that decide which registrations readers see.
+
+use std::collections::BTreeMap;
+
+use super::me::Me;
+use super::members::{Member, Members, named};
+use crate::model::duty::Duty;
+use crate::model::finding::Name;
+use crate::model::freedoms::{
+    EXTEND_LEASES, KEEP_LEASE, LATE_LEASE, LATE_STATE, LEASE_AFTER_REUSE, LIMIT_LEASES,
+    LOWER_CUTOFF, REPLACE_LEASE,
+};
+use crate::model::observation::Message;
+use crate::model::stored::Stored;
+use crate::model::time::{NEVER, Span, Time, to_time};
+
+#[derive(Clone)]
+pub struct Leases {
+    /// The running leases by node id, including those that have expired.
+    running: BTreeMap<String, Lease>,
+    /// Until when the node keeps the registrations of its previous run.
+    keep_until: Span,
+    /// Until when it accepts items of `leases`; `None` until it is synchronized.
+    accept_until: Option<Span>,
+}
+
+/// A running lease. Only [`Leases`] changes it.
+#[derive(Clone, Copy)]
+pub struct Lease {
+    started: Time,
+    pub until: Span,
+    pub cutoff: Span,
+    origin: Origin,
+}
+
+/// What started a running lease.
+#[derive(Clone, Copy)]
+enum Origin {
+    /// The death of a member (MGP1-LEA-001).
+    Death,
+    /// An item of `leases` (MGP1-LEA-005).
+    Item,
+}
+
+impl Origin {
+    /// The checks that readers see, and do not see, a registration under such a lease.
+    fn checks(self) -> (Name, Name) {
+        match self {
+            Self::Death => ("LEA-001/shown", "LEA-001/hidden"),
+            Self::Item => ("LEA-005/shown", "LEA-005/hidden"),
+        }
+    }
+}
+
+impl Lease {
+    fn new(me: &Me, length: Time, cutoff: Span, origin: Origin) -> Self {
+        let shortest = LIMIT_LEASES.allows(length.min(me.config().tombstone_retention));
+        let until = Span { min: me.now() + shortest, max: me.now() + length + me.pause() };
+        Self { started: me.now(), until, cutoff, origin }
+    }
+}
+
+/// The lease that an answer announces. A node without the profile ignores the field.
+pub fn announced_in(me: &Me, answer: &Message) -> Time {
+    if me.config().implements.leases { to_time(answer.extensions.lease) } else { 0 }
+}
+
+impl Leases {
+    pub fn new(me: &Me) -> Self {
+        let keep_until = Span::at(me.now() + me.config().lease);
+        Self { running: BTreeMap::new(), keep_until, accept_until: None }
+    }
+
+    pub fn keep_until(&self) -> Span {
+        self.keep_until
+    }
+
+    /// The id's lease, if it may still be running.
+    pub fn running(&self, me: &Me, id: &str) -> Option<&Lease> {
+        let margin = LATE_LEASE.allows(me.config().tick());
+        self.running.get(id).filter(|lease| me.now() <= lease.until.max + margin)
+    }
+
+    /// Whether readers see a registration of another writer, and the check that says so.
+    pub fn visibility(&self, me: &Me, members: &Members, entry: &Stored) -> (Duty, Name) {
+        let (writer, timestamp) = (&entry.source_node, entry.time());
+        let members = || named(members.list(), writer);
+        let lease = self.running(me, writer);
+        let has_lease = members().any(|member| member.lease > 0);
+        if members().any(|it| timestamp >= it.cutoff.max && !LATE_STATE.allows(it.may_die(me))) {
+            return (Duty::Must, if has_lease { "LEA-002/shown" } else { "STO-014/shown" });
+        }
+        if let Some(lease) =
+            lease.filter(|it| me.now() < it.until.min && timestamp >= it.cutoff.max)
+        {
+            return (Duty::Must, lease.origin.checks().0);
+        }
+        let mut cutoffs =
+            members().map(|member| member.cutoff).chain(lease.map(|lease| lease.cutoff));
+        let duty =
+            if cutoffs.any(|cutoff| timestamp >= cutoff.min) { Duty::May } else { Duty::MustNot };
+        match self.running.get(writer) {
+            _ if has_lease => (duty, "LEA-002/hidden"),
+            Some(lease) => (duty, lease.origin.checks().1),
+            None => (duty, "STO-014/hidden"),
+        }
+    }
+
+    fn put(&mut self, me: &Me, id: &str, lease: Lease) {
+        self.running.insert(id.to_owned(), lease);
+        let count = self.running.keys().filter(|id| self.running(me, id).is_some()).count();
+        if LIMIT_LEASES.allows(count > me.config().max_members) {
+            self.running.values_mut().for_each(|lease| lease.until.min = NEVER);
+        }
+    }
+
+    /// Notes a lease that the node may start, instead of keeping whatever the id has.
+    fn allow(&mut self, me: &Me, id: &str, mut lease: Lease) {
+        match self.running(me, id) {
+            Some(old) => {
+                (lease.until, lease.cutoff) =
+                    (lease.until.or(old.until), lease.cutoff.or(old.cutoff))
+            }
+            None => lease.until.min = NEVER,
+        }
+        self.put(me, id, lease);
+    }
+
+    /// START LEASE, for a member that has become DEAD.
+    pub fn start(&mut self, me: &Me, member: &Member) {
+        if member.lease == 0 {
+            return;
+        }
+        let mut lease = Lease::new(me, member.lease, member.cutoff, Origin::Death);
+        if let Some(old) = REPLACE_LEASE.allows(self.running(me, &member.id)) {
+            // Members with one id that become DEAD at the same time can do so in any order.
+            if old.started == me.now() {
+                return self.allow(me, &member.id, lease);
+            }
+            lease.until.max = lease.until.max.max(old.until.max);
+            lease.cutoff.min = lease.cutoff.min.min(old.cutoff.min);
+        }
+        self.put(me, &member.id, lease);
+    }
+
+    pub fn forgive_pause(&mut self, me: &Me, pause: Time) {
+        let running = self.running.values_mut().map(|lease| &mut lease.until);
+        let ends = running.chain([&mut self.keep_until]).chain(&mut self.accept_until);
+        for end in ends.filter(|end| end.max >= me.now() - pause) {
+            end.max += EXTEND_LEASES.allows(pause);
+        }
+    }
+
+    /// CUTOFF (MGP1-LEA-002). The list must not have the answer's member yet.
+    pub fn cutoff(&mut self, me: &Me, members: &Members, answer: &Message) -> Span {
+        let (id, old) = (&answer.id, members.get(&answer.address));
+        let replaced = old.filter(|old| old.is_live() && old.id != *id && old.lease > 0);
+        if let Some(old) = LEASE_AFTER_REUSE.allows(replaced) {
+            self.allow(me, &old.id, Lease::new(me, old.lease, old.cutoff, Origin::Death));
+        }
+        let same = old.filter(|old| old.id == *id && old.updated == answer.updated);
+        let lease = self.running(me, id).copied();
+        if !same.is_some_and(Member::is_live) {
+            self.running.remove(id);
+        }
+        if announced_in(me, answer) == 0 {
+            return Span::at(0);
+        }
+        if let Some(same) = same {
+            return same.cutoff;
+        }
+        let with_lease = named(members.list(), id).filter(|member| member.lease > 0);
+        let carried = with_lease.map(|member| member.cutoff).reduce(Span::least);
+        let if_expired = carried.unwrap_or(Span::at(answer.updated));
+        let cutoff = lease.map_or(if_expired, |lease| {
+            let if_running = carried.map_or(lease.cutoff, |carried| carried.least(lease.cutoff));
+            if me.now() < lease.until.min { if_running } else { if_running.or(if_expired) }
+        });
+        Span { min: LOWER_CUTOFF.allows(cutoff.min.min(answer.updated)), ..cutoff }
+    }
+
+    /// Starts the last `gossipInterval` in which the node accepts items (MGP1-LEA-005).
+    pub fn note_synchronized(&mut self, me: &Me) {
+        let end = me.now() + me.config().gossip_interval;
+        self.accept_until = Some(Span { min: end, max: end + me.config().tick() });
+    }
+
+    /// ACCEPT LEASES.
+    pub fn accept(&mut self, me: &Me, members: &mut Members, message: &Message) {
+        let until = self.accept_until.unwrap_or(Span::at(Time::MAX));
+        if !me.config().implements.leases || me.now() > until.max {
+            return;
+        }
+        let is_certain = me.now() < until.min;
+        let lower = |span: Span, to: Time| {
+            let lowered = span.least(Span::at(to));
+            if is_certain { lowered } else { lowered.or(span) }
+        };
+        for (id, item) in &message.extensions.leases {
+            let cutoff = to_time(item.cutoff);
+            let lease = Lease::new(me, to_time(item.time), Span::at(cutoff), Origin::Item);
+            if *id == me.config().id {
+                if cutoff == me.updated() {
+                    self.keep_until = lower(self.keep_until, me.now());
+                }
+            } else if named(members.list(), id).next().is_some() {
+                members.change_cutoffs(id, |old| lower(old, cutoff));
+            } else if !is_certain || KEEP_LEASE.allows(self.running(me, id).is_some()) {
+                self.allow(me, id, lease);
+            } else {
+                self.put(me, id, lease);
+            }
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! The writes that the node repeats before it leaves, and their rounds (MGP1-REC-002, MGP1-REC-010).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::me::Me;
+use super::members::Members;
+use super::probes::Probe;
+use super::store::Store;
+use crate::model::freedoms::{KEEP_ROUNDS, OMIT_REPLACED_WRITE};
+use crate::model::observation::{Message, MessageType, Sent};
+use crate::model::stored::Stored;
+use crate::model::time::{NEVER, Time};
+
+/// The longest time for which a node delays its MEMBERSHIP message.
+const MAX_WAIT: Time = 5_000;
+/// More writes than this need two rounds.
+const FEW_WRITES: usize = 10;
+
+#[derive(Clone, Default)]
+pub struct Leaving {
+    /// The writes that need rounds.
+    writes: BTreeMap<String, Stored>,
+    /// The last write and its time, until a member answers a probe that was sent at that time or later.
+    unacknowledged: Option<(Stored, Time)>,
+    /// The number of all writes that the node may have made, and the time of the last one.
+    count: usize,
+    last_write: Time,
+    stopped: Option<Time>,
+    /// The times of the broadcasts since `stop`, and of those whose round may have been answered.
+    rounds: BTreeSet<Time>,
+    answered: BTreeSet<Time>,
+    /// The times of the rounds that had every write, each with its probes that are still unanswered.
+    whole_rounds: BTreeMap<Time, BTreeSet<String>>,
+    /// When the node last broadcast each key.
+    broadcast: BTreeMap<String, Time>,
+}
+
+fn rounds_for(writes: usize) -> usize {
+    usize::from(writes > 0) + usize::from(writes > FEW_WRITES)
+}
+
+impl Leaving {
+    pub fn is_stopping(&self) -> bool {
+        self.stopped.is_some()
+    }
+
+    /// Whether a round can have this entry: one of the node's writes, or the entry that replaced it.
+    pub fn may_broadcast_again(&self, me: &Me, store: &Store, entry: &Stored) -> bool {
+        self.is_stopping() && (me.is_writer_of(entry) || store.holds(entry))
+    }
+
+    /// The writes that the node still has to get acknowledged.
+    pub fn open_writes(&self, store: &Store) -> impl Iterator<Item = &Stored> {
+        self.writes.values().filter(|entry| OMIT_REPLACED_WRITE.allows(store.holds(entry)))
+    }
+
+    pub fn last_broadcast(&self, key: &str) -> Time {
+        self.broadcast.get(key).copied().unwrap_or(NEVER)
+    }
+
+    /// Whether the node is stopping, has time left, and has a member for which it has to wait.
+    fn can_wait(&self, me: &Me, members: &Members) -> bool {
+        self.stopped.is_some_and(|stopped| me.now() - stopped < MAX_WAIT)
+            && members.list().values().any(|it| !it.has_left && it.unverified.is_none())
+    }
+
+    /// Whether MGP1-REC-010 makes the node wait.
+    pub fn needs_round(&self, me: &Me, members: &Members, store: &Store) -> bool {
+        self.can_wait(me, members)
+            && self.answered.len() < rounds_for(self.open_writes(store).count())
+    }
+
+    /// Whether MGP1-REC-002 makes the node wait.
+    pub fn needs_answer(&self, me: &Me, members: &Members, store: &Store) -> bool {
+        self.can_wait(me, members)
+            && self.unacknowledged.as_ref().is_some_and(|(entry, _)| store.holds(entry))
+    }
+
+    /// Whether enough rounds since the last write have been answered, however the node counts.
+    pub fn is_acknowledged(&self) -> bool {
+        let since_last_write = self.whole_rounds.range(self.last_write + 1..);
+        since_last_write.filter(|(_, probes)| probes.is_empty()).count() >= rounds_for(self.count)
+    }
+
+    pub fn stop(&mut self, me: &Me) {
+        self.stopped.get_or_insert(me.now());
+    }
+
+    /// Notes a write of the application.
+    pub fn note_write(&mut self, me: &Me, entry: &Stored) {
+        self.allow_write(me);
+        self.unacknowledged = Some((entry.clone(), me.now()));
+        if !KEEP_ROUNDS.allows(self.is_stopping()) {
+            self.writes.insert(entry.key.to_string(), entry.clone());
+        }
+    }
+
+    /// Notes a write that the node may count or not.
+    pub fn allow_write(&mut self, me: &Me) {
+        (self.count, self.last_write) = (self.count + 1, me.now());
+    }
+
+    /// Notes that a member has shown that it holds all of the node's writes.
+    pub fn forget_writes(&mut self) {
+        self.writes.clear();
+        self.unacknowledged = None;
+    }
+
+    pub fn note_answer(&mut self, answer: &Message, probe: Probe) {
+        if !answer.has_heartbeats {
+            return;
+        }
+        self.unacknowledged.take_if(|(_, written)| probe.sent >= *written);
+        self.answered.extend(self.rounds.range(..=probe.sent).next_back());
+        if let Some(probes) = self.whole_rounds.get_mut(&probe.sent) {
+            probes.remove(&answer.ping_id);
+        }
+    }
+
+    /// Notes the round in the messages of a stopping node, if they have one.
+    pub fn note_round(&mut self, me: &Me, store: &Store, sent: &[Sent]) {
+        let messages = || sent.iter().map(|sent| &sent.message);
+        let broadcast = messages().filter(|message| message.is_broadcast());
+        let keys: BTreeSet<&str> =
+            broadcast.flat_map(|message| message.entries.keys().map(String::as_str)).collect();
+        if keys.is_empty() {
+            return;
+        }
+        // An answer to a probe that went out before the broadcast says nothing about the broadcast.
+        let later = messages().skip_while(|message| !message.is_broadcast());
+        let probes = later.filter(|it| it.is_probe() && it.kind == MessageType::Gossip);
+        let probes: BTreeSet<String> = probes.map(|probe| probe.ping_id.clone()).collect();
+        let is_whole = self.open_writes(store).all(|entry| keys.contains(&*entry.key));
+        self.rounds.insert(me.now());
+        self.broadcast.extend(keys.into_iter().map(|key| (key.to_owned(), me.now())));
+        if is_whole && !probes.is_empty() {
+            self.whole_rounds.insert(me.now(), probes);
+        }
+    }
+}

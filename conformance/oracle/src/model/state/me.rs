@@ -1,0 +1,175 @@
+//! The node itself: its settings, its two clocks, and its pauses.
+
+use std::rc::Rc;
+
+use crate::model::config::Config;
+use crate::model::freedoms::{PAUSE_BEFORE_SIGN, PAUSE_LENGTH};
+use crate::model::observation::{Input, Response};
+use crate::model::stored::Stored;
+use crate::model::time::{NEVER, Span, Time};
+use crate::store::Entry;
+
+#[derive(Clone)]
+pub struct Me {
+    config: Rc<Config>,
+    run: Option<String>,
+    /// The monotonic time and the wall clock of the current step.
+    now: Time,
+    wall: Time,
+    /// The monotonic time and the wall clock of the node's start.
+    started: Time,
+    updated: Time,
+    /// When the wall clock was last set back.
+    set_back: Time,
+    wake: Time,
+    last_tick: Time,
+    /// The greatest length of a pause after which the node has had no tick yet; otherwise 0.
+    pause: Time,
+    /// The earliest start and the end of each pause.
+    pauses: Vec<(Time, Time)>,
+}
+
+impl Me {
+    pub fn new(config: Config, (now, wall): (Time, Time)) -> Self {
+        Self {
+            config: config.into(),
+            run: None,
+            now,
+            wall,
+            started: now,
+            updated: wall,
+            set_back: NEVER,
+            wake: now,
+            last_tick: now,
+            pause: 0,
+            pauses: Vec::new(),
+        }
+    }
+
+    pub fn config(&self) -> &Config {
+        &self.config
+    }
+
+    /// From now on, expects the behavior of a node without the profile `networks`.
+    pub fn drop_networks(&mut self) {
+        Rc::make_mut(&mut self.config).implements.networks = false;
+    }
+
+    /// The `run` in the node's last message.
+    pub fn run(&self) -> Option<&String> {
+        self.run.as_ref()
+    }
+
+    pub fn note_run(&mut self, run: Option<String>) {
+        self.run = run;
+    }
+
+    pub fn now(&self) -> Time {
+        self.now
+    }
+
+    pub fn wall(&self) -> Time {
+        self.wall
+    }
+
+    pub fn started(&self) -> Time {
+        self.started
+    }
+
+    pub fn updated(&self) -> Time {
+        self.updated
+    }
+
+    pub fn set_clocks(&mut self, (now, wall): (Time, Time)) {
+        if wall - self.wall < now - self.now {
+            self.set_back = now;
+        }
+        (self.now, self.wall) = (now, wall);
+    }
+
+    /// Whether the wall clock was set back so recently that the node may notice it only now.
+    pub fn was_just_set_back(&self) -> bool {
+        self.is_since_last_tick(self.set_back)
+    }
+
+    pub fn is_future(&self, timestamp: Time) -> bool {
+        timestamp > self.wall + self.config.max_future_skew
+    }
+
+    pub fn is_expired(&self, entry: &Stored) -> bool {
+        (entry.deleted || entry.registered)
+            && self.wall - entry.time() > self.config.tombstone_retention
+    }
+
+    pub fn is_writer_of(&self, entry: &Stored) -> bool {
+        entry.source_node == self.config.id
+    }
+
+    /// The entry that WRITE makes of the value and the flags of `like`, given the held entry.
+    pub fn write(&self, key: &str, held: Option<&Stored>, like: &Entry) -> Stored {
+        let held = held.map(Stored::time).filter(|time| !self.is_future(*time));
+        let time = self.wall.max(held.map_or(NEVER, |time| time + 1));
+        // MGP1-LEA-003 dates a registration no earlier than the node's start.
+        let is_bounded =
+            like.registered && self.config.implements.leases && !self.is_future(self.updated);
+        self.write_dated(key, if is_bounded { time.max(self.updated) } else { time }, like)
+    }
+
+    /// An entry with the node's id and this `timestamp`, and with the value and the flags of `like`.
+    pub fn write_dated(&self, key: &str, time: Time, like: &Entry) -> Stored {
+        let (timestamp, source_node) = (time.unsigned_abs(), self.config.id.clone());
+        Stored::new(key, Entry { timestamp, source_node, ..like.clone() })
+    }
+
+    /// Returns the length of the pause that ends with this step, if there was one. The node may
+    /// notice the pause in this step, or only in its next tick.
+    pub fn notice_pause(&mut self) -> Option<Span> {
+        let lateness = self.now - self.wake;
+        if self.is_paused() || lateness <= self.config.gossip_interval {
+            return None;
+        }
+        let margin = PAUSE_LENGTH.allows(self.config.tick());
+        let pause = Span { min: lateness - margin, max: self.now - self.last_tick + margin };
+        self.pause = pause.max;
+        self.pauses.push((self.now - pause.max, self.now));
+        Some(pause)
+    }
+
+    /// Whether the node has had no tick since a pause.
+    pub fn is_paused(&self) -> bool {
+        self.pause > 0
+    }
+
+    /// The greatest length of that pause, or 0.
+    pub fn pause(&self) -> Time {
+        self.pause
+    }
+
+    /// When the last pause ended.
+    pub fn resumed(&self) -> Time {
+        self.pauses.last().map_or(NEVER, |(_, end)| *end)
+    }
+
+    /// The latest time to which the node can have moved a sign of life because of its pauses.
+    pub fn with_pauses(&self, sign: Time) -> Time {
+        let paused: Time =
+            self.pauses.iter().map(|(start, end)| (end - sign.max(*start)).max(0)).sum();
+        self.now.min(sign + PAUSE_BEFORE_SIGN.allows(paused))
+    }
+
+    /// Whether the node may have had no tick since this time.
+    pub fn is_since_last_tick(&self, time: Time) -> bool {
+        self.now - time <= self.config.tick() + self.pause
+    }
+
+    pub fn is_tick_due(&self) -> bool {
+        self.wake <= self.now
+    }
+
+    pub fn end_step(&mut self, input: &Input, response: &Response) {
+        self.wake = response.wake.unwrap_or(self.wake);
+        if matches!(input, Input::Tick) {
+            (self.last_tick, self.pause) = (self.now, 0);
+        }
+    }
+}

@@ -1,0 +1,275 @@
+//! The member list, and each member's signs of life.
+
+use std::collections::BTreeMap;
+
+use super::me::Me;
+use super::probes::Probe;
+use crate::model::duty::Duty;
+use crate::model::finding::Name;
+use crate::model::freedoms::{OWN_UPTIME, PAUSE_IN_AGES, ROUNDED_AGE, TIME_OF_ANSWER};
+use crate::model::observation::{Message, MessageType, Status};
+use crate::model::time::{Span, Time};
+
+/// The members by address.
+pub type List = BTreeMap<String, Member>;
+
+#[derive(Clone, Default)]
+pub struct Members {
+    list: List,
+    /// The list at the start of the step, because a node may send before it applies a message.
+    before: List,
+}
+
+/// What the node knows about a member. Only [`Members`] changes it.
+#[derive(Clone)]
+pub struct Member {
+    pub id: String,
+    pub updated: Time,
+    pub metadata: String,
+    pub status: Status,
+    /// Since when the member has had its status.
+    pub since: Time,
+    /// Its last sign of life with the node's pauses added, and when the node learned of that sign.
+    pub heard: Span,
+    pub learned: Time,
+    /// The true time of that sign, without the pauses.
+    last_sign: Time,
+    /// Since when it has been unverified.
+    pub unverified: Option<Span>,
+    /// The time of the last answered probe minus the `timestamp` of the answer.
+    clock: Time,
+    /// When its last answer arrived.
+    pub answered: Time,
+    /// When it started, by the node's monotonic time.
+    started: Span,
+    pub has_left: bool,
+    pub run: Option<String>,
+    /// Whether it has sent a relocated message since its last answer.
+    pub was_relocated: bool,
+    pub lease: Time,
+    pub cutoff: Span,
+}
+
+impl Member {
+    /// The member that ANSWER makes. `old` is the member that had the address before.
+    pub fn from_answer(
+        me: &Me,
+        answer: &Message,
+        probe: Probe,
+        old: Option<&Self>,
+        (lease, cutoff): (Time, Span),
+    ) -> Self {
+        let (now, uptime) = (me.now(), answer.timestamp - answer.updated);
+        Self {
+            id: answer.id.clone(),
+            updated: answer.updated,
+            metadata: answer.metadata.clone(),
+            status: Status::Alive,
+            since: old.filter(|it| it.is_sound()).map_or(now, |it| it.since),
+            heard: Span::at(now),
+            learned: now,
+            last_sign: now,
+            unverified: None,
+            clock: probe.sent - answer.timestamp,
+            answered: now,
+            started: TIME_OF_ANSWER.allows(Span { min: probe.sent - uptime, max: now - uptime }),
+            has_left: false,
+            run: answer.extensions.run.clone(),
+            was_relocated: false,
+            lease,
+            cutoff,
+        }
+    }
+
+    pub fn is_live(&self) -> bool {
+        self.status != Status::Dead
+    }
+
+    /// Whether the member is ALIVE and verified.
+    pub fn is_sound(&self) -> bool {
+        self.status == Status::Alive && self.unverified.is_none()
+    }
+
+    pub fn may_be_suspect(&self, me: &Me) -> bool {
+        me.now() - self.heard.min > me.config().suspect_timeout
+    }
+
+    pub fn may_die(&self, me: &Me) -> bool {
+        me.now() - self.heard.min > me.config().failure_timeout
+            || self.unverified.is_some_and(|it| me.now() - it.min >= me.config().verify_timeout)
+    }
+
+    /// The longest silence that the node can have measured for its probes and heartbeats.
+    pub fn longest_silence(&self, me: &Me) -> Time {
+        me.now() - PAUSE_IN_AGES.allows(self.last_sign)
+    }
+
+    /// The greatest age that a heartbeat of the member can have.
+    pub fn greatest_age(&self, me: &Me) -> Time {
+        ROUNDED_AGE.allows(self.longest_silence(me) / 100 + 1)
+    }
+}
+
+/// The live members of a list that have this id.
+pub fn named<'a>(list: &'a List, id: &'a str) -> impl Iterator<Item = &'a Member> {
+    list.values().filter(move |member| member.is_live() && member.id == id)
+}
+
+impl Members {
+    pub fn list(&self) -> &List {
+        &self.list
+    }
+
+    pub fn before(&self) -> &List {
+        &self.before
+    }
+
+    /// The list at the start of the step, and now.
+    pub fn both(&self) -> [&List; 2] {
+        [&self.before, &self.list]
+    }
+
+    pub fn get(&self, address: &str) -> Option<&Member> {
+        self.list.get(address)
+    }
+
+    pub fn live(&self) -> impl Iterator<Item = (&String, &Member)> {
+        self.list.iter().filter(|(_, member)| member.is_live())
+    }
+
+    pub fn dead(&self) -> impl Iterator<Item = (&String, &Member)> {
+        self.list.iter().filter(|(_, member)| !member.is_live())
+    }
+
+    pub fn live_member(&self, address: &str) -> Option<&Member> {
+        self.get(address).filter(|member| member.is_live())
+    }
+
+    pub fn is_live(&self, address: &str) -> bool {
+        self.live_member(address).is_some()
+    }
+
+    pub fn was_live(&self, address: &str) -> bool {
+        self.before.get(address).is_some_and(Member::is_live)
+    }
+
+    pub fn is_full(&self, me: &Me) -> bool {
+        self.list.len() >= me.config().max_members
+    }
+
+    /// Whether the node holds its id (MGP1-LIV-022) at the start of the step, and now.
+    pub fn holds_id(&self, me: &Me) -> [bool; 2] {
+        let (id, own) = (&me.config().id, (me.updated(), &me.config().address));
+        self.both().map(|list| {
+            let mut namesakes = list.iter().filter(|(_, it)| it.is_live() && it.id == *id);
+            namesakes.all(|(address, member)| own < (member.updated, address))
+        })
+    }
+
+    /// Since when the node has had a member with which it can start an exchange.
+    pub fn has_partner_since(&self, me: &Me) -> Option<Time> {
+        let sound = self.list.values().filter(|member| member.is_sound());
+        sound.map(|member| member.since.max(me.resumed())).min()
+    }
+
+    /// Whether a new member has been running for longer than the node and every ALIVE member.
+    pub fn is_oldest(&self, me: &Me, new: &Member) -> Duty {
+        let by_wall_clock = OWN_UPTIME.allows(Span::at(me.now() - (me.wall() - me.updated())));
+        let own = Span::at(me.started()).or(by_wall_clock);
+        let alive = self.list.values().filter(|member| member.status == Status::Alive);
+        let earliest = alive.map(|member| member.started).fold(own, Span::least);
+        match new.started {
+            started if started.max < earliest.min => Duty::Must,
+            started if started.min <= earliest.max => Duty::May,
+            _ => Duty::MustNot,
+        }
+    }
+
+    /// Whether the wall clock of a live member is more than `maxFutureSkew` ahead.
+    pub fn has_fast_clock(&self, me: &Me) -> bool {
+        self.live().any(|(_, member)| me.is_future(me.now() - member.clock))
+    }
+
+    /// The periods that apply now to the probes of seeds and lost members, each with its check.
+    pub fn reconnect_periods(&self, me: &Me) -> impl Iterator<Item = (Name, Time)> + use<> {
+        let config = me.config();
+        let is_alone = self.live().next().is_none();
+        let has_recent_death =
+            self.dead().any(|(_, it)| me.now() - it.since < 6 * config.reconnect_interval);
+        let periods = [
+            Some(("LIV-017/period", config.reconnect_interval)),
+            is_alone.then_some(("LIV-018/period", config.gossip_interval)),
+            has_recent_death.then_some(("REC-008/period", 3 * config.gossip_interval)),
+        ];
+        periods.into_iter().flatten()
+    }
+
+    pub fn begin_step(&mut self) {
+        self.before.clone_from(&self.list);
+    }
+
+    pub fn insert(&mut self, address: &str, member: Member) {
+        self.list.insert(address.to_owned(), member);
+    }
+
+    pub fn remove(&mut self, address: &str) {
+        self.list.remove(address);
+    }
+
+    /// Returns the member if its status changed.
+    pub fn set_status(&mut self, me: &Me, address: &str, status: Status) -> Option<&Member> {
+        let member = self.list.get_mut(address).filter(|it| it.status != status)?;
+        (member.status, member.since) = (status, me.now());
+        Some(member)
+    }
+
+    /// Decides whether the sender is verified, as RECEIVE does. If so, returns when it sent the message.
+    pub fn verify_sender(&mut self, me: &Me, message: &Message, source: &str) -> Option<Time> {
+        let is_leaving = message.kind == MessageType::Membership;
+        let member = self.list.get_mut(&message.address)?;
+        member.has_left |= is_leaving;
+        if !member.is_live() || message.address != source {
+            return None;
+        }
+        if is_leaving || message.updated != member.updated {
+            member.unverified.get_or_insert(Span::at(me.now()));
+        }
+        member.unverified.is_none().then(|| me.now().min(message.timestamp + member.clock))
+    }
+
+    pub fn note_sign_of_life(&mut self, me: &Me, address: &str, time: Time) {
+        self.allow_sign_of_life(me, address, time);
+        let Some(member) = self.list.get_mut(address) else { return };
+        if time > member.heard.min {
+            (member.heard.min, member.learned) = (time, me.now());
+        }
+        member.last_sign = member.last_sign.max(time);
+    }
+
+    /// Notes a sign of life that the node may use or ignore.
+    pub fn allow_sign_of_life(&mut self, me: &Me, address: &str, time: Time) {
+        if let Some(member) = self.list.get_mut(address) {
+            member.heard.max = member.heard.max.max(me.with_pauses(time));
+        }
+    }
+
+    pub fn note_relocated(&mut self, address: &str) {
+        if let Some(member) = self.list.get_mut(address) {
+            member.was_relocated = true;
+        }
+    }
+
+    /// MGP1-LIV-013.
+    pub fn forgive_pause(&mut self, me: &Me, pause: Span) {
+        for member in self.list.values_mut() {
+            member.heard.delay(pause, me.now());
+            member.unverified.iter_mut().for_each(|since| since.delay(pause, me.now()));
+        }
+    }
+
+    /// Changes the cutoff of each live member that has this id.
+    pub fn change_cutoffs(&mut self, id: &str, change: impl Fn(Span) -> Span) {
+        let members = self.list.values_mut().filter(|it| it.is_live() && it.id == id);
+        members.for_each(|member| member.cutoff = change(member.cutoff));
+    }
+}

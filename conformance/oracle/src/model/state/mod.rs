@@ -1,0 +1,38 @@
+//! The state of one node, as chapter 19 of the specification describes it.
+//!
+//! Each type keeps its fields private, and changes only through its methods. A name in capitals, such as
+//! MERGE, refers to a procedure of that chapter. The state never decides that the node is wrong. Where
+//! a later check depends on why something happened, the state records the name of that check.
+//!
+//! | module | state in chapter 19 |
+//! |---|---|
+//! | `me` | `me`, the settings, the clocks and pauses |
+//! | `members`, `reports` | `members`; the reports about ids and clocks |
+//! | `probes`, `rates` | `probes`; when each address was last probed |
+//! | `contacts` | `candidates`, `remembered`, `joined` |
+//! | `store`, `registrations` | `entries`; `mine` |
+//! | `gossip` | `recent`, `queue` |
+//! | `exchanges`, `preferences` | `exchange`, `nextExchange`, `avoid`, `synchronized`; `preferred`, `lastDiffered` |
+//! | `repairs`, `leaving` | the exchange's `repairs`; `writes` |
+//! | `leases` | `running`, `keepUntil` |
+//! | `counters`, `deadlines`, `handled` | what the model has to remember in order to check a step |
+//! | `node` | all of these together |
+
+pub mod contacts;
+pub mod counters;
+pub mod deadlines;
+pub mod exchanges;
+pub mod gossip;
+pub mod handled;
+pub mod leases;
+pub mod leaving;
+pub mod me;
+pub mod members;
+pub mod node;
+pub mod preferences;
+pub mod probes;
+pub mod rates;
+pub mod registrations;
+pub mod repairs;
+pub mod reports;
+pub mod store;

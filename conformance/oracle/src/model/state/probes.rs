@@ -1,0 +1,84 @@
+//! The probes that wait for an answer.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::me::Me;
+use crate::model::duty::Duty;
+use crate::model::freedoms::{CLOSE_PROBE, KEEP_PROBE, LIMIT_PROBES};
+use crate::model::observation::Message;
+use crate::model::time::Time;
+
+#[derive(Clone, Default)]
+pub struct Probes {
+    /// The unanswered probes by `pingId`.
+    open: BTreeMap<String, Open>,
+    used: BTreeSet<String>,
+}
+
+#[derive(Clone)]
+struct Open {
+    to: String,
+    probe: Probe,
+    may_be_closed: bool,
+}
+
+/// When the node sent a probe, by both of its clocks.
+#[derive(Clone, Copy)]
+pub struct Probe {
+    pub sent: Time,
+    pub wall: Time,
+}
+
+impl Probes {
+    pub fn has_used(&self, ping_id: &str) -> bool {
+        self.used.contains(ping_id)
+    }
+
+    /// The address of the open probe with this `pingId`.
+    pub fn destination(&self, ping_id: &str) -> Option<&str> {
+        self.open.get(ping_id).map(|open| open.to.as_str())
+    }
+
+    /// Notes a probe that the node sent. `is_member` tells whether an address is a live member.
+    pub fn open(&mut self, me: &Me, ping_id: &str, to: &str, is_member: impl Fn(&str) -> bool) {
+        let config = me.config();
+        let earliest = me.now() - config.failure_timeout - config.tick();
+        let count = self.open.values().filter(|open| open.probe.sent >= earliest).count();
+        // The model assumes that a node has room for at least `maxMembers` open probes.
+        if LIMIT_PROBES.allows(count >= config.max_members) {
+            self.open.values_mut().for_each(|open| open.may_be_closed |= !is_member(&open.to));
+        }
+        let probe = Probe { sent: me.now(), wall: me.wall() };
+        self.open
+            .insert(ping_id.to_owned(), Open { to: to.to_owned(), probe, may_be_closed: false });
+        self.used.insert(ping_id.to_owned());
+    }
+
+    /// Whether the node has to accept a PONG from this source (MGP1-LIV-004).
+    pub fn acceptance(&self, me: &Me, pong: &Message, source: &str) -> Duty {
+        let Some(open) = self.open.get(&pong.ping_id).filter(|open| open.to == source) else {
+            return Duty::MustNot;
+        };
+        match open.probe.sent + me.config().failure_timeout - me.now() {
+            left if left < 0 => Duty::MustNot,
+            left if left == 0 || open.may_be_closed => Duty::May,
+            _ => Duty::Must,
+        }
+    }
+
+    /// Notes a PONG that the node rejected as unsolicited.
+    pub fn reject(&mut self, pong: &Message, source: &str) {
+        if let Some(open) = self.open.get_mut(&pong.ping_id) {
+            open.may_be_closed |= CLOSE_PROBE.allows(open.to != source);
+        }
+    }
+
+    /// Notes a PONG that the node accepted. Returns its probe if the PONG is an answer.
+    pub fn accept(&mut self, pong: &Message, source: &str) -> Option<Probe> {
+        if pong.address == source {
+            return self.open.remove(&pong.ping_id).map(|open| open.probe);
+        }
+        self.open.get_mut(&pong.ping_id)?.may_be_closed = KEEP_PROBE.allows(true);
+        None
+    }
+}

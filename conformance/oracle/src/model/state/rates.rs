@@ -1,0 +1,109 @@
+//! When the node last probed each address and host, for the limits of chapter 7.
+
+use std::collections::BTreeMap;
+
+use super::me::Me;
+use super::members::Members;
+use crate::model::freedoms::{CATCH_UP, DEAD_AS_STRANGER, PERIODIC_PROBE_COUNTS};
+use crate::model::observation::MessageType;
+use crate::model::time::{NEVER, Time};
+
+#[derive(Clone, Default)]
+pub struct Rates {
+    /// The last GOSSIP with a `pingId`, and the last such GOSSIP that can only have been periodic.
+    last_gossip: Option<Time>,
+    last_periodic: Option<Time>,
+    /// The latest probes of each address.
+    probed: BTreeMap<String, Vec<(Time, MessageType)>>,
+    /// The last probe of each host, seeds aside, and the last one while the host had no listed member.
+    host_probed: BTreeMap<String, Time>,
+    stranger_probed: BTreeMap<String, Time>,
+}
+
+pub fn host(address: &str) -> &str {
+    address.rsplit_once(':').map_or(address, |(host, _)| host)
+}
+
+/// Whether MGP1-DIS-006 applies to the address, however the node counts DEAD members.
+fn is_stranger(me: &Me, members: &Members, address: &str) -> bool {
+    let mut listed = members.both().into_iter().flat_map(|list| list.keys());
+    !me.config().is_seed(address) && !listed.any(|other| host(other) == host(address))
+}
+
+impl Rates {
+    pub fn last_gossip(&self) -> Time {
+        self.last_gossip.unwrap_or(NEVER)
+    }
+
+    pub fn last_periodic(&self) -> Time {
+        self.last_periodic.unwrap_or(NEVER)
+    }
+
+    /// The time of the last probe that can keep the node from probing the address.
+    pub fn last_limiting_probe(&self, me: &Me, members: &Members, address: &str) -> Time {
+        let last = self.probed.get(address).and_then(|probes| probes.last());
+        let own = PERIODIC_PROBE_COUNTS.allows(last.map_or(NEVER, |(time, _)| *time));
+        let mut live = DEAD_AS_STRANGER.allows(members.live());
+        let has_member =
+            live.any(|(other, _)| host(other) == host(address) && members.was_live(other));
+        if has_member || me.config().is_seed(address) {
+            return own;
+        }
+        own.max(self.host_probed.get(host(address)).copied().unwrap_or(NEVER))
+    }
+
+    /// Whether a periodic GOSSIP at this time would not be too early.
+    pub fn may_be_periodic(&self, me: &Me, time: Time) -> bool {
+        let interval = me.config().gossip_interval;
+        10 * (time - self.last_periodic() + 1).min(interval) >= 9 * interval
+            || CATCH_UP.allows(time - me.resumed() < 2 * interval)
+    }
+
+    /// The number of probes of the address in the last half `gossipInterval`, and whether one of
+    /// them can have been the periodic GOSSIP.
+    pub fn latest_probes(&self, me: &Me, address: &str) -> (usize, bool) {
+        let probes = self.probed.get(address).map_or(&[][..], Vec::as_slice);
+        // A GOSSIP just before the last known periodic one cannot have been periodic too.
+        let may_be_periodic = |(time, kind): &(Time, MessageType)| {
+            *kind == MessageType::Gossip
+                && (Some(*time) == self.last_periodic || self.may_be_periodic(me, *time))
+        };
+        (probes.len(), probes.iter().any(may_be_periodic))
+    }
+
+    /// The last probe of the address's host, if MGP1-DIS-006 applied to that probe and applies now.
+    pub fn last_probe_of_stranger(
+        &self,
+        me: &Me,
+        members: &Members,
+        address: &str,
+    ) -> Option<Time> {
+        self.stranger_probed
+            .get(host(address))
+            .copied()
+            .filter(|_| is_stranger(me, members, address))
+    }
+
+    /// Notes a GOSSIP with a `pingId` that has no other reason than MGP1-DIS-001.
+    pub fn note_periodic(&mut self, me: &Me) {
+        self.last_periodic = Some(me.now());
+    }
+
+    pub fn note_probe_of_address(&mut self, me: &Me, to: &str, kind: MessageType) {
+        if kind == MessageType::Gossip {
+            self.last_gossip = Some(me.now());
+        }
+        let probes = self.probed.entry(to.to_owned()).or_default();
+        probes.retain(|(time, _)| me.now() - time < me.config().half_interval());
+        probes.push((me.now(), kind));
+    }
+
+    pub fn note_probe_of_host(&mut self, me: &Me, members: &Members, to: &str) {
+        if !me.config().is_seed(to) {
+            self.host_probed.insert(host(to).to_owned(), me.now());
+        }
+        if is_stranger(me, members, to) {
+            self.stranger_probed.insert(host(to).to_owned(), me.now());
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! Adopts the node's members and entries, if a rule permits each difference from the model's.
+
+use std::collections::BTreeSet;
+
+use crate::model::checks::store::{Origin, Removal};
+use crate::model::checks::{members, recovery, store};
+use crate::model::duty::Duty;
+use crate::model::finding::Checked;
+use crate::model::freedoms::LIMITS_AT_ANY_TIME;
+use crate::model::ledger::Ledger;
+use crate::model::observation::{State, Status};
+use crate::model::state::node::Node;
+use crate::model::stored::{Entries, Stored};
+
+/// Any step may show a change that is due, and no step may lack a change that is overdue.
+pub fn members(node: &mut Node, ledger: &Ledger, state: &State) -> Checked {
+    members::no_strangers(node, state)?;
+    for (address, member) in &node.members.list().clone() {
+        let (known, listed) = ((address.as_str(), member), state.members.get(address));
+        let status = listed.map_or(Status::Dead, |listed| listed.state);
+        members::identity(ledger, node, known, listed)?;
+        members::status_is_due(ledger, node, known, status)?;
+        members::status_is_current(ledger, node, known, status)?;
+        node.set_status(address, status);
+        if listed.is_none() {
+            members::removal(ledger, node, known)?;
+            node.remove_member(address);
+        }
+    }
+    Ok(())
+}
+
+pub fn store(node: &mut Node, ledger: &Ledger, actual: &Entries) -> Checked {
+    node.store.compare(actual);
+    let keys = node.store.entries().keys().chain(node.registrations.keys());
+    let missing: BTreeSet<String> =
+        keys.filter(|key| !actual.contains_key(*key)).cloned().collect();
+    for entry in actual.values() {
+        if !node.store.holds(entry) {
+            other_entry(node, ledger, entry, actual)?;
+        }
+    }
+    missing.iter().try_for_each(|key| missing_key(node, ledger, key, actual))?;
+    node.store.rules().values().for_each(|rule| ledger.reach(rule));
+
+    let evictions = node.store.uncertain_evictions(&node.me, &node.registrations, actual);
+    node.counters.allow("entry.capacity", evictions);
+    note_new_entries(node, ledger, actual);
+    let stores = (node.store.entries(), actual);
+    node.registrations.note_losses(&node.me, &node.members, &node.handled, stores);
+    node.store.adopt(actual);
+    node.repairs.note_store(&node.me, &node.store);
+    Ok(())
+}
+
+fn other_entry(node: &mut Node, ledger: &Ledger, entry: &Stored, actual: &Entries) -> Checked {
+    match store::other_entry(ledger, node, entry, actual)? {
+        Origin::Written => {
+            node.note_own_write(entry);
+            node.store.note_own(entry);
+        }
+        Origin::Merged => {
+            node.registrations.note_replacement(&node.me, node.store.get(&entry.key), entry, false);
+            node.store.put(entry);
+        }
+        Origin::Unexplained => {
+            if node.me.is_writer_of(entry) {
+                node.note_own_write(entry);
+            }
+            node.gossip.allow_new_entry(&node.me, entry);
+        }
+    }
+    Ok(())
+}
+
+fn missing_key(node: &mut Node, ledger: &Ledger, key: &str, actual: &Entries) -> Checked {
+    let held = node.store.get(key).cloned();
+    // The node may have written the key and dropped the new entry in the same step.
+    let mut unseen = node.own_writes(key, held.as_ref());
+    unseen.retain(|(_, entry)| node.store.may_drop(&node.me, entry, actual));
+    for (_, entry) in &unseen {
+        node.counters.allow("entry.capacity", 1);
+        node.leaving.allow_write(&node.me);
+        node.gossip.allow_new_entry(&node.me, entry);
+    }
+    let Some(held) = held else { return Ok(()) };
+    // It may also have dropped the held entry, merged an older one, and dropped that one too.
+    if let Some(older) = node.store.outvoted(key)
+        && LIMITS_AT_ANY_TIME.allows(node.store.may_drop(&node.me, &held, actual))
+        && !recovery::is_evicted_on_arrival(ledger, node, older)
+    {
+        node.gossip.allow_new_entry(&node.me, older);
+    }
+    if store::missing_entry(ledger, node, &held, actual, !unseen.is_empty())? == Removal::Counted {
+        node.counters.require("entry.capacity");
+    }
+    Ok(())
+}
+
+/// Makes the entries that changed the store recent, and queues them for a broadcast.
+fn note_new_entries(node: &mut Node, ledger: &Ledger, actual: &Entries) {
+    for entry in node.store.arrivals() {
+        if !actual.contains_key(&*entry.key) && recovery::is_evicted_on_arrival(ledger, node, entry)
+        {
+            continue;
+        }
+        let is_new = node.store.is_new(&node.me, &node.handled, entry, actual);
+        let is_synced = node.handled.is_response() && node.handled.contains(entry);
+        node.gossip.note_new_entry(
+            &node.me,
+            entry,
+            is_new,
+            if is_synced { Duty::MustNot } else { is_new },
+        );
+    }
+    node.gossip.waive_dropped(&node.me, actual);
+}

@@ -1,0 +1,98 @@
+//! Follows the node through one request, by calling the state's procedures and the checks in turn.
+//!
+//! 1. `input` applies the request, as the pseudocode of chapter 19 does.
+//! 2. `adoption` compares the members and entries with the node's. A difference needs a rule that
+//!    permits it now, such as expiry or renewal, and the model then adopts the node's state.
+//! 3. `output` and `exchanges` check that every datagram has a reason and the right content, and that
+//!    no reply is missing.
+//! 4. Last, nothing may be overdue.
+
+mod adoption;
+mod exchanges;
+mod input;
+pub mod output;
+mod timers;
+
+use crate::model::checks::{self, networks};
+use crate::model::finding::Checked;
+use crate::model::freedoms::TIMERS_FIRST;
+use crate::model::ledger::Ledger;
+use crate::model::observation::{Input, Response, Sent, State};
+use crate::model::state::node::Node;
+use crate::model::time::Time;
+
+/// One request, the node's response, and the node's state afterwards.
+#[derive(Clone, Copy)]
+pub struct Step<'a> {
+    pub input: &'a Input,
+    pub response: &'a Response,
+    pub state: &'a State,
+}
+
+impl Step<'_> {
+    /// Moves the model past this step. Returns the messages that the node sent.
+    pub fn follow(
+        self,
+        node: &mut Node,
+        ledger: &mut Ledger,
+        clocks: (Time, Time),
+    ) -> Checked<Vec<Sent>> {
+        node.begin_step(clocks, self.input);
+        let start =
+            networks::is_proved(ledger, node, self.input).then(|| (node.clone(), ledger.clone()));
+        self.follow_in_either_order(node, ledger).map_err(|finding| {
+            let is_as_in_core = start.is_some_and(|(mut node, mut ledger)| {
+                node.me.drop_networks();
+                self.follow_in_either_order(&mut node, &mut ledger).is_ok()
+            });
+            if is_as_in_core { networks::unproved(finding) } else { finding }
+        })
+    }
+
+    /// The node may run its timers before or after it handles the input, so the model tries both orders
+    /// and continues with the one that explains the node better.
+    fn follow_in_either_order(self, node: &mut Node, ledger: &mut Ledger) -> Checked<Vec<Sent>> {
+        let other_order =
+            TIMERS_FIRST.allows(timers::run_first(node, self.input, self.response, self.state));
+        let other_order = other_order.map(|node| (node, ledger.clone()));
+        let warnings = ledger.warnings();
+        let result = self.follow_in_order(node, ledger);
+        let is_explained = result.is_ok() && ledger.warnings() == warnings;
+        let Some((mut other_node, other_ledger)) = other_order.filter(|_| !is_explained) else {
+            return result;
+        };
+        match self.follow_in_order(&mut other_node, &other_ledger) {
+            Ok(sent) if result.is_err() || other_ledger.warnings() < ledger.warnings() => {
+                (*node, *ledger) = (other_node, other_ledger);
+                Ok(sent)
+            }
+            _ => result,
+        }
+    }
+
+    fn follow_in_order(self, node: &mut Node, ledger: &Ledger) -> Checked<Vec<Sent>> {
+        let Self { input, response, state } = self;
+        input::apply(node, ledger, input, response, state)?;
+
+        adoption::members(node, ledger, state)?;
+        let sent = output::decode(node, ledger, response)?;
+        exchanges::advance(node, ledger, &sent, &state.entries);
+        adoption::store(node, ledger, &state.entries)?;
+        checks::errors::counters(ledger, node, state)?;
+        node.counters.adopt(&state.counters);
+        output::reports(node, ledger, response)?;
+
+        output::messages(node, ledger, &sent)?;
+        exchanges::requests(node, ledger, &sent, state.synchronized)?;
+        if node.leaving.is_stopping() {
+            node.leaving.note_round(&node.me, &node.store, &sent);
+            checks::recovery::waiting(ledger, node, response)?;
+        }
+
+        node.me.end_step(input, response);
+        if !node.me.is_paused() {
+            timers::check_deadlines(node, ledger)?;
+        }
+        Ok(sent)
+    }
+}

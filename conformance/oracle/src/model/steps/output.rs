@@ -1,0 +1,103 @@
+//! Checks the node's datagrams and reports, other than its SYNC requests, and notes their effects.
+
+use crate::model::checks::dissemination::{self, Broadcast};
+use crate::model::checks::{envelope, errors, members, networks, sync};
+use crate::model::finding::Checked;
+use crate::model::freedoms::EMPTY_PROBE;
+use crate::model::ledger::Ledger;
+use crate::model::observation::{MessageType, Response, Sent};
+use crate::model::state::node::Node;
+use crate::model::state::reports::{CLOCK_SKEW, ID_CONFLICT};
+
+/// Decodes what the node sent, and checks what all datagrams have in common.
+pub fn decode(node: &mut Node, ledger: &Ledger, response: &Response) -> Checked<Vec<Sent>> {
+    let read = |(to, datagram): &(String, Vec<u8>)| {
+        let message = envelope::datagram(ledger, node, datagram)?;
+        networks::datagram(ledger, node, &message, datagram.len())?;
+        node.me.note_run(message.extensions.run.clone());
+        Ok(Sent { to: to.clone(), message })
+    };
+    response.sent.iter().map(read).collect()
+}
+
+pub fn reports(node: &mut Node, ledger: &Ledger, response: &Response) -> Checked {
+    node.reports.expire(&node.me);
+    for report in [ID_CONFLICT, CLOCK_SKEW] {
+        for event in response.events.iter().filter(|event| event["event"] == report.event) {
+            let address = event["address"].as_str().unwrap_or_default();
+            members::report(ledger, node, report, address, event)?;
+            node.reports.note_report(&node.me, report, address);
+        }
+    }
+    Ok(())
+}
+
+pub fn messages(node: &mut Node, ledger: &Ledger, sent: &[Sent]) -> Checked {
+    errors::silence_after_rejection(ledger, node, sent)?;
+    for Sent { to, message } in sent {
+        match message.kind {
+            MessageType::Membership => members::early_leave_message(ledger, to)?,
+            kind => dissemination::destination(ledger, node, to, kind)?,
+        }
+    }
+    members::answers(ledger, node, sent)?;
+    sync::responses(ledger, node, sent)?;
+    broadcast(node, ledger, sent)?;
+    sent.iter().filter(|it| it.message.is_probe()).try_for_each(|it| probe(node, ledger, it))?;
+
+    let (me, members) = (&node.me, &node.members);
+    node.contacts.waive_demands(members, |address| {
+        me.now() - node.rates.last_limiting_probe(me, members, address)
+            <= me.config().half_interval()
+    });
+    members::immediate_probes(ledger, node)
+}
+
+/// BROADCAST.
+fn broadcast(node: &mut Node, ledger: &Ledger, sent: &[Sent]) -> Checked {
+    let datagrams = Vec::from_iter(sent.iter().filter(|it| it.message.is_broadcast()));
+    let Some(first) = datagrams.first() else { return Ok(()) };
+    let mut broadcast = Broadcast::new();
+    for Sent { to, message } in &datagrams {
+        for entry in message.entries.values() {
+            broadcast.entry(entry.digest).or_insert((entry, Vec::new())).1.push(to);
+        }
+    }
+    dissemination::broadcast(ledger, node, &broadcast)?;
+    let entries = broadcast.values().map(|(entry, _)| *entry);
+    node.gossip.note_broadcast(&node.me, entries, node.store.entries());
+    dissemination::queue_after(ledger, node, &broadcast, &first.message)
+}
+
+/// PROBE. A probe without another reason must be the periodic GOSSIP or a reconnection.
+fn probe(node: &mut Node, ledger: &Ledger, Sent { to, message }: &Sent) -> Checked {
+    envelope::ping_id(ledger, node, message)?;
+    let has_reason = node.has_reason_to_probe(to);
+    if message.kind == MessageType::Gossip && !has_reason {
+        dissemination::periodic(ledger, node)?;
+        node.rates.note_periodic(&node.me);
+    }
+    node.rates.note_probe_of_address(&node.me, to, message.kind);
+    dissemination::address_rate(ledger, node, to)?;
+    dissemination::host_rate(ledger, node, to)?;
+    node.rates.note_probe_of_host(&node.me, &node.members, to);
+
+    let is_empty = message.heartbeats.is_empty() && message.entries.is_empty();
+    match message.kind {
+        MessageType::Gossip if EMPTY_PROBE.allows(has_reason && is_empty) => {}
+        MessageType::Gossip => dissemination::payload(ledger, node, message, None)?,
+        MessageType::Ping if node.members.is_live(to) && node.members.was_live(to) => {
+            members::ping_to_live_member(ledger, to)?
+        }
+        MessageType::Ping if !has_reason => {
+            members::reconnection(ledger, node, to)?;
+            node.contacts.note_reconnection(&node.me, &node.members, to);
+        }
+        _ => {}
+    }
+    if let Some(demand) = node.contacts.note_probe(&node.me, to) {
+        ledger.reach(demand);
+    }
+    node.probes.open(&node.me, &message.ping_id, to, |address| node.members.is_live(address));
+    Ok(())
+}
