@@ -58,6 +58,8 @@ granted! {
         may use that heartbeat";
     PAUSE_LENGTH = "A node sees a pause only as a gap between two ticks, so it knows the length of the \
         pause to within one tick.";
+    SHORT_PAUSE = "It may treat any gap of more than a `gossipInterval` as a pause, which is recommended, \
+        or only a tick that is more than a `gossipInterval` late.";
     PAUSE_IN_AGES = "A pause may count or not towards the ages in a node's heartbeats, and towards the \
         silence of MGP1-LIV-012.";
     PROBE_EACH_SEED = "A node may instead continue with each seed until that seed has sent such an answer.";

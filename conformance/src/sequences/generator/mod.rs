@@ -312,9 +312,7 @@ impl Generator {
             (|it| if it.chance(0.1) { Action::Burst { count: 11 } } else { it.set() }, 1, true),
             (
                 |it| Action::Pause {
-                    // Just over one interval is left out, because nodes differ in the timer from
-                    // which they measure a pause.
-                    ms: pick!(it; it.around(it.interval - 1), it.interval * pick!(it; 3, 6, 16, 50) / 2),
+                    ms: pick!(it; it.around(it.interval), it.interval * pick!(it; 3, 6, 16, 50) / 2),
                     ticks: it.chance(0.6),
                 },
                 1,

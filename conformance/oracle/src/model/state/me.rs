@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use crate::model::config::Config;
-use crate::model::freedoms::{PAUSE_BEFORE_SIGN, PAUSE_LENGTH};
+use crate::model::freedoms::{PAUSE_BEFORE_SIGN, PAUSE_LENGTH, SHORT_PAUSE};
 use crate::model::observation::{Input, Response};
 use crate::model::stored::Stored;
 use crate::model::time::{NEVER, Span, Time};
@@ -27,6 +27,8 @@ pub struct Me {
     pause: Time,
     /// The earliest start and the end of each pause.
     pauses: Vec<(Time, Time)>,
+    /// When the last pause ended that the node had to notice.
+    last_long_pause: Time,
 }
 
 impl Me {
@@ -43,6 +45,7 @@ impl Me {
             last_tick: now,
             pause: 0,
             pauses: Vec::new(),
+            last_long_pause: NEVER,
         }
     }
 
@@ -121,16 +124,23 @@ impl Me {
         Stored::new(key, Entry { timestamp, source_node, ..like.clone() })
     }
 
-    /// Returns the length of the pause that ends with this step, if there was one. The node may
-    /// notice the pause in this step, or only in its next tick.
+    /// If this step comes after `wake`, returns the range of time that the node may exclude as a pause.
+    /// The minimum is 0 if the node need not notice a pause. The node may notice one in this step, or
+    /// only in its next tick.
     pub fn notice_pause(&mut self) -> Option<Span> {
         let lateness = self.now - self.wake;
-        if self.is_paused() || lateness <= self.config.gossip_interval {
+        if self.is_paused() || lateness <= 0 {
             return None;
         }
+        // `wake` can be the time of another timer, up to a tick before the node's next tick.
         let margin = PAUSE_LENGTH.allows(self.config.tick());
-        let pause = Span { min: lateness - margin, max: self.now - self.last_tick + margin };
+        let is_certain = lateness - margin > SHORT_PAUSE.allows(self.config.gossip_interval);
+        let min = if is_certain { lateness - margin } else { 0 };
+        let pause = Span { min, max: self.now - self.last_tick + margin };
         self.pause = pause.max;
+        if is_certain {
+            self.last_long_pause = self.now;
+        }
         self.pauses.push((self.now - pause.max, self.now));
         Some(pause)
     }
@@ -140,7 +150,7 @@ impl Me {
         self.pause > 0
     }
 
-    /// The greatest length of that pause, or 0.
+    /// The greatest possible length of the pause since the last tick, or 0.
     pub fn pause(&self) -> Time {
         self.pause
     }
@@ -148,6 +158,10 @@ impl Me {
     /// When the last pause ended.
     pub fn resumed(&self) -> Time {
         self.pauses.last().map_or(NEVER, |(_, end)| *end)
+    }
+
+    pub fn last_long_pause(&self) -> Time {
+        self.last_long_pause
     }
 
     /// The latest time to which the node can have moved a sign of life because of its pauses.
@@ -167,7 +181,7 @@ impl Me {
     }
 
     pub fn end_step(&mut self, input: &Input, response: &Response) {
-        self.wake = response.wake.unwrap_or(self.wake);
+        self.wake = response.wake.unwrap_or(self.wake).max(self.now);
         if matches!(input, Input::Tick) {
             (self.last_tick, self.pause) = (self.now, 0);
         }

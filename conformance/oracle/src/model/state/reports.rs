@@ -26,7 +26,8 @@ pub const CLOCK_SKEW: Report =
 
 #[derive(Clone, Default)]
 pub struct Reports {
-    /// When the node last made each kind of report about an address.
+    /// When the node last decided to make each kind of report about an address. A node that reports in
+    /// its next tick can count the minute until the next report from the answer.
     made: BTreeMap<(Report, String), Time>,
     causes: Vec<Cause>,
 }
@@ -86,7 +87,7 @@ impl Reports {
         causes.map(|cause| cause.difference).collect()
     }
 
-    /// When the node last made the report.
+    /// When the node last decided to make the report.
     pub fn last(&self, report: Report, address: &str) -> Time {
         self.made.get(&(report, address.to_owned())).copied().unwrap_or(NEVER)
     }
@@ -96,9 +97,12 @@ impl Reports {
     }
 
     pub fn note_report(&mut self, me: &Me, report: Report, address: &str) {
-        let causes =
-            self.causes.iter_mut().filter(|it| it.report == report && it.address == address);
-        causes.for_each(|cause| cause.is_owed = false);
-        self.made.insert((report, address.to_owned()), me.now());
+        let is_cause = |it: &&mut Cause| it.report == report && it.address == address;
+        let mut decided = me.now();
+        for cause in self.causes.iter_mut().filter(is_cause) {
+            cause.is_owed = false;
+            decided = decided.min(LATE_REPORT.allows(cause.at));
+        }
+        self.made.insert((report, address.to_owned()), decided);
     }
 }
