@@ -26,8 +26,8 @@ const NOT_TRIED: &str = "-";
 /// The cell of a column whose cases or checks all passed.
 const NOTHING: &str = "none";
 
-/// All fixed sequences on every fault would take over an hour, so a fault gets only this many. It gets
-/// no more once `FAILED_SEQUENCES` have failed.
+/// To save time, a fault that an adapter case catches gets only this many sequences, and no fault gets
+/// more once `FAILED_SEQUENCES` have failed.
 const MAX_SEQUENCES: usize = 30;
 const FAILED_SEQUENCES: usize = 2;
 
@@ -41,7 +41,7 @@ pub(crate) struct Row {
     /// The checks that fail, in the order in which they first do. `None` if the model has no check for
     /// the broken requirement.
     checks: Option<Vec<String>>,
-    /// If neither of those catches the fault, the first UDP or cluster case that does.
+    /// If neither of those catches the fault, the first other case that does.
     other_case: Option<String>,
 }
 
@@ -58,16 +58,20 @@ impl Row {
         let node = &copy.implementation;
         let mut broken = std::iter::once(&fault.breaks).chain(&fault.also);
         let is_modeled = broken.any(|id| can_fail_requirement(id));
+        let cases = failed_cases(node, suite, fault)?;
+        let count = if cases.is_empty() { usize::MAX } else { MAX_SEQUENCES };
         Ok(Self {
             breaks: fault.breaks.clone(),
             fault: fault.name.clone(),
-            cases: failed_cases(node, suite, fault)?,
-            checks: is_modeled.then(|| failed_checks(node, sequences.select(fault))).transpose()?,
+            cases,
+            checks: is_modeled
+                .then(|| failed_checks(node, sequences.ordered_for(fault).take(count)))
+                .transpose()?,
             other_case: None,
         })
     }
 
-    /// Tries the slow cases of the broken requirement, unless something has caught the fault.
+    /// Tries slower cases, unless something has caught the fault.
     pub(crate) fn with_other_case(
         self,
         repository: &Path,
@@ -77,12 +81,13 @@ impl Row {
         if self.is_caught_quickly() || fault.survives.is_some() {
             return Ok(self);
         }
-        let cases = Vec::from_iter(
-            suite.iter().filter(|case| !case.is_optional && fault.is_own_case(case)),
-        );
-        let over_udp = fault.udp.is_none().then_some(Way::Udp(Base::Python));
-        for way in over_udp.into_iter().chain([Way::Clusters]) {
-            if let Some(case) = find(repository, &cases, way, Some(fault), &[])?.case {
+        let all = Vec::from_iter(suite.iter().filter(|case| !case.is_optional));
+        let own = Vec::from_iter(all.iter().copied().filter(|case| fault.is_own_case(case)));
+        let over_udp = fault.udp.is_none().then_some((Way::Udp(Base::Python), &own));
+        for (way, cases) in
+            over_udp.into_iter().chain([(Way::Clusters, &own), (Way::Adapter, &all)])
+        {
+            if let Some(case) = find(repository, cases, way, Some(fault), &[])?.case {
                 return Ok(Self { other_case: Some(case), ..self });
             }
         }
@@ -180,11 +185,11 @@ impl Sequences {
         Ok(Self((0..FIXED_SEQUENCES).map(generate).map(with_requirements).collect()))
     }
 
-    /// Selects the sequences for a fault. Those that exercise its requirement come first.
-    fn select(&self, fault: &Fault) -> impl Iterator<Item = &Sequence> {
+    /// Returns the sequences, starting with those that exercise the fault's requirement.
+    fn ordered_for(&self, fault: &Fault) -> impl Iterator<Item = &Sequence> {
         let mut all = Vec::from_iter(&self.0);
         all.sort_by_key(|(_, reached)| !reached.iter().any(|id| *id == fault.breaks.as_str()));
-        all.into_iter().map(|(sequence, _)| sequence).take(MAX_SEQUENCES)
+        all.into_iter().map(|(sequence, _)| sequence)
     }
 }
 
@@ -230,4 +235,39 @@ pub(crate) fn write(repository: &Path, faults: &[Fault], rows: &[Row]) -> Result
     let rows = faults.iter().filter_map(|fault| rows.iter().find(|row| row.is_about(fault)));
     let text = rows.fold(format!("{HEADER}\n"), |text, row| text + &row.line() + "\n");
     std::fs::write(repository.join(FILE), text).map_err(|e| format!("{FILE}: {e}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::implementation::build::checkout;
+    use crate::oracle::model::PROVEN;
+
+    const ADVICE: &str = "see conformance/audit/README.md";
+
+    fn table() -> (Vec<Fault>, Vec<Row>) {
+        let repository = checkout().unwrap();
+        (crate::audit::read(&repository).unwrap(), read(&repository).unwrap())
+    }
+
+    #[test]
+    fn every_fault_has_a_row_in_which_something_catches_it() {
+        let (faults, rows) = table();
+        let is_caught = |row: &Row| row.is_caught_quickly() || row.other_case.is_some();
+        let has_row = |fault: &Fault| {
+            rows.iter().any(|row| row.is_about(fault) && is_caught(row) == fault.survives.is_none())
+        };
+        let wrong = Vec::from_iter(faults.iter().filter(|it| !has_row(it)).map(|it| &it.name));
+        assert!(wrong.is_empty(), "{ADVICE}: {wrong:#?}");
+        assert_eq!(rows.len(), faults.len());
+    }
+
+    #[test]
+    fn every_check_that_can_fail_a_run_has_a_fault_that_makes_it_fire() {
+        let (_, rows) = table();
+        let fired = Vec::from_iter(rows.iter().filter_map(Row::checks).flatten());
+        let idle =
+            Vec::from_iter(PROVEN.iter().filter(|check| !fired.iter().any(|it| it == *check)));
+        assert!(idle.is_empty(), "{ADVICE}: {idle:#?}");
+    }
 }

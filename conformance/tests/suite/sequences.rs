@@ -1,10 +1,12 @@
 //! The model finds bugs that a wrapper plants in a correct node, and explains them in a few steps.
 
 mod command;
+mod generator;
 mod verdicts;
 
 use conformance::implementation::adapter::in_process::RustInProcess;
 use conformance::implementation::{Adapter, AdapterError, built_in};
+use conformance::oracle::model::Check;
 use conformance::sequences::{Counterexample, Detail, Sequence, Subject, Tally, generate};
 use serde_json::{Value, json};
 
@@ -126,12 +128,7 @@ fn a_warning_does_not_end_its_sequence() {
 
 #[test]
 fn a_node_that_ignores_run_violates_networks_and_not_core() {
-    let hides_run: Change = |request| {
-        let Some(datagram) = request["datagram"].as_str() else { return };
-        let mut message: Value = serde_json::from_slice(&hex::decode(datagram).unwrap()).unwrap();
-        message["run"] = Value::Null;
-        request["datagram"] = json!(hex::encode(message.to_string()));
-    };
+    let hides_run: Change = |request| hide(request, &["run"]);
     let gossip = json!({"do": "send", "peer": 0, "body": "gossip", "heartbeats": [[null, 1]]});
     let mut sequence = with_one_peer(vec![json!({"do": "join", "peer": 0}), gossip]);
     sequence["peers"][0]["is_behind_nat"] = json!(true);
@@ -139,6 +136,29 @@ fn a_node_that_ignores_run_violates_networks_and_not_core() {
     let mut adapter = altered(hides_run, |_| ());
     let played = Subject::new(&mut adapter).unwrap().play(&sequence, Detail::None).unwrap();
     assert_eq!(played.findings[0].check.requirement(), "MGP1-NET-002");
+}
+
+/// Removes fields from the envelope of the datagram in a request.
+fn hide(request: &mut Value, fields: &[&str]) {
+    let Some(datagram) = request["datagram"].as_str() else { return };
+    let mut message: Value = serde_json::from_slice(&hex::decode(datagram).unwrap()).unwrap();
+    fields.iter().for_each(|field| message[field] = Value::Null);
+    request["datagram"] = json!(hex::encode(message.to_string()));
+}
+
+#[test]
+fn a_node_that_ignores_the_fields_of_a_profile_fails_only_that_profile() {
+    let ignores_leases: Change = |request| {
+        hide(request, &["lease", "leases"]);
+        set_in_config(request, "lease", json!(0));
+    };
+    for (profile, bug) in [("leases", ignores_leases), ("networks", |it| hide(it, &["run"]))] {
+        let tally = tally(&mut altered(bug, |_| ()), 120);
+        let (own, others): (Vec<&Check>, Vec<&Check>) = (tally.failed.keys())
+            .filter(|check| check.can_fail())
+            .partition(|check| check.requirement().requirement().profile == profile);
+        assert!(!own.is_empty() && others.is_empty(), "{profile}: {others:?}");
+    }
 }
 
 #[test]

@@ -58,18 +58,16 @@ pub(super) fn try_faults(audit: &Audit, repository: &Path) -> Result<Report, Str
 
 /// Says how well the model does in the whole table.
 fn summary(faults: &[Fault], rows: &[Row]) -> String {
-    let (mut tried, mut found, mut named) = (0, 0, 0);
-    for fault in faults {
-        let Some(checks) = rows.iter().find(|row| row.is_about(fault)).and_then(Row::checks) else {
-            continue;
-        };
-        tried += 1;
-        found += usize::from(!checks.is_empty());
-        named += usize::from(checks.first().is_some_and(|it| fault.breaks(&requirement_of(it))));
-    }
+    let checks_of = |fault| Some((fault, rows.iter().find(|row| row.is_about(fault))?.checks()?));
+    let tried: Vec<(&Fault, &[String])> = faults.iter().filter_map(checks_of).collect();
+    let first = |(fault, checks): &(_, &[String])| Some((*fault, requirement_of(checks.first()?)));
+    let found: Vec<(&Fault, String)> = tried.iter().filter_map(first).collect();
     format!(
-        "In the whole table, the model fails {found} of the {tried} faults that it is tried on, and names a \
-         broken requirement first for {named} ({} %).\n",
-        100 * named / found.max(1)
+        "whole table: the model fails {} of the {} faults that it is tried on\n\
+         its first failure names a broken requirement for {}, and the planted one for {}\n",
+        found.len(),
+        tried.len(),
+        found.iter().filter(|(fault, named)| fault.breaks(named)).count(),
+        found.iter().filter(|(fault, named)| fault.breaks == *named).count(),
     )
 }

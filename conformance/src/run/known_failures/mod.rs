@@ -23,7 +23,7 @@ pub use recording::{check_known_failures, write_known_failures};
 /// Failures that a release attributed to another requirement, which the implementation files of that
 /// release still name. Each row has patterns for the test case, the former requirement and the
 /// current requirement.
-const REATTRIBUTED: [[&str; 3]; 13] = [
+const REATTRIBUTED: &[[&str; 3]] = &[
     ["*", "MGP1-STO-005", "MGP1-STO-001"],
     ["*", "MGP1-STO-005", "MGP1-STO-002"],
     ["*", "MGP1-STO-005", "MGP1-STO-003"],
@@ -41,6 +41,29 @@ const REATTRIBUTED: [[&str; 3]; 13] = [
 
 /// The first revision in which a case of sequences reports all its findings.
 const ALL_FINDINGS: Revision = 5;
+
+/// Symptoms that the model named before `ALL_FINDINGS`, each with a cause that it now names instead.
+const FORMER_SYMPTOMS: &[[&str; 2]] = &[
+    ["MGP1-DIS-002", "MGP1-LIV-008"],
+    ["MGP1-DIS-002", "MGP1-NET-004"],
+    ["MGP1-ERR-001", "MGP1-MSG-002"],
+    ["MGP1-LEA-003", "MGP1-JSN-014"],
+    ["MGP1-LEA-004", "MGP1-LEA-001"],
+    ["MGP1-LEA-004", "MGP1-LEA-002"],
+    ["MGP1-LEA-004", "MGP1-LEA-005"],
+    ["MGP1-LIV-002", "MGP1-LIV-008"],
+    ["MGP1-LIV-002", "MGP1-NET-004"],
+    ["MGP1-LIV-003", "MGP1-LIV-011"],
+    ["MGP1-LIV-003", "MGP1-LIV-013"],
+    ["MGP1-NET-004", "MGP1-LIV-008"],
+    ["MGP1-NET-004", "MGP1-LIV-009"],
+    ["MGP1-REC-006", "MGP1-SYN-007"],
+    ["MGP1-STO-*", "MGP1-JSN-014"],
+    ["MGP1-STO-*", "MGP1-LEA-003"],
+    ["MGP1-STO-009", "MGP1-STO-008"],
+    ["MGP1-STO-015", "MGP1-LIV-022"],
+    ["MGP1-SYN-001", "MGP1-SYN-006"],
+];
 
 fn is_reattributed(case: &str, former: &str, current: &str) -> bool {
     REATTRIBUTED.iter().any(|[cases, from, to]| {
@@ -264,7 +287,7 @@ impl KnownFailure {
     fn lists(&self, requirement: &str) -> bool {
         let own = self.case.split_once('/').map_or(&*self.case, |(requirement, _)| requirement);
         let listed = self.requirement.as_deref().unwrap_or(own);
-        listed == requirement || is_reattributed(&self.case, listed, requirement)
+        listed == requirement || self.is_renamed(&self.case, listed, requirement)
     }
 
     /// Marks the failure of a newer test case as known if it shows the entry's bug again, and returns
@@ -316,11 +339,21 @@ impl KnownFailure {
         (!is_covered).then(|| format!("covers only {requirement}"))
     }
 
-    /// Returns the violated requirement if the entry names its predecessor in [`REATTRIBUTED`].
+    /// Returns whether the suite that wrote the entry reported `former` where this one reports `current`.
+    fn is_renamed(&self, case: &str, former: &str, current: &str) -> bool {
+        let is_symptom =
+            |[symptom, cause]: &[&str; 2]| matches(symptom, former) && *cause == current;
+        is_reattributed(case, former, current)
+            || case.starts_with(crate::sequences::CASE_PREFIX)
+                && self.revision.is_none_or(|revision| revision < ALL_FINDINGS)
+                && FORMER_SYMPTOMS.iter().any(is_symptom)
+    }
+
+    /// Returns the violated requirement if the entry names the requirement that was reported before.
     fn current_requirement(&self, outcome: &Outcome) -> Option<&'static str> {
         let former = self.requirement.as_deref()?;
         let mut others = outcome.violated().into_iter().filter(|current| *current != former);
-        others.find(|current| is_reattributed(&outcome.case, former, current))
+        others.find(|current| self.is_renamed(&outcome.case, former, current))
     }
 
     fn stale(&self, what: String) -> StaleFailure {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::leases;
 use crate::model::duty::Duty;
-use crate::model::finding::Checked;
+use crate::model::finding::{Check, Checked, Name};
 use crate::model::freedoms::{
     ANY_SELECTION, COLLECT_ENTRIES, LATE_STATE, OLD_VERSIONS, OMIT_EXPIRED, RANDOM_NEIGHBORS,
     RECENT_AGAIN, REPLY_FIRST, ROOM_FOR_ENTRIES, SPREAD_BROADCAST,
@@ -14,11 +14,13 @@ use crate::model::observation::{Message, MessageType, Status};
 use crate::model::room::{entries_size, fits, heartbeats_size};
 use crate::model::state::deadlines::Due;
 use crate::model::state::handled::Received;
-use crate::model::state::members::List;
+use crate::model::state::members::{List, Member};
 use crate::model::state::node::Node;
 use crate::model::state::rates::host;
 use crate::model::stored::{Stored, describe};
 use crate::model::time::{NEVER, Span, Time};
+
+const RELOCATED_AGE: Name = "NET-004/age";
 
 // Periodic gossip
 
@@ -89,7 +91,23 @@ fn heartbeat(
         expected "heartbeats of ALIVE members only", got "one of {address}");
     let least = ((node.now() - heard.max + 99) / 100).max(1);
     let most = versions().map(|member| member.greatest_age(&node.me)).fold(1, Time::max);
-    require!(ledger, name => (least..=most).contains(age),
+    // An age comes from the last sign of life, so blame the rule that set that time. If only the
+    // member's answer set it, blame the heartbeat.
+    let is_relocated = |it: &Member| it.is_relocated_within(&node.me, 100 * age);
+    let rule = match versions().any(|member| member.was_mentioned) {
+        _ if *age < least
+            && versions().any(is_relocated)
+            && ledger.applies(Check(RELOCATED_AGE)) =>
+        {
+            RELOCATED_AGE
+        }
+        true => "LIV-008/age",
+        false => name,
+    };
+    if versions().any(|member| member.is_relocated_within(&node.me, 100 * (least - 1))) {
+        ledger.reach(RELOCATED_AGE);
+    }
+    require!(ledger, rule => (least..=most).contains(age),
         expected "a heartbeat of {address} from {least} to {most}", got "{age}");
     if let Some(theirs) = probe.and_then(|probe| probe.message.heartbeats.get(address)) {
         require!(ledger, "LIV-002/only-newer" => theirs > age,

@@ -40,6 +40,9 @@ pub fn verdict(
             "sender.self" => "ENV-006/rejects",
             "pong.unsolicited" if source != from && reason.is_none() => "NET-002/answer",
             "pong.unsolicited" => "LIV-004/rejects",
+            _ if reason.is_none() && read.as_ref().is_ok_and(|it| !it.invalid.is_empty()) => {
+                "MSG-002/skips"
+            }
             _ => "ERR-001/reason",
         };
         let (wanted, verdict) = (reason.unwrap_or("none"), actual.unwrap_or("none"));

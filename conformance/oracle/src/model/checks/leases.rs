@@ -5,17 +5,19 @@
 use std::collections::BTreeSet;
 
 use crate::LeaseItem;
-use crate::model::finding::Checked;
+use crate::model::finding::{Checked, Name};
 use crate::model::freedoms::{
     CUTOFF_WITHOUT_LEASE, ITEM_FOR_NAMESAKE, LIMIT_LEASES, OMIT_LEASES, REPLY_FIRST,
 };
 use crate::model::ledger::{Ledger, require};
 use crate::model::observation::{Message, MessageType};
 use crate::model::room::{fits, leases_size};
-use crate::model::state::leases::Leases;
+use crate::model::state::leases::{Lease, Leases};
 use crate::model::state::members::{List, named};
 use crate::model::state::node::Node;
 use crate::model::time::{Span, Time, to_time};
+
+const ITEM: Name = "LEA-004/item";
 
 /// Checks the `lease` in a PONG of the node.
 pub fn announced(ledger: &Ledger, node: &Node, answer: &Message) -> Checked {
@@ -44,11 +46,31 @@ pub fn items(ledger: &Ledger, node: &Node, message: &Message) -> Checked {
         if item.is_some() || !is_right {
             let wanted = wanted.unwrap_or_default();
             let actual = item.map_or("none".to_owned(), LeaseItem::to_string);
-            require!(ledger, "LEA-004/item" => is_right,
+            let name = if is_right { ITEM } else { cause(node, writer, item) };
+            require!(ledger, name => is_right,
                 expected "{wanted} for {writer} in `leases`", got "{actual}");
         }
     }
     Ok(())
+}
+
+/// The check to blame for a wrong item. An item says how its sender shows a writer's registrations, so
+/// a wrong time or cutoff usually shows a bug in the rule that sets that number.
+fn cause(node: &Node, writer: &str, item: Option<&LeaseItem>) -> Name {
+    let live = named(node.members.list(), writer).filter(|member| member.lease > 0);
+    let cutoff = live.map(|member| member.cutoff).reduce(Span::least);
+    let running = node.leases.running(&node.me, writer);
+    let was_told = |cutoff: Time| node.leases.was_told(writer, cutoff);
+    match (item.map(|item| to_time(item.cutoff)), cutoff) {
+        _ if writer == node.config().id => ITEM,
+        (None, Some(_)) => ITEM,
+        (Some(actual), Some(Span { min, max })) if (min..=max).contains(&actual) => "LEA-001/item",
+        (Some(actual), Some(wanted)) if was_told(actual) || was_told(wanted.max) => "LEA-005/item",
+        (Some(_), Some(_)) => "LEA-002/item",
+        (_, None) if running.is_some_and(Lease::is_from_item) => "LEA-005/item",
+        (Some(actual), None) if running.is_none() && was_told(actual) => "LEA-005/item",
+        (_, None) => "LEA-001/item",
+    }
 }
 
 /// A row of the table under MGP1-LEA-004 that can apply to a writer.

@@ -109,7 +109,8 @@ pub fn identity(
     (address, member): (&str, &Member),
     listed: Option<&Listed>,
 ) -> Checked {
-    if member.answered == node.now() {
+    let is_pong = node.handled.received().is_some_and(|it| it.message.kind == MessageType::Pong);
+    if is_pong && member.answered == node.now() {
         let status = listed.map(|listed| listed.state);
         require!(ledger, "LIV-003/adds" => status == Some(Status::Alive),
             expected "{address} to be ALIVE after its answer", got "{status:?}");
@@ -138,7 +139,7 @@ pub fn status_is_due(
     status: Status,
 ) -> Checked {
     let (me, silence) = (&node.me, node.now() - member.heard.min);
-    let was_paused = me.now() - me.resumed() <= me.config().failure_timeout;
+    let was_paused = me.now() - me.last_long_pause() <= me.config().failure_timeout;
     let early = if was_paused { "LIV-013/early" } else { "LIV-011/early" };
     match (member.status, status) {
         (Status::Dead, _) => require!(ledger, "LIV-003/stays-dead" => status == Status::Dead,
@@ -169,14 +170,13 @@ pub fn status_is_current(
     let (config, silence) = (node.config(), node.now() - member.heard.max);
     let is_on_time =
         |waited: Time, timeout: Time| waited <= timeout + LATE_STATE.allows(config.tick());
-    let name = |usual: Name| if member.was_relocated { "NET-004/silent" } else { usual };
     if silence > config.failure_timeout {
-        require!(ledger, name("LIV-009/late") =>
+        require!(ledger, "LIV-009/late" =>
             status == Status::Dead || is_on_time(silence, config.failure_timeout),
             expected "{address} to be DEAD", got "{status:?} after {silence} ms of silence");
     }
     if silence > config.suspect_timeout && is_settled(node, member) {
-        require!(ledger, name("LIV-008/late") =>
+        require!(ledger, "LIV-008/late" =>
             status != Status::Alive || is_on_time(silence, config.suspect_timeout),
             expected "{address} to be SUSPECT", got "ALIVE after {silence} ms of silence");
     }

@@ -9,19 +9,24 @@ use crate::model::state::node::Node;
 
 const PROVED: Name = "NET-002/proved";
 
-/// Whether MGP1-NET-002 applies to the input.
-pub fn is_proved(ledger: &Ledger, node: &Node, input: &Input) -> bool {
+/// Whether an earlier message to which MGP1-NET-002 applied still affects what the model expects.
+pub fn has_earlier_proof(ledger: &Ledger, node: &Node) -> bool {
+    node.members.has_unverified_by_proof() && ledger.applies(Check(PROVED))
+}
+
+/// Whether MGP1-NET-002 applies to the input because of its `run`.
+pub fn is_proved_by_run(ledger: &Ledger, node: &Node, input: &Input) -> bool {
     let Input::Datagram { from, bytes } = input else { return false };
     let is_proved = ledger.applies(Check(PROVED))
         && Message::read(bytes, &node.config().cluster)
-            .is_ok_and(|message| node.source_of(&message, from) != from);
+            .is_ok_and(|it| it.kind != MessageType::Pong && node.source_of(&it, from) != from);
     if is_proved {
         ledger.reach(PROVED);
     }
     is_proved
 }
 
-/// Blames MGP1-NET-002 for a finding about a node that handled a proved message as `core` does.
+/// Blames MGP1-NET-002 for a finding that would not exist if the node lacked the profile `networks`.
 pub fn unproved(symptom: Finding) -> Finding {
     if symptom.check.requirement() == Check(PROVED).requirement() {
         return symptom;
@@ -49,9 +54,12 @@ pub fn reply_address(ledger: &Ledger, node: &Node, received: &Received, reply: &
     let is_small =
         reply.kind == MessageType::Pong && !reply.has_heartbeats && reply.entries.is_empty();
     let wanted = if is_small { &received.from } else { &received.message.address };
+    let is_either = *to == received.from || *to == received.message.address;
     let name = match reply.kind {
         MessageType::Response => "SYN-002/address",
-        _ if node.config().implements.networks && received.is_relocated() => "NET-003/address",
+        _ if node.config().implements.networks && received.is_relocated() && is_either => {
+            "NET-003/address"
+        }
         _ => "LIV-001/address",
     };
     require!(ledger, name => to == wanted, expected "the reply to go to {wanted}", got "{to}");

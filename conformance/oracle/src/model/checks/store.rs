@@ -4,11 +4,10 @@ use serde_json::Value;
 
 use crate::json_equal;
 use crate::model::duty::Duty;
-use crate::model::finding::{Checked, Finding, Name};
+use crate::model::finding::{Check, Checked, Finding, Name};
 use crate::model::freedoms::{EITHER_REASON, LATE_TICK, LIMITS_AT_ANY_TIME, REFUSE_FUTURE_WRITE};
 use crate::model::ledger::{Ledger, require};
 use crate::model::state::deadlines::Due;
-use crate::model::state::members::named;
 use crate::model::state::node::Node;
 use crate::model::state::registrations::needs_renewal;
 use crate::model::state::store::is_over_limit;
@@ -17,6 +16,12 @@ use crate::store::Entry;
 
 /// The deepest value that a message can carry.
 const MAX_VALUE_DEPTH: usize = 28;
+
+/// Only the holder of an id may delete that id's old registrations.
+const HOLDER: Name = "LIV-022/holder";
+/// A node with a lease keeps its previous run's registrations until the lease expires. The test cases
+/// count this rule of chapter 18 under MGP1-LEA-003 too.
+const KEEPS: Name = "LEA-003/keeps";
 
 // Local writes and reads
 
@@ -147,20 +152,63 @@ pub fn other_entry(
         return Ok(Origin::Merged);
     }
     let similar = options.iter().find(|(_, option)| option.deleted == entry.deleted);
-    // The specification does not say when a node finds a future-dated entry, so the check for a
-    // repair that comes too early is one that only warns.
-    let needs_repair = held.is_some_and(|it| me.is_writer_of(it) && me.is_future(it.time()));
     let (rule, wanted) = match (node.store.rules().get(key), similar) {
         (Some(rule), _) => (*rule, held),
         (None, Some((rule, option))) => (*rule, Some(option)),
-        (None, None) if node.handled.is_rejected() => ("ERR-002/unchanged", held),
-        (None, None) if entry.registered => ("STO-017/needless", held),
-        (None, None) if held.is_some_and(|held| held.registered) => ("STO-015/needless", held),
-        (None, None) if needs_repair => ("REC-007/repairs", held),
-        (None, None) => ("STO-006/needless", held),
+        (None, None) => (needless_write(node, held, entry), held),
     };
+    let rule = wanted.and_then(|wanted| closer_rule(node, rule, wanted, entry)).unwrap_or(rule);
     ledger.report(difference(ledger, key, rule, wanted, Some(entry)))?;
     Ok(Origin::Unexplained)
+}
+
+/// The check that fails an entry that replaced `held` although no rule called for any write.
+fn needless_write(node: &Node, held: Option<&Stored>, entry: &Stored) -> Name {
+    let me = &node.me;
+    let has_own_id = held.is_some_and(|held| me.is_writer_of(held));
+    match held {
+        _ if node.handled.is_rejected() => "ERR-002/unchanged",
+        _ if entry.registered => "STO-017/needless",
+        Some(held)
+            if held.registered && has_own_id && !node.members.holds_id(me).contains(&true) =>
+        {
+            HOLDER
+        }
+        Some(held)
+            if node.registrations.is_left_over(me, held)
+                && me.now() < node.leases.keep_until().min =>
+        {
+            KEEPS
+        }
+        Some(held) if held.registered => "STO-015/needless",
+        // The specification does not say when a node finds a future-dated entry, so the check for a
+        // repair that comes too early is one that only warns.
+        Some(held) if has_own_id && me.is_future(held.time()) => "REC-007/repairs",
+        _ => "STO-006/needless",
+    }
+}
+
+/// Returns a more specific check than `rule` if only the value or only the timestamp is wrong.
+fn closer_rule(node: &Node, rule: Name, wanted: &Stored, actual: &Stored) -> Option<Name> {
+    let (me, key) = (&node.me, &*actual.key);
+    let is_other_version =
+        [node.store.before().get(key), node.store.outvoted(key)].contains(&Some(actual));
+    let kind = |it: &Stored| (it.source_node.clone(), it.deleted, it.registered);
+    if is_other_version || !Check(rule).can_fail() || kind(wanted) != kind(actual) {
+        return None;
+    }
+    let is_dated_at_start = wanted.time() == me.updated() && me.wall() < me.updated();
+    match rule {
+        "LIV-006/ignores" | "ERR-002/unchanged" => None,
+        _ if wanted.timestamp == actual.timestamp => Some("JSN-014/stored"),
+        "STO-009/tombstone" => Some("STO-008/timestamp"),
+        "STO-016/writes-again" | "STO-017/renews"
+            if is_dated_at_start && me.config().implements.leases =>
+        {
+            Some("LEA-003/timestamp")
+        }
+        _ => None,
+    }
 }
 
 /// Whether the node has to count an entry that it dropped.
@@ -199,7 +247,8 @@ pub fn missing_entry(
     Ok(Removal::Uncounted)
 }
 
-/// A store that differs for no reason is a violation even if the closest rule is not a claimed MUST.
+/// Describes a wrong entry. Uses MGP1-STO-006 if `rule` is a SHOULD or its profile is unclaimed, so that
+/// the finding is not dropped.
 fn difference(
     ledger: &Ledger,
     key: &str,
@@ -267,16 +316,19 @@ fn due_registrations(ledger: &Ledger, node: &Node) -> Vec<Due> {
             _ => due.push(Due::within("STO-017/renews", what(), interval)),
         }
     }
-    let [_, is_holder] = node.members.holds_id(me);
-    if is_holder && me.now() >= node.leases.keep_until().max {
-        for held in
-            node.store.entries().values().filter(|it| node.registrations.is_left_over(me, it))
-        {
+    let ([_, is_holder], keep_until) = (node.members.holds_id(me), node.leases.keep_until());
+    // If another member has the node's id, a missing deletion probably means that the node chose the
+    // wrong holder.
+    let has_namesake = node.members.list().values().any(|member| member.id == config.id);
+    for held in node.store.entries().values().filter(|it| node.registrations.is_left_over(me, it)) {
+        if !is_holder {
+            ledger.reach(HOLDER);
+        } else if me.now() < keep_until.max {
+            ledger.reach(KEEPS);
+        } else {
             let what = format!("the deletion of {:?}, which holds {held},", held.key);
+            due.extend(has_namesake.then(|| Due::within(HOLDER, &what, with_tick)));
             due.push(Due::within("STO-015/deletes", what, with_tick));
-            if named(node.members.list(), &config.id).next().is_some() {
-                ledger.reach("LIV-022/holder");
-            }
         }
     }
     due

@@ -20,6 +20,8 @@ use crate::model::time::{NEVER, Time};
 
 /// The check that fails a request that belongs to no exchange.
 pub const STRAY: Name = "SYN-005/stray";
+/// The check that the node gives up an exchange in time, and then starts another.
+pub const GIVES_UP: Name = "SYN-006/gives-up";
 
 // Digests and responses
 
@@ -182,8 +184,10 @@ pub fn progress(
     hypothesis: &Hypothesis,
     is_synchronized: bool,
 ) -> Checked<Option<Finding>> {
-    let incomplete =
-        hypothesis.incomplete().filter(|it| is_synchronized && Check(it).is_absolute());
+    let has_just_ended = hypothesis.last_exchange().1 == node.now();
+    let incomplete = hypothesis
+        .incomplete()
+        .filter(|it| is_synchronized && has_just_ended && Check(it).is_absolute());
     let wanted = hypothesis.is_synchronized();
     require!(ledger, incomplete.unwrap_or("SYN-007/reports") => is_synchronized == wanted,
         expected "`synchronized` to be {wanted}", got "{is_synchronized}");
@@ -200,7 +204,7 @@ fn running(ledger: &Ledger, node: &Node, exchange: &Exchange) -> Checked {
     let (me, config, partner) = (&node.me, node.config(), exchange.partner());
     if exchange.overtime(me) > -config.tick() {
         let overtime = exchange.overtime(me).min(me.now() - me.resumed() - config.suspect_timeout);
-        require!(ledger, "SYN-006/gives-up" => overtime <= config.tick(),
+        require!(ledger, GIVES_UP => overtime <= config.tick(),
             expected "the node to give up the exchange with {partner}", got "{overtime} ms more of it");
     }
     // MGP1-DIS-007 forbids requests to a DEAD partner.
@@ -219,7 +223,8 @@ fn idle(ledger: &Ledger, node: &Node, hypothesis: &Hypothesis) -> Checked<Option
     let is_prompt = idle <= config.gossip_interval + config.tick();
     let (waited, interval) =
         (node.now() - started.max(MISSED_EXCHANGE.allows(since)), config.sync_interval);
-    require!(ledger, "SYN-001/late" => is_prompt || waited <= interval + config.tick(),
+    let name = if hypothesis.has_timed_out() { GIVES_UP } else { "SYN-001/late" };
+    require!(ledger, name => is_prompt || waited <= interval + config.tick(),
         expected "an exchange every {interval} ms", got "none for {waited} ms");
     let suppose =
         |name, expected| ledger.suppose(name, is_prompt, expected, "none within a gossipInterval");

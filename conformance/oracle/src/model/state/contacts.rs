@@ -127,7 +127,7 @@ impl Contacts {
         self.remembered.values().any(|it| it.is_certain && me.now() - it.since < retention)
     }
 
-    /// The last but one reconnection probe that counts against a probe of this address.
+    /// The second most recent reconnection probe that limits when this address may be probed.
     pub fn second_last_reconnection(&self, me: &Me, address: &str) -> Option<Reconnection> {
         self.reconnections.get(&reconnection_group(me, address))?.iter().rev().nth(1).copied()
     }

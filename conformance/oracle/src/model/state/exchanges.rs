@@ -16,9 +16,12 @@ use crate::model::observation::Message;
 use crate::model::stored::Digests;
 use crate::model::time::{NEVER, Time};
 
+/// The check that demands another partner after an exchange has timed out.
+pub const AFTER_TIMEOUT: Name = "SYN-006/other-partner";
+
 /// The longest prefix.
 const MAX_PREFIX: usize = 63;
-/// Counting more early starts than this would only multiply the hypotheses.
+/// The cap on permitted early exchanges, which keeps the number of hypotheses small.
 const MAX_EARLY_STARTS: u8 = 8;
 
 #[derive(Clone)]
@@ -245,6 +248,11 @@ impl Hypothesis {
 
     pub fn avoided(&self) -> Option<&(String, Name)> {
         self.avoid.as_ref()
+    }
+
+    /// Whether the node had to give up its last exchange (MGP1-SYN-006).
+    pub fn has_timed_out(&self) -> bool {
+        self.avoid.as_ref().is_some_and(|(_, check)| *check == AFTER_TIMEOUT)
     }
 
     pub fn incomplete(&self) -> Option<Name> {

@@ -1,6 +1,6 @@
 //! The running leases, and the cutoffs that decide which registrations readers see.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::me::Me;
 use super::members::{Member, Members, named};
@@ -22,6 +22,8 @@ pub struct Leases {
     keep_until: Span,
     /// Until when it accepts items of `leases`; `None` until it is synchronized.
     accept_until: Option<Span>,
+    /// The writer and the cutoff of every item that has reached the node, even if it had to ignore the item.
+    told: BTreeSet<(String, Time)>,
 }
 
 /// A running lease. Only [`Leases`] changes it.
@@ -53,6 +55,10 @@ impl Origin {
 }
 
 impl Lease {
+    pub fn is_from_item(&self) -> bool {
+        matches!(self.origin, Origin::Item)
+    }
+
     fn new(me: &Me, length: Time, cutoff: Span, origin: Origin) -> Self {
         let shortest = LIMIT_LEASES.allows(length.min(me.config().tombstone_retention));
         let until = Span { min: me.now() + shortest, max: me.now() + length + me.pause() };
@@ -68,11 +74,16 @@ pub fn announced_in(me: &Me, answer: &Message) -> Time {
 impl Leases {
     pub fn new(me: &Me) -> Self {
         let keep_until = Span::at(me.now() + me.config().lease);
-        Self { running: BTreeMap::new(), keep_until, accept_until: None }
+        Self { running: BTreeMap::new(), keep_until, accept_until: None, told: BTreeSet::new() }
     }
 
     pub fn keep_until(&self) -> Span {
         self.keep_until
+    }
+
+    /// Whether an item that has reached the node gave the writer this cutoff.
+    pub fn was_told(&self, writer: &str, cutoff: Time) -> bool {
+        self.told.contains(&(writer.to_owned(), cutoff))
     }
 
     /// The id's lease, if it may still be running.
@@ -183,6 +194,11 @@ impl Leases {
     pub fn note_synchronized(&mut self, me: &Me) {
         let end = me.now() + me.config().gossip_interval;
         self.accept_until = Some(Span { min: end, max: end + me.config().tick() });
+    }
+
+    pub fn note_items(&mut self, message: &Message) {
+        let items = message.extensions.leases.iter();
+        self.told.extend(items.map(|(id, item)| (id.clone(), to_time(item.cutoff))));
     }
 
     /// ACCEPT LEASES.

@@ -36,6 +36,8 @@ pub struct Member {
     last_sign: Time,
     /// Since when it has been unverified.
     pub unverified: Option<Span>,
+    /// Whether only relocated messages have made it unverified, so that it is verified for version 1.0.
+    is_unverified_by_proof: bool,
     /// The time of the last answered probe minus the `timestamp` of the answer.
     clock: Time,
     /// When its last answer arrived.
@@ -44,8 +46,10 @@ pub struct Member {
     started: Span,
     pub has_left: bool,
     pub run: Option<String>,
-    /// Whether it has sent a relocated message since its last answer.
-    pub was_relocated: bool,
+    /// Whether a message from the member, or a heartbeat about it, has arrived since its last answer.
+    pub was_mentioned: bool,
+    /// When it sent its last relocated message, if that was after its last answer.
+    pub relocated: Option<Time>,
     pub lease: Time,
     pub cutoff: Span,
 }
@@ -70,12 +74,14 @@ impl Member {
             learned: now,
             last_sign: now,
             unverified: None,
+            is_unverified_by_proof: false,
             clock: probe.sent - answer.timestamp,
             answered: now,
             started: TIME_OF_ANSWER.allows(Span { min: probe.sent - uptime, max: now - uptime }),
             has_left: false,
             run: answer.extensions.run.clone(),
-            was_relocated: false,
+            was_mentioned: false,
+            relocated: None,
             lease,
             cutoff,
         }
@@ -97,6 +103,12 @@ impl Member {
     pub fn may_die(&self, me: &Me) -> bool {
         me.now() - self.heard.min > me.config().failure_timeout
             || self.unverified.is_some_and(|it| me.now() - it.min >= me.config().verify_timeout)
+    }
+
+    /// Whether the member sent a message from another source address within the last `silence`
+    /// milliseconds, not counting pauses.
+    pub fn is_relocated_within(&self, me: &Me, silence: Time) -> bool {
+        self.relocated.is_some_and(|sent| me.now() - me.with_pauses(sent) <= silence)
     }
 
     /// The longest silence that the node can have measured for its probes and heartbeats.
@@ -151,6 +163,10 @@ impl Members {
 
     pub fn was_live(&self, address: &str) -> bool {
         self.before.get(address).is_some_and(Member::is_live)
+    }
+
+    pub fn has_unverified_by_proof(&self) -> bool {
+        self.live().any(|(_, member)| member.is_unverified_by_proof)
     }
 
     pub fn is_full(&self, me: &Me) -> bool {
@@ -224,7 +240,13 @@ impl Members {
     }
 
     /// Decides whether the sender is verified, as RECEIVE does. If so, returns when it sent the message.
-    pub fn verify_sender(&mut self, me: &Me, message: &Message, source: &str) -> Option<Time> {
+    pub fn verify_sender(
+        &mut self,
+        me: &Me,
+        message: &Message,
+        source: &str,
+        from: &str,
+    ) -> Option<Time> {
         let is_leaving = message.kind == MessageType::Membership;
         let member = self.list.get_mut(&message.address)?;
         member.has_left |= is_leaving;
@@ -232,6 +254,8 @@ impl Members {
             return None;
         }
         if is_leaving || message.updated != member.updated {
+            member.is_unverified_by_proof =
+                from != source && (member.unverified.is_none() || member.is_unverified_by_proof);
             member.unverified.get_or_insert(Span::at(me.now()));
         }
         member.unverified.is_none().then(|| me.now().min(message.timestamp + member.clock))
@@ -250,21 +274,28 @@ impl Members {
     pub fn allow_sign_of_life(&mut self, me: &Me, address: &str, time: Time) {
         if let Some(member) = self.list.get_mut(address) {
             member.heard.max = member.heard.max.max(me.with_pauses(time));
+            member.was_mentioned |= me.now() > member.answered;
         }
     }
 
-    pub fn note_relocated(&mut self, address: &str) {
+    pub fn note_relocated(&mut self, address: &str, sent: Time) {
         if let Some(member) = self.list.get_mut(address) {
-            member.was_relocated = true;
+            member.relocated = member.relocated.max(Some(sent));
         }
     }
 
-    /// MGP1-LIV-013.
+    /// Excludes a pause from each member's silence and verification time (MGP1-LIV-013).
     pub fn forgive_pause(&mut self, me: &Me, pause: Span) {
         for member in self.list.values_mut() {
             member.heard.delay(pause, me.now());
             member.unverified.iter_mut().for_each(|since| since.delay(pause, me.now()));
         }
+    }
+
+    /// Takes back what relocated messages have said about restarts and departures.
+    pub fn ignore_proofs(&mut self) {
+        let members = self.list.values_mut().chain(self.before.values_mut());
+        members.filter(|it| it.is_unverified_by_proof).for_each(|member| member.unverified = None);
     }
 
     /// Changes the cutoff of each live member that has this id.

@@ -1,8 +1,9 @@
 //! The state of one node, as chapter 19 of the specification describes it.
 //!
-//! Each type keeps its fields private, and changes only through its methods. A name in capitals, such as
-//! MERGE, refers to a procedure of that chapter. The state never decides that the node is wrong. Where
-//! a later check depends on why something happened, the state records the name of that check.
+//! `Node` exposes its parts. Each part has private fields, changes only through its methods, and hands
+//! out read-only records such as a member. A name in capitals, such as MERGE, refers to a procedure of
+//! that chapter. The state never decides that the node is wrong. Where a later check depends on why
+//! something happened, the state records the name of that check.
 //!
 //! | module | state in chapter 19 |
 //! |---|---|

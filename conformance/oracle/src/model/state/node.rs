@@ -235,7 +235,7 @@ impl Node {
         if !is_relocated {
             self.members.note_sign_of_life(&self.me, from, sent);
         } else if message.kind != MessageType::Pong {
-            self.members.note_relocated(&message.address);
+            self.members.note_relocated(&message.address, sent);
         }
         for (address, tenths) in &message.heartbeats {
             self.apply_heartbeat(message, address, sent - 100 * tenths);

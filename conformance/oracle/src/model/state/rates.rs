@@ -15,7 +15,8 @@ pub struct Rates {
     last_periodic: Option<Time>,
     /// The latest probes of each address.
     probed: BTreeMap<String, Vec<(Time, MessageType)>>,
-    /// The last probe of each host, seeds aside, and the last one while the host had no listed member.
+    /// For each host: its last probe, excluding probes of seeds, and its last probe while it had no
+    /// listed member.
     host_probed: BTreeMap<String, Time>,
     stranger_probed: BTreeMap<String, Time>,
 }

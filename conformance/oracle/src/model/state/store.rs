@@ -211,7 +211,7 @@ impl Store {
                     skip("entry.expired");
                     ("STO-010/not-stored", false)
                 }
-                None if is_relocated => ("NET-002/entries", true),
+
                 None => ("STO-006/new-key", true),
                 Some(held) if me.is_future(held.time()) => ("STO-018/received", true),
                 Some(held) => {
@@ -222,7 +222,7 @@ impl Store {
                     ("STO-006/winner", wins)
                 }
             };
-            self.note_rule(key, rule);
+            self.note_rule(key, if wins && is_relocated { "NET-002/entries" } else { rule });
             if wins {
                 mine.note_replacement(me, self.get(key), entry, may_overflow);
                 self.put(entry);

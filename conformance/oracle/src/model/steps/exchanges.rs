@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use crate::model::checks::{recovery, sync};
-use crate::model::finding::{Check, Checked};
+use crate::model::finding::{Check, Checked, Finding};
 use crate::model::freedoms::{GIVE_UP_EARLY, TIMERS_FIRST};
 use crate::model::ledger::Ledger;
 use crate::model::observation::{Message, MessageType, Sent};
-use crate::model::state::exchanges::{Exchange, Hypothesis, Outcome};
+use crate::model::state::exchanges::{AFTER_TIMEOUT, Exchange, Hypothesis, Outcome};
 use crate::model::state::node::Node;
 use crate::model::stored::Entries;
 
@@ -54,7 +54,7 @@ fn with_giving_up(node: &Node, hypothesis: &Hypothesis, actual: &Entries) -> Vec
     let mut options = vec![hypothesis.clone()];
     let Some(exchange) = hypothesis.exchange() else { return options };
     if exchange.overtime(&node.me) >= 0 {
-        options.push(hypothesis.give_up(&node.me, Some("SYN-006/other-partner")));
+        options.push(hypothesis.give_up(&node.me, Some(AFTER_TIMEOUT)));
     }
     if GIVE_UP_EARLY.allows(!exchange.has_same_partner(&node.members))
         || node.repairs.may_interrupt(&node.me, &node.store, exchange, actual)
@@ -122,12 +122,14 @@ pub fn requests(node: &mut Node, ledger: &Ledger, sent: &[Sent], is_synchronized
         let is_idle = hypothesis.exchange().is_none();
         match explain(node, ledger, &mut hypothesis, sent, is_synchronized) {
             Ok(()) => drop(survivors.insert(hypothesis)),
-            Err(finding) => findings.push((finding.check == Check(sync::STRAY), is_idle, finding)),
+            Err(finding) => findings.push((is_idle, finding)),
         }
     }
     // Report the finding of the hypothesis that came closest to explaining the step.
-    let closest = findings.into_iter().min_by_key(|(is_stray, is_idle, _)| (*is_stray, *is_idle));
-    if let Some((.., finding)) = closest.filter(|_| survivors.is_empty()) {
+    let closest = findings.into_iter().min_by_key(|(is_idle, Finding { check, .. })| {
+        (*check == Check(sync::STRAY), *is_idle, *check != Check(sync::GIVES_UP))
+    });
+    if let Some((_, finding)) = closest.filter(|_| survivors.is_empty()) {
         return Err(finding);
     }
     let survivors = without_advice(ledger, without_early_starts(node, ledger, survivors)?)?;

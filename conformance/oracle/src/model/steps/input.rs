@@ -89,7 +89,8 @@ fn receive(
         let is_listed = make_room(node, ledger, &message.address, state)?;
         node.answer(&message, probe, is_listed);
     }
-    let sent = node.members.verify_sender(&node.me, &message, source);
+    node.leases.note_items(&message);
+    let sent = node.members.verify_sender(&node.me, &message, source, from);
     match sent {
         Some(sent) => errors::skipped(ledger, &node.apply(&message, from, sent), response)?,
         None => node.ignore(&message, source),

@@ -38,11 +38,16 @@ impl Step<'_> {
         clocks: (Time, Time),
     ) -> Checked<Vec<Sent>> {
         node.begin_step(clocks, self.input);
-        let start =
-            networks::is_proved(ledger, node, self.input).then(|| (node.clone(), ledger.clone()));
+        // A node that ignores `run` acts as version 1.0 prescribes, which must not fail `core`.
+        let is_proved = networks::is_proved_by_run(ledger, node, self.input);
+        let depends_on_run = is_proved || networks::has_earlier_proof(ledger, node);
+        let start = depends_on_run.then(|| (node.clone(), ledger.clone()));
         self.follow_in_either_order(node, ledger).map_err(|finding| {
             let is_as_in_core = start.is_some_and(|(mut node, mut ledger)| {
-                node.me.drop_networks();
+                node.members.ignore_proofs();
+                if is_proved {
+                    node.me.drop_networks();
+                }
                 self.follow_in_either_order(&mut node, &mut ledger).is_ok()
             });
             if is_as_in_core { networks::unproved(finding) } else { finding }
