@@ -22,6 +22,17 @@ jobs:
       - name: Thirty faults at random
         run: cargo run -p conformance -- audit --adapter --sample 30
 
+  table:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: { persist-credentials: false }
+      - uses: ./.github/set-up
+        with: { cache: audit }
+      - name: The whole detection table
+        run: cargo run -p conformance -- audit --table
+
   mutants:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
