@@ -20,7 +20,7 @@
 //! | [`run`] | runs cases on implementations |
 //! | [`interop`] | real processes of different implementations in one cluster |
 //! | [`report`] | shows verdicts, and writes what is needed to repeat a case |
-//! | [`audit`] | runs the suite on deliberately broken nodes |
+//! | [`audit`] | runs the suite on deliberately broken nodes, and on correct variants |
 //! | [`cli`] | the command line |
 //!
 //! The code that runs for each request to an adapter is in the crate [`conformance_driver`], which
