@@ -2,9 +2,9 @@
 
 use serde_json::Value;
 
-/// Returns the first `most` characters of a text, followed by an ellipsis if there are more.
-pub fn shorten(text: &str, most: usize) -> String {
-    match text.char_indices().nth(most) {
+/// Truncates a string to `limit` characters, and appends an ellipsis if it was longer.
+pub fn shorten(text: &str, limit: usize) -> String {
+    match text.char_indices().nth(limit) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text.to_owned(),
     }

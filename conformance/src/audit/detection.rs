@@ -26,8 +26,8 @@ const NOT_TRIED: &str = "-";
 /// The cell of a column whose cases or checks all passed.
 const NOTHING: &str = "none";
 
-/// To save time, a fault that an adapter case catches gets only this many sequences, and no fault gets
-/// more once `FAILED_SEQUENCES` have failed.
+/// To save time, a fault that an adapter case catches gets only this many sequences, and no fault
+/// gets more once `FAILED_SEQUENCES` have failed.
 const MAX_SEQUENCES: usize = 30;
 const FAILED_SEQUENCES: usize = 2;
 
@@ -36,17 +36,19 @@ const FAILED_SEQUENCES: usize = 2;
 pub(crate) struct Row {
     breaks: String,
     fault: String,
-    /// The adapter cases of the broken requirement that catch the fault, without that requirement's id.
+    /// The adapter cases of the broken requirement that catch the fault, without that requirement's
+    /// id.
     cases: Vec<String>,
-    /// The checks that fail, in the order in which they first do. `None` if the model has no check for
-    /// the broken requirement.
+    /// The checks that fail, in the order in which they first do. `None` if the model has no check
+    /// for the broken requirement.
     checks: Option<Vec<String>>,
     /// If neither of those catches the fault, the first other case that does.
     other_case: Option<String>,
 }
 
 impl Row {
-    /// Runs the adapter cases and the model on the Python node with the fault. Their results repeat.
+    /// Runs the adapter cases and the model on the Python node with the fault. Their results
+    /// repeat.
     pub(crate) fn measure(
         repository: &Path,
         suite: &[Case],

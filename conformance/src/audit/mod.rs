@@ -391,7 +391,8 @@ pub fn find(
     copy.implementation.limits.is_shared = true;
     let mut found = FirstFailure::default();
     for needs in groups {
-        // The optional cases check defaults or run the model, which is tried only after the written cases.
+        // The optional cases check defaults or run the model, which is tried only after the written
+        // cases.
         let is_wanted = |case: &&Case| match (way, needs) {
             (Way::Clusters, Needs::Core) => case.id.starts_with(CASE_PREFIX),
             _ => case.needs == *needs && !case.is_optional,

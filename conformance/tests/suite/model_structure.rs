@@ -1,4 +1,5 @@
-//! The model's state, checks and steps stay apart, so that each file can be read beside its chapter.
+//! The model's state, checks and steps stay apart, so that each file can be read beside its
+//! chapter.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

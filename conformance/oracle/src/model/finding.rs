@@ -28,7 +28,8 @@ impl Check {
         RequirementId::new(&format!("MGP1-{}", self.0.split('/').next().unwrap_or_default()))
     }
 
-    /// Whether the check fails a run. It only warns if it is about a SHOULD, or is not in [`PROVEN`].
+    /// Whether the check fails a run. It only warns if it is about a SHOULD, or is not in
+    /// [`PROVEN`].
     pub fn can_fail(self) -> bool {
         self.is_absolute() && PROVEN.contains(&self.0)
     }

@@ -6,7 +6,8 @@ use std::rc::Rc;
 
 use super::finding::{Check, Checked, Finding, Name};
 
-/// Evaluates a check, and returns from the function if the node violated a check that can fail a run.
+/// Evaluates a check, and returns from the function if the node violated a check that can fail a
+/// run.
 ///
 /// Use it only where the rule applies, because each use counts as exercising the requirement.
 macro_rules! require {
@@ -56,8 +57,9 @@ impl Ledger {
         self.report(Finding::new(name, expected, actual))
     }
 
-    /// Evaluates a check under one hypothesis about the exchanges. A violated SHOULD does not rule the
-    /// hypothesis out, so its finding is returned, and counts only if no better hypothesis is left.
+    /// Evaluates a check under one hypothesis about the exchanges. A violated SHOULD does not rule
+    /// the hypothesis out, so its finding is returned, and counts only if no better hypothesis is
+    /// left.
     pub fn suppose(
         &self,
         name: Name,
@@ -72,8 +74,8 @@ impl Ledger {
         Ok(Some(Finding::new(name, expected, actual)))
     }
 
-    /// Fails if the check can fail a run, and otherwise notes a warning. Ignores the requirements of
-    /// unclaimed profiles.
+    /// Fails if the check can fail a run, and otherwise notes a warning. Ignores the requirements
+    /// of unclaimed profiles.
     pub fn report(&self, finding: Finding) -> Checked {
         if !self.applies(finding.check) {
             return Ok(());

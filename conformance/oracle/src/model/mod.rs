@@ -1,8 +1,8 @@
 //! A checker for version 1.1, which watches every input and output of one node.
 //!
 //! The model has no tick and makes no choices. It reads the node's choices from its output, keeps a
-//! range for each number that it cannot see, and keeps a set of hypotheses about the exchanges. It does
-//! not cover sealing, version 0 or saved state.
+//! range for each number that it cannot see, and keeps a set of hypotheses about the exchanges. It
+//! does not cover sealing, version 0 or saved state.
 //!
 //! | module | contents |
 //! |---|---|
@@ -11,7 +11,8 @@
 //! | `freedoms` | each choice that the model leaves to the node, with the sentence that grants it |
 //! | `steps` | the order in which one request is applied to the state and checked |
 //!
-//! Each rule is a [`Check`], named after its requirement. `CONTRIBUTING.md` explains how to add one.
+//! Each rule is a [`Check`], named after its requirement. `CONTRIBUTING.md` explains how to add
+//! one.
 
 mod checks;
 mod config;

@@ -172,7 +172,7 @@ pub struct Message {
     pub(super) has_local_data: bool,
     /// The length of the uncompressed text.
     pub(super) length: usize,
-    /// Whether the text has more white space than single spaces, apart from its end.
+    /// Whether the JSON text is indented or padded. Trailing white space does not count.
     pub(super) is_indented: bool,
 }
 

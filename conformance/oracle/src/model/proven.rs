@@ -1,7 +1,8 @@
 //! The checks that may fail a run.
 
-/// The checks about a MUST that fire for a planted fault, and that raise no false alarm on the reference
-/// nodes or on the permitted variants. Every other check only warns, and `docs/model.md` says why.
+/// The checks about a MUST that fire for a planted fault, and that raise no false alarm on the
+/// reference nodes or on the permitted variants. Every other check only warns, and `docs/model.md`
+/// says why.
 ///
 /// Before you list a check or make a listed one stricter, run `sequences --time 5m` and
 /// `audit --variants --only alarms --kind model --sequences 300`. Decide each finding from the

@@ -13,7 +13,8 @@ pub(super) fn longest_spelling(canonical: &str) -> usize {
     canonical.chars().map(length).sum()
 }
 
-/// Whether a text has more white space than [`longest_spelling`] allows for, apart from its end.
+/// Whether a JSON text has more white space than [`longest_spelling`] assumes. Trailing white space
+/// does not count.
 pub(super) fn is_indented(text: &[u8]) -> bool {
     let is_extra = |pair: &[u8]| match pair {
         [b' ', next] => b" ,:]}".contains(next),

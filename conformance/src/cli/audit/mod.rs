@@ -38,7 +38,8 @@ pub(super) struct Audit {
     /// Break only this node over UDP [default: both]
     #[arg(long, value_enum, conflicts_with = "adapter")]
     node: Option<Base>,
-    /// Also test the Python node through its adapter, and try faults that survive on the model and in clusters
+    /// Also test the Python node through its adapter, and try faults that survive on the model and
+    /// in clusters
     #[arg(long)]
     adapter: bool,
     /// Run only the cases of the requirement that a fault breaks
@@ -63,7 +64,8 @@ pub(super) struct Audit {
     variants: bool,
     #[command(flatten)]
     variant_options: variants::Options,
-    /// Set the random seed that selects the mutants or the --sample of --table, or groups the variants and generates their input
+    /// Set the random seed that selects the mutants or the --sample of --table, or groups the
+    /// variants and generates their input
     #[arg(long, requires = "seeded", default_value_t = cases::seed::DEFAULT)]
     seed: u64,
     /// Run only the test cases with this id on mutants or variants; * matches anything (repeatable)

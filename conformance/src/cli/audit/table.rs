@@ -12,7 +12,8 @@ use crate::audit::{self, Fault};
 use crate::cases;
 use crate::run::in_parallel;
 
-/// Measures the selected faults. A row that differs from the table is a problem unless it is updated.
+/// Measures the selected faults. A row that differs from the table is a problem unless it is
+/// updated.
 pub(super) fn try_faults(audit: &Audit, repository: &Path) -> Result<Report, String> {
     let (all, committed) = (audit::read(repository)?, detection::read(repository)?);
     let faults = audit.select_faults(all.clone())?;

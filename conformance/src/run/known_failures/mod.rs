@@ -42,7 +42,8 @@ const REATTRIBUTED: &[[&str; 3]] = &[
 /// The first revision in which a case of sequences reports all its findings.
 const ALL_FINDINGS: Revision = 5;
 
-/// Symptoms that the model named before `ALL_FINDINGS`, each with a cause that it now names instead.
+/// Symptoms that the model named before `ALL_FINDINGS`, each with a cause that it now names
+/// instead.
 const FORMER_SYMPTOMS: &[[&str; 2]] = &[
     ["MGP1-DIS-002", "MGP1-LIV-008"],
     ["MGP1-DIS-002", "MGP1-NET-004"],
@@ -339,7 +340,8 @@ impl KnownFailure {
         (!is_covered).then(|| format!("covers only {requirement}"))
     }
 
-    /// Returns whether the suite that wrote the entry reported `former` where this one reports `current`.
+    /// Returns whether the suite that wrote the entry reported `former` where this one reports
+    /// `current`.
     fn is_renamed(&self, case: &str, former: &str, current: &str) -> bool {
         let is_symptom =
             |[symptom, cause]: &[&str; 2]| matches(symptom, former) && *cause == current;
@@ -349,7 +351,8 @@ impl KnownFailure {
                 && FORMER_SYMPTOMS.iter().any(is_symptom)
     }
 
-    /// Returns the violated requirement if the entry names the requirement that was reported before.
+    /// Returns the violated requirement if the entry names the requirement that was reported
+    /// before.
     fn current_requirement(&self, outcome: &Outcome) -> Option<&'static str> {
         let former = self.requirement.as_deref()?;
         let mut others = outcome.violated().into_iter().filter(|current| *current != former);

@@ -345,7 +345,8 @@ impl Generator {
                 let motif = self.motif();
                 // A node can handle an event correctly once, and keep state that breaks the next.
                 for _ in 0..pick!(self; 1, 1, 1, 1, 2) {
-                    // Other actions can disturb a motif, and can also take the place of a part of it.
+                    // Other actions can disturb a motif, and can also take the place of a part of
+                    // it.
                     actions.extend(motif.iter().filter(|_| self.chance(0.93)).cloned());
                 }
             }

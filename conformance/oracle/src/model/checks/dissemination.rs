@@ -116,8 +116,8 @@ fn heartbeat(
     Ok(())
 }
 
-/// Whether the message has room for the heartbeats of all live members, and for all entries that the
-/// node may regard as recent.
+/// Whether the message has room for the heartbeats of all live members, and for all entries that
+/// the node may regard as recent.
 fn has_room_for_all(node: &Node, message: &Message) -> bool {
     let members = &node.members;
     let live = members.list().keys().filter(|it| members.is_live(it) || members.was_live(it));

@@ -9,8 +9,8 @@ use crate::model::observation::{Message, MessageType, Response, Sent, State};
 use crate::model::state::node::Node;
 use crate::reasons::REASONS;
 
-/// Checks the node's verdict on a datagram, given its message or why it has none. Returns the reason
-/// for which the node has to reject the datagram.
+/// Checks the node's verdict on a datagram, given its message or why it has none. Returns the
+/// reason for which the node has to reject the datagram.
 pub fn verdict(
     ledger: &Ledger,
     node: &Node,

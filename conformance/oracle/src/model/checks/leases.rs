@@ -54,8 +54,8 @@ pub fn items(ledger: &Ledger, node: &Node, message: &Message) -> Checked {
     Ok(())
 }
 
-/// The check to blame for a wrong item. An item says how its sender shows a writer's registrations, so
-/// a wrong time or cutoff usually shows a bug in the rule that sets that number.
+/// The check to blame for a wrong item. An item says how its sender shows a writer's registrations,
+/// so a wrong time or cutoff usually shows a bug in the rule that sets that number.
 fn cause(node: &Node, writer: &str, item: Option<&LeaseItem>) -> Name {
     let live = named(node.members.list(), writer).filter(|member| member.lease > 0);
     let cutoff = live.map(|member| member.cutoff).reduce(Span::least);

@@ -126,7 +126,8 @@ pub fn identity(
 
 // Failure detection
 
-/// Whether the node has had time to change the member's status since its last sign of life or pause.
+/// Whether the node has had time to change the member's status since its last sign of life or
+/// pause.
 fn is_settled(node: &Node, member: &Member) -> bool {
     node.now() - member.learned.max(node.me.resumed()) > LATE_STATE.allows(node.config().tick())
 }

@@ -1,7 +1,8 @@
 //! The requirements, in one file for each chapter of the specification.
 //!
-//! A check reads the state and the node's output, and changes neither. Each chapter's function `due`
-//! lists what the node has yet to do, and [`deadlines`] fails a duty that stays listed for too long.
+//! A check reads the state and the node's output, and changes neither. Each chapter's function
+//! `due` lists what the node has yet to do, and [`deadlines`] fails a duty that stays listed for
+//! too long.
 
 pub mod deadlines;
 pub mod dissemination;

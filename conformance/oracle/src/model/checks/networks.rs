@@ -26,7 +26,8 @@ pub fn is_proved_by_run(ledger: &Ledger, node: &Node, input: &Input) -> bool {
     is_proved
 }
 
-/// Blames MGP1-NET-002 for a finding that would not exist if the node lacked the profile `networks`.
+/// Blames MGP1-NET-002 for a finding that would not exist if the node lacked the profile
+/// `networks`.
 pub fn unproved(symptom: Finding) -> Finding {
     if symptom.check.requirement() == Check(PROVED).requirement() {
         return symptom;

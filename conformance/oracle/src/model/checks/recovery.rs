@@ -1,7 +1,8 @@
 //! Chapter 16: preferred partners, slow and fast clocks, and waiting before leaving.
 //!
 //! Several requirements of this chapter change what an earlier chapter expects. The checks of that
-//! chapter then report them: MGP1-REC-003 in `dissemination`, and MGP1-REC-004 and MGP1-REC-005 in `store`.
+//! chapter then report them: MGP1-REC-003 in `dissemination`, and MGP1-REC-004 and MGP1-REC-005 in
+//! `store`.
 
 use crate::model::finding::{Checked, Finding, Name};
 use crate::model::freedoms::{POSTPONE_ROUND, WAIT_LONGER};
@@ -14,7 +15,8 @@ use crate::model::state::repairs::repair_rule;
 use crate::model::stored::Stored;
 use crate::model::time::Time;
 
-/// Checks that a node that has had no exchange for the time `idle` keeps no preferred member waiting.
+/// Checks that a node that has had no exchange for the time `idle` keeps no preferred member
+/// waiting.
 pub fn preferred_partners(
     ledger: &Ledger,
     node: &Node,

@@ -19,8 +19,8 @@ const MAX_VALUE_DEPTH: usize = 28;
 
 /// Only the holder of an id may delete that id's old registrations.
 const HOLDER: Name = "LIV-022/holder";
-/// A node with a lease keeps its previous run's registrations until the lease expires. The test cases
-/// count this rule of chapter 18 under MGP1-LEA-003 too.
+/// A node with a lease keeps its previous run's registrations until the lease expires. The test
+/// cases count this rule of chapter 18 under MGP1-LEA-003 too.
 const KEEPS: Name = "LEA-003/keeps";
 
 // Local writes and reads
@@ -64,7 +64,8 @@ pub fn delete(ledger: &Ledger, node: &Node, tombstone: &Stored, refused: Option<
     refusal(ledger, node, tombstone, Refusal { name: "STO-009/refuses", duty, reasons }, refused)
 }
 
-/// Whether the node has to refuse a write, the reasons that it may give, and the check that says so.
+/// Whether the node has to refuse a write, the reasons that it may give, and the check that says
+/// so.
 struct Refusal {
     name: Name,
     duty: Duty,
@@ -247,8 +248,8 @@ pub fn missing_entry(
     Ok(Removal::Uncounted)
 }
 
-/// Describes a wrong entry. Uses MGP1-STO-006 if `rule` is a SHOULD or its profile is unclaimed, so that
-/// the finding is not dropped.
+/// Describes a wrong entry. Uses MGP1-STO-006 if `rule` is a SHOULD or its profile is unclaimed, so
+/// that the finding is not dropped.
 fn difference(
     ledger: &Ledger,
     key: &str,
@@ -317,8 +318,8 @@ fn due_registrations(ledger: &Ledger, node: &Node) -> Vec<Due> {
         }
     }
     let ([_, is_holder], keep_until) = (node.members.holds_id(me), node.leases.keep_until());
-    // If another member has the node's id, a missing deletion probably means that the node chose the
-    // wrong holder.
+    // If another member has the node's id, a missing deletion probably means that the node chose
+    // the wrong holder.
     let has_namesake = node.members.list().values().any(|member| member.id == config.id);
     for held in node.store.entries().values().filter(|it| node.registrations.is_left_over(me, it)) {
         if !is_holder {

@@ -35,7 +35,8 @@ pub fn root_digest(ledger: &Ledger, node: &Node, actual: Option<&str>) -> Checke
     Ok(())
 }
 
-/// Checks that the node sent one right response if a verified sender sent a request, and otherwise none.
+/// Checks that the node sent one right response if a verified sender sent a request, and otherwise
+/// none.
 pub fn responses(ledger: &Ledger, node: &Node, sent: &[Sent]) -> Checked {
     let received = node.handled.received();
     let is_request = received.is_some_and(|it| it.message.kind == MessageType::Request);
@@ -88,8 +89,8 @@ fn response(ledger: &Ledger, node: &Node, request: &Message, response: &Message)
 
 // Requests
 
-/// Checks the digests of a request. `may_be_first` says that the node may have sent the request before
-/// it handled the input.
+/// Checks the digests of a request. `may_be_first` says that the node may have sent the request
+/// before it handled the input.
 pub fn request_digests(
     ledger: &Ledger,
     node: &Node,
@@ -151,8 +152,8 @@ fn first_request(
     require!(ledger, STRAY => prefix.is_empty(),
         expected "no request outside an exchange", got "one to {to} for {prefix:?}");
     let (members, is_preferred) = (&node.members, hypothesis.preferences().may_include(to));
-    // A queued member replaces the random partner (MGP1-REC-001), and no requirement takes it out of
-    // the queue when it becomes SUSPECT.
+    // A queued member replaces the random partner (MGP1-REC-001), and no requirement takes it out
+    // of the queue when it becomes SUSPECT.
     let is_queued = node.config().implements.recovery && is_preferred;
     let is_eligible = |it: &Member| it.status == Status::Alive || is_queued && it.is_live();
     require!(ledger, "SYN-001/alive" => members.both().iter().filter_map(|it| it.get(to)).any(is_eligible),

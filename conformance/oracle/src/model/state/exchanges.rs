@@ -1,8 +1,8 @@
 //! The node's own exchanges.
 //!
-//! The output of a node does not show everything about its exchanges. A request for the empty prefix
-//! can be a repetition or a new exchange, and giving up is silent. The model therefore keeps every
-//! [`Hypothesis`] that explains the output so far, and reports a violation when none is left.
+//! The output of a node does not show everything about its exchanges. A request for the empty
+//! prefix can be a repetition or a new exchange, and giving up is silent. The model therefore keeps
+//! every [`Hypothesis`] that explains the output so far, and reports a violation when none is left.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -377,7 +377,8 @@ impl Hypothesis {
         idle
     }
 
-    /// CONTINUE EXCHANGE, up to the point at which no prefix is open. Returns each possible outcome.
+    /// CONTINUE EXCHANGE, up to the point at which no prefix is open. Returns each possible
+    /// outcome.
     pub fn continue_exchange(
         self,
         me: &Me,
@@ -430,7 +431,8 @@ impl Hypothesis {
         Self { is_synchronized: true, incomplete: None, ..self.clone() }
     }
 
-    /// The hypothesis that this exchange, which has just ended, was not complete because of `check`.
+    /// The hypothesis that this exchange, which has just ended, was not complete because of
+    /// `check`.
     pub fn after_incomplete(&self, exchange: &Exchange, check: Name) -> Self {
         let avoid = Some((exchange.partner.clone(), "REC-013/other-partner"));
         Self { avoid, incomplete: Some(check), ..self.clone() }

@@ -83,7 +83,8 @@ impl Gossip {
         self.note_new_entry(me, entry, Duty::May, Duty::May);
     }
 
-    /// Stops demanding the broadcast of keys whose entries the node has dropped, or that have expired.
+    /// Stops demanding the broadcast of keys whose entries the node has dropped, or that have
+    /// expired.
     pub fn waive_dropped(&mut self, me: &Me, actual: &Entries) {
         for (key, queued) in &mut self.queue {
             let is_gone = |held| OMIT_EXPIRED.allows(me.is_expired(held));

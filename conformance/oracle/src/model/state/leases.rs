@@ -22,7 +22,8 @@ pub struct Leases {
     keep_until: Span,
     /// Until when it accepts items of `leases`; `None` until it is synchronized.
     accept_until: Option<Span>,
-    /// The writer and the cutoff of every item that has reached the node, even if it had to ignore the item.
+    /// The writer and the cutoff of every item that has reached the node, even if it had to ignore
+    /// the item.
     told: BTreeSet<(String, Time)>,
 }
 

@@ -1,4 +1,5 @@
-//! The writes that the node repeats before it leaves, and their rounds (MGP1-REC-002, MGP1-REC-010).
+//! The writes that the node repeats before it leaves, and their rounds (MGP1-REC-002,
+//! MGP1-REC-010).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +21,8 @@ const FEW_WRITES: usize = 10;
 pub struct Leaving {
     /// The writes that need rounds.
     writes: BTreeMap<String, Stored>,
-    /// The last write and its time, until a member answers a probe that was sent at that time or later.
+    /// The last write and its time, until a member answers a probe that was sent at that time or
+    /// later.
     unacknowledged: Option<(Stored, Time)>,
     /// The number of all writes that the node may have made, and the time of the last one.
     count: usize,
@@ -29,7 +31,8 @@ pub struct Leaving {
     /// The times of the broadcasts since `stop`, and of those whose round may have been answered.
     rounds: BTreeSet<Time>,
     answered: BTreeSet<Time>,
-    /// The times of the rounds that had every write, each with its probes that are still unanswered.
+    /// The times of the rounds that had every write, each with its probes that are still
+    /// unanswered.
     whole_rounds: BTreeMap<Time, BTreeSet<String>>,
     /// When the node last broadcast each key.
     broadcast: BTreeMap<String, Time>,
@@ -44,7 +47,8 @@ impl Leaving {
         self.stopped.is_some()
     }
 
-    /// Whether a round can have this entry: one of the node's writes, or the entry that replaced it.
+    /// Whether a round can have this entry: one of the node's writes, or the entry that replaced
+    /// it.
     pub fn may_broadcast_again(&self, me: &Me, store: &Store, entry: &Stored) -> bool {
         self.is_stopping() && (me.is_writer_of(entry) || store.holds(entry))
     }

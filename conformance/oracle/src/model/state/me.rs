@@ -118,15 +118,16 @@ impl Me {
         self.write_dated(key, if is_bounded { time.max(self.updated) } else { time }, like)
     }
 
-    /// An entry with the node's id and this `timestamp`, and with the value and the flags of `like`.
+    /// An entry with the node's id and this `timestamp`, and with the value and the flags of
+    /// `like`.
     pub fn write_dated(&self, key: &str, time: Time, like: &Entry) -> Stored {
         let (timestamp, source_node) = (time.unsigned_abs(), self.config.id.clone());
         Stored::new(key, Entry { timestamp, source_node, ..like.clone() })
     }
 
-    /// If this step comes after `wake`, returns the range of time that the node may exclude as a pause.
-    /// The minimum is 0 if the node need not notice a pause. The node may notice one in this step, or
-    /// only in its next tick.
+    /// If this step comes after `wake`, returns the range of time that the node may exclude as a
+    /// pause. The minimum is 0 if the node need not notice a pause. The node may notice one in this
+    /// step, or only in its next tick.
     pub fn notice_pause(&mut self) -> Option<Span> {
         let lateness = self.now - self.wake;
         if self.is_paused() || lateness <= 0 {

@@ -36,7 +36,8 @@ pub struct Member {
     last_sign: Time,
     /// Since when it has been unverified.
     pub unverified: Option<Span>,
-    /// Whether only relocated messages have made it unverified, so that it is verified for version 1.0.
+    /// Whether only relocated messages have made it unverified, so that it is verified for version
+    /// 1.0.
     is_unverified_by_proof: bool,
     /// The time of the last answered probe minus the `timestamp` of the answer.
     clock: Time,
@@ -46,7 +47,8 @@ pub struct Member {
     started: Span,
     pub has_left: bool,
     pub run: Option<String>,
-    /// Whether a message from the member, or a heartbeat about it, has arrived since its last answer.
+    /// Whether a message from the member, or a heartbeat about it, has arrived since its last
+    /// answer.
     pub was_mentioned: bool,
     /// When it sent its last relocated message, if that was after its last answer.
     pub relocated: Option<Time>,
@@ -239,7 +241,8 @@ impl Members {
         Some(member)
     }
 
-    /// Decides whether the sender is verified, as RECEIVE does. If so, returns when it sent the message.
+    /// Decides whether the sender is verified, as RECEIVE does. If so, returns when it sent the
+    /// message.
     pub fn verify_sender(
         &mut self,
         me: &Me,

@@ -1,9 +1,9 @@
 //! The state of one node, as chapter 19 of the specification describes it.
 //!
-//! `Node` exposes its parts. Each part has private fields, changes only through its methods, and hands
-//! out read-only records such as a member. A name in capitals, such as MERGE, refers to a procedure of
-//! that chapter. The state never decides that the node is wrong. Where a later check depends on why
-//! something happened, the state records the name of that check.
+//! `Node` exposes its parts. Each part has private fields, changes only through its methods, and
+//! hands out read-only records such as a member. A name in capitals, such as MERGE, refers to a
+//! procedure of that chapter. The state never decides that the node is wrong. Where a later check
+//! depends on why something happened, the state records the name of that check.
 //!
 //! | module | state in chapter 19 |
 //! |---|---|
@@ -13,7 +13,8 @@
 //! | `contacts` | `candidates`, `remembered`, `joined` |
 //! | `store`, `registrations` | `entries`; `mine` |
 //! | `gossip` | `recent`, `queue` |
-//! | `exchanges`, `preferences` | `exchange`, `nextExchange`, `avoid`, `synchronized`; `preferred`, `lastDiffered` |
+//! | `exchanges` | `exchange`, `nextExchange`, `avoid`, `synchronized` |
+//! | `preferences` | `preferred`, `lastDiffered` |
 //! | `repairs`, `leaving` | the exchange's `repairs`; `writes` |
 //! | `leases` | `running`, `keepUntil` |
 //! | `counters`, `deadlines`, `handled` | what the model has to remember in order to check a step |

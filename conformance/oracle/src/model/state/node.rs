@@ -75,7 +75,8 @@ impl Node {
         if is_proved { &message.address } else { from }
     }
 
-    /// Whether a rule other than the periodic GOSSIP and reconnection allows a probe of the address.
+    /// Whether a rule other than the periodic GOSSIP and reconnection allows a probe of the
+    /// address.
     pub fn has_reason_to_probe(&self, address: &str) -> bool {
         let config = self.config();
         let silence = config.suspect_timeout
@@ -109,8 +110,8 @@ impl Node {
         (if may_hide { Duty::May } else { duty }, name)
     }
 
-    /// What the node may write to the key of its own accord now, each with the check that allows it.
-    /// These are the writes of MAINTAIN REGISTRATIONS, of a repair, and of STOP.
+    /// What the node may write to the key of its own accord now, each with the check that allows
+    /// it. These are the writes of MAINTAIN REGISTRATIONS, of a repair, and of STOP.
     pub fn own_writes(&self, key: &str, held: Option<&Stored>) -> Vec<(Name, Stored)> {
         let me = &self.me;
         let repair = held.and_then(|held| self.repairs.rewrite(me, &self.members, held));
@@ -211,7 +212,8 @@ impl Node {
 
     /// The part of RECEIVE for an unverified sender (MGP1-LIV-005, MGP1-LIV-006).
     pub fn ignore(&mut self, message: &Message, source: &str) {
-        // An answer is unverified only if there is no room for its sender, and needs no further probe.
+        // An answer is unverified only if there is no room for its sender, and needs no further
+        // probe.
         let is_answer = message.kind == MessageType::Pong && message.address == source;
         self.contacts.want_probe(
             &self.me,
@@ -227,11 +229,12 @@ impl Node {
         }
     }
 
-    /// The part of RECEIVE for a verified sender, which sent the message at the time `sent`. Returns
-    /// the names of the items that the node has to skip, with the reasons.
+    /// The part of RECEIVE for a verified sender, which sent the message at the time `sent`.
+    /// Returns the names of the items that the node has to skip, with the reasons.
     pub fn apply(&mut self, message: &Message, from: &str, sent: Time) -> Vec<(String, String)> {
         let is_relocated = from != message.address;
-        // A relocated message is no sign of life (MGP1-NET-004). ANSWER has already counted an answer.
+        // A relocated message is no sign of life (MGP1-NET-004). ANSWER has already counted an
+        // answer.
         if !is_relocated {
             self.members.note_sign_of_life(&self.me, from, sent);
         } else if message.kind != MessageType::Pong {

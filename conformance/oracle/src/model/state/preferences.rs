@@ -54,8 +54,8 @@ impl Triggers {
         self.prefer(address, duty, check);
     }
 
-    /// Notes a request whose digests may differ from the node's own. `is_certain` says that they do,
-    /// and that the node is synchronized.
+    /// Notes a request whose digests may differ from the node's own. `is_certain` says that they
+    /// do, and that the node is synchronized.
     pub fn note_differing_digests(&mut self, me: &Me, address: &str, is_certain: bool) {
         let (now, interval) = (me.now(), me.config().sync_interval);
         let last = self.differed.unwrap_or(Span::at(NEVER));
@@ -88,7 +88,8 @@ impl Preferences {
         self.0.contains_key(address)
     }
 
-    /// The members with which the node should start an exchange, each with its check and since when.
+    /// The members with which the node should start an exchange, each with its check and since
+    /// when.
     pub fn demands(&self) -> impl Iterator<Item = (&String, Name, Time)> {
         self.0.iter().filter_map(|(address, it)| it.map(|(check, since)| (address, check, since)))
     }

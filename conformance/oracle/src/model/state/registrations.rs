@@ -57,7 +57,8 @@ impl Registrations {
         self.own.get(key).is_some_and(|own| !own.is_optional)
     }
 
-    /// Whether the entry is a registration of the node's id that only an earlier run can have written.
+    /// Whether the entry is a registration of the node's id that only an earlier run can have
+    /// written.
     pub fn is_left_over(&self, me: &Me, entry: &Stored) -> bool {
         entry.registered
             && me.is_writer_of(entry)
@@ -76,9 +77,9 @@ impl Registrations {
         }
     }
 
-    /// Notes a received entry that replaces `held`. A registration that another node replaces or deletes
-    /// no longer belongs to its first writer. If the store `may_overflow`, another entry of the same
-    /// message can evict the registration first.
+    /// Notes a received entry that replaces `held`. A registration that another node replaces or
+    /// deletes no longer belongs to its first writer. If the store `may_overflow`, another entry of
+    /// the same message can evict the registration first.
     pub fn note_replacement(
         &mut self,
         me: &Me,

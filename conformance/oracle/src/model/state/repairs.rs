@@ -61,8 +61,8 @@ impl Repairs {
             || store.had_future_entries(me)
     }
 
-    /// Whether the node may give up the exchange because it has found future-dated entries since the
-    /// exchange started, including an entry that it has written in this step.
+    /// Whether the node may give up the exchange because it has found future-dated entries since
+    /// the exchange started, including an entry that it has written in this step.
     pub fn may_interrupt(
         &self,
         me: &Me,
@@ -130,8 +130,8 @@ impl Repairs {
         known.digests = digests;
     }
 
-    /// Starts a repair if an exchange has ended. `ends` has one item for each hypothesis: the exchange
-    /// that ends in this step under that hypothesis.
+    /// Starts a repair if an exchange has ended. `ends` has one item for each hypothesis: the
+    /// exchange that ends in this step under that hypothesis.
     pub fn note_ends(
         &mut self,
         me: &Me,

@@ -26,8 +26,8 @@ pub const CLOCK_SKEW: Report =
 
 #[derive(Clone, Default)]
 pub struct Reports {
-    /// When the node last decided to make each kind of report about an address. A node that reports in
-    /// its next tick can count the minute until the next report from the answer.
+    /// When the node last decided to make each kind of report about an address. A node that reports
+    /// in its next tick can count the minute until the next report from the answer.
     made: BTreeMap<(Report, String), Time>,
     causes: Vec<Cause>,
 }

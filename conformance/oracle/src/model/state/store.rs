@@ -168,8 +168,9 @@ impl Store {
         }
     }
 
-    /// How often the node may count `entry.capacity` in this step, beyond the evictions that the model
-    /// has seen. It may also count evicted tombstones, and its own writes that a full store refuses.
+    /// How often the node may count `entry.capacity` in this step, beyond the evictions that the
+    /// model has seen. It may also count evicted tombstones, and its own writes that a full store
+    /// refuses.
     pub fn uncertain_evictions(&self, me: &Me, mine: &Registrations, actual: &Entries) -> usize {
         let (config, changes) = (me.config(), &self.changes);
         let keys = BTreeSet::from_iter(self.entries.keys().chain(actual.keys())).len();

@@ -84,7 +84,8 @@ fn missing_key(node: &mut Node, ledger: &Ledger, key: &str, actual: &Entries) ->
         node.gossip.allow_new_entry(&node.me, entry);
     }
     let Some(held) = held else { return Ok(()) };
-    // It may also have dropped the held entry, merged an older one, and dropped that one too.
+    // The node may also have dropped the held entry, merged an older entry, and then dropped the
+    // older entry too.
     if let Some(older) = node.store.outvoted(key)
         && LIMITS_AT_ANY_TIME.allows(node.store.may_drop(&node.me, &held, actual))
         && !recovery::is_evicted_on_arrival(ledger, node, older)

@@ -173,8 +173,8 @@ fn explain_request(
     Ok(())
 }
 
-/// Drops the hypotheses in which an exchange started too early. If none would be left, reports the early
-/// start and keeps them all.
+/// Drops the hypotheses in which an exchange started too early. If none would be left, reports the
+/// early start and keeps them all.
 fn without_early_starts(
     node: &Node,
     ledger: &Ledger,

@@ -3,8 +3,8 @@
 //! 1. `input` applies the request, as the pseudocode of chapter 19 does.
 //! 2. `adoption` compares the members and entries with the node's. A difference needs a rule that
 //!    permits it now, such as expiry or renewal, and the model then adopts the node's state.
-//! 3. `output` and `exchanges` check that every datagram has a reason and the right content, and that
-//!    no reply is missing.
+//! 3. `output` and `exchanges` check that every datagram has a reason and the right content, and
+//!    that no reply is missing.
 //! 4. Last, nothing may be overdue.
 
 mod adoption;
@@ -54,8 +54,8 @@ impl Step<'_> {
         })
     }
 
-    /// The node may run its timers before or after it handles the input, so the model tries both orders
-    /// and continues with the one that explains the node better.
+    /// The node may run its timers before or after it handles the input, so the model tries both
+    /// orders and continues with the one that explains the node better.
     fn follow_in_either_order(self, node: &mut Node, ledger: &mut Ledger) -> Checked<Vec<Sent>> {
         let other_order =
             TIMERS_FIRST.allows(timers::run_first(node, self.input, self.response, self.state));

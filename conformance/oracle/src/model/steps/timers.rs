@@ -12,7 +12,8 @@ use crate::model::observation::{Input, Response, State, Status};
 use crate::model::state::node::Node;
 use crate::model::stored::{Entries, Stored};
 
-/// Returns the state of a node that has run its timers before the input, if that makes a difference.
+/// Returns the state of a node that has run its timers before the input, if that makes a
+/// difference.
 pub fn run_first(node: &Node, input: &Input, response: &Response, state: &State) -> Option<Node> {
     if matches!(input, Input::Create | Input::Tick) {
         return None;
@@ -36,8 +37,8 @@ pub fn run_first(node: &Node, input: &Input, response: &Response, state: &State)
     Some(node)
 }
 
-/// The members that the node reports as SUSPECT or DEAD, or with `None` as removed, if that was already
-/// due before the input.
+/// The members that the node reports as SUSPECT or DEAD, or with `None` as removed, if that was
+/// already due before the input.
 fn due_losses<'a>(node: &Node, response: &'a Response) -> Vec<(&'a str, Option<Status>)> {
     let events = response.events.iter().filter(|event| event["event"] == "member");
     let loss = |event: &'a Value| {
