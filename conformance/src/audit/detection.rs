@@ -141,11 +141,6 @@ impl Row {
     }
 }
 
-/// The requirement of a check as the table names it.
-pub(crate) fn requirement_of(check: &str) -> String {
-    format!("MGP1-{}", check.split('/').next().unwrap_or_default())
-}
-
 fn failed_cases(
     node: &Implementation,
     suite: &[Case],

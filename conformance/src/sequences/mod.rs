@@ -33,10 +33,14 @@ pub(crate) const CASE_PREFIX: &str = "MGP1-ERR-004/sequences-";
 /// The number of sequences that those test cases play together. Their random seeds count from 0.
 pub(crate) const FIXED_SEQUENCES: u64 = 120;
 
+/// The id of the requirement behind the name of a check, such as `LIV-009/late`.
+pub(crate) fn requirement_of(check: &str) -> String {
+    format!("MGP1-{}", check.split('/').next().unwrap_or_default())
+}
+
 /// The requirements for which the model has a check that can fail a run.
 fn modeled_requirements() -> impl Iterator<Item = RequirementId> {
-    let ids = PROVEN.iter().filter_map(|check| check.split('/').next());
-    ids.map(|id| RequirementId::new(&format!("MGP1-{id}")))
+    PROVEN.iter().map(|check| RequirementId::new(&requirement_of(check)))
 }
 
 pub(crate) fn can_fail_profile(profile: &str) -> bool {

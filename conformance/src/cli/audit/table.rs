@@ -7,10 +7,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use serde_json::json;
 
 use super::{Audit, Report, workers};
-use crate::audit::detection::{self, FILE, Row, Sequences, requirement_of};
+use crate::audit::detection::{self, FILE, Row, Sequences};
 use crate::audit::{self, Fault};
 use crate::cases;
 use crate::run::in_parallel;
+use crate::sequences::requirement_of;
 
 /// Measures the selected faults. A row that differs from the table is a problem unless it is
 /// updated.
