@@ -430,6 +430,21 @@ mod tests {
     }
 
     #[test]
+    fn only_an_entry_of_a_release_covers_the_cause_of_a_symptom_that_the_model_used_to_name() {
+        const CASE: &str = "MGP1-ERR-004/sequences-1";
+        let status = |revision, violated| {
+            let requirement = Some("MGP1-LEA-004".to_owned());
+            let entry = KnownFailure { requirement, revision, ..known(CASE).remove(0) };
+            let mut failure = outcome(CASE, Verdict::fail(violated, "x", "y"));
+            apply_known_failures(&mut failure, [&entry]);
+            failure.status()
+        };
+        assert_eq!(status(None, "MGP1-LEA-002"), OutcomeStatus::Known);
+        assert_eq!(status(None, "MGP1-LEA-003"), OutcomeStatus::Fail);
+        assert_eq!(status(Some(ALL_FINDINGS), "MGP1-LEA-002"), OutcomeStatus::Fail);
+    }
+
+    #[test]
     fn only_an_entry_that_matches_no_case_of_the_suite_is_stale() {
         let stale = |case| stale_failures(&known(case), "n", &[], IDS.into_iter()).len();
         assert_eq!(stale("MGP1-NON-*"), 1);
