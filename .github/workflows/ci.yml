@@ -33,7 +33,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [java, suite]
+        step: [java, suite, reports]
         jdk: ["17", "21", "25"]
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
@@ -41,9 +41,10 @@ jobs:
       - uses: ./.github/set-up
         with:
           jdk: ${{ matrix.jdk }}
-          cache: ${{ matrix.step == 'suite' && 'suite' || '' }}
+          cache: ${{ matrix.step != 'java' && matrix.step || '' }}
       - run: .ci/run ${{ matrix.step }}
 
+  # The `newest-python` step is not used here, because this matrix gives each version a job of its own.
   python:
     name: python ${{ matrix.python }}
     runs-on: ubuntu-24.04
@@ -62,8 +63,13 @@ jobs:
         env: { PYTHONS: python3 }
 
   compat:
+    name: ${{ matrix.step }}
     runs-on: ubuntu-24.04
     timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        step: [surface, compat, older-releases]
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         # The releases are built from the history.
@@ -73,9 +79,9 @@ jobs:
       - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: ~/.cache/mumbai-compatibility
-          key: releases-${{ runner.os }}-${{ hashFiles('tests/support/releases.py') }}
-          restore-keys: releases-${{ runner.os }}-
-      - run: .ci/run compat
+          key: releases-${{ matrix.step }}-${{ runner.os }}-${{ hashFiles('tests/support/releases.py') }}
+          restore-keys: releases-${{ matrix.step }}-${{ runner.os }}-
+      - run: .ci/run ${{ matrix.step }}
 
   action:
     runs-on: ubuntu-24.04

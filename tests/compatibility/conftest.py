@@ -10,14 +10,24 @@ from released_sources import copy_tests
 from rust_programs import compile_all
 from support import JAR, NODE, ROOT, SUITE, built
 from support.peers import Peers, compile_java_driver
-from support.releases import RELEASES, build_missing
+from support.releases import FIRST, MIDDLE, RELEASES
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items):
+    """Marks each test with the age of its release, by which the steps of .ci/run select."""
+    for item in items:
+        release = item.callspec.params.get("release") if hasattr(item, "callspec") else None
+        if release == FIRST:
+            item.add_marker("first_release")
+        elif release in MIDDLE and not item.get_closest_marker("every_release"):
+            item.add_marker("middle_release")
 
 
 @pytest.fixture(scope="session", autouse=True)
-def _releases_are_built():
+def _the_checkout_is_built():
     for artifact in (NODE, SUITE, JAR):
         built(artifact)
-    build_missing()
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -56,9 +66,10 @@ def rust_programs():
 def upgraded(release, tmp_path):
     """The release's tests, examples and manual in their original layout, around the checkout's libraries."""
     tree = tmp_path / "upgraded"
-    for path in ("examples", "python-node/tests", "java-node/target/test-classes"):
+    for path in ("examples", "python-node/tests"):
         shutil.copytree(release.source / path, tree / path)
     copy_tests(release, "python", tree / "python-node/tests")
+    (tree / "java-node/target").mkdir(parents=True)
     for path in ("docs", "fixtures", "python-node/README.md", "java-node/README.md", "java-node/pom.xml"):
         (tree / path).symlink_to(release.source / path)
     python = ("python-node/mumbai_gossip", "python-node/adapter.py")

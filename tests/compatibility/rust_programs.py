@@ -60,9 +60,8 @@ opt-level = 1
 """
 
 
-def targets():
-    """Yields the kind, name and source file of every program."""
-    yield "test", "items", Path(__file__).with_name("rust_items") / "main.rs"
+def released_targets():
+    """Yields the kind, name and source file of every program of the releases."""
     for release in RELEASES:
         tests = copy_tests(release, "rust", PACKAGE / release.name)
         yield from (("test", f"{file.stem}-{release}", file) for file in tests.glob("*.rs"))
@@ -72,14 +71,24 @@ def targets():
         yield "bin", f"readme-{release}", write_if_changed(PACKAGE / f"readme-{release}.rs", example)
 
 
+def compile_items():
+    """Returns the executable that uses every public item."""
+    return _compile([("test", "items", Path(__file__).with_name("rust_items") / "main.rs")])["items"]
+
+
 def compile_all():
+    """Returns the executables of the releases' programs by target name."""
+    return _compile(released_targets())
+
+
+def _compile(targets):
     """Returns the executables by target name. If several processes call this, one compiles and the rest wait."""
     PACKAGE.mkdir(parents=True, exist_ok=True)
     with (PACKAGE / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         version = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
         manifest = MANIFEST.format(version=version, library=json.dumps(str(ROOT / "rust-node")))
-        for kind, name, file in sorted(targets()):
+        for kind, name, file in sorted(targets):
             manifest += f'\n[[{kind}]]\nname = "{name}"\npath = {json.dumps(str(file))}\n'
             manifest += "test = false\n" if kind == "bin" else ""
         write_if_changed(PACKAGE / "Cargo.toml", manifest)

@@ -1,6 +1,7 @@
 """Each release's own tests of its public interfaces pass with the checkout's libraries and binaries."""
 
 import re
+import shutil
 import sys
 import warnings
 from pathlib import Path
@@ -11,6 +12,8 @@ import pytest
 from differences import differing_tests
 from released_sources import adapted_files, copy_tests, runs_in_an_earlier_release
 from support import PATIENCE, run
+
+pytestmark = pytest.mark.every_release
 
 PLUGINS = Path(__file__).with_name("plugins")
 # These files test the repository and its packaging, or only internal modules.
@@ -81,6 +84,7 @@ def recompile_adapted_java_tests(release, directory):
 def test_java(release, upgraded):
     """The tests were compiled against the release, so this also checks binary compatibility."""
     directory = upgraded / "java-node"
+    shutil.copytree(release.jar.with_name("test-classes"), directory / "target/test-classes")
     recompile_adapted_java_tests(release, directory)
 
     def name_of(case):
@@ -128,7 +132,3 @@ def test_rust(release, rust_programs, tmp_path):
         for test in re.findall(r"^(\S+): test$", run(binary, "--list").stdout, re.MULTILINE)
     ]
     assert_all_pass(run_tests, selected(tests, release, "rust"))
-
-
-def test_every_released_rust_item_is_usable(rust_programs, tmp_path):
-    assert re.search(r"ok\. [1-9]\d* passed", run(rust_programs["items"], cwd=tmp_path).stdout)

@@ -179,11 +179,11 @@ class Peers(ExitStack):
             self.callback(agent.close)
             wait_until(f"{node_id} serves HTTP", lambda: agent.request("GET", "/health"))
             return agent
-        drivers = {
-            "java": [*java(), "-cp", f"{self.java_driver}:{version.jar}", "Driver"],
-            "python": [*version.python(), str(DRIVERS / "driver.py")],
-        }
-        peer = LibraryPeer(drivers[language], node_id, settings)
+        if language == "java":
+            driver = [*java(), "-cp", f"{self.java_driver}:{version.jar}", "Driver"]
+        else:
+            driver = [*version.python(), str(DRIVERS / "driver.py")]
+        peer = LibraryPeer(driver, node_id, settings)
         self.callback(peer.close)
         peer.read_line()
         return peer

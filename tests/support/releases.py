@@ -1,6 +1,7 @@
-"""The releases, with their source trees and binaries. `python -m support.releases` builds them.
+"""The releases, with their source trees and binaries. `python -m support.releases GROUP` builds them in advance.
 
-Each release is built once from the git history, into ~/.cache/mumbai-compatibility or the directory in COMPAT_CACHE.
+Each part of a release is built from the git history when a test first uses it, and is kept in
+~/.cache/mumbai-compatibility or the directory in COMPAT_CACHE.
 """
 
 from __future__ import annotations
@@ -12,7 +13,8 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from dataclasses import dataclass
+from collections.abc import Callable
+from functools import cached_property
 from pathlib import Path
 
 from support import JAR, NODE, ROOT, SUITE
@@ -23,24 +25,36 @@ COMMITS = (
     "a2bc8c207edf5663b2125d292bbfb14b3a310c57",
     "a638fadb82ac8918290b327d59ad6a5fe3db65b5",
     "eda15fc403eb61758deb896ef8bda3f3f435ba08",
+    "90cd4bb42add9f7801554c7027ba68c6e4c24a9e",
 )
 
 _USER_CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
 CACHE = Path(os.environ.get("COMPAT_CACHE") or _USER_CACHE / "mumbai-compatibility").absolute()
 
 
-@dataclass(frozen=True)
 class Version:
-    """A release or the checkout."""
+    """The checkout, and the interface that it shares with the releases."""
 
-    name: str
-    source: Path
-    node: Path
-    suite: Path
-    jar: Path
+    name = "checkout"
 
     def __str__(self) -> str:
         return self.name
+
+    @cached_property
+    def source(self) -> Path:
+        return ROOT
+
+    @cached_property
+    def node(self) -> Path:
+        return NODE
+
+    @cached_property
+    def suite(self) -> Path:
+        return SUITE
+
+    @cached_property
+    def jar(self) -> Path:
+        return JAR
 
     def read(self, path: str) -> str:
         """Returns the text of a file in the source tree."""
@@ -52,11 +66,9 @@ class Version:
 
     def command(self, language: str) -> list[str]:
         """Returns the command line of a reference node."""
-        return {
-            "rust": [str(self.node)],
-            "java": [*java(), "-jar", str(self.jar)],
-            "python": [*self.python(), "-m", "mumbai_gossip"],
-        }[language]
+        if language == "rust":
+            return [str(self.node)]
+        return [*java(), "-jar", str(self.jar)] if language == "java" else [*self.python(), "-m", "mumbai_gossip"]
 
     def python(self) -> list[str]:
         """Returns the command line of an interpreter that imports this version of the Python library."""
@@ -68,46 +80,77 @@ def java() -> list[str]:
     return ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
 
 
-def _cached(commit: str) -> Version:
-    source = CACHE / commit
-    jar = source / "java-node/target/mumbai-gossip.jar"
-    return Version(commit[:7], source, source / "bin" / NODE.name, source / "bin" / SUITE.name, jar)
+class Release(Version):
+    """A commit of the history."""
+
+    def __init__(self, commit: str) -> None:
+        self.name = commit[:7]
+        self._directory = CACHE / commit
+
+    @cached_property
+    def source(self) -> Path:
+        self._once("unpacked", self._unpack)
+        return self._directory
+
+    @cached_property
+    def node(self) -> Path:
+        return self.suite.with_name(NODE.name)
+
+    @cached_property
+    def suite(self) -> Path:
+        with tempfile.TemporaryDirectory(dir=self.source.parent) as target:
+            self.build_binaries(Path(target))
+        return self.source / "bin" / SUITE.name
+
+    @cached_property
+    def jar(self) -> Path:
+        directory = self.source / "java-node"
+        # This also compiles the release's tests, which later run against the checkout.
+        maven = ["mvn", "--quiet", "--batch-mode", "package", "-DskipTests"]
+        self._once("java", lambda: subprocess.run(maven, cwd=directory, check=True))
+        return directory / "target" / JAR.name
+
+    def build_binaries(self, target: Path) -> None:
+        """Builds the Rust binaries. Releases that share a target directory compile their dependencies once."""
+        source = self.source
+
+        def build() -> None:
+            print(f"building release {self} in {source}; this takes a few minutes", file=sys.stderr, flush=True)
+            # Cargo would take the previous release's crates for up to date, unless these files are newer.
+            for file in source.rglob("*.rs"):
+                file.touch()
+            packages = ["-p", "mumbai-gossip", "-p", "conformance"]
+            subprocess.run(["cargo", "build", "--quiet", "--target-dir", target, *packages], cwd=source, check=True)
+            for binary in (NODE, SUITE):
+                shutil.copy(target / "debug" / binary.name, source / "bin")
+
+        self._once("complete", build)
+
+    def _unpack(self) -> None:
+        archive = subprocess.run(["git", "archive", self.name], cwd=ROOT, stdout=subprocess.PIPE, check=False)
+        if archive.returncode:
+            sys.exit(f"release {self} is not in this clone; run `git fetch --unshallow`")
+        (self._directory / "bin").mkdir(parents=True, exist_ok=True)
+        subprocess.run(["tar", "--extract"], cwd=self._directory, input=archive.stdout, check=True)
+
+    def _once(self, part: str, build: Callable[[], object]) -> None:
+        """Builds a part unless it is in the cache. If several processes need it, one builds and the rest wait."""
+        CACHE.mkdir(parents=True, exist_ok=True)
+        with (CACHE / f"{self}-{part}.lock").open("w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            stamp = self._directory / "bin" / part
+            if not stamp.exists():
+                build()
+                stamp.touch()
 
 
-CHECKOUT = Version("checkout", ROOT, NODE, SUITE, JAR)
-RELEASES = tuple(map(_cached, COMMITS))
-FIRST = RELEASES[0]
-
-
-def _build(release: Version, target: Path) -> None:
-    print(f"building release {release} in {release.source}; this takes a few minutes", file=sys.stderr, flush=True)
-    archive = subprocess.run(["git", "archive", release.name], cwd=ROOT, stdout=subprocess.PIPE, check=False)
-    if archive.returncode:
-        sys.exit(f"release {release} is not in this clone; run `git fetch --unshallow`")
-    shutil.rmtree(release.source, ignore_errors=True)
-    release.node.parent.mkdir(parents=True)
-    # The releases share one target directory, so their files must be newer than the previous build.
-    subprocess.run(["tar", "--extract", "--touch"], cwd=release.source, input=archive.stdout, check=True)
-    cargo = ["cargo", "build", "--quiet", "--target-dir", str(target), "-p", "mumbai-gossip", "-p", "conformance"]
-    subprocess.run(cargo, cwd=release.source, check=True)
-    for binary in (release.node, release.suite):
-        shutil.copy(target / "debug" / binary.name, binary)
-    # This also compiles the release's tests, which later run against the checkout.
-    maven = ["mvn", "--quiet", "--batch-mode", "package", "-DskipTests"]
-    subprocess.run(maven, cwd=release.source / "java-node", check=True)
-
-
-def build_missing() -> None:
-    """Builds the releases that are not in the cache. If several processes call this, one builds and the rest wait."""
-    CACHE.mkdir(parents=True, exist_ok=True)
-    with (CACHE / "lock").open("w") as lock, tempfile.TemporaryDirectory(dir=CACHE) as target:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        for release in RELEASES:
-            complete = release.source / "bin/complete"
-            if not complete.exists():
-                _build(release, Path(target))
-                complete.touch()
-
+CHECKOUT = Version()
+RELEASES = tuple(map(Release, COMMITS))
+FIRST, *MIDDLE, LAST = RELEASES
 
 if __name__ == "__main__":
-    build_missing()
+    CACHE.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=CACHE) as shared:
+        for release in {"last": [LAST], "ends": [FIRST, LAST], "middle": MIDDLE}[sys.argv[1]]:
+            release.build_binaries(Path(shared))
+            assert release.jar.exists()
