@@ -1,12 +1,12 @@
-"""The source code of the released tests: adapted to today's wording, and compared between releases."""
+"""The source code of the released tests: adapted to today's wording, and compared between versions."""
 
 import re
 import shutil
 from functools import cache
-from itertools import takewhile
+from itertools import chain, takewhile
 
 from differences import differing_tests, replacements
-from support.releases import RELEASES
+from support.releases import CHECKOUT, RELEASES
 
 DIRECTORIES = {"python": "python-node/tests", "java": "java-node/src/test/java", "rust": "rust-node/tests"}
 # The line that starts a function or a constant, with its indentation and its name.
@@ -15,6 +15,11 @@ DEFINITIONS = {
     "java": r"( {4})(?!class |record |enum )(?:[\w.<>\[\]@?,]+ )+(?:(\w+)\(|([A-Z_]+) =)",
     "rust": r"( *)(?:pub\S* )?(?:(?:async )?fn (\w+)|const ([A-Z_]+):)",
 }
+# Code that runs without being named by a test: set-up, clean-up, constructors and fixtures for all tests.
+IMPLICIT = re.compile(r"def (setUp|tearDown|__)|autouse|@(Before|After)(Each|All)|void close\(|fn drop\(")
+TEST = re.compile(r"def test_|@\w*Test\b|#\[(tokio::)?test")
+# A string without a placeholder, whose words therefore name no helper.
+STRING = re.compile(r'(?<=[( ])"[^"{]*"(?=[,;)\]])')
 SUFFIXES = {"python": ".py", "java": ".java", "rust": ".rs"}
 
 
@@ -77,28 +82,49 @@ def _definitions(release, language):
     return files
 
 
-def _code(release, language, test):
-    """Returns the code of a test and of what it uses in its own file, without comments and layout."""
-    name = re.split("::|#", test)[-1]
-    code = set()
-    for definitions in _definitions(release, language).values():
-        pending, seen = {name}, set()
-        while pending := pending & definitions.keys() - seen:
-            seen |= pending
-            blocks = [block for it in pending for block in definitions[it]]
-            code |= {re.sub(r"\s|,(?=\s*[)\]}])", "", block) for block in blocks}
-            pending = set(re.findall(r"\w+", " ".join(blocks)))
+@cache
+def _code(version, language, test):
+    """Returns the code of a test and of the helpers that it uses, without comments and layout."""
+    files = _definitions(version, language)
+    helper_files = {path for path, named in files.items() if not any(map(TEST.search, chain(*named.values())))}
+
+    def definitions_of(name, user):
+        """Names are not resolved exactly. Too many definitions only make a test run more often."""
+        paths = {path for path, named in files.items() if name in named}
+        return {(path, name) for path in paths & {user, *helper_files} or paths}
+
+    code, seen, pending = set(), set(), definitions_of(re.split("::|#", test)[-1], None)
+    while pending:
+        seen.add(definition := pending.pop())
+        path, name = definition
+        implicit = [it for it, blocks in files[path].items() if any(map(IMPLICIT.search, blocks))]
+        code |= {re.sub(r"\s|,(?=\s*[)\]}])", "", block) for block in files[path][name]}
+        for word in {*implicit, *re.findall(r"\w+", STRING.sub("", " ".join(files[path][name])))}:
+            pending |= definitions_of(word, path) - seen
     return code
 
 
-def runs_in_an_earlier_release(release, language, test):
-    """Returns whether an earlier release has the same test. A test of a README depends on more than its code."""
+def runs_elsewhere(release, language, test):
+    """Returns whether the checkout or an earlier release has the same test with the same helpers.
+
+    A test of a README depends on more than its code, so it always runs.
+    """
     code = _code(release, language, test)
     return (
         bool(code)
         and not any("README" in block for block in code)
         and any(
-            test not in differing_tests(earlier, language) and _code(earlier, language, test) == code
-            for earlier in RELEASES[: RELEASES.index(release)]
+            test not in differing_tests(other, language) and code <= _code(other, language, test)
+            for other in (CHECKOUT, *RELEASES[: RELEASES.index(release)])
         )
     )
+
+
+def rust_targets_to_run(release):
+    """Returns the names of the release's test binaries that have a test which runs nowhere else."""
+    return {
+        path.parts[0].removesuffix(".rs")
+        for path, named in _definitions(release, "rust").items()
+        for name, blocks in named.items()
+        if any(map(TEST.search, blocks)) and not runs_elsewhere(release, "rust", name)
+    }

@@ -6,7 +6,7 @@ import shutil
 import tomllib
 from pathlib import Path
 
-from released_sources import copy_tests, write_if_changed
+from released_sources import copy_tests, rust_targets_to_run, write_if_changed
 from support import NODE, ROOT, TARGET, run
 from support.releases import RELEASES
 
@@ -64,8 +64,9 @@ def released_targets():
     """Yields the kind, name and source file of every program of the releases."""
     for release in RELEASES:
         tests = copy_tests(release, "rust", PACKAGE / release.name)
-        yield from (("test", f"{file.stem}-{release}", file) for file in tests.glob("*.rs"))
-        yield from (("test", f"{file.parent.name}-{release}", file) for file in tests.glob("*/main.rs"))
+        for name in rust_targets_to_run(release):
+            file = tests / f"{name}.rs"
+            yield "test", f"{name}-{release}", file if file.exists() else tests / name / "main.rs"
         yield "bin", f"router-{release}", release.source / "examples/fleet/router/src/main.rs"
         [example] = release.code_blocks("rust-node/README.md", "rust")
         yield "bin", f"readme-{release}", write_if_changed(PACKAGE / f"readme-{release}.rs", example)

@@ -70,6 +70,7 @@ def test_the_rust_example_reports_the_registration(release, rust_programs):
     assert run(rust_programs[f"readme-{release}"]).stdout.startswith("service/worli: None -> Some(")
 
 
+@pytest.mark.every_release
 def test_the_fleet_demo_survives_its_failures(release, upgraded, rust_programs):
     skip_if_unchanged(release, lambda version: tree_id(version, "examples/fleet"))
     binaries = upgraded / "target/debug"
@@ -120,6 +121,7 @@ def test_the_known_failure_of_the_manual_is_accepted(release, tmp_path):
 
 
 @since_the_second_release
+@pytest.mark.every_release
 @pytest.mark.parametrize("worker", ["--threads=8", "--worker-class=gevent"])
 def test_the_gunicorn_hooks_register_each_worker(release, worker, site):
     skip_if_unchanged(release, gunicorn_hooks)

@@ -10,12 +10,13 @@ from xml.etree import ElementTree
 import pytest
 
 from differences import differing_tests
-from released_sources import adapted_files, copy_tests, runs_in_an_earlier_release
+from released_sources import adapted_files, copy_tests, runs_elsewhere
 from support import PATIENCE, run
 
 pytestmark = pytest.mark.every_release
 
 PLUGINS = Path(__file__).with_name("plugins")
+NOTHING_TO_RUN = "the checkout or an earlier release has all of these tests"
 # These files test the repository and its packaging, or only internal modules.
 OTHER_PYTHON_TESTS = ("package", "faults", "examples", "vectors", "cluster", "leases", "rules", "shutdown", "time")
 # These classes test an internal class and the packaging.
@@ -27,7 +28,8 @@ def assert_all_pass(run_tests, tests):
 
     A released test cannot be fixed if it is sensitive to load, so a failed test gets a second, reported attempt.
     """
-    assert tests
+    if not tests:
+        pytest.skip(NOTHING_TO_RUN)
     if first := run_tests(tests):
         failures = run_tests(list(first))
         assert not failures, "\n".join(f"--- {name}\n{output[:1500]}" for name, output in failures.items())
@@ -36,9 +38,10 @@ def assert_all_pass(run_tests, tests):
 
 def selected(tests, release, language):
     """Leaves out duplicates, and the tests that are expected to fail, because many would first wait for a timeout."""
+    assert tests
     differing = differing_tests(release, language)
     assert differing - set(tests) == set(), "differences.py names a test that the release does not have"
-    return [test for test in tests if test not in differing and not runs_in_an_earlier_release(release, language, test)]
+    return [test for test in tests if test not in differing and not runs_elsewhere(release, language, test)]
 
 
 def junit_failures(reports, name_of):
@@ -115,6 +118,8 @@ def test_rust(release, rust_programs, tmp_path):
     suffix = f"-{release}"
     binaries = {name.removesuffix(suffix): path for name, path in rust_programs.items() if name.endswith(suffix)}
     binaries = {name: path for name, path in binaries.items() if name not in ("router", "readme")}
+    if not binaries:
+        pytest.skip(NOTHING_TO_RUN)
 
     def run_tests(tests):
         failures = {}
