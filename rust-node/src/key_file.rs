@@ -1,98 +1,19 @@
 //! The file with the keys of a node, which may change while the node runs (chapter 15).
 
-use std::fs;
-use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use mumbai_gossip_proto::KeyFileError;
+use mumbai_gossip_proto::internal::{parse_key_file, read_key_file};
 use sha2::{Digest, Sha256};
-use thiserror::Error;
 
 use crate::runtime::Worker;
-use crate::sealed::{Keyring, KeyringError};
+use crate::sealed::Keyring;
 
-/// More than eight keys with long comments need.
-const MAX_FILE: u64 = 1 << 16;
 /// The time between two reads.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The minimum time between two warnings about the same error.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
-
-/// The reason why a key file cannot be used.
-#[derive(Debug, Error)]
-pub enum KeyFileError {
-    /// The file cannot be read.
-    #[error("{}: {why}{}", path.display(), remedy(why))]
-    Read {
-        /// The file.
-        path: PathBuf,
-        /// The error of the operating system.
-        why: io::Error,
-    },
-    /// The file does not exist, and its path looks like a key, so the error does not repeat it.
-    #[error(
-        "the key file's path looks like a key; save the key in a file, and pass that file's path"
-    )]
-    KeyAsName,
-    /// The file's contents are invalid.
-    #[error("{}: {why}", path.display())]
-    Invalid {
-        /// The file.
-        path: PathBuf,
-        /// What is wrong, and in which line.
-        why: KeyringError,
-    },
-}
-
-fn remedy(why: &io::Error) -> &'static str {
-    match why.kind() {
-        // It names its own.
-        io::ErrorKind::InvalidData => "",
-        _ => "; check that the key file exists and is readable",
-    }
-}
-
-impl Keyring {
-    /// Reads a key file. [`Node::follow_key_file`](crate::Node::follow_key_file) notices changes.
-    ///
-    /// # Errors
-    /// [`KeyFileError`].
-    pub fn from_file(path: impl AsRef<Path>) -> Result<Self, KeyFileError> {
-        let path = path.as_ref();
-        parse(path, &read(path)?)
-    }
-}
-
-fn read(path: &Path) -> Result<Vec<u8>, KeyFileError> {
-    let text = fs::File::open(path).and_then(|file| {
-        let mut text = Vec::new();
-        file.take(MAX_FILE + 1).read_to_end(&mut text)?;
-        match text.len() as u64 > MAX_FILE {
-            true => Err(io::Error::other("the file is larger than 64 KiB")),
-            false => Ok(text),
-        }
-    });
-    text.map_err(|why| {
-        let name = path.to_string_lossy();
-        let mut words = name.split(|c: char| !c.is_ascii_hexdigit());
-        match words.any(|digits| digits.len() >= 32) {
-            true => KeyFileError::KeyAsName,
-            false => KeyFileError::Read { path: path.to_owned(), why },
-        }
-    })
-}
-
-fn parse(path: &Path, text: &[u8]) -> Result<Keyring, KeyFileError> {
-    let has_mark = matches!(text, [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, ..] | [0xfe, 0xff, ..]);
-    // PowerShell appends UTF-16 to any file.
-    if has_mark || text.contains(&0) {
-        let why = "the file is UTF-16 or starts with a byte-order mark; save it as plain UTF-8";
-        let why = io::Error::new(io::ErrorKind::InvalidData, why);
-        return Err(KeyFileError::Read { path: path.to_owned(), why });
-    }
-    let keyring = String::from_utf8_lossy(text).parse();
-    keyring.map_err(|why| KeyFileError::Invalid { path: path.to_owned(), why })
-}
 
 /// Replaces the keys of a node when the file changes, until the node stops. Blocks.
 pub(crate) fn follow(path: PathBuf, worker: &Worker) {
@@ -142,7 +63,7 @@ impl KeyFile {
     /// Reads the file. Returns its keys if they are new and two reads in a row found the same text:
     /// a file that changes could be half written (MGP1-SEA-013).
     fn check(&mut self) -> Result<Option<Keyring>, KeyFileError> {
-        let text = read(&self.path)?;
+        let text = read_key_file(&self.path)?;
         let found = Some(Sha256::digest(&text).into());
         if self.becomes_shared(found) {
             let path = self.path.display();
@@ -153,7 +74,7 @@ impl KeyFile {
         if std::mem::replace(&mut self.last, found) != found || self.used == found {
             return Ok(None);
         }
-        let keyring = parse(&self.path, &text)?;
+        let keyring = parse_key_file(&self.path, &text)?;
         self.used = found;
         Ok(Some(keyring))
     }
@@ -169,7 +90,7 @@ impl KeyFile {
 #[cfg(unix)]
 fn is_shared(path: &Path) -> bool {
     use std::os::unix::fs::PermissionsExt;
-    fs::metadata(path).is_ok_and(|file| file.permissions().mode() & 0o006 != 0)
+    std::fs::metadata(path).is_ok_and(|file| file.permissions().mode() & 0o006 != 0)
 }
 
 #[cfg(not(unix))]
@@ -179,6 +100,8 @@ fn is_shared(_: &Path) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     const OLD: &str = "0000000000000000000000000000000000000000000000000000000000000000";

@@ -135,7 +135,7 @@
 #![deny(missing_docs)]
 
 // The agent's modules use the library through its public paths, as any application would. The
-// exceptions are atomic steps on the node's task, and `protocol/machine/agent.rs`.
+// exceptions are atomic steps on the node's task, and the hidden items of `mumbai-gossip-proto`.
 #[cfg(feature = "cli")]
 extern crate self as mumbai_gossip;
 
@@ -152,7 +152,6 @@ mod dns;
 #[cfg(feature = "cli")]
 mod http;
 mod key_file;
-pub mod protocol;
 mod runtime;
 pub mod sealed;
 #[cfg(feature = "cli")]
@@ -164,9 +163,9 @@ mod terminal;
 mod text;
 #[cfg(feature = "cli")]
 mod token;
-pub mod wire;
 
-pub use key_file::KeyFileError;
+#[doc(inline)]
+pub use mumbai_gossip_proto::{KeyFileError, protocol, wire};
 pub use protocol::{Config, Event, MemberChange, MemberStatus, State, Status};
 pub use runtime::{
     Diagnostics, KeyChange, Missed, Node, NodeBuilder, NodeError, StartError, Statistics,

@@ -9,13 +9,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant, SystemTime};
 
+use mumbai_gossip_proto::internal::{Json, parse_value, parts, read_address};
 use thiserror::Error;
 
 use crate::atomic_file::Replacement;
 use crate::protocol::Snapshot;
 use crate::runtime::{Interval, Worker};
-use crate::wire::json::{Json, parse_value, parts};
-use crate::wire::{Entry, Reason, read_address};
+use crate::wire::{Entry, Reason};
 
 /// The minimum time between two writes.
 const INTERVAL: Duration = Duration::from_secs(1);

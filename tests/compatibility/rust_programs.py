@@ -46,7 +46,7 @@ incremental = false
 debug-assertions = false
 
 # The released tests of clusters in virtual time spend most of their time in these packages.
-[profile.dev.package.mumbai-gossip]
+[profile.dev.package.mumbai-gossip-proto]
 opt-level = 1
 
 [profile.dev.package.serde_json]

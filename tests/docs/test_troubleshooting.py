@@ -13,7 +13,7 @@ QUOTED = [line for block in re.findall(r"```log\n(.*?)```", PAGE, re.DOTALL) for
 @pytest.fixture(scope="module")
 def source():
     """The node's source code, with continued string literals joined and options translated as in the binary's log."""
-    files = sorted((ROOT / "rust-node/src").rglob("*.rs"))
+    files = sorted((ROOT / "rust-node").glob("**/src/**/*.rs"))
     text = re.sub(r"\\\n\s*", "", "\n".join(file.read_text("utf-8") for file in files))
     table = (ROOT / "rust-node/src/cli/flag_names.rs").read_text("utf-8")
     for option, flag in re.findall(r'\("(`.+`)", "(--.+)"\)', table):

@@ -7,10 +7,11 @@ use std::net::{SocketAddr, ToSocketAddrs};
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 
+use mumbai_gossip_proto::internal::{canonical_address, is_usable};
+
 use super::rate_limit::Interval;
 use super::workers::Worker;
 use crate::protocol::{ConfigError, State};
-use crate::wire::{canonical_address, is_usable};
 
 /// The time between two look-ups while the node has a live member.
 const INTERVAL: Duration = Duration::from_secs(60);

@@ -6,8 +6,10 @@
 //! reads keys ever sees one.
 
 use super::Address;
-use mumbai_gossip::protocol::{Machine, NOTE_PREFIX, Now};
+use mumbai_gossip::protocol::{Machine, Now};
 use mumbai_gossip::wire::Entry;
+
+pub(super) const NOTE_PREFIX: &str = ".note/";
 
 /// Why an instance is down although nobody stopped it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -96,7 +98,7 @@ impl<'a> Note<'a> {
     pub(super) fn write(&self, machine: &mut Machine, now: Now) {
         // This fails only if the key is too long or the store is full. The catalog then has to do
         // without the note.
-        let _ = machine.write_note(now, &self.key());
+        let _ = machine.write_tombstone(now, &self.key());
     }
 }
 
@@ -136,10 +138,10 @@ mod tests {
             machine.register(at(registered_at), "api/1", &"a:1".into()).unwrap();
             let failure = Failure { cause: Cause::Exit, address: Address::parse("a:1").unwrap() };
             record_failure(&mut machine, at(2_000), "api/1", failure);
-            let failures = |machine: &Machine| Remains::read(machine, [].into()).failures.len();
-            assert_eq!((failures(&machine), machine.entries("").count()), (1, 0));
+            let failures = |machine: &mut Machine| Remains::read(machine, [].into()).failures.len();
+            assert_eq!((failures(&mut machine), machine.entries("").count()), (1, 0));
             machine.force_delete(at(3_000), "api/1").unwrap();
-            assert_eq!(failures(&machine), 0);
+            assert_eq!(failures(&mut machine), 0);
         }
     }
 }

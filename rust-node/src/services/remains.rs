@@ -24,7 +24,8 @@ pub(super) struct Remains {
 
 impl Remains {
     /// Reads the store. `keys` are the instances in question.
-    pub(super) fn read(machine: &Machine, mut keys: BTreeSet<String>) -> Self {
+    pub(super) fn read(machine: &mut Machine, mut keys: BTreeSet<String>) -> Self {
+        machine.index_tombstones(notes::NOTE_PREFIX);
         let mut remains = Self { started: machine.started(), ..Self::default() };
         for entry in machine.hidden_registrations() {
             keys.extend(CheckStatus::instance_key(&entry.key).map(str::to_owned));
@@ -44,7 +45,7 @@ impl Remains {
 
     fn read_notes(&mut self, machine: &Machine) {
         let (mut lost, mut healed) = (Vec::new(), 0);
-        for note in machine.notes() {
+        for note in machine.indexed_tombstones() {
             match Note::parse(note) {
                 Some(Note::Failed { key, failure, ahead })
                     if notes::is_current(machine, note, key, ahead) =>

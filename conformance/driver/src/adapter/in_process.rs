@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use mumbai_gossip::protocol::{
+use mumbai_gossip_proto::protocol::{
     Config, Event, Machine, MemberChange, Now, Parameters, Snapshot, Status,
 };
-use mumbai_gossip::sealed::{self, Keyring, Plain};
-use mumbai_gossip::wire::{self, CanonicalJson, DecodeOptions, Entry, Reason, SizeLimits, Skipped};
+use mumbai_gossip_proto::sealed::{self, Keyring, Plain};
+use mumbai_gossip_proto::wire::{
+    self, CanonicalJson, DecodeOptions, Entry, Reason, SizeLimits, Skipped,
+};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 

@@ -1,0 +1,94 @@
+//! Reads the file with the keys of a node (chapter 15). This is the crate's only I/O. It is here
+//! because `Keyring::from_file` is a released name, and only the crate of a type can give it methods.
+
+extern crate std;
+
+use std::fs;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use thiserror::Error;
+
+use crate::prelude::*;
+use crate::sealed::{Keyring, KeyringError};
+
+/// More than eight keys with long comments need.
+const MAX_FILE: u64 = 1 << 16;
+
+/// The reason why a key file cannot be used.
+#[derive(Debug, Error)]
+pub enum KeyFileError {
+    /// The file cannot be read.
+    #[error("{}: {why}{}", path.display(), remedy(why))]
+    Read {
+        /// The file.
+        path: PathBuf,
+        /// The error of the operating system.
+        why: io::Error,
+    },
+    /// The file does not exist, and its path looks like a key, so the error does not repeat it.
+    #[error(
+        "the key file's path looks like a key; save the key in a file, and pass that file's path"
+    )]
+    KeyAsName,
+    /// The file's contents are invalid.
+    #[error("{}: {why}", path.display())]
+    Invalid {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong, and in which line.
+        why: KeyringError,
+    },
+}
+
+fn remedy(why: &io::Error) -> &'static str {
+    match why.kind() {
+        // It names its own.
+        io::ErrorKind::InvalidData => "",
+        _ => "; check that the key file exists and is readable",
+    }
+}
+
+impl Keyring {
+    /// Reads a key file. `Node::follow_key_file` notices changes.
+    ///
+    /// # Errors
+    /// [`KeyFileError`].
+    pub fn from_file(path: impl AsRef<Path>) -> Result<Self, KeyFileError> {
+        let path = path.as_ref();
+        parse(path, &read(path)?)
+    }
+}
+
+/// Returns the contents of a key file.
+pub fn read(path: &Path) -> Result<Vec<u8>, KeyFileError> {
+    let text = fs::File::open(path).and_then(|file| {
+        let mut text = Vec::new();
+        file.take(MAX_FILE + 1).read_to_end(&mut text)?;
+        match text.len() as u64 > MAX_FILE {
+            true => Err(io::Error::other("the file is larger than 64 KiB")),
+            false => Ok(text),
+        }
+    });
+    text.map_err(|why| {
+        let name = path.to_string_lossy();
+        let mut words = name.split(|c: char| !c.is_ascii_hexdigit());
+        match words.any(|digits| digits.len() >= 32) {
+            true => KeyFileError::KeyAsName,
+            false => KeyFileError::Read { path: path.to_owned(), why },
+        }
+    })
+}
+
+/// Returns the keys in the contents of a key file.
+pub fn parse(path: &Path, text: &[u8]) -> Result<Keyring, KeyFileError> {
+    let has_mark = matches!(text, [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, ..] | [0xfe, 0xff, ..]);
+    // PowerShell appends UTF-16 to any file.
+    if has_mark || text.contains(&0) {
+        let why = "the file is UTF-16 or starts with a byte-order mark; save it as plain UTF-8";
+        let why = io::Error::new(io::ErrorKind::InvalidData, why);
+        return Err(KeyFileError::Read { path: path.to_owned(), why });
+    }
+    let keyring = String::from_utf8_lossy(text).parse();
+    keyring.map_err(|why| KeyFileError::Invalid { path: path.to_owned(), why })
+}

@@ -1,0 +1,42 @@
+//! The state machine and wire format of the Mumbai Gossip Protocol. Depend on `mumbai-gossip`, which
+//! re-exports these modules and runs them on a socket.
+//!
+//! The crate is `no_std`, so the compiler keeps sockets, files, clocks and threads out of it. Two
+//! modules link the standard library for themselves: `wire::frame` for a thread-local buffer, and
+//! `key_file` for [`Keyring::from_file`](sealed::Keyring::from_file), which the protocol never calls.
+//!
+//! # Specification
+//!
+//! Chapter numbers and requirement ids such as MGP1-REC-002 refer to the specification in the
+//! repository's `spec/v1` directory. `mumbai-conformance spec MGP1-REC-002` prints a requirement.
+#![cfg_attr(not(test), no_std)]
+#![forbid(unsafe_code)]
+#![deny(missing_docs)]
+
+extern crate alloc;
+
+mod key_file;
+pub mod protocol;
+pub mod sealed;
+pub mod wire;
+
+pub use key_file::KeyFileError;
+
+/// What `mumbai-gossip` needs beyond the public API. These items can change in any version.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::key_file::{parse as parse_key_file, read as read_key_file};
+    pub use crate::sealed::{is_sealed, key_line, sent_at};
+    pub use crate::wire::address::{canonical_address, is_usable, read_address};
+    pub use crate::wire::constants::MAX_DATAGRAM;
+    pub use crate::wire::json::{Json, parse_value, parts};
+}
+
+/// The part of the standard prelude that a `no_std` crate lacks.
+mod prelude {
+    pub(crate) use alloc::borrow::ToOwned;
+    pub(crate) use alloc::boxed::Box;
+    pub(crate) use alloc::string::{String, ToString};
+    pub(crate) use alloc::vec::Vec;
+    pub(crate) use alloc::{format, vec};
+}

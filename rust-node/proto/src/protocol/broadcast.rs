@@ -1,0 +1,161 @@
+//! New entries: broadcast once, and repeated while they are recent (chapter 7).
+
+use alloc::collections::{BTreeSet, VecDeque};
+use alloc::sync::Arc;
+
+use super::Parameters;
+use super::store::Store;
+use super::time::{Millis, Mono, Wall};
+use crate::prelude::*;
+use crate::wire::Entry;
+
+/// The number of entries that can wait for their broadcast. SYNC spreads any that are dropped.
+const MAX_WAITING: usize = 65_536;
+/// The lower limit for a node without members. Its first member loads the store by SYNC anyway.
+const MAX_WAITING_ALONE: usize = 1_000;
+/// The number of recent entries that are kept from each source.
+const MAX_RECENT: usize = 1_000;
+/// The number of entries that are tried in one message. More do not fit into 1,400 bytes.
+const MAX_IN_MESSAGE: usize = 100;
+
+/// How a new entry reached this node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Source {
+    /// A local write, or any message other than SYNC. The entry is broadcast.
+    Gossip,
+    /// An exchange. The entry is recent but is not broadcast, because most peers already have it.
+    Sync,
+}
+
+/// Recent entries with the time at which each arrived. The oldest comes first.
+type Recent = VecDeque<(Mono, Arc<Entry>)>;
+
+/// Entries that wait for their broadcast, and recent entries.
+#[derive(Debug)]
+pub(super) struct Broadcasts {
+    waiting: VecDeque<Arc<Entry>>,
+    gossiped: Recent,
+    /// These are kept apart so that an initial sync does not crowd out the gossiped entries.
+    synced: Recent,
+    /// How long an entry is recent.
+    retention: Millis,
+}
+
+impl Broadcasts {
+    pub(super) fn new(p: &Parameters) -> Self {
+        Self {
+            waiting: VecDeque::new(),
+            gossiped: Recent::new(),
+            synced: Recent::new(),
+            retention: p.gossip_interval() * 3,
+        }
+    }
+
+    /// Adds an entry to broadcast. Fewer are kept while this node is `alone`.
+    pub(super) fn add(&mut self, entry: Arc<Entry>, alone: bool) {
+        let max = if alone { MAX_WAITING_ALONE } else { MAX_WAITING };
+        if self.waiting.len() >= max {
+            self.waiting.pop_front();
+        }
+        self.waiting.push_back(entry);
+    }
+
+    /// Adds a recent entry, which probes and answers repeat.
+    pub(super) fn add_recent(&mut self, entry: Arc<Entry>, source: Source, now: Mono) {
+        let recent = match source {
+            Source::Gossip => &mut self.gossiped,
+            Source::Sync => &mut self.synced,
+        };
+        if recent.len() >= MAX_RECENT {
+            recent.pop_front();
+        }
+        recent.push_back((now, entry));
+    }
+
+    /// Whether no entry waits for its broadcast.
+    pub(super) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    /// Takes the entries of the next message, the oldest first.
+    pub(super) fn take(&mut self) -> Vec<Arc<Entry>> {
+        let many = self.waiting.len().min(MAX_IN_MESSAGE);
+        let mut entries = newest(self.waiting.drain(..many).rev());
+        entries.reverse();
+        entries
+    }
+
+    /// Takes back entries for which the message had no room.
+    pub(super) fn put_back(&mut self, entries: impl DoubleEndedIterator<Item = Arc<Entry>>) {
+        entries.rev().for_each(|entry| self.waiting.push_front(entry));
+    }
+
+    /// The recent entries that have not been replaced, up to as many as a message can hold. Entries
+    /// that came by SYNC are last.
+    pub(super) fn recent(&self, store: &Store, wall: Wall) -> Option<Vec<Arc<Entry>>> {
+        let recent = self.gossiped.iter().rev().chain(self.synced.iter().rev());
+        let recent = recent.take(MAX_IN_MESSAGE).filter(|(_, entry)| !store.has_newer(entry, wall));
+        let recent = newest(recent.map(|(_, entry)| Arc::clone(entry)));
+        (!recent.is_empty()).then_some(recent)
+    }
+
+    /// Whether there is a recent entry that did not come by SYNC.
+    pub(super) fn has_recent(&self, now: Mono) -> bool {
+        self.gossiped.back().is_some_and(|(since, _)| now.since(*since) <= self.retention)
+    }
+
+    /// Removes entries that are no longer recent.
+    pub(super) fn expire(&mut self, now: Mono) {
+        for recent in [&mut self.gossiped, &mut self.synced] {
+            while recent.front().is_some_and(|(since, _)| now.since(*since) > self.retention) {
+                recent.pop_front();
+            }
+        }
+    }
+}
+
+/// Keeps only the first entry for each key. Callers pass the newest entries first.
+fn newest(entries: impl Iterator<Item = Arc<Entry>>) -> Vec<Arc<Entry>> {
+    let mut keys = BTreeSet::new();
+    let mut newest: Vec<_> = entries.collect();
+    newest.retain(|entry| keys.insert(entry.key.clone()));
+    newest
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::testing::{entry, store_with};
+
+    #[test]
+    fn a_broadcast_has_only_the_newest_entry_of_each_key() {
+        let mut broadcasts = Broadcasts::new(&Parameters::default());
+        let entries = [entry("a", 1, "own"), entry("b", 1, "own"), entry("a", 2, "own")];
+        entries.iter().for_each(|entry| broadcasts.add(Arc::clone(entry), false));
+        assert_eq!(broadcasts.take(), entries[1..]);
+        assert!(broadcasts.is_empty());
+    }
+
+    #[test]
+    fn a_future_dated_entry_is_not_repeated_once_an_earlier_one_has_replaced_it() {
+        let mut broadcasts = Broadcasts::new(&Parameters::default());
+        let stored = entry("k", 1, "peer");
+        broadcasts.add_recent(entry("k", 1 << 40, "own"), Source::Gossip, Mono(0));
+        broadcasts.add_recent(Arc::clone(&stored), Source::Sync, Mono(0));
+        let store = store_with([Arc::clone(&stored)]);
+        assert_eq!(broadcasts.recent(&store, Wall(1)).unwrap(), [stored]);
+    }
+
+    #[test]
+    fn entries_are_recent_for_three_intervals_and_synced_ones_come_last() {
+        let mut broadcasts = Broadcasts::new(&Parameters::default());
+        let entries = [entry("gossiped", 1, "peer"), entry("synced", 1, "peer")];
+        let store = store_with(entries.clone());
+        broadcasts.add_recent(Arc::clone(&entries[0]), Source::Gossip, Mono(0));
+        broadcasts.add_recent(Arc::clone(&entries[1]), Source::Sync, Mono(0));
+        broadcasts.expire(Mono(3_000));
+        assert_eq!(broadcasts.recent(&store, Wall(1)).unwrap(), entries);
+        broadcasts.expire(Mono(3_001));
+        assert_eq!(broadcasts.recent(&store, Wall(1)), None);
+    }
+}

@@ -1,0 +1,131 @@
+//! Both sides of an anti-entropy exchange (chapter 8), and the recovery rules that start an
+//! exchange or follow from one (chapter 16).
+
+use core::net::SocketAddr;
+
+use super::Machine;
+use super::write::EntryKind;
+use crate::prelude::*;
+use crate::protocol::State;
+use crate::protocol::clock_repair::{self, ClockRepair, Evidence, Repair};
+use crate::protocol::sync::{self, Partner, Progress, Response};
+use crate::wire::{Data, Digests, Message, Reason, Skipped, Type};
+
+impl Machine {
+    /// Handles a SYNC from a verified sender, after its entries have been merged.
+    pub(super) fn on_sync(&mut self, m: &Message, found_new: bool, skipped: &[Skipped]) {
+        let prefix = m.data.prefix.as_deref().unwrap_or_default();
+        if let Some(digests) = &m.data.digests {
+            self.on_sync_request(m.address, prefix, digests);
+            return;
+        }
+        let more = m.data.more.as_deref().unwrap_or_default();
+        let skipped_future = skipped.iter().any(|item| item.reason == Reason::EntryFuture);
+        let response = Response { from: m.address, prefix, more, found_new, skipped_future };
+        if let Progress::Done { skipped_future } = self.sync.receive(response, self.now.mono) {
+            self.on_exchange_done(m, skipped_future);
+        }
+        self.send_sync_requests();
+    }
+
+    /// Responds to a request (MGP1-SYN-002). A request for the empty prefix also shows whether the
+    /// two stores are equal.
+    fn on_sync_request(&mut self, from: SocketAddr, prefix: &str, theirs: &Digests) {
+        if prefix.is_empty() {
+            if self.store.digests(prefix) == *theirs {
+                self.on_stores_equal();
+            } else {
+                self.sync.differs(from, self.now.mono);
+            }
+        }
+        let encode = |data: Data| {
+            let leases = self.lease_fields(data.local_data.as_deref().unwrap_or_default());
+            self.outbox.response(&self.config, self.now.wall, data, leases)
+        };
+        if let Some(datagram) = sync::response(&self.store, prefix, theirs, encode) {
+            self.outbox.push(from, datagram);
+        }
+    }
+
+    fn on_exchange_done(&mut self, last_response: &Message, skipped_future: bool) {
+        let evidence = Evidence {
+            horizon: self.store.horizon(self.now.wall),
+            latest_member_clock: self.members.latest_clock(self.now.mono),
+            undisturbed_wall: self.run.undisturbed_wall(self.now.mono),
+        };
+        if evidence.is_clock_slow(last_response, skipped_future) {
+            // Either our clock is slow or the partner's is fast, so try a different partner
+            // (MGP1-REC-013).
+            self.sync.avoid(last_response.address);
+        } else {
+            self.finish_initial_sync();
+            self.sync.resume_queue(self.now.mono);
+        }
+        if self.clock_repair == ClockRepair::AwaitingExchange
+            && !evidence.is_future_dated(last_response)
+        {
+            self.repair_future_entries(evidence);
+        }
+    }
+
+    /// Replaces the future-dated entries that a fast clock left behind (MGP1-REC-007,
+    /// MGP1-REC-012).
+    fn repair_future_entries(&mut self, evidence: Evidence) {
+        for repair in clock_repair::repairs(&self.store, &self.config.node_id, evidence) {
+            match repair {
+                Repair::Rewrite(entry) => {
+                    let kind = if entry.deleted { EntryKind::Deleted } else { EntryKind::Plain };
+                    // The entry stays as it is if the store is full, or if our id makes it too big.
+                    let _ = self.write_at(self.now.wall, &entry.key, entry.value.clone(), kind);
+                }
+                Repair::Forget(entry) => self.store.forget(&entry.key, &mut self.events),
+            }
+        }
+        self.store.find_latest();
+    }
+
+    /// Whether a member that has just answered may hold entries that no other member has. `before`
+    /// is its state before the answer.
+    pub(super) fn may_have_more_entries(&self, member: SocketAddr, before: Option<State>) -> bool {
+        match before {
+            Some(State::Alive) => false,
+            // It may have been partitioned (MGP1-REC-001, MGP1-REC-009).
+            Some(State::Suspect | State::Dead) => true,
+            // All other nodes may have restarted while it was unreachable (MGP1-REC-014).
+            None => {
+                (self.is_synchronized() || self.sync.is_running())
+                    && self.members.has_run_since(member, self.run.started)
+                    && self.members.is_oldest(member, self.now.mono)
+            }
+        }
+    }
+
+    /// Sends the SYNC requests that are due, starting a new exchange if it is time for one.
+    pub(super) fn send_sync_requests(&mut self) {
+        let now = self.now.mono;
+        let is_seed_missing = || self.config.seeds.iter().any(|seed| !self.members.is_live(*seed));
+        if self.bootstrap.waits_for_seeds(now) && is_seed_missing() {
+            return;
+        }
+        let alive = || self.members.alive().collect::<Vec<_>>();
+        let requests = if self.bootstrap.is_synchronized() {
+            self.sync.requests(now, alive, Partner::PreferredOrRandom(&mut self.random))
+        } else {
+            let oldest_first = || {
+                let mut members = alive();
+                members.sort_by_key(|member| self.members.updated(*member));
+                members
+            };
+            self.sync.requests(now, oldest_first, Partner::Oldest)
+        };
+        for (partner, prefix) in requests {
+            // A partner can become DEAD before its exchange times out (MGP1-DIS-007).
+            if !self.members.is_live(partner) {
+                continue;
+            }
+            let digests = Some(self.store.digests(&prefix));
+            let data = Data { digests, prefix: Some(prefix), ..Data::default() };
+            self.send(&[partner], Type::Sync, data);
+        }
+    }
+}

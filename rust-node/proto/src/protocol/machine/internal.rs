@@ -1,0 +1,76 @@
+//! Operations that only `mumbai-gossip` uses. They are hidden, and can change in any version.
+
+use alloc::collections::BTreeSet;
+use alloc::sync::Arc;
+use core::net::SocketAddr;
+
+use super::Machine;
+use crate::prelude::*;
+use crate::protocol::Now;
+use crate::protocol::broadcast::Source;
+use crate::protocol::handover::Stakes;
+use crate::wire::{CanonicalJson, Entry, Reason};
+
+#[doc(hidden)]
+impl Machine {
+    /// Deletes a key, after writing it if readers do not see it.
+    pub fn force_delete(&mut self, now: Now, key: &str) -> Result<(), Reason> {
+        if self.get(key).is_some() {
+            return self.delete(now, key);
+        }
+        self.step(now, |machine| {
+            let tombstone = machine.write_and_delete(key)?;
+            machine.pending_writes.record(tombstone, Stakes::Data, machine.now.mono);
+            Ok(())
+        })
+    }
+
+    /// Leaves a tombstone, unless readers see the key. The tombstone deletes no data, so a shutdown
+    /// neither waits for it nor warns about it.
+    pub fn write_tombstone(&mut self, now: Now, key: &str) -> Result<(), Reason> {
+        if self.get(key).is_some() {
+            return Ok(());
+        }
+        self.step(now, |machine| machine.write_and_delete(key).map(drop))
+    }
+
+    /// Writes a key that readers do not see, because only a visible key may be deleted
+    /// (MGP1-STO-009), and deletes it again. Readers see no change, and peers get the tombstone.
+    fn write_and_delete(&mut self, key: &str) -> Result<Arc<Entry>, Reason> {
+        let entry = Entry {
+            key: key.to_owned(),
+            value: CanonicalJson::null(),
+            timestamp: self.now.wall.0,
+            source_node: self.config.node_id.clone(),
+            deleted: false,
+            registered: false,
+        };
+        let (wall, mut cancelling_events) = (self.now.wall, Vec::new());
+        self.store.write(entry.clone(), wall, &mut cancelling_events)?;
+        let tombstone = Entry { deleted: true, ..entry };
+        let tombstone = self.store.write(tombstone, wall, &mut cancelling_events)?;
+        self.registrations.wrote(&tombstone);
+        self.spread(Arc::clone(&tombstone), Source::Gossip);
+        Ok(tombstone)
+    }
+
+    /// Keeps an index of the tombstones whose keys start with `prefix`, in place of any other index.
+    pub fn index_tombstones(&mut self, prefix: &'static str) {
+        self.store.index_tombstones(prefix);
+    }
+
+    /// The tombstones in that index, ordered by key.
+    pub fn indexed_tombstones(&self) -> impl Iterator<Item = &Arc<Entry>> {
+        self.store.indexed.values()
+    }
+
+    /// When this run started, in Unix milliseconds.
+    pub fn started(&self) -> u64 {
+        self.run.updated.0
+    }
+
+    /// The members that send to this node but receive nothing from it, if they are the majority.
+    pub fn unreached_members(&self) -> BTreeSet<SocketAddr> {
+        self.one_way_links.unreached().collect()
+    }
+}

@@ -1,0 +1,76 @@
+//! PROBE of chapter 1, and the other ways in which messages and entries leave this node.
+
+use alloc::sync::Arc;
+use core::net::SocketAddr;
+
+use super::Machine;
+use crate::protocol::broadcast::Source;
+use crate::protocol::outbox::LeaseFields;
+use crate::wire::{Data, Entry, Type};
+
+impl Machine {
+    /// Probes an address, unless the node there uses version 0 (MGP1-LEG-006). Returns whether a
+    /// probe was sent.
+    pub(super) fn probe(&mut self, address: SocketAddr) -> bool {
+        !self.members.is_legacy(address) && self.probe_v1(address)
+    }
+
+    /// Probes an address that is known to use version 1, within the rate limits of chapter 7.
+    pub(super) fn probe_v1(&mut self, address: SocketAddr) -> bool {
+        let trusted = self.members.has_host(address.ip()) || self.config.seeds.contains(&address);
+        let allowed =
+            address != self.config.address && self.probes.admit(address, trusted, self.now.mono);
+        if allowed {
+            self.send_probe(address);
+        }
+        allowed
+    }
+
+    /// Sends a probe without checking the rate limits: a GOSSIP to a live member, and a PING to
+    /// any other address.
+    pub(super) fn send_probe(&mut self, address: SocketAddr) {
+        let ping_id = self.probes.start(address, self.now, &mut self.random);
+        let mut data = Data { ping_id: Some(ping_id), ..Data::default() };
+        let mut kind = Type::Ping;
+        if self.members.is_live(address) {
+            kind = Type::Gossip;
+            data.heartbeats = Some(self.members.heartbeats(self.now.mono, None));
+            data.local_data = self.broadcasts.recent(&self.store, self.now.wall);
+        }
+        self.send(&[address], kind, data);
+    }
+
+    /// Probes the candidates whose turn it is (MGP1-LIV-015).
+    pub(super) fn probe_candidates(&mut self) {
+        for address in self.candidates.take_due() {
+            let sent = self.probe(address);
+            self.candidates.probed(address, sent, self.now.mono);
+        }
+    }
+
+    /// Makes a new entry recent, and queues it for broadcast unless it came by SYNC.
+    pub(super) fn spread(&mut self, entry: Arc<Entry>, source: Source) {
+        self.broadcasts.add_recent(Arc::clone(&entry), source, self.now.mono);
+        if source == Source::Gossip {
+            self.broadcasts.add(entry, self.members.live().is_empty());
+        }
+    }
+
+    /// Sends a message to each address. Returns how many of its entries fit.
+    pub(super) fn send(&mut self, to: &[SocketAddr], kind: Type, data: Data) -> usize {
+        // A broadcast needs no `leases`, because its writers were alive a moment ago.
+        let entries = data.local_data.as_deref().filter(|_| data.heartbeats.is_some());
+        let leases = self.lease_fields(entries.unwrap_or_default());
+        self.outbox.send(&self.config, self.now.wall, to, kind, data, leases)
+    }
+
+    /// The lease fields for a message with these entries (MGP1-LEA-004).
+    pub(super) fn lease_fields(&self, entries: &[Arc<Entry>]) -> LeaseFields {
+        let registrations = entries.iter().filter(|entry| entry.registered);
+        let ids = registrations.map(|entry| entry.source_node.as_str()).collect();
+        LeaseFields {
+            own: self.leases.advertised(),
+            writers: self.leases.describe(&ids, self.is_synchronized(), self.now.mono),
+        }
+    }
+}

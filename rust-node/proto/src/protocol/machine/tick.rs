@@ -1,0 +1,225 @@
+//! TICK of chapter 1, and the timers in that chapter's table.
+
+use alloc::collections::BTreeMap;
+
+use rand::RngExt;
+use rand::rngs::StdRng;
+
+use super::Machine;
+use crate::protocol::lifecycle::Join;
+use crate::protocol::time::{Clocks, Millis, Mono};
+use crate::protocol::warnings::Warning;
+use crate::protocol::{Event, Now, Parameters};
+use crate::wire::{Data, Type};
+
+/// The number of broadcast messages that are sent in one `broadcastInterval`.
+const MAX_BURST: usize = 4;
+
+/// Timers that are due at the same time run in this order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Timer {
+    /// TICK: updates the members' states, and retries probes and requests.
+    Check,
+    /// Gossips with the next member.
+    Gossip,
+    /// Probes seeds and lost members.
+    Reconnect,
+    /// Broadcasts new entries. This timer is set only for the pause after a broadcast.
+    Broadcast,
+}
+
+/// When each timer is due.
+#[derive(Debug)]
+pub(super) struct Timers(BTreeMap<Timer, Mono>);
+
+impl Timers {
+    pub(super) fn new(p: &Parameters, now: Mono, random: &mut StdRng) -> Self {
+        // Nodes that start together should not gossip in lockstep.
+        let first_gossip = now + Millis(random.random_range(0..p.gossip_interval));
+        Self(BTreeMap::from([
+            (Timer::Check, now),
+            (Timer::Gossip, first_gossip),
+            (Timer::Reconnect, now + p.gossip_interval()),
+        ]))
+    }
+
+    fn first_due(&self, now: Mono) -> Option<Timer> {
+        self.0.iter().find(|(_, due)| **due <= now).map(|(timer, _)| *timer)
+    }
+}
+
+impl Machine {
+    /// Runs the timers that are due. It is harmless to call this earlier or more often than
+    /// [`wake`](Self::wake) asks for.
+    pub fn tick(&mut self, now: Now) {
+        self.step(now, |_| ());
+    }
+
+    /// Returns the monotonic time at which to call [`tick`](Self::tick) next. It is later than the
+    /// time of the last call, and it is `u64::MAX` once this node has left.
+    pub fn wake(&self) -> u64 {
+        if self.has_left() {
+            return u64::MAX;
+        }
+        let timers = self.timers.0.values().copied();
+        timers.chain(self.shutdown.next_round()).min().map_or(u64::MAX, |wake| wake.0)
+    }
+
+    /// Sets the current time. If TICK is far overdue, this node was paused and its peers were not,
+    /// so the pause does not count toward any timeout (MGP1-LIV-013).
+    pub(super) fn advance_clocks(&mut self, now: Clocks) {
+        self.now = Clocks { mono: now.mono.max(self.now.mono), wall: now.wall };
+        let now = self.now.mono;
+        let delay = self.timers.0.get(&Timer::Check).map_or(Millis::ZERO, |due| now.since(*due));
+        if delay > self.config.parameters.gossip_interval() && !self.has_left() {
+            self.members.postpone(delay, now);
+            self.leases.postpone(delay);
+            self.reachability.postpone(delay);
+        }
+    }
+
+    pub(super) fn run_timers(&mut self) {
+        if self.has_left() {
+            return;
+        }
+        let now = self.now.mono;
+        // New entries are sent at once, unless a broadcast was sent recently (MGP1-DIS-004).
+        self.timers.0.entry(Timer::Broadcast).or_insert(now);
+        while let Some(timer) = self.timers.first_due(now) {
+            let pause = match timer {
+                Timer::Check => Some(self.check()),
+                Timer::Gossip => Some(self.gossip()),
+                Timer::Reconnect => Some(self.reconnect()),
+                Timer::Broadcast => self.broadcast(),
+            };
+            match pause {
+                Some(pause) => self.timers.0.insert(timer, now + pause),
+                None => self.timers.0.remove(&timer),
+            };
+        }
+    }
+
+    /// Runs TICK. Like the other timer functions, it returns the time until its next run.
+    fn check(&mut self) -> Millis {
+        let now = self.now.mono;
+        self.probes.expire(now);
+        self.candidates.expire(now);
+        self.broadcasts.expire(now);
+        self.store.expire(self.now.wall, &mut self.events);
+        self.check_members();
+        self.probe_seeds();
+        self.probe_candidates();
+        self.report_problems();
+        self.repair_registrations();
+        if self.clock_repair.check(&self.store, self.now.wall) {
+            self.sync.restart(now);
+        }
+        self.send_sync_requests();
+        self.start_alone_if_first();
+        self.config.parameters.tick_interval()
+    }
+
+    /// Updates the members' states and leases, and probes members that are in doubt.
+    fn check_members(&mut self) {
+        let now = self.now.mono;
+        let first_event = self.events.len();
+        let in_doubt = self.members.check(now, &mut self.events);
+        self.leases.follow(&self.events[first_event..], now);
+        self.leases.expire(now);
+        let (live, timeout) = (self.members.live().len(), self.config.parameters.failure_timeout());
+        self.one_way_links.update(|member| self.members.is_live(member), live, timeout);
+        for address in in_doubt {
+            self.probe(address);
+        }
+        let link = self.probes.link(now);
+        if let Some(address) = self.members.early_probe_target(link, now, &mut self.random) {
+            self.probe(address);
+        }
+        // A death can shorten the reconnect interval after its timer was set.
+        let latest = now + self.reconnect_interval();
+        self.timers.0.entry(Timer::Reconnect).and_modify(|due| *due = latest.min(*due));
+    }
+
+    /// Probes the seeds until a peer accepts this node (MGP1-LIV-014).
+    fn probe_seeds(&mut self) {
+        if self.join == Join::Probing {
+            for seed in self.config.seeds.clone() {
+                self.probe(seed);
+            }
+        }
+    }
+
+    fn report_problems(&mut self) {
+        let now = self.now.mono;
+        if self.reachability.take_seed_report(self.join, now) {
+            let mut addresses = self.config.seeds.clone();
+            addresses.retain(|seed| !self.members.is_listed(*seed));
+            if !addresses.is_empty() {
+                self.events.push(Event::SeedsSilent { addresses });
+            }
+        }
+        let has_members = !self.members.live().is_empty();
+        if let Some(warning) = self.reachability.check(has_members, self.bootstrap, now) {
+            self.warnings.raise(warning, now);
+        }
+        if self.free_entries() == 0 {
+            let max = self.config.parameters.max_entries;
+            self.warnings.raise(Warning::StoreFull { max }, now);
+        }
+    }
+
+    /// Gossips with one member every `gossipInterval`, plus or minus 10% (MGP1-DIS-001).
+    fn gossip(&mut self) -> Millis {
+        if let Some(address) = self.members.next_in_turn(&mut self.random) {
+            self.send_probe(address);
+        }
+        let interval = self.config.parameters.gossip_interval;
+        Millis(self.random.random_range(interval - interval / 10..=interval + interval / 10))
+    }
+
+    /// Probes the seeds that are not live members, and one lost address (MGP1-LIV-017).
+    fn reconnect(&mut self) -> Millis {
+        let mut addresses = self.config.seeds.clone();
+        addresses.retain(|seed| !self.members.is_live(*seed));
+        addresses.extend(self.members.random_lost(&mut self.random));
+        for address in addresses {
+            self.probe(address);
+        }
+        self.reconnect_interval()
+    }
+
+    fn reconnect_interval(&self) -> Millis {
+        let p = &self.config.parameters;
+        if self.members.live().is_empty() {
+            // MGP1-LIV-018
+            p.gossip_interval()
+        } else if self.members.has_died_within(p.reconnect_interval() * 6, self.now.mono) {
+            // The DEAD member may only be partitioned (MGP1-REC-008).
+            p.reconnect_interval().min(p.gossip_interval() * 3)
+        } else {
+            p.reconnect_interval()
+        }
+    }
+
+    /// Broadcasts new entries (MGP1-DIS-003). Returns `None` if there was nothing to do, so that
+    /// the next new entry is sent without a pause.
+    fn broadcast(&mut self) -> Option<Millis> {
+        let mut pause = None;
+        for _ in 0..MAX_BURST {
+            if self.broadcasts.is_empty() || self.members.live().is_empty() {
+                break;
+            }
+            pause = Some(self.config.parameters.broadcast_interval());
+            let mut entries = self.broadcasts.take();
+            entries.retain(|entry| !self.store.has_newer(entry, self.now.wall));
+            if entries.is_empty() {
+                continue;
+            }
+            let to = self.members.broadcast_targets(&mut self.random);
+            let data = Data { local_data: Some(entries.clone()), ..Data::default() };
+            let sent = self.send(&to, Type::Gossip, data);
+            self.broadcasts.put_back(entries.into_iter().skip(sent));
+        }
+        pause
+    }
+}

@@ -1,0 +1,808 @@
+//! The member list, failure detection, and the addresses of removed members (chapter 5).
+
+use alloc::collections::BTreeMap;
+use core::fmt;
+use core::net::{IpAddr, SocketAddr};
+use core::time::Duration;
+
+use rand::rngs::StdRng;
+use rand::seq::{IndexedRandom, IteratorRandom, SliceRandom, index};
+
+use super::parameters::{Parameters, count};
+use super::probes::Link;
+use super::time::{ClockOffset, Clocks, Millis, Mono, Wall};
+use super::{Config, Event};
+use crate::prelude::*;
+use crate::wire::{CanonicalJson, Heartbeats, Message, Type};
+
+/// The minimum time between two reports of one kind about one member (chapter 5).
+const REPORT_INTERVAL: Millis = Millis::from_secs(60);
+/// The number of live members from which a node probes early. Smaller clusters rarely need it,
+/// because all their heartbeats fit into one message.
+const EARLY_PROBE_MEMBERS: usize = 64;
+/// About as many IPv4 heartbeats as fit into one message.
+const HEARTBEATS_PER_MESSAGE: usize = 400;
+/// The unit in which heartbeats count their age.
+pub(super) const HEARTBEAT_UNIT: Millis = Millis(100);
+
+/// The state of a member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum State {
+    /// The member was heard from recently.
+    Alive,
+    /// The member has been silent for `suspectTimeout`.
+    Suspect,
+    /// The member has been silent for `failureTimeout`, or it has left.
+    Dead,
+}
+
+impl State {
+    /// Returns the name that the specification uses, such as `ALIVE`.
+    pub const fn name(self) -> &'static str {
+        match self {
+            State::Alive => "ALIVE",
+            State::Suspect => "SUSPECT",
+            State::Dead => "DEAD",
+        }
+    }
+}
+
+impl fmt::Display for State {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+/// A member as this node sees it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MemberStatus {
+    /// The member's node id.
+    pub id: String,
+    /// Whether the member is alive.
+    pub state: State,
+    /// When the member started or last changed its metadata, in Unix milliseconds by its own clock.
+    pub updated: u64,
+    /// The member's metadata, which is a JSON object.
+    pub metadata: CanonicalJson,
+    /// The time since the member was last heard from, directly or through a peer.
+    pub silence: Duration,
+}
+
+/// Whether a member's last answer still describes it (MGP1-LIV-010).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Verification {
+    Verified,
+    /// The member has left, restarted or changed. Only a new answer verifies it again.
+    Pending {
+        since: Mono,
+    },
+}
+
+/// Lets something happen at most once per interval.
+#[derive(Debug, Clone, Copy, Default)]
+struct Throttle(Option<Mono>);
+
+impl Throttle {
+    fn is_due(self, interval: Millis, now: Mono) -> bool {
+        self.0.is_none_or(|last| now.since(last) >= interval)
+    }
+
+    fn admit(&mut self, interval: Millis, now: Mono) -> bool {
+        let is_due = self.is_due(interval, now);
+        if is_due {
+            self.0 = Some(now);
+        }
+        is_due
+    }
+}
+
+/// A problem with a member that is reported at most once per [`REPORT_INTERVAL`] and address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Report {
+    IdConflict,
+    ClockSkew,
+}
+
+/// What a member said about itself in its last answer.
+#[derive(Debug)]
+struct Identity {
+    id: String,
+    updated: Wall,
+    /// Nodes without the `networks` profile send no `run`.
+    run: Option<String>,
+    metadata: CanonicalJson,
+    /// The clock offset, as measured at that answer.
+    clock: ClockOffset,
+}
+
+impl Identity {
+    /// A version 0 node says nothing about itself except its id.
+    fn legacy(id: &str) -> Self {
+        Self {
+            id: id.to_owned(),
+            updated: Wall::MIN,
+            run: None,
+            metadata: CanonicalJson::empty_object(),
+            clock: ClockOffset::default(),
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Member {
+    /// This is boxed because every tick and every probe visits all members, without needing it.
+    identity: Box<Identity>,
+    state: State,
+    /// The member's last sign of life.
+    heard: Mono,
+    verification: Verification,
+    /// The member has sent a leave message since its last answer.
+    has_departed: bool,
+    /// When the member became DEAD. It has no meaning in other states.
+    died: Mono,
+    /// The member uses version 0, so it is never probed or named to peers (MGP1-LEG-006).
+    legacy: bool,
+    /// Limits the entries that follow our answers. It survives the member's answers and restarts.
+    entries_after_answer: Throttle,
+}
+
+impl Member {
+    /// Creates an ALIVE member that was heard from just now.
+    fn new(identity: Identity, now: Mono) -> Self {
+        Self {
+            identity: Box::new(identity),
+            state: State::Alive,
+            heard: now,
+            verification: Verification::Verified,
+            has_departed: false,
+            died: Mono::default(),
+            legacy: false,
+            entries_after_answer: Throttle::default(),
+        }
+    }
+
+    fn is_live(&self) -> bool {
+        self.state != State::Dead && !self.legacy
+    }
+
+    fn is_verified(&self) -> bool {
+        self.verification == Verification::Verified
+    }
+
+    /// How long the member has been running. This is exact even if its clock is wrong.
+    fn uptime(&self, now: Mono) -> i64 {
+        self.identity.clock.to_wall(now).signed_difference(self.identity.updated)
+    }
+
+    /// The state that a member that is not DEAD should have now (MGP1-LIV-008 to MGP1-LIV-011).
+    fn due_state(&self, p: &Parameters, now: Mono) -> State {
+        let silence = now.since(self.heard);
+        let failed_to_verify = matches!(
+            self.verification,
+            Verification::Pending { since } if now.since(since) > p.verify_timeout()
+        );
+        if silence > p.failure_timeout() || failed_to_verify {
+            State::Dead
+        } else if silence > p.suspect_timeout() {
+            State::Suspect
+        } else {
+            State::Alive
+        }
+    }
+
+    /// Whether the member is unverified or about to become SUSPECT (MGP1-LIV-012).
+    fn needs_probe(&self, p: &Parameters, now: Mono) -> bool {
+        self.is_live() && (!self.is_verified() || now.since(self.heard) > p.probe_silence())
+    }
+}
+
+/// A node's members. The node itself is not among them.
+#[derive(Debug)]
+pub(super) struct Members {
+    id: String,
+    address: SocketAddr,
+    p: Parameters,
+    members: BTreeMap<SocketAddr, Member>,
+    /// The version 1 members that are not DEAD.
+    live: Vec<SocketAddr>,
+    /// Whether `live` is sorted by (id, address). Only broadcasts need this order.
+    is_sorted: bool,
+    /// The members that [`next_in_turn`](Self::next_in_turn) has yet to return, in random order.
+    unvisited: Vec<SocketAddr>,
+    /// The addresses of removed members, and when each was removed.
+    remembered: BTreeMap<SocketAddr, Mono>,
+    /// The recent reports. They are kept apart from the members, which can be removed sooner.
+    reports: BTreeMap<(SocketAddr, Report), Throttle>,
+}
+
+impl Members {
+    pub(super) fn new(config: &Config) -> Self {
+        Self {
+            id: config.node_id.clone(),
+            address: config.address,
+            p: config.parameters.clone(),
+            members: BTreeMap::new(),
+            live: Vec::new(),
+            is_sorted: true,
+            unvisited: Vec::new(),
+            remembered: BTreeMap::new(),
+            reports: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn iter(&self, now: Mono) -> impl Iterator<Item = (SocketAddr, MemberStatus)> {
+        self.members.iter().map(move |(address, x)| {
+            let status = MemberStatus {
+                id: x.identity.id.clone(),
+                state: x.state,
+                updated: x.identity.updated.0,
+                metadata: x.identity.metadata.clone(),
+                silence: now.since(x.heard).into(),
+            };
+            (*address, status)
+        })
+    }
+
+    pub(super) fn state(&self, address: SocketAddr) -> Option<State> {
+        self.members.get(&address).map(|x| x.state)
+    }
+
+    pub(super) fn count(&self, state: State) -> usize {
+        self.members.values().filter(|x| x.state == state).count()
+    }
+
+    /// The members that messages can be sent to: those that use version 1 and are not DEAD.
+    pub(super) fn live(&self) -> &[SocketAddr] {
+        &self.live
+    }
+
+    /// The live members that are not SUSPECT.
+    pub(super) fn alive(&self) -> impl Iterator<Item = SocketAddr> {
+        let alive = |address: &SocketAddr| self.members[address].state == State::Alive;
+        self.live.iter().copied().filter(alive)
+    }
+
+    pub(super) fn is_live(&self, address: SocketAddr) -> bool {
+        self.members.get(&address).is_some_and(Member::is_live)
+    }
+
+    /// Whether any member, even a DEAD one, has this address.
+    pub(super) fn is_listed(&self, address: SocketAddr) -> bool {
+        self.members.contains_key(&address)
+    }
+
+    pub(super) fn is_legacy(&self, address: SocketAddr) -> bool {
+        self.members.get(&address).is_some_and(|x| x.legacy)
+    }
+
+    /// Whether any member, even a DEAD one, is on this host.
+    pub(super) fn has_host(&self, host: IpAddr) -> bool {
+        let ports = SocketAddr::new(host, 0)..=SocketAddr::new(host, u16::MAX);
+        self.members.range(ports).next().is_some()
+    }
+
+    /// Whether any member has been DEAD for less than `duration`.
+    pub(super) fn has_died_within(&self, duration: Millis, now: Mono) -> bool {
+        let is_recent = |x: &Member| x.state == State::Dead && now.since(x.died) < duration;
+        self.members.len() > self.live.len() && self.members.values().any(is_recent)
+    }
+
+    pub(super) fn has_departed(&self, address: SocketAddr) -> bool {
+        self.members.get(&address).is_some_and(|x| x.has_departed)
+    }
+
+    /// Whether any live member is staying in the cluster.
+    pub(super) fn has_staying_live_member(&self) -> bool {
+        self.members.values().any(|x| x.is_live() && !x.has_departed)
+    }
+
+    /// Whether any member may answer again. A DEAD member that has not announced its departure
+    /// may only be partitioned.
+    pub(super) fn may_hear_from_any(&self) -> bool {
+        self.members.values().any(|x| !x.legacy && !x.has_departed)
+    }
+
+    /// Whether this node has members, and all of them have announced their departure.
+    pub(super) fn have_all_departed(&self) -> bool {
+        !self.may_hear_from_any() && self.members.values().any(|x| x.has_departed)
+    }
+
+    /// The latest time that the wall clock of any live member shows.
+    pub(super) fn latest_clock(&self, now: Mono) -> Wall {
+        let live = self.members.values().filter(|x| x.is_live());
+        live.map(|x| x.identity.clock.to_wall(now)).max().unwrap_or(Wall::MIN)
+    }
+
+    /// Whether a member has been running since before `time`.
+    pub(super) fn has_run_since(&self, address: SocketAddr, time: Mono) -> bool {
+        self.members.get(&address).is_some_and(|x| x.uptime(time) > 0)
+    }
+
+    /// Whether a member has been running for longer than every other ALIVE member.
+    pub(super) fn is_oldest(&self, address: SocketAddr, now: Mono) -> bool {
+        let mut others = self.alive().filter(|other| *other != address);
+        self.members
+            .get(&address)
+            .is_some_and(|x| others.all(|other| self.members[&other].uptime(now) < x.uptime(now)))
+    }
+
+    /// When a member started, by its own clock.
+    pub(super) fn updated(&self, address: SocketAddr) -> Option<Wall> {
+        self.members.get(&address).map(|x| x.identity.updated)
+    }
+
+    /// Whether this node, which started at `updated`, is the holder of its id (MGP1-LIV-022).
+    pub(super) fn holds_own_id(&self, updated: Wall) -> bool {
+        let own = (updated, self.address.to_string());
+        let mut rivals =
+            self.members.iter().filter(|(_, x)| x.is_live() && x.identity.id == self.id);
+        rivals.all(|(address, x)| own < (x.identity.updated, address.to_string()))
+    }
+
+    /// Whether an authentic message comes from a verified sender. Only the heartbeats and entries
+    /// of verified senders are used.
+    pub(super) fn is_verified_sender(&self, m: &Message) -> bool {
+        let is_current =
+            |x: &Member| x.is_live() && x.is_verified() && x.identity.updated.0 == m.updated;
+        m.kind != Type::Membership && self.members.get(&m.address).is_some_and(is_current)
+    }
+
+    /// Whether `run` belongs to the live member at an address.
+    pub(super) fn has_run(&self, address: SocketAddr, run: &str) -> bool {
+        self.members
+            .get(&address)
+            .is_some_and(|x| x.is_live() && x.identity.run.as_deref() == Some(run))
+    }
+
+    /// Whether a message seems to come from a live member that sends no `run`, and therefore
+    /// cannot prove its address through NAT.
+    pub(super) fn cannot_prove_address(&self, m: &Message) -> bool {
+        self.members.get(&m.address).is_some_and(|x| {
+            x.is_live()
+                && x.identity.run.is_none()
+                && x.identity.updated.0 == m.updated
+                && x.identity.id == m.sender_id
+        })
+    }
+
+    /// Takes the answer to a probe that was `sent` then. An answer is the only way to become a
+    /// member or to come back (MGP1-LIV-003). Returns false if the member list is full.
+    pub(super) fn answered(
+        &mut self,
+        m: &Message,
+        run: Option<String>,
+        sent: Clocks,
+        now: Clocks,
+        events: &mut Vec<Event>,
+    ) -> bool {
+        let (address, timestamp) = (m.address, Wall(m.timestamp));
+        let identity = Identity {
+            id: m.sender_id.clone(),
+            updated: Wall(m.updated),
+            run,
+            metadata: m.data.metadata.clone().unwrap_or_else(CanonicalJson::empty_object),
+            clock: ClockOffset::between(sent.mono, timestamp),
+        };
+        if !self.list(address, Member::new(identity, now.mono), now.mono, events) {
+            return false;
+        }
+        let mut is_due = |report| {
+            self.reports.entry((address, report)).or_default().admit(REPORT_INTERVAL, now.mono)
+        };
+        // MGP1-LIV-021
+        if m.sender_id == self.id && is_due(Report::IdConflict) {
+            events.push(Event::IdConflict { address });
+        }
+        // Without clock skew, the answer was written between the probe and now (MGP1-LIV-023).
+        let plausible = timestamp.clamp(sent.wall.min(now.wall), sent.wall.max(now.wall));
+        let difference = timestamp.signed_difference(plausible);
+        if difference.unsigned_abs() > self.p.clock_warning && is_due(Report::ClockSkew) {
+            events.push(Event::ClockSkew { id: m.sender_id.clone(), address, difference });
+        }
+        true
+    }
+
+    /// Lists the sender of a version 0 message, which cannot answer probes (MGP1-LEG-004). Returns
+    /// false if the member list is full, or if a version 1 member has the address.
+    pub(super) fn heard_legacy(
+        &mut self,
+        id: &str,
+        address: SocketAddr,
+        now: Mono,
+        events: &mut Vec<Event>,
+    ) -> bool {
+        let member = Member { legacy: true, ..Member::new(Identity::legacy(id), now) };
+        self.members.get(&address).is_none_or(|x| x.legacy)
+            && self.list(address, member, now, events)
+    }
+
+    /// Adds or replaces the member at an address. Returns false if there is no room.
+    fn list(
+        &mut self,
+        address: SocketAddr,
+        mut x: Member,
+        now: Mono,
+        events: &mut Vec<Event>,
+    ) -> bool {
+        let old = self.members.remove(&address);
+        if old.is_none() && !self.make_room(now, events) {
+            return false;
+        }
+        if !x.legacy && !old.as_ref().is_some_and(Member::is_live) {
+            self.live.push(address);
+        }
+        self.is_sorted &=
+            old.as_ref().is_some_and(|old| old.is_live() && old.identity.id == x.identity.id);
+        if let Some(replaced) = old.as_ref().filter(|old| old.identity.id != x.identity.id) {
+            events.push(Event::member(&replaced.identity.id, address, Some(replaced.state), None));
+        }
+        let before =
+            old.as_ref().filter(|old| old.identity.id == x.identity.id).map(|old| old.state);
+        if before != Some(State::Alive) {
+            events.push(Event::member(&x.identity.id, address, before, Some(State::Alive)));
+        }
+        if let Some(old) = old {
+            if old.identity.updated != x.identity.updated {
+                events.push(Event::Restarted { id: x.identity.id.clone(), address });
+            }
+            x.entries_after_answer = old.entries_after_answer;
+        }
+        self.remembered.remove(&address);
+        self.members.insert(address, x);
+        true
+    }
+
+    /// When a member sent a message, by our clock and never in the future.
+    pub(super) fn sent_at(&self, m: &Message, now: Mono) -> Option<Mono> {
+        self.members.get(&m.address).map(|x| x.identity.clock.to_mono(Wall(m.timestamp)).min(now))
+    }
+
+    /// Records that a member was alive at `time`. This counts only for a verified member that is
+    /// not DEAD. Returns the member's state, or `None` if the address is unknown.
+    pub(super) fn heard(&mut self, address: SocketAddr, time: Mono) -> Option<State> {
+        let x = self.members.get_mut(&address)?;
+        if x.is_verified() && x.state != State::Dead {
+            x.heard = x.heard.max(time);
+        }
+        Some(x.state)
+    }
+
+    /// Whether recent entries may follow an answer to this member now. They may do so once per
+    /// half `gossipInterval`.
+    pub(super) fn admit_entries(&mut self, address: SocketAddr, now: Mono) -> bool {
+        let interval = self.p.half_interval();
+        let member = self.members.get_mut(&address);
+        member.is_some_and(|x| x.entries_after_answer.admit(interval, now))
+    }
+
+    /// Records that a member has left, restarted or changed (MGP1-LIV-010).
+    pub(super) fn set_unverified(&mut self, address: SocketAddr, now: Mono) {
+        if let Some(x) = self.members.get_mut(&address).filter(|x| x.is_live() && x.is_verified()) {
+            x.verification = Verification::Pending { since: now };
+        }
+    }
+
+    /// Records an authentic leave message, unless it is from a different run of the member.
+    pub(super) fn set_departed(&mut self, m: &Message) {
+        if let Some(x) =
+            self.members.get_mut(&m.address).filter(|x| x.identity.updated.0 == m.updated)
+        {
+            x.has_departed = true;
+        }
+    }
+
+    /// Discounts the time for which this node was paused from all timeouts (MGP1-LIV-013).
+    pub(super) fn postpone(&mut self, pause: Millis, now: Mono) {
+        for x in self.members.values_mut() {
+            x.heard = (x.heard + pause).min(now);
+            if let Verification::Pending { since } = &mut x.verification {
+                *since = (*since + pause).min(now);
+            }
+        }
+    }
+
+    /// Updates all states, and removes members that have been DEAD for `deadRetention`. Returns
+    /// the members to probe.
+    pub(super) fn check(&mut self, now: Mono, events: &mut Vec<Event>) -> Vec<SocketAddr> {
+        let p = &self.p;
+        let (mut to_probe, mut died, mut to_remove) = (Vec::new(), Vec::new(), Vec::new());
+        for (&address, x) in &mut self.members {
+            let before = x.state;
+            if before == State::Dead {
+                if now.since(x.died) >= p.dead_retention() {
+                    to_remove.push(address);
+                }
+                continue;
+            }
+            x.state = x.due_state(p, now);
+            if x.state != before {
+                events.push(Event::member(&x.identity.id, address, Some(before), Some(x.state)));
+            }
+            if x.state == State::Dead {
+                x.died = now;
+                died.push(address);
+            } else if x.needs_probe(p, now) {
+                to_probe.push(address);
+            }
+        }
+        if !died.is_empty() {
+            self.live.retain(|address| died.binary_search(address).is_err());
+        }
+        for address in to_remove {
+            self.remove(address, now, events);
+        }
+        self.remembered.retain(|_, since| now.since(*since) < self.p.remembered_retention());
+        self.reports.retain(|_, throttle| !throttle.is_due(REPORT_INTERVAL, now));
+        to_probe
+    }
+
+    /// In a large cluster, picks a member that MGP1-LIV-012 would soon probe.
+    ///
+    /// Heartbeats that arrived together also grow old together, so waiting for MGP1-LIV-012 causes
+    /// bursts of probes. The answer to one early probe refreshes many of those heartbeats at once.
+    pub(super) fn early_probe_target(
+        &self,
+        link: Link,
+        now: Mono,
+        random: &mut StdRng,
+    ) -> Option<SocketAddr> {
+        if self.live.len() < EARLY_PROBE_MEMBERS {
+            return None;
+        }
+        let limit = self.p.probe_silence();
+        // A later start saves traffic, but leaves time for only two probes. They are enough if they
+        // are answered, and if one answer can name most members.
+        let can_wait = link == Link::Reliable && self.live.len() <= HEARTBEATS_PER_MESSAGE;
+        let window = if can_wait { self.p.half_interval() } else { self.p.gossip_interval() };
+        let almost_silent = limit - window..limit;
+        let is_target = |x: &Member| x.is_live() && almost_silent.contains(&now.since(x.heard));
+        let targets = self.members.iter().filter(|(_, x)| is_target(x));
+        targets.map(|(address, _)| *address).collect::<Vec<_>>().choose(random).copied()
+    }
+
+    /// The next member to gossip with. All live members take turns, in random order
+    /// (MGP1-DIS-001).
+    pub(super) fn next_in_turn(&mut self, random: &mut StdRng) -> Option<SocketAddr> {
+        loop {
+            match self.unvisited.pop() {
+                Some(address) if self.is_live(address) => return Some(address),
+                Some(_) => {}
+                None if self.live.is_empty() => return None,
+                None => {
+                    self.unvisited.clone_from(&self.live);
+                    self.unvisited.shuffle(random);
+                }
+            }
+        }
+    }
+
+    /// The receivers of a broadcast: `fanout` random members, and the two on each side of this node
+    /// in the order of (id, address) (MGP1-DIS-003).
+    pub(super) fn broadcast_targets(&mut self, random: &mut StdRng) -> Vec<SocketAddr> {
+        let compare = |a: (&str, SocketAddr), b: (&str, SocketAddr)| {
+            let addresses = || a.1.to_string().cmp(&b.1.to_string());
+            a.0.cmp(b.0).then_with(addresses)
+        };
+        let place = |address: &SocketAddr| (self.members[address].identity.id.as_str(), *address);
+        if !self.is_sorted {
+            self.live.sort_by(|a, b| compare(place(a), place(b)));
+            self.is_sorted = true;
+        }
+        let own = (self.id.as_str(), self.address);
+        let after = self.live.partition_point(|member| compare(place(member), own).is_lt());
+        let (fanout, members) = (count(self.p.fanout), self.live.len());
+        let steps: Vec<_> = if members <= fanout + 4 {
+            (0..members).collect()
+        } else {
+            let others = index::sample(random, members - 4, fanout);
+            let near = [0, 1, members - 2, members - 1];
+            let others = others.into_iter().map(|step| step + 2);
+            near.into_iter().chain(others).collect()
+        };
+        let member = |step| self.live[(after + step) % members];
+        steps.into_iter().map(member).collect()
+    }
+
+    /// The addresses of the DEAD version 1 members.
+    fn dead(&self) -> impl Iterator<Item = &SocketAddr> {
+        let dead = self.members.iter().filter(|(_, x)| x.state == State::Dead && !x.legacy);
+        dead.map(|(address, _)| address)
+    }
+
+    /// A random address that is DEAD or remembered (MGP1-LIV-017).
+    pub(super) fn random_lost(&self, random: &mut StdRng) -> Option<SocketAddr> {
+        self.remembered.keys().chain(self.dead()).copied().choose(random)
+    }
+
+    /// The addresses of all live members, followed by the DEAD and remembered ones.
+    pub(super) fn known(&self) -> Vec<SocketAddr> {
+        self.live.iter().chain(self.dead()).chain(self.remembered.keys()).copied().collect()
+    }
+
+    /// Remembers the members of a previous run as if they had just been removed.
+    pub(super) fn remember(&mut self, addresses: &[SocketAddr], now: Mono) {
+        let addresses = addresses.iter().take(count(self.p.max_members));
+        self.remembered.extend(addresses.map(|address| (*address, now)));
+    }
+
+    /// The heartbeats of the ALIVE members, except those that are at least as fresh in `theirs`.
+    pub(super) fn heartbeats(&self, now: Mono, theirs: Option<&Heartbeats>) -> Heartbeats {
+        // Both lists are sorted by address, so one pass compares them.
+        let mut theirs = theirs.cloned().unwrap_or_default();
+        theirs.sort_unstable();
+        let mut theirs = theirs.into_iter().peekable();
+        let mut fresher = Vec::with_capacity(self.live.len());
+        for (&address, x) in &self.members {
+            while theirs.next_if(|(named, _)| *named < address).is_some() {}
+            let age = now.since(x.heard).0 / HEARTBEAT_UNIT.0 + 1;
+            let is_known = theirs.next_if(|(named, known)| *named == address && *known <= age);
+            if x.state == State::Alive && !x.legacy && is_known.is_none() {
+                fresher.push((address, age));
+            }
+        }
+        fresher
+    }
+
+    /// Removes a DEAD member and remembers its address (MGP1-LIV-016).
+    fn remove(&mut self, address: SocketAddr, now: Mono, events: &mut Vec<Event>) {
+        let Some(x) = self.members.remove(&address) else {
+            return;
+        };
+        events.push(Event::member(&x.identity.id, address, Some(x.state), None));
+        if x.legacy {
+            return;
+        }
+        if self.remembered.len() >= count(self.p.max_members) {
+            let oldest = self.remembered.iter().min_by_key(|(_, since)| **since);
+            if let Some(oldest) = oldest.map(|(address, _)| *address) {
+                self.remembered.remove(&oldest);
+            }
+        }
+        self.remembered.insert(address, now);
+    }
+
+    /// Removes the longest-DEAD member if the list is full (MGP1-LIV-007). Returns whether there
+    /// is room for a new member.
+    fn make_room(&mut self, now: Mono, events: &mut Vec<Event>) -> bool {
+        if self.members.len() >= count(self.p.max_members) {
+            let dead = self.members.iter().filter(|(_, x)| x.state == State::Dead);
+            let Some((&address, _)) = dead.min_by_key(|(_, x)| x.died) else {
+                return false;
+            };
+            self.remove(address, now, events);
+        }
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::SeedableRng;
+
+    use super::*;
+    use crate::protocol::testing::{address, answer, at, config};
+
+    /// Lists the member at `address(host)`, which answers at the time `now`.
+    fn add(members: &mut Members, host: u8, now: u64) -> bool {
+        let message = answer(host, &format!("node-{host:03}"), now);
+        members.answered(&message, None, at(now), at(now), &mut Vec::new())
+    }
+
+    fn members(count: u8) -> Members {
+        let mut members = Members::new(&config());
+        (1..=count).for_each(|host| assert!(add(&mut members, host, 0)));
+        members
+    }
+
+    /// Runs a tick. Returns the state of member 1, and whether it is probed.
+    fn tick(members: &mut Members, now: u64) -> (Option<State>, bool) {
+        let probed = members.check(Mono(now), &mut Vec::new());
+        (members.state(address(1)), probed.contains(&address(1)))
+    }
+
+    #[test]
+    fn a_silent_member_is_probed_then_suspect_then_dead_then_remembered() {
+        let mut members = members(1);
+        assert_eq!(tick(&mut members, 3_000), (Some(State::Alive), false));
+        assert_eq!(tick(&mut members, 3_001), (Some(State::Alive), true));
+        assert_eq!(tick(&mut members, 3_501), (Some(State::Suspect), true));
+        assert_eq!(tick(&mut members, 6_001), (Some(State::Dead), false));
+        assert_eq!(tick(&mut members, 66_001), (None, false));
+        assert_eq!(members.known(), [address(1)]);
+    }
+
+    #[test]
+    fn a_heartbeat_revives_a_suspect_member_but_only_an_answer_revives_a_dead_one() {
+        let mut members = members(1);
+        tick(&mut members, 4_000);
+        members.heard(address(1), Mono(4_000));
+        assert_eq!(tick(&mut members, 4_250).0, Some(State::Alive));
+        tick(&mut members, 11_000);
+        members.heard(address(1), Mono(11_000));
+        assert_eq!(tick(&mut members, 11_250).0, Some(State::Dead));
+        add(&mut members, 1, 11_500);
+        assert_eq!(members.live(), [address(1)]);
+    }
+
+    #[test]
+    fn an_unverified_member_must_answer_within_the_verify_timeout() {
+        let mut members = members(1);
+        members.set_unverified(address(1), Mono(100));
+        assert!(!members.is_verified_sender(&answer(1, "node-001", 200)));
+        assert_eq!(tick(&mut members, 2_100), (Some(State::Alive), true));
+        assert_eq!(tick(&mut members, 2_101).0, Some(State::Dead));
+    }
+
+    #[test]
+    fn an_id_conflict_is_reported_once_a_minute_even_if_the_member_is_removed_meanwhile() {
+        let mut members = members(0);
+        members.p.dead_retention = 0;
+        let is_reported = [0, 30_000, 60_000].map(|now| {
+            let mut events = Vec::new();
+            members.answered(&answer(1, "own", now), None, at(now), at(now), &mut events);
+            tick(&mut members, now + 7_000);
+            assert_eq!(tick(&mut members, now + 7_250).0, None);
+            events.contains(&Event::IdConflict { address: address(1) })
+        });
+        assert_eq!(is_reported, [true, false, true]);
+    }
+
+    #[test]
+    fn our_own_pause_does_not_count_as_silence() {
+        let mut members = members(1);
+        members.postpone(Millis(9_000), Mono(10_000));
+        assert_eq!(tick(&mut members, 10_000), (Some(State::Alive), false));
+    }
+
+    #[test]
+    fn only_a_dead_member_makes_room_in_a_full_list() {
+        let mut members = members(1);
+        members.p.max_members = 1;
+        assert!(!add(&mut members, 2, 0));
+        tick(&mut members, 7_000);
+        assert!(add(&mut members, 2, 7_000) && !members.is_listed(address(1)));
+    }
+
+    #[test]
+    fn an_answer_has_only_the_heartbeats_that_are_missing_or_older_in_the_probe() {
+        let theirs = vec![(address(1), 3), (address(2), 4)];
+        let heartbeats = members(3).heartbeats(Mono(250), Some(&theirs));
+        assert_eq!(heartbeats, [(address(2), 3), (address(3), 3)]);
+    }
+
+    #[test]
+    fn a_broadcast_goes_to_two_neighbors_on_each_side_and_three_random_members() {
+        // The id `own` sorts after all others, so the ring wraps around.
+        let targets = members(20).broadcast_targets(&mut StdRng::seed_from_u64(1));
+        assert_eq!(targets.len(), 7);
+        assert!([19, 20, 1, 2].iter().all(|host| targets.contains(&address(*host))));
+    }
+
+    #[test]
+    fn a_departure_counts_for_the_current_run_and_until_the_next_answer() {
+        let mut members = members(1);
+        let leave = Message { kind: Type::Membership, ..answer(1, "node-001", 100) };
+        members.set_departed(&Message { updated: leave.updated - 1, ..leave.clone() });
+        assert!(members.may_hear_from_any());
+        members.set_departed(&leave);
+        assert!(members.have_all_departed() && !members.has_staying_live_member());
+        add(&mut members, 1, 200);
+        assert!(!members.has_departed(address(1)));
+    }
+
+    #[test]
+    fn only_a_large_cluster_probes_early_and_only_members_that_are_almost_silent() {
+        let target = |members: &Members, link, now| {
+            members.early_probe_target(link, Mono(now), &mut StdRng::seed_from_u64(1))
+        };
+        assert_eq!(target(&members(63), Link::Lossy, 2_500), None);
+        let mut members = members(64);
+        for host in 2..=64 {
+            members.heard(address(host), Mono(1_500));
+        }
+        for (link, start) in [(Link::Lossy, 2_000), (Link::Reliable, 2_500)] {
+            let targets = [start - 1, start, 2_999, 3_000].map(|now| target(&members, link, now));
+            assert_eq!(targets, [None, Some(address(1)), Some(address(1)), None]);
+        }
+    }
+}

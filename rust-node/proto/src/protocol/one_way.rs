@@ -1,0 +1,100 @@
+//! Notices members that can send to this node but receive nothing. This is only a diagnosis: it
+//! changes no member's state, and causes no message.
+//!
+//! A node sends PING only to addresses that it does not consider live (MGP1-DIS-007), and a single
+//! answer ends that. A member that keeps sending PINGs therefore misses our answers.
+
+use alloc::collections::BTreeMap;
+use core::net::SocketAddr;
+
+use super::time::{Millis, Mono};
+use crate::prelude::*;
+use crate::wire::Type;
+
+/// Fewer PINGs in a row than this can be ordinary packet loss.
+const MIN_PINGS: u32 = 6;
+
+/// The PINGs that a member has sent since its last other message.
+#[derive(Debug)]
+struct Streak {
+    first: Mono,
+    last: Mono,
+    count: u32,
+}
+
+impl Streak {
+    fn outlasts(&self, timeout: Millis) -> bool {
+        self.last.since(self.first) > timeout
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct OneWayLinks {
+    streaks: BTreeMap<SocketAddr, Streak>,
+    mute: Option<Mute>,
+}
+
+/// At least two members, and most of them, miss our answers, so the fault is on our side.
+#[derive(Debug, Clone, Copy)]
+struct Mute {
+    /// The number of live members that got our answers when this began. The condition lasts until
+    /// more members do, because those that miss our answers give up and become DEAD one by one.
+    reached: usize,
+}
+
+impl OneWayLinks {
+    /// Records a message from a live member.
+    pub(super) fn record(&mut self, member: SocketAddr, kind: Type, now: Mono) {
+        if kind == Type::Ping {
+            let new = Streak { first: now, last: now, count: 0 };
+            let streak = self.streaks.entry(member).or_insert(new);
+            streak.last = now;
+            streak.count = streak.count.saturating_add(1);
+        } else {
+            self.streaks.remove(&member);
+        }
+    }
+
+    /// Follows the member list, which has `live_count` live members.
+    pub(super) fn update(
+        &mut self,
+        is_live: impl Fn(SocketAddr) -> bool,
+        live_count: usize,
+        timeout: Millis,
+    ) {
+        self.streaks.retain(|member, _| is_live(*member));
+        let reached = live_count.saturating_sub(self.streaks.len());
+        // Packet loss does not affect most members for this long, so few PINGs are enough here.
+        let missing = self.streaks.values().filter(|streak| streak.outlasts(timeout)).count();
+        match self.mute {
+            None if missing >= 2 && 2 * missing > live_count => self.mute = Some(Mute { reached }),
+            // The remaining streaks were our fault too, so their members must not be blamed.
+            Some(mute) if reached > mute.reached || self.streaks.is_empty() => {
+                *self = Self::default()
+            }
+            _ => {}
+        }
+    }
+
+    /// The members that have missed our answers for longer than `timeout`. No member is blamed
+    /// while more members miss our answers than there are `alive` members that get them.
+    pub(super) fn members(
+        &self,
+        alive: impl Iterator<Item = SocketAddr>,
+        timeout: Millis,
+    ) -> Vec<SocketAddr> {
+        // Streaks begin at different times, so even a short one counts here.
+        let unaffected = alive.filter(|member| !self.streaks.contains_key(member)).count();
+        if self.mute.is_some() || self.streaks.len() > unaffected {
+            return Vec::new();
+        }
+        let is_long = |streak: &Streak| streak.count >= MIN_PINGS && streak.outlasts(timeout);
+        let long = self.streaks.iter().filter(|(_, streak)| is_long(streak));
+        long.map(|(member, _)| *member).collect()
+    }
+
+    /// The members that miss our answers because this node is mute.
+    pub(super) fn unreached(&self) -> impl Iterator<Item = SocketAddr> {
+        self.streaks.keys().copied().filter(|_| self.mute.is_some())
+    }
+}

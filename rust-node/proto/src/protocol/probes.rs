@@ -1,0 +1,146 @@
+//! Unanswered probes, and the limits on how often a node may probe (chapters 5 and 7).
+
+use alloc::collections::BTreeMap;
+use core::net::SocketAddr;
+
+use rand::RngExt;
+use rand::rngs::StdRng;
+
+use super::Parameters;
+use super::time::{Clocks, Millis, Mono};
+use crate::prelude::*;
+
+/// The number of unanswered probes that are kept. If an attacker triggers more, the node loses some
+/// answers.
+const MAX_OPEN: usize = 65_536;
+
+/// What the recent probes say about the network.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Link {
+    /// Every probe within the last `failureTimeout` was answered.
+    Reliable,
+    /// A probe or its answer was lost or is slow, or a peer is down.
+    Lossy,
+}
+
+/// Probes without an answer, and when each address was last probed.
+#[derive(Debug)]
+pub(super) struct Probes {
+    /// By `pingId`: the address that was probed, and when.
+    open: BTreeMap<String, (SocketAddr, Clocks)>,
+    /// When an address, or a host with port 0, was last probed.
+    last: BTreeMap<SocketAddr, Mono>,
+    /// The minimum time between two probes of one address.
+    interval: Millis,
+    failure_timeout: Millis,
+}
+
+impl Probes {
+    pub(super) fn new(p: &Parameters) -> Self {
+        Self {
+            open: BTreeMap::new(),
+            last: BTreeMap::new(),
+            interval: p.half_interval(),
+            failure_timeout: p.failure_timeout(),
+        }
+    }
+
+    /// Whether an address may be probed now, and if so, records that it is (MGP1-DIS-005). All
+    /// ports of a host count as one, unless the host is `trusted` (MGP1-DIS-006).
+    pub(super) fn admit(&mut self, address: SocketAddr, trusted: bool, now: Mono) -> bool {
+        let host = SocketAddr::new(address.ip(), 0);
+        let recent = |key| self.last.get(&key).is_some_and(|at| now.since(*at) < self.interval);
+        let crowded = recent(host) || self.last.len() >= MAX_OPEN;
+        if recent(address) || !trusted && crowded {
+            return false;
+        }
+        self.last.insert(address, now);
+        if !trusted {
+            self.last.insert(host, now);
+        }
+        true
+    }
+
+    /// Records a probe and returns its `pingId`: 66 random bits (MGP1-ENV-007).
+    pub(super) fn start(
+        &mut self,
+        address: SocketAddr,
+        now: Clocks,
+        random: &mut StdRng,
+    ) -> String {
+        if self.open.len() >= MAX_OPEN {
+            self.open.pop_first();
+        }
+        let ping_id = token(random);
+        self.open.insert(ping_id.clone(), (address, now));
+        ping_id
+    }
+
+    /// Ends the probe that a PONG answers (MGP1-LIV-004). Returns when it was sent.
+    pub(super) fn finish(
+        &mut self,
+        ping_id: &str,
+        source: SocketAddr,
+        now: Mono,
+    ) -> Option<Clocks> {
+        let (address, sent) = *self.open.get(ping_id)?;
+        (address == source && now.since(sent.mono) <= self.failure_timeout).then(|| {
+            self.open.remove(ping_id);
+            sent
+        })
+    }
+
+    /// Whether an address was probed with this `pingId`.
+    pub(super) fn is_open(&self, ping_id: &str, address: SocketAddr) -> bool {
+        self.open.get(ping_id).is_some_and(|(probed, _)| *probed == address)
+    }
+
+    /// Judges the network by whether any probe has waited for half a `gossipInterval`.
+    pub(super) fn link(&self, now: Mono) -> Link {
+        let is_unanswered =
+            self.open.values().any(|(_, sent)| now.since(sent.mono) >= self.interval);
+        if is_unanswered { Link::Lossy } else { Link::Reliable }
+    }
+
+    /// Forgets probes that have timed out, and rate limits that have passed.
+    pub(super) fn expire(&mut self, now: Mono) {
+        self.open.retain(|_, (_, sent)| now.since(sent.mono) <= self.failure_timeout);
+        self.last.retain(|_, at| now.since(*at) < self.interval);
+    }
+}
+
+/// A random token of 11 characters.
+pub(super) fn token(random: &mut StdRng) -> String {
+    const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+    let mut pick = || char::from(ALPHABET[random.random_range(0..ALPHABET.len())]);
+    (0..11).map(|_| pick()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::SeedableRng;
+
+    use super::*;
+    use crate::protocol::testing::{address, at};
+
+    #[test]
+    fn a_probe_is_answered_once_from_its_address_within_the_failure_timeout() {
+        let mut probes = Probes::new(&Parameters::default());
+        let id = probes.start(address(1), at(0), &mut StdRng::seed_from_u64(1));
+        assert_eq!(probes.finish(&id, address(2), Mono(10)), None);
+        assert_eq!(probes.finish(&id, address(1), Mono(6_001)), None);
+        assert_eq!(probes.finish(&id, address(1), Mono(6_000)), Some(at(0)));
+        assert_eq!(probes.finish(&id, address(1), Mono(6_000)), None);
+    }
+
+    #[test]
+    fn the_ports_of_an_untrusted_host_share_one_rate_limit() {
+        let mut probes = Probes::new(&Parameters::default());
+        let port = |port| SocketAddr::new(address(1).ip(), port);
+        assert!(probes.admit(port(1), false, Mono(0)));
+        assert!(!probes.admit(port(2), false, Mono(499)));
+        assert!(probes.admit(port(3), true, Mono(499)));
+        assert!(!probes.admit(port(3), true, Mono(998)));
+        assert!(probes.admit(port(2), false, Mono(500)));
+    }
+}

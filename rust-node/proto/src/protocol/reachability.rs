@@ -1,0 +1,117 @@
+//! Detects a network that keeps this node out of the cluster.
+
+use core::net::SocketAddr;
+
+use super::Config;
+use super::lifecycle::{Bootstrap, Join};
+use super::time::{Millis, Mono};
+use super::warnings::Warning;
+
+/// How many `gossipInterval`s a node waits to be accepted, and to finish its initial sync.
+const PATIENCE_INTERVALS: u64 = 30;
+/// The time from the start to the first report of silent seeds.
+const FIRST_SEED_REPORT: Millis = Millis::from_secs(10);
+
+#[derive(Debug)]
+pub(super) struct Reachability {
+    address: SocketAddr,
+    patience: Millis,
+    /// When this node last had no live member.
+    alone_at: Mono,
+    /// When a peer last treated this node as a member. It is reset while this node is alone.
+    accepted_at: Mono,
+    next_seed_report: Mono,
+}
+
+impl Reachability {
+    pub(super) fn new(config: &Config, now: Mono) -> Self {
+        Self {
+            address: config.address,
+            patience: config.parameters.gossip_interval() * PATIENCE_INTERVALS,
+            alone_at: now,
+            accepted_at: now,
+            next_seed_report: now + FIRST_SEED_REPORT,
+        }
+    }
+
+    /// Records that a peer has treated this node as a member.
+    pub(super) fn accepted(&mut self, now: Mono) {
+        self.accepted_at = now;
+    }
+
+    /// Discounts the time for which this node was paused.
+    pub(super) fn postpone(&mut self, pause: Millis) {
+        self.alone_at += pause;
+        self.accepted_at += pause;
+    }
+
+    /// Returns a warning if this node has had members for a long time without making progress.
+    pub(super) fn check(
+        &mut self,
+        has_members: bool,
+        bootstrap: Bootstrap,
+        now: Mono,
+    ) -> Option<Warning<'static>> {
+        if !has_members {
+            self.alone_at = now;
+            self.accepted_at = now;
+        }
+        if now.since(self.accepted_at) >= self.patience {
+            Some(Warning::Unreachable { address: self.address })
+        } else if !bootstrap.is_synchronized() && now.since(self.alone_at) >= self.patience {
+            Some(Warning::SyncStalled)
+        } else {
+            None
+        }
+    }
+
+    /// Returns whether silent seeds should be reported now, and if so, schedules the next report.
+    /// A silent seed matters less once another peer has accepted this node.
+    pub(super) fn take_seed_report(&mut self, join: Join, now: Mono) -> bool {
+        let is_due = now >= self.next_seed_report;
+        if is_due {
+            let pause = match join {
+                Join::Probing => Millis::from_secs(60),
+                Join::Accepted { .. } => Millis::from_secs(3_600),
+            };
+            self.next_seed_report = now + pause;
+        }
+        is_due
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::testing::config;
+
+    fn loading() -> Bootstrap {
+        Bootstrap::new(&config().parameters, true, false, Mono(0))
+    }
+
+    #[test]
+    fn a_node_that_no_member_accepts_for_30_intervals_is_unreachable() {
+        let mut reachability = Reachability::new(&config(), Mono(0));
+        assert_eq!(reachability.check(false, loading(), Mono(50_000)), None, "it was alone");
+        assert_eq!(reachability.check(true, loading(), Mono(79_999)), None);
+        let warning = Warning::Unreachable { address: config().address };
+        assert_eq!(reachability.check(true, loading(), Mono(80_000)), Some(warning));
+    }
+
+    #[test]
+    fn an_accepted_node_that_is_still_loading_has_a_stalled_sync() {
+        let mut reachability = Reachability::new(&config(), Mono(0));
+        reachability.accepted(Mono(29_000));
+        assert_eq!(reachability.check(true, loading(), Mono(30_000)), Some(Warning::SyncStalled));
+    }
+
+    #[test]
+    fn silent_seeds_are_reported_less_often_after_joining() {
+        let mut reachability = Reachability::new(&config(), Mono(0));
+        let joined = Join::Accepted { since: Mono(0) };
+        assert!(!reachability.take_seed_report(Join::Probing, Mono(9_999)));
+        assert!(reachability.take_seed_report(Join::Probing, Mono(10_000)));
+        assert!(reachability.take_seed_report(joined, Mono(70_000)));
+        assert!(!reachability.take_seed_report(joined, Mono(3_669_999)));
+    }
+}

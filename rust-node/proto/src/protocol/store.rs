@@ -1,0 +1,405 @@
+//! The key/value store and its digests (chapters 6 and 8).
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::sync::Arc;
+use core::cmp::Ordering;
+
+use sha2::{Digest, Sha256};
+
+use super::parameters::{Parameters, count};
+use super::time::{Millis, Wall};
+use super::visible::VisibleEntries;
+use super::{Counters, Event};
+use crate::prelude::*;
+use crate::wire::{Digests, Entry, Reason};
+
+/// The SHA-256 of a key.
+type Path = [u8; 32];
+
+fn path(key: &str) -> Path {
+    Sha256::digest(key).into()
+}
+
+#[derive(Debug)]
+struct Held {
+    entry: Arc<Entry>,
+    digest: u64,
+    /// The length of the entry's canonical form.
+    size: usize,
+}
+
+/// Number and digest of the entries whose paths have the same first byte.
+#[derive(Debug, Clone, Copy, Default)]
+struct Block {
+    entries: usize,
+    digest: u64,
+}
+
+/// What became of a received entry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Merged {
+    /// The store holds the same entry or a newer one.
+    Old,
+    /// The entry is stored, and must be passed on.
+    New,
+    /// The entry is a tombstone that deleted its key, but the full list of tombstones dropped it at
+    /// once. It is not passed on (MGP1-REC-003).
+    Evicted,
+}
+
+/// Entries and tombstones by the paths of their keys.
+#[derive(Debug)]
+pub(super) struct Store {
+    held: BTreeMap<Path, Held>,
+    pub(super) visible: VisibleEntries,
+    /// Grows whenever an entry other than a registration changes.
+    pub(super) revision: u64,
+    /// An upper bound on the timestamps of all entries.
+    latest: Wall,
+    blocks: Vec<Block>,
+    /// Tombstones and registrations by timestamp: the oldest go first.
+    tombstones: BTreeSet<(Wall, Path)>,
+    registrations: BTreeSet<(Wall, Path)>,
+    /// The tombstones whose keys start with `indexed_prefix`.
+    pub(super) indexed: BTreeMap<String, Arc<Entry>>,
+    indexed_prefix: Option<&'static str>,
+    max_entries: usize,
+    max_tombstones: usize,
+    max_future_skew: Millis,
+    retention: Millis,
+}
+
+impl Store {
+    pub(super) fn new(p: &Parameters, own_id: &str) -> Self {
+        Self {
+            held: BTreeMap::new(),
+            visible: VisibleEntries::new(own_id),
+            revision: 0,
+            latest: Wall::MIN,
+            blocks: vec![Block::default(); 256],
+            tombstones: BTreeSet::new(),
+            registrations: BTreeSet::new(),
+            indexed: BTreeMap::new(),
+            indexed_prefix: None,
+            max_entries: count(p.max_entries),
+            max_tombstones: count(p.max_tombstones),
+            max_future_skew: p.max_future_skew(),
+            retention: p.tombstone_retention(),
+        }
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Arc<Entry>> {
+        self.held.values().map(|held| &held.entry)
+    }
+
+    pub(super) fn index_tombstones(&mut self, prefix: &'static str) {
+        if self.indexed_prefix.replace(prefix) != Some(prefix) {
+            let matching = self.iter().filter(|it| it.deleted && it.key.starts_with(prefix));
+            self.indexed = matching.map(|entry| (entry.key.clone(), Arc::clone(entry))).collect();
+        }
+    }
+
+    pub(super) fn holds(&self, entry: &Arc<Entry>) -> bool {
+        self.get(&entry.key).is_some_and(|held| Arc::ptr_eq(held, entry))
+    }
+
+    pub(super) fn get(&self, key: &str) -> Option<&Arc<Entry>> {
+        self.held.get(&path(key)).map(|held| &held.entry)
+    }
+
+    /// Whether a newer entry has replaced this one. A tombstone that was dropped from a full list
+    /// does not count as replaced, because peers still need it.
+    pub(super) fn has_newer(&self, entry: &Arc<Entry>, wall: Wall) -> bool {
+        let is_dropped_tombstone = |held: &Entry| {
+            entry.deleted
+                && entry.timestamp > held.timestamp
+                && !self.is_future(Wall(entry.timestamp), wall)
+        };
+        let held = self.get(&entry.key);
+        held.is_some_and(|held| !Arc::ptr_eq(held, entry) && !is_dropped_tombstone(held))
+    }
+
+    /// Number of entries without tombstones.
+    pub(super) fn entries(&self) -> usize {
+        self.held.len() - self.tombstones.len()
+    }
+
+    /// How many new keys this node may write (MGP1-STO-011).
+    pub(super) fn free_entries(&self) -> usize {
+        self.max_entries.saturating_sub(self.entries())
+    }
+
+    /// Keeps a received entry if it is newer than the one that is held.
+    pub(super) fn merge(
+        &mut self,
+        entry: &Arc<Entry>,
+        wall: Wall,
+        counters: &mut Counters,
+        events: &mut Vec<Event>,
+    ) -> Result<Merged, Reason> {
+        if self.is_future(Wall(entry.timestamp), wall) {
+            return Err(Reason::EntryFuture);
+        }
+        if (entry.deleted || entry.registered) && self.is_expired(Wall(entry.timestamp), wall) {
+            return Err(Reason::EntryExpired);
+        }
+        let path = path(&entry.key);
+        let held = self.held.get(&path);
+        let held = held.filter(|held| !self.is_future(Wall(held.entry.timestamp), wall));
+        let newer = held.is_none_or(|held| match entry.timestamp.cmp(&held.entry.timestamp) {
+            Ordering::Less => false,
+            Ordering::Greater => true,
+            // Most received entries equal the stored one, so skip the digest for them.
+            Ordering::Equal => *entry != held.entry && entry.digest() > held.digest,
+        });
+        if !newer {
+            return Ok(Merged::Old);
+        }
+        self.insert(path, Arc::clone(entry), events);
+        if !self.held.contains_key(&path) {
+            return Ok(Merged::Evicted);
+        }
+        // MGP1-STO-012
+        let mut kept = true;
+        while self.entries() > self.max_entries.saturating_mul(2) {
+            let mut last = self.held.iter().rev();
+            let Some(last) = last.find(|(_, held)| !held.entry.deleted).map(|(path, _)| *path)
+            else {
+                break;
+            };
+            self.remove(last, events);
+            kept = last != path;
+            if kept {
+                counters.count(Reason::EntryCapacity);
+            }
+        }
+        if kept { Ok(Merged::New) } else { Err(Reason::EntryCapacity) }
+    }
+
+    /// Stores a local write. Its timestamp is raised if necessary, so that it wins against the
+    /// stored entry.
+    pub(super) fn write(
+        &mut self,
+        mut entry: Entry,
+        wall: Wall,
+        events: &mut Vec<Event>,
+    ) -> Result<Arc<Entry>, Reason> {
+        let path = path(&entry.key);
+        let held = self.held.get(&path).map(|held| &held.entry);
+        let present = held.is_some_and(|held| !held.deleted);
+        if let Some(held) = held.filter(|held| !self.is_future(Wall(held.timestamp), wall)) {
+            entry.timestamp = entry.timestamp.max(held.timestamp + 1);
+        }
+        entry.check()?;
+        // Tombstones do not count toward `maxEntries`, so a full store can still rewrite one.
+        if !present && !entry.deleted && self.free_entries() == 0 {
+            return Err(Reason::EntryCapacity);
+        }
+        let entry = Arc::new(entry);
+        self.insert(path, Arc::clone(&entry), events);
+        Ok(entry)
+    }
+
+    /// Restores an entry from a previous run. It is kept even if it is future-dated, because this
+    /// host's clock may be wrong.
+    pub(super) fn restore(&mut self, entry: &Arc<Entry>, events: &mut Vec<Event>) {
+        self.insert(path(&entry.key), Arc::clone(entry), events);
+    }
+
+    /// Drops an entry without a tombstone.
+    pub(super) fn forget(&mut self, key: &str, events: &mut Vec<Event>) {
+        self.remove(path(key), events);
+    }
+
+    /// Drops old tombstones and registrations (MGP1-STO-010).
+    pub(super) fn expire(&mut self, wall: Wall, events: &mut Vec<Event>) {
+        for deleted in [true, false] {
+            while let Some((timestamp, path)) = self.by_age(deleted).first().copied()
+                && self.is_expired(timestamp, wall)
+            {
+                self.remove(path, events);
+            }
+        }
+    }
+
+    /// The latest timestamp that is not future-dated.
+    pub(super) fn horizon(&self, wall: Wall) -> Wall {
+        wall + self.max_future_skew
+    }
+
+    /// Whether a timestamp is future-dated. Received entries with such a timestamp are skipped. A
+    /// stored one, left by a wrong wall clock, loses against any other entry (MGP1-STO-018).
+    pub(super) fn is_future(&self, timestamp: Wall, wall: Wall) -> bool {
+        timestamp > self.horizon(wall)
+    }
+
+    /// Whether the store has held a future-dated entry since [`find_latest`](Self::find_latest).
+    pub(super) fn may_hold_future_entries(&self, wall: Wall) -> bool {
+        self.is_future(self.latest, wall)
+    }
+
+    /// Forgets the timestamps of entries that were replaced.
+    pub(super) fn find_latest(&mut self) {
+        self.latest = self.iter().map(|entry| Wall(entry.timestamp)).max().unwrap_or(Wall::MIN);
+    }
+
+    fn is_expired(&self, timestamp: Wall, wall: Wall) -> bool {
+        timestamp < wall - self.retention
+    }
+
+    fn by_age(&mut self, deleted: bool) -> &mut BTreeSet<(Wall, Path)> {
+        if deleted { &mut self.tombstones } else { &mut self.registrations }
+    }
+
+    fn insert(&mut self, path: Path, entry: Arc<Entry>, events: &mut Vec<Event>) {
+        let before = self.take(path);
+        self.visible.replace(before.as_deref(), Some(&entry), events);
+        self.revision += u64::from(!entry.registered);
+        if entry.deleted || entry.registered {
+            self.by_age(entry.deleted).insert((Wall(entry.timestamp), path));
+        }
+        if entry.deleted && self.indexed_prefix.is_some_and(|it| entry.key.starts_with(it)) {
+            self.indexed.insert(entry.key.clone(), Arc::clone(&entry));
+        }
+        self.latest = self.latest.max(Wall(entry.timestamp));
+        let (digest, size) = entry.digest_and_size();
+        let block = &mut self.blocks[usize::from(path[0])];
+        block.entries += 1;
+        block.digest ^= digest;
+        self.held.insert(path, Held { entry, digest, size });
+        // MGP1-STO-013. Of tombstones with one timestamp, the lowest path goes first (MGP1-REC-004).
+        if self.tombstones.len() > self.max_tombstones
+            && let Some((_, oldest)) = self.tombstones.first().copied()
+        {
+            self.remove(oldest, events);
+        }
+    }
+
+    fn remove(&mut self, path: Path, events: &mut Vec<Event>) {
+        let before = self.take(path);
+        self.visible.replace(before.as_deref(), None, events);
+    }
+
+    fn take(&mut self, path: Path) -> Option<Arc<Entry>> {
+        let Held { entry, digest, .. } = self.held.remove(&path)?;
+        if entry.deleted || entry.registered {
+            self.by_age(entry.deleted).remove(&(Wall(entry.timestamp), path));
+        }
+        if entry.deleted {
+            self.indexed.remove(&entry.key);
+        }
+        let block = &mut self.blocks[usize::from(path[0])];
+        block.entries -= 1;
+        block.digest ^= digest;
+        self.revision += u64::from(!entry.registered);
+        Some(entry)
+    }
+
+    /// The entries below a prefix of up to 64 hex digits.
+    fn below(&self, prefix: &str) -> impl Iterator<Item = (&Path, &Held)> + use<'_> {
+        let bound = |filler: u8| {
+            let mut bound = [filler; 32];
+            for (at, digit) in prefix.bytes().enumerate() {
+                let digit = char::from(digit).to_digit(16).unwrap_or(0).to_le_bytes()[0];
+                let byte = &mut bound[at / 2];
+                *byte = if at % 2 == 0 { digit << 4 | *byte & 15 } else { *byte & 0xF0 | digit };
+            }
+            bound
+        };
+        self.held.range(bound(0)..=bound(0xFF))
+    }
+
+    /// The digest of the entries below a prefix; `None` if there are none.
+    pub(super) fn digest(&self, prefix: &str) -> Option<u64> {
+        self.below(prefix).map(|(_, held)| held.digest).reduce(|a, b| a ^ b)
+    }
+
+    /// The digests of the 16 prefixes that are one digit longer.
+    pub(super) fn digests(&self, prefix: &str) -> Digests {
+        let mut digests = Digests::default();
+        let mut add = |digit: usize, digest| *digests[digit].get_or_insert(0) ^= digest;
+        if prefix.len() < 2 {
+            let first = usize::from_str_radix(prefix, 16).unwrap_or(0);
+            let blocks = if prefix.is_empty() { 0..256 } else { first * 16..first * 16 + 16 };
+            for at in blocks.filter(|at| self.blocks[*at].entries > 0) {
+                let digit = if prefix.is_empty() { at / 16 } else { at % 16 };
+                add(digit, self.blocks[at].digest);
+            }
+        } else {
+            for (path, held) in self.below(prefix) {
+                let byte = usize::from(path[prefix.len() / 2]);
+                add(
+                    if prefix.len().is_multiple_of(2) { byte >> 4 } else { byte & 15 },
+                    held.digest,
+                );
+            }
+        }
+        digests
+    }
+
+    /// The bytes that the entries below a prefix take in a message, or `None` if they exceed `limit`.
+    pub(super) fn size_below(&self, prefix: &str, limit: usize) -> Option<usize> {
+        let add = |total, (_, held): (_, &Held)| Some(total + held.size).filter(|it| *it <= limit);
+        self.below(prefix).try_fold(0, add)
+    }
+
+    pub(super) fn entries_below(&self, prefix: &str) -> impl Iterator<Item = Arc<Entry>> + use<'_> {
+        self.below(prefix).map(|(_, held)| Arc::clone(&held.entry))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::testing::{entry, store_with, tombstone};
+
+    const DAY: u64 = 86_400_000;
+
+    fn merge(store: &mut Store, entry: &Arc<Entry>, wall: u64) -> Result<Merged, Reason> {
+        store.merge(entry, Wall(wall), &mut Counters::default(), &mut Vec::new())
+    }
+
+    #[test]
+    fn stores_converge_whatever_the_order_of_arrival() {
+        let mut entries = [entry("k", 1, "a"), entry("k", 2, "a"), entry("k", 2, "b")];
+        let digests = [0, 1, 2].map(|_| {
+            let mut store = store_with([]);
+            entries.rotate_left(1);
+            entries.iter().for_each(|entry| assert!(merge(&mut store, entry, 2).is_ok()));
+            assert_eq!(store.get("k").unwrap().timestamp, 2);
+            store.digest("")
+        });
+        assert_eq!(digests, [digests[0]; 3]);
+    }
+
+    #[test]
+    fn a_local_write_wins_even_if_the_stored_entry_is_dated_later() {
+        let mut store = store_with([entry("k", 500, "peer")]);
+        let written =
+            store.write(Entry::clone(&entry("k", 100, "own")), Wall(100), &mut Vec::new());
+        assert_eq!(written.unwrap().timestamp, 501);
+    }
+
+    #[test]
+    fn a_future_dated_entry_is_skipped_and_a_stored_one_loses() {
+        let future = entry("k", DAY + 101, "peer");
+        assert_eq!(merge(&mut store_with([]), &future, 100), Err(Reason::EntryFuture));
+        assert_eq!(merge(&mut store_with([future]), &entry("k", 1, "peer"), 100), Ok(Merged::New));
+    }
+
+    #[test]
+    fn tombstones_expire_but_values_do_not() {
+        let mut store = store_with([tombstone("gone", 1, "own"), entry("kept", 1, "own")]);
+        store.expire(Wall(DAY + 1), &mut Vec::new());
+        assert_eq!(store.iter().count(), 2);
+        store.expire(Wall(DAY + 2), &mut Vec::new());
+        assert!(store.get("gone").is_none() && store.get("kept").is_some());
+    }
+
+    #[test]
+    fn a_tombstone_that_a_full_list_drops_at_once_is_not_new() {
+        let mut store = store_with([tombstone("newer", 5, "own")]);
+        store.max_tombstones = 1;
+        assert_eq!(merge(&mut store, &tombstone("older", 4, "peer"), 5), Ok(Merged::Evicted));
+    }
+}

@@ -1,0 +1,416 @@
+//! Anti-entropy: finding the entries that a peer holds and this node lacks (chapter 8).
+
+use alloc::collections::VecDeque;
+use core::net::SocketAddr;
+
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
+
+use super::Parameters;
+use super::store::Store;
+use super::time::Mono;
+use crate::prelude::*;
+use crate::wire::{Data, Digests, MAX_TEXT, TooLarge};
+
+/// The number of requests that can be outstanding at once.
+const MAX_OPEN: usize = 16;
+/// An exchange is abandoned after this many `syncInterval`s, even if its partner keeps responding.
+const MAX_INTERVALS: u64 = 10;
+/// The number of members that can wait for an exchange. A few are enough, because members from the
+/// same side of a partition hold the same entries.
+const MAX_PREFERRED: usize = 4;
+
+/// How the partner of the next exchange is chosen.
+#[derive(Debug)]
+pub(super) enum Partner<'a> {
+    /// The first of the offered members, which the caller sorts by age. The initial sync uses it,
+    /// because younger members may have started with this node and have no entries either.
+    Oldest,
+    /// The next preferred member (MGP1-REC-001), or else a random one (MGP1-SYN-001).
+    PreferredOrRandom(&'a mut StdRng),
+}
+
+/// A SYNC response whose entries have been merged.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Response<'a> {
+    pub(super) from: SocketAddr,
+    pub(super) prefix: &'a str,
+    pub(super) more: &'a str,
+    /// Whether any of its entries changed the store.
+    pub(super) found_new: bool,
+    /// Whether any of its entries was skipped as future-dated.
+    pub(super) skipped_future: bool,
+}
+
+/// What a response means for the current exchange.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Progress {
+    /// The response matches no outstanding request.
+    Ignored,
+    Running,
+    /// The response was the last one of the exchange.
+    Done {
+        /// Whether entries were skipped as future-dated (MGP1-REC-011).
+        skipped_future: bool,
+    },
+}
+
+#[derive(Debug)]
+struct Exchange {
+    partner: SocketAddr,
+    /// A stack of the prefixes that have not been requested yet.
+    waiting: Vec<String>,
+    /// The outstanding requests: each prefix, and when it was last requested.
+    open: Vec<(String, Mono)>,
+    found_new: bool,
+    skipped_future: bool,
+    started: Mono,
+    last_response: Mono,
+}
+
+/// The requesting side of SYNC. The responding side keeps no state.
+#[derive(Debug)]
+pub(super) struct Sync {
+    p: Parameters,
+    exchange: Option<Exchange>,
+    /// When the next exchange starts.
+    due: Mono,
+    /// The last partner, if the exchange with it failed (MGP1-SYN-006, MGP1-REC-013).
+    avoided: Option<SocketAddr>,
+    /// The next partners. Each may hold entries that no other member has (MGP1-REC-001).
+    preferred: VecDeque<SocketAddr>,
+    /// When a member was last preferred because its digests differed from ours.
+    differed: Option<Mono>,
+}
+
+impl Sync {
+    pub(super) fn new(p: &Parameters) -> Self {
+        Self {
+            p: p.clone(),
+            exchange: None,
+            due: Mono::default(),
+            avoided: None,
+            preferred: VecDeque::new(),
+            differed: None,
+        }
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        self.exchange.is_some()
+    }
+
+    /// Schedules an exchange with a member that may have more entries (MGP1-REC-001).
+    pub(super) fn prefer(&mut self, member: SocketAddr, now: Mono) {
+        if self.preferred.len() < MAX_PREFERRED && !self.preferred.contains(&member) {
+            self.preferred.push_back(member);
+        }
+        self.due = self.due.min(now + self.p.half_interval());
+    }
+
+    /// Schedules the preferred members, which had to wait for the initial sync (MGP1-REC-014).
+    pub(super) fn resume_queue(&mut self, now: Mono) {
+        if let Some(member) = self.preferred.front() {
+            self.prefer(*member, now);
+        }
+    }
+
+    /// Prefers a member whose digests differ from ours. This counts once per `syncInterval`,
+    /// because digests nearly always differ in a busy cluster.
+    pub(super) fn differs(&mut self, member: SocketAddr, now: Mono) {
+        if self.differed.is_none_or(|at| now.since(at) >= self.p.sync_interval()) {
+            self.differed = Some(now);
+            self.prefer(member, now);
+        }
+    }
+
+    /// Makes the next exchange use a different member, if there is one.
+    pub(super) fn avoid(&mut self, member: SocketAddr) {
+        self.avoided = Some(member);
+    }
+
+    /// Abandons the current exchange and makes a new one due.
+    pub(super) fn restart(&mut self, now: Mono) {
+        self.exchange = None;
+        self.due = now;
+    }
+
+    /// Starts an exchange with one of these members.
+    fn start(&mut self, mut members: Vec<SocketAddr>, choice: Partner<'_>, now: Mono) {
+        let avoided = self.avoided.filter(|_| members.len() > 1);
+        members.retain(|member| Some(*member) != avoided);
+        let mut pause = self.p.sync_interval();
+        let partner = match choice {
+            Partner::Oldest => members.first().copied(),
+            Partner::PreferredOrRandom(random) => {
+                // An avoided member keeps its place in the queue for the exchange after this one.
+                let next = self.preferred.iter().position(|member| Some(*member) != avoided);
+                let preferred = next.and_then(|next| self.preferred.remove(next));
+                if !self.preferred.is_empty() {
+                    pause = self.p.half_interval();
+                }
+                let preferred = preferred.filter(|member| members.contains(member));
+                preferred.or_else(|| members.choose(random).copied())
+            }
+        };
+        let Some(partner) = partner else {
+            return;
+        };
+        self.avoided = None;
+        self.due = now + pause;
+        self.exchange = Some(Exchange {
+            partner,
+            waiting: vec![String::new()],
+            open: Vec::new(),
+            found_new: false,
+            skipped_future: false,
+            started: now,
+            last_response: now,
+        });
+    }
+
+    /// Takes a response, and queues the requests that follow from it (MGP1-SYN-005).
+    pub(super) fn receive(&mut self, response: Response<'_>, now: Mono) -> Progress {
+        let Response { from, prefix, more, found_new, skipped_future } = response;
+        let Some(exchange) = self.exchange.as_mut().filter(|exchange| exchange.partner == from)
+        else {
+            return Progress::Ignored;
+        };
+        let Some(at) = exchange.open.iter().position(|(open, _)| open == prefix) else {
+            return Progress::Ignored;
+        };
+        exchange.open.swap_remove(at);
+        exchange.last_response = now;
+        exchange.found_new |= found_new;
+        exchange.skipped_future |= skipped_future;
+        if found_new && !more.is_empty() {
+            exchange.waiting.push(prefix.to_owned());
+        } else {
+            let digits = "0123456789abcdef".chars().filter(|digit| more.contains(*digit));
+            let longer = digits.map(|digit| format!("{prefix}{digit}"));
+            exchange.waiting.extend(longer.filter(|prefix| prefix.len() < 64));
+        }
+        if !exchange.waiting.is_empty() || !exchange.open.is_empty() {
+            return Progress::Running;
+        }
+        // MGP1-SYN-008
+        if exchange.found_new {
+            self.due = self.due.min(now + self.p.gossip_interval());
+        }
+        let done = Progress::Done { skipped_future: exchange.skipped_future };
+        self.exchange = None;
+        done
+    }
+
+    /// Returns the requests to send now, as pairs of partner and prefix. They include retries of
+    /// requests that have had no response for half a `gossipInterval`. When an exchange is due,
+    /// this starts it with one of the `members`.
+    pub(super) fn requests(
+        &mut self,
+        now: Mono,
+        members: impl FnOnce() -> Vec<SocketAddr>,
+        choice: Partner<'_>,
+    ) -> Vec<(SocketAddr, String)> {
+        // MGP1-SYN-006
+        let has_failed = |exchange: &mut Exchange| {
+            now.since(exchange.last_response) >= self.p.suspect_timeout()
+                || now.since(exchange.started) >= self.p.sync_interval() * MAX_INTERVALS
+        };
+        if let Some(exchange) = self.exchange.take_if(has_failed) {
+            self.avoid(exchange.partner);
+            self.due = now;
+        }
+        if self.exchange.is_none() && now >= self.due {
+            self.start(members(), choice, now);
+        }
+        let Some(exchange) = &mut self.exchange else {
+            return Vec::new();
+        };
+        let mut requests = Vec::new();
+        for (prefix, sent) in &mut exchange.open {
+            if now.since(*sent) >= self.p.half_interval() {
+                *sent = now;
+                requests.push((exchange.partner, prefix.clone()));
+            }
+        }
+        while exchange.open.len() < MAX_OPEN
+            && let Some(prefix) = exchange.waiting.pop()
+        {
+            requests.push((exchange.partner, prefix.clone()));
+            exchange.open.push((prefix, now));
+        }
+        requests
+    }
+}
+
+/// The entries below one differing digit. A response has all of them or none.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Group {
+    size: usize,
+    digit: char,
+}
+
+/// Builds the response to a request. It holds the entries below as many differing digits as fit,
+/// and names the other differing digits in `more` (MGP1-SYN-003, MGP1-SYN-004).
+pub(super) fn response(
+    store: &Store,
+    prefix: &str,
+    theirs: &Digests,
+    encode: impl Fn(Data) -> Result<Vec<u8>, TooLarge>,
+) -> Option<Vec<u8>> {
+    let (mut groups, mut too_large) = (Vec::new(), Vec::new());
+    for (digit, (ours, theirs)) in
+        "0123456789abcdef".chars().zip(store.digests(prefix).iter().zip(theirs))
+    {
+        if ours.is_none() || ours == theirs {
+            continue;
+        }
+        match store.size_below(&format!("{prefix}{digit}"), MAX_TEXT) {
+            Some(size) => groups.push(Group { size, digit }),
+            None => too_large.push(digit),
+        }
+    }
+    groups.sort_unstable();
+    let mut take = count_fitting(&groups, MAX_TEXT);
+    loop {
+        let (taken, left) = groups.split_at(take);
+        let mut more: Vec<_> = left.iter().map(|it| it.digit).chain(too_large.clone()).collect();
+        more.sort_unstable();
+        let entries = |group: &Group| store.entries_below(&format!("{prefix}{}", group.digit));
+        let data = Data {
+            prefix: Some(prefix.to_owned()),
+            local_data: Some(taken.iter().flat_map(entries).collect()),
+            more: Some(more.into_iter().collect()),
+            ..Data::default()
+        };
+        match encode(data) {
+            Ok(datagram) => return Some(datagram),
+            Err(_) if take == 0 => return None,
+            Err(_) if take == 1 => {
+                // A larger group may compress better, so the next one is tried on its own.
+                too_large.push(groups.remove(0).digit);
+                take = groups.len().min(1);
+            }
+            Err(TooLarge { bytes, limit }) => {
+                // Take as many groups as fit if all compress equally well, and at least one fewer.
+                let size: usize = taken.iter().map(|group| group.size).sum();
+                take = count_fitting(&taken[..take - 1], size * limit / bytes).max(1);
+            }
+        }
+    }
+}
+
+/// How many of the first groups fit into `room` bytes together.
+fn count_fitting(groups: &[Group], room: usize) -> usize {
+    let totals = groups.iter().scan(0, |total, group| {
+        *total += group.size;
+        Some(*total)
+    });
+    totals.take_while(|total| *total <= room).count()
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::SeedableRng;
+
+    use super::*;
+    use crate::protocol::testing::{address, entry, store_with};
+
+    /// Returns the requests that are due, as pairs of host and prefix. Hosts 1 to 3 are ALIVE.
+    fn requests(sync: &mut Sync, now: u64) -> Vec<(SocketAddr, String)> {
+        let mut random = StdRng::seed_from_u64(now);
+        let members = || [1, 2, 3].map(address).to_vec();
+        sync.requests(Mono(now), members, Partner::PreferredOrRandom(&mut random))
+    }
+
+    fn request(host: u8, prefix: &str) -> (SocketAddr, String) {
+        (address(host), prefix.to_owned())
+    }
+
+    fn reply<'a>(host: u8, prefix: &'a str, more: &'a str) -> Response<'a> {
+        Response { from: address(host), prefix, more, found_new: false, skipped_future: false }
+    }
+
+    /// Starts an exchange with host 1 at the time 0.
+    fn started() -> Sync {
+        let mut sync = Sync::new(&Parameters::default());
+        sync.prefer(address(1), Mono(0));
+        assert_eq!(requests(&mut sync, 0), [request(1, "")]);
+        sync
+    }
+
+    const DONE: Progress = Progress::Done { skipped_future: false };
+
+    #[test]
+    fn an_exchange_descends_into_the_digits_that_did_not_fit() {
+        let mut sync = started();
+        assert_eq!(sync.receive(reply(1, "", "a7"), Mono(10)), Progress::Running);
+        assert_eq!(requests(&mut sync, 10), [request(1, "a"), request(1, "7")]);
+        assert_eq!(sync.receive(reply(1, "7", ""), Mono(20)), Progress::Running);
+        assert_eq!(sync.receive(reply(1, "a", ""), Mono(20)), DONE);
+    }
+
+    #[test]
+    fn a_response_counts_only_if_it_was_requested() {
+        let mut sync = started();
+        assert_eq!(sync.receive(reply(2, "", ""), Mono(10)), Progress::Ignored);
+        assert_eq!(sync.receive(reply(1, "f", ""), Mono(10)), Progress::Ignored);
+    }
+
+    #[test]
+    fn a_request_is_retried_and_then_a_silent_partner_is_replaced() {
+        let mut sync = started();
+        assert_eq!(requests(&mut sync, 499), []);
+        assert_eq!(requests(&mut sync, 500), [request(1, "")]);
+        assert_ne!(requests(&mut sync, 3_500)[0].0, address(1));
+    }
+
+    #[test]
+    fn preferred_members_take_turns_without_waiting_for_the_sync_interval() {
+        let mut sync = started();
+        sync.prefer(address(3), Mono(0));
+        sync.prefer(address(2), Mono(0));
+        sync.receive(reply(1, "", ""), Mono(10));
+        assert_eq!(requests(&mut sync, 500), [request(3, "")]);
+        sync.receive(reply(3, "", ""), Mono(510));
+        assert_eq!(requests(&mut sync, 1_000), [request(2, "")]);
+    }
+
+    #[test]
+    fn a_response_names_the_digits_whose_entries_do_not_fit() {
+        let store = store_with((0..40).map(|n| entry(&format!("k{n}"), 1, "own")));
+        let encode = |data: Data| match data.local_data.map_or(0, |entries| entries.len()) {
+            bytes if bytes > 10 => Err(TooLarge { bytes, limit: 10 }),
+            _ => Ok(data.more.unwrap().into_bytes()),
+        };
+        let more = response(&store, "", &Digests::default(), encode).unwrap();
+        let differing = store.digests("").iter().flatten().count();
+        assert!((1..differing).contains(&more.len()), "{more:?}");
+        assert_eq!(response(&store, "", &store.digests(""), encode), Some(Vec::new()));
+    }
+
+    #[test]
+    fn a_preferred_member_that_was_silent_gets_its_exchange_after_the_next_one() {
+        let mut sync = started();
+        sync.prefer(address(1), Mono(3_000));
+        let (other, _) = requests(&mut sync, 3_500).remove(0);
+        assert_ne!(other, address(1));
+        sync.receive(Response { from: other, ..reply(0, "", "") }, Mono(3_510));
+        assert_eq!(requests(&mut sync, 4_000), [request(1, "")]);
+    }
+
+    #[test]
+    fn skipped_entries_count_only_against_their_own_exchange() {
+        let skipping = Response { skipped_future: true, ..reply(1, "", "a") };
+        let mut sync = started();
+        sync.receive(skipping, Mono(10));
+        requests(&mut sync, 10);
+        let progress = sync.receive(reply(1, "a", ""), Mono(20));
+        assert_eq!(progress, Progress::Done { skipped_future: true });
+
+        let mut sync = started();
+        sync.receive(skipping, Mono(10));
+        sync.prefer(address(2), Mono(10));
+        assert_eq!(requests(&mut sync, 3_510), [request(2, "")], "host 1 has gone silent");
+        assert_eq!(sync.receive(reply(2, "", ""), Mono(3_520)), DONE);
+    }
+}

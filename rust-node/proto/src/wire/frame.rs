@@ -1,0 +1,81 @@
+//! Bytes of a datagram ⇄ JSON text (chapter 2).
+
+extern crate std;
+
+use core::cell::RefCell;
+
+use flate2::{Compress, Compression, Decompress, FlushCompress, FlushDecompress, Status};
+
+use super::constants::MAX_TEXT;
+use super::reason::Reason;
+use crate::prelude::*;
+
+/// Most bytes by which a zlib stream is longer than a text of up to `MAX_TEXT` bytes.
+const DEFLATE_OVERHEAD: usize = 64;
+
+/// Compressor and decompressor of a thread. Making them costs more than using them.
+struct Zlib {
+    decompress: Decompress,
+    text: Vec<u8>,
+    compress: Compress,
+    stream: Vec<u8>,
+}
+
+std::thread_local! {
+    static ZLIB: RefCell<Zlib> = RefCell::new(Zlib {
+        decompress: Decompress::new(true),
+        text: vec![0; MAX_TEXT + 1],
+        compress: Compress::new(Compression::default(), true),
+        stream: vec![0; MAX_TEXT + DEFLATE_OVERHEAD],
+    });
+}
+
+/// Hands the text of a datagram to `read`.
+///
+/// # Errors
+/// That of `read`, or `size.empty`, `frame.unknown`, `inflate.too-big`, `inflate.invalid`.
+pub(super) fn with_text<T>(
+    datagram: &[u8],
+    read: impl FnOnce(&[u8]) -> Result<T, Reason>,
+) -> Result<T, Reason> {
+    match *datagram {
+        [] => Err(Reason::SizeEmpty),
+        [b'{', ..] => read(datagram),
+        // MGP1-FRM-007
+        [b0, b1, ..]
+            if b0 & 0x0F == 8
+                && b0 >> 4 <= 7
+                && (u16::from(b0) << 8 | u16::from(b1)).is_multiple_of(31)
+                && b1 & 0x20 == 0 =>
+        {
+            ZLIB.with_borrow_mut(|zlib| read(zlib.inflate(datagram)?))
+        }
+        _ => Err(Reason::FrameUnknown),
+    }
+}
+
+/// The zlib stream of a text of at most `MAX_TEXT` bytes.
+pub(super) fn deflate(text: &[u8]) -> Vec<u8> {
+    ZLIB.with_borrow_mut(|zlib| {
+        zlib.compress.reset();
+        // The buffer has room for any such text, so one call is enough.
+        let _ = zlib.compress.compress(text, &mut zlib.stream, FlushCompress::Finish);
+        let written = usize::try_from(zlib.compress.total_out()).unwrap_or(0);
+        zlib.stream[..written].to_vec()
+    })
+}
+
+impl Zlib {
+    fn inflate(&mut self, datagram: &[u8]) -> Result<&[u8], Reason> {
+        self.decompress.reset(true);
+        // One call for the whole stream: growing the output has other verdicts on other back ends.
+        let status = self.decompress.decompress(datagram, &mut self.text, FlushDecompress::Finish);
+        let written = usize::try_from(self.decompress.total_out()).unwrap_or(usize::MAX);
+        let read = usize::try_from(self.decompress.total_in()).unwrap_or(usize::MAX);
+        match status {
+            _ if written > MAX_TEXT => Err(Reason::InflateTooBig),
+            Ok(Status::StreamEnd) if read == datagram.len() => Ok(&self.text[..written]),
+            _ => Err(Reason::InflateInvalid),
+        }
+    }
+}

@@ -1,0 +1,171 @@
+//! The canonical form of RFC 8785 (JCS).
+
+use core::cmp::Ordering;
+
+use super::constants::MAX_ENTRY;
+use super::json::Json;
+use crate::prelude::*;
+
+/// Order of two strings by UTF-16 code units.
+///
+/// UTF-8 bytes give the same order except that supplementary characters (lead byte from F0) sort
+/// before U+E000 to U+FFFF (lead bytes EE and EF).
+pub fn utf16_order(a: &str, b: &str) -> Ordering {
+    match a.bytes().zip(b.bytes()).find(|(x, y)| x != y) {
+        None => a.len().cmp(&b.len()),
+        Some((x, y)) if x >= 0xEE && y >= 0xEE && (x >= 0xF0) != (y >= 0xF0) => y.cmp(&x),
+        Some((x, y)) => x.cmp(&y),
+    }
+}
+
+/// Appends `text` as a JSON string, with the escapes of RFC 8785 only.
+pub fn write_string(out: &mut String, text: &str) {
+    out.push('"');
+    let mut done = 0;
+    for (at, byte) in text.bytes().enumerate() {
+        if byte >= 0x20 && byte != b'"' && byte != b'\\' {
+            continue;
+        }
+        out.push_str(&text[done..at]);
+        done = at + 1;
+        match byte {
+            b'"' => out.push_str("\\\""),
+            b'\\' => out.push_str("\\\\"),
+            0x08 => out.push_str("\\b"),
+            0x09 => out.push_str("\\t"),
+            0x0A => out.push_str("\\n"),
+            0x0C => out.push_str("\\f"),
+            0x0D => out.push_str("\\r"),
+            _ => {
+                out.push_str("\\u00");
+                for digit in [byte >> 4, byte & 15] {
+                    out.push(char::from_digit(u32::from(digit), 16).unwrap_or('0'));
+                }
+            }
+        }
+    }
+    out.push_str(&text[done..]);
+    out.push('"');
+}
+
+/// Appends an integer in decimal digits.
+pub fn write_integer(out: &mut String, value: u64) {
+    out.push_str(itoa::Buffer::new().format(value));
+}
+
+/// Appends a finite double as ECMAScript prints it.
+pub(super) fn write_double(out: &mut String, value: f64) {
+    out.push_str(ryu_js::Buffer::new().format_finite(value));
+}
+
+/// Integers up to here are doubles without loss, and print alike either way.
+const EXACT: u64 = 1 << 53;
+
+/// Returns the first integer in a JSON text whose digits would change on the way to a reader,
+/// because the protocol treats all JSON numbers as doubles (MGP1-JSN-014).
+pub fn changed_integer(json: &str) -> Option<&str> {
+    let mut rest = json;
+    while let Some(start) = rest.find(|c: char| c == '"' || c == '-' || c.is_ascii_digit()) {
+        rest = &rest[start..];
+        let in_text = |byte: &u8| *byte != b'"';
+        let in_number = |byte: &u8| byte.is_ascii_digit() || b"+-.eE".contains(byte);
+        let bytes = rest.as_bytes();
+        let length = if bytes[0] == b'"' {
+            let mut end = 1;
+            while bytes.get(end).is_some_and(in_text) {
+                end += if bytes[end] == b'\\' { 2 } else { 1 };
+            }
+            end + 1
+        } else {
+            bytes.iter().take_while(|byte| in_number(byte)).count()
+        };
+        let (token, after) = rest.split_at_checked(length)?;
+        let is_integer = token.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-');
+        if is_integer && token.len() > 15 && !is_kept(token) {
+            return Some(token);
+        }
+        rest = after;
+    }
+    None
+}
+
+fn is_kept(integer: &str) -> bool {
+    let value: f64 = integer.parse().unwrap_or(f64::INFINITY);
+    if value.abs() < 1e21 {
+        return ryu_js::Buffer::new().format(value) == integer;
+    }
+    // Readers get an exponent, and compare numbers.
+    format!("{value:.0}") == integer
+}
+
+/// Appends any JSON value in canonical form, or only the beginning of one that is too large for an
+/// entry: the rest is never used.
+#[expect(clippy::cast_precision_loss, reason = "numbers are doubles by chapter 3")]
+pub fn write_json(out: &mut String, value: &Json<'_>) {
+    if out.len() > MAX_ENTRY {
+        return;
+    }
+    match value {
+        Json::Null => out.push_str("null"),
+        Json::Bool(true) => out.push_str("true"),
+        Json::Bool(false) => out.push_str("false"),
+        Json::Natural(n) if *n <= EXACT => write_integer(out, *n),
+        Json::Natural(n) => write_double(out, *n as f64),
+        Json::Negative(n) if n.unsigned_abs() <= EXACT => {
+            out.push_str(itoa::Buffer::new().format(*n));
+        }
+        Json::Negative(n) => write_double(out, *n as f64),
+        Json::Double(x) => write_double(out, *x),
+        Json::String(text) => write_string(out, text),
+        Json::Array(items) => {
+            out.push('[');
+            for (n, item) in items.iter().enumerate() {
+                if n > 0 {
+                    out.push(',');
+                }
+                write_json(out, item);
+            }
+            out.push(']');
+        }
+        Json::Object(members) => {
+            out.push('{');
+            for (n, (name, item)) in members.iter().enumerate() {
+                if n > 0 {
+                    out.push(',');
+                }
+                write_string(out, name);
+                out.push(':');
+                write_json(out, item);
+            }
+            out.push('}');
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::{CanonicalJson, Reason};
+
+    #[test]
+    fn integers_with_too_many_digits_are_found() {
+        for kept in [
+            "9007199254740993.5",
+            "9007199254740992",
+            "-1000000000000000000",
+            "123456789012345670000",
+            "1000000000000000000000",
+            r#"{"9007199254740993":"a\"9007199254740993\\"}"#,
+            r#"["\"#,
+        ] {
+            assert_eq!(changed_integer(kept), None);
+        }
+        for changed in ["9007199254740993", "-9223372036854775808", "123456789012345678901234"] {
+            assert_eq!(changed_integer(changed), Some(changed));
+            let inside = format!(r#"{{"é\"":[1,-2.5e3,{changed}]}}"#);
+            assert_eq!(changed_integer(&inside), Some(changed));
+        }
+        let value = serde_json::json!([9_007_199_254_740_993_u64]);
+        assert_eq!(CanonicalJson::from_value(&value), Err(Reason::JsonNumber));
+    }
+}

@@ -1,0 +1,130 @@
+//! The two dialects that were published before version 1 (chapter 9).
+
+use core::net::SocketAddr;
+
+use super::canonical_json::CanonicalJson;
+use super::constants::MAX_INTEGER;
+use super::entry::Entry;
+use super::frame;
+use super::jcs::write_double;
+use super::json::{Json, Members, member, optional};
+use super::message::{Data, Decoded, Dialect, Message, Type};
+use super::names::{is_node_id, is_ping_id};
+use super::read::local_data;
+use super::reason::Reason;
+use crate::prelude::*;
+
+/// The writer of every entry of version 0.
+const SOURCE: &str = "v0";
+
+/// Reads a message without `protocolVersion`.
+pub(super) fn message(top: &Members<'_>) -> Result<Decoded, Reason> {
+    let dialect = if member(top, "type").is_some() { Dialect::Java } else { Dialect::Python };
+    let mut skipped = Vec::new();
+    let message = read(top, dialect, |entries| {
+        local_data(entries, &mut skipped, |key, item| entry(key, item, dialect))
+    });
+    let message = message.ok_or(Reason::LegacyInvalid)?;
+    Ok(Decoded { message, skipped })
+}
+
+fn read(
+    top: &Members<'_>,
+    dialect: Dialect,
+    entries: impl FnOnce(&Json<'_>) -> Vec<alloc::sync::Arc<Entry>>,
+) -> Option<Message> {
+    let [kind, sender_id, local_data, ping_id] = match dialect {
+        Dialect::Java => ["type", "senderId", "localData", "pingId"],
+        Dialect::Python => ["message_type", "sender_id", "local_state", "ping_id"],
+    };
+    let kind = member(top, kind)?.as_str()?;
+    let kind = match dialect {
+        Dialect::Java => Type::from_name(kind)?,
+        Dialect::Python => Type::from_name(&kind.to_ascii_uppercase())?,
+    };
+    let sender_id = member(top, sender_id)?.as_str().filter(|id| is_node_id(id))?;
+    let timestamp = time(member(top, "timestamp")?, dialect)?;
+    let data = member(top, "data")?.as_object()?;
+    let mut read = Data::default();
+    if kind == Type::Ping {
+        let id = member(data, ping_id)?.as_str().filter(|id| is_ping_id(id))?;
+        read.ping_id = Some(id.to_owned());
+    }
+    if kind == Type::Gossip {
+        let none = Json::Object(Vec::new());
+        let section = optional(data, local_data).unwrap_or(&none);
+        section.as_object()?;
+        read.local_data = Some(entries(section));
+    }
+    Some(Message {
+        dialect: Some(dialect),
+        cluster: String::new(),
+        kind,
+        sender_id: sender_id.to_owned(),
+        address: SocketAddr::from(([0, 0, 0, 0], 0)),
+        updated: 0,
+        timestamp,
+        data: read,
+    })
+}
+
+fn entry(key: &str, item: &Json<'_>, dialect: Dialect) -> Result<Entry, Reason> {
+    Entry::checked(key, || {
+        let members = item.as_object()?;
+        Some(Entry {
+            key: key.to_owned(),
+            value: member(members, "value")
+                .map_or_else(CanonicalJson::null, CanonicalJson::from_json),
+            timestamp: time(member(members, "timestamp")?, dialect)?,
+            source_node: SOURCE.to_owned(),
+            deleted: false,
+            registered: false,
+        })
+    })
+}
+
+/// Milliseconds from 0 to 2^53 − 1. Seconds are multiplied as doubles and rounded half to even.
+#[expect(
+    clippy::cast_precision_loss,
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "the rule is about doubles, and the range is checked before the last cast"
+)]
+fn time(value: &Json<'_>, dialect: Dialect) -> Option<u64> {
+    if dialect == Dialect::Java {
+        return value.as_integer();
+    }
+    let seconds = match value {
+        Json::Natural(n) => *n as f64,
+        Json::Negative(n) => *n as f64,
+        Json::Double(x) => *x,
+        _ => return None,
+    };
+    let rounded = (seconds * 1000.0).round_ties_even();
+    (0.0..=MAX_INTEGER as f64).contains(&rounded).then_some(rounded as u64)
+}
+
+/// The datagram that answers a version 0 PING. `timestamp` is in milliseconds.
+#[expect(clippy::cast_precision_loss, reason = "timestamps are below 2^53")]
+pub fn legacy_pong(
+    dialect: Dialect,
+    sender_id: &str,
+    message_id: &str,
+    timestamp: u64,
+    ping_id: &str,
+) -> Vec<u8> {
+    match dialect {
+        Dialect::Java => format!(
+            r#"{{"data":{{"pingId":"{ping_id}"}},"messageId":"{message_id}","senderId":"{sender_id}","timestamp":{timestamp},"type":"PONG"}}"#
+        )
+        .into_bytes(),
+        Dialect::Python => {
+            let mut seconds = String::new();
+            write_double(&mut seconds, timestamp as f64 / 1000.0);
+            let text = format!(
+                r#"{{"data":{{"ping_id":"{ping_id}"}},"message_id":"{message_id}","message_type":"pong","sender_id":"{sender_id}","timestamp":{seconds}}}"#
+            );
+            frame::deflate(text.as_bytes())
+        }
+    }
+}

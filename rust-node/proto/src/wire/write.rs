@@ -1,0 +1,164 @@
+//! From the meaning of a message to canonical text.
+
+use core::fmt::Write;
+
+use super::address::write_address;
+use super::jcs::{utf16_order, write_integer, write_string};
+use super::message::{Data, Decoded, Dialect, Extensions, Heartbeats, Lease, Message};
+use super::reason::Reason;
+use crate::prelude::*;
+
+/// Writes the members of an object; the caller names them in canonical order.
+struct Object<'o> {
+    out: &'o mut String,
+    empty: bool,
+}
+
+impl<'o> Object<'o> {
+    fn open(out: &'o mut String) -> Self {
+        out.push('{');
+        Self { out, empty: true }
+    }
+
+    fn name(&mut self, name: &str) -> &mut String {
+        self.out.push_str(if self.empty { "\"" } else { ",\"" });
+        self.empty = false;
+        self.out.push_str(name);
+        self.out.push_str("\":");
+        self.out
+    }
+
+    /// A text that needs no escapes.
+    fn text(&mut self, name: &str, plain: &str) {
+        let out = self.name(name);
+        out.push('"');
+        out.push_str(plain);
+        out.push('"');
+    }
+
+    fn integer(&mut self, name: &str, value: u64) {
+        write_integer(self.name(name), value);
+    }
+
+    fn close(self) {
+        self.out.push('}');
+    }
+}
+
+/// The text of a message, or with `meaning` its meaning (chapter 10) in canonical form.
+pub(super) fn message_text(message: &Message, extensions: &Extensions, meaning: bool) -> String {
+    let mut out = String::with_capacity(2048);
+    let mut top = Object::open(&mut out);
+    let version_1 = message.dialect.is_none();
+    if version_1 {
+        top.text("address", &message.address.to_string());
+        if meaning || !message.cluster.is_empty() {
+            top.text("cluster", &message.cluster);
+        }
+    }
+    write_data(top.name("data"), &message.data, meaning);
+    match message.dialect {
+        None => {}
+        Some(Dialect::Java) => top.text("dialect", "v0-java"),
+        Some(Dialect::Python) => top.text("dialect", "v0-python"),
+    }
+    if extensions.lease > 0 {
+        top.integer("lease", extensions.lease);
+    }
+    if !extensions.leases.is_empty() {
+        let mut leases = Object::open(top.name("leases"));
+        for (id, Lease { remaining, visible_from }) in &extensions.leases {
+            let _ = write!(leases.name(id), "[{remaining},{visible_from}]");
+        }
+        leases.close();
+    }
+    top.integer("protocolVersion", u64::from(version_1));
+    if let Some(run) = &extensions.run {
+        top.text("run", run);
+    }
+    top.text("senderId", &message.sender_id);
+    top.integer("timestamp", message.timestamp);
+    top.text("type", message.kind.name());
+    if version_1 {
+        top.integer("updated", message.updated);
+    }
+    top.close();
+    out
+}
+
+fn write_data(out: &mut String, data: &Data, meaning: bool) {
+    let mut members = Object::open(out);
+    if let Some(digests) = &data.digests {
+        let mut inner = Object::open(members.name("digests"));
+        for (digit, digest) in digests.iter().enumerate() {
+            if let Some(digest) = digest {
+                inner.text(&format!("{digit:x}"), &format!("{digest:016x}"));
+            }
+        }
+        inner.close();
+    }
+    if let Some(heartbeats) = &data.heartbeats {
+        write_heartbeats(members.name("heartbeats"), heartbeats.clone(), meaning);
+    }
+    if let Some(entries) = &data.local_data {
+        let mut sorted: Vec<_> = entries.iter().collect();
+        sorted.sort_unstable_by(|a, b| utf16_order(&a.key, &b.key));
+        let out = members.name("localData");
+        out.push('{');
+        for (n, entry) in sorted.into_iter().enumerate() {
+            if n > 0 {
+                out.push(',');
+            }
+            entry.write(out, meaning);
+        }
+        out.push('}');
+    }
+    if let Some(metadata) = &data.metadata {
+        members.name("metadata").push_str(metadata.as_str());
+    }
+    for (name, text) in [("more", &data.more), ("pingId", &data.ping_id), ("prefix", &data.prefix)]
+    {
+        if let Some(text) = text {
+            members.text(name, text);
+        }
+    }
+    members.close();
+}
+
+/// Writes heartbeats in canonical order for a `meaning`, and otherwise by age and address. That
+/// order compresses better, because long runs of heartbeats then differ only in the address.
+fn write_heartbeats(out: &mut String, mut heartbeats: Heartbeats, meaning: bool) {
+    if meaning {
+        heartbeats.sort_by_cached_key(|(address, _)| address.to_string());
+    } else {
+        heartbeats.sort_unstable_by_key(|(address, age)| (*age, *address));
+    }
+    out.push('{');
+    for (n, (address, age)) in heartbeats.into_iter().enumerate() {
+        out.push_str(if n > 0 { ",\"" } else { "\"" });
+        write_address(out, address);
+        out.push_str("\":");
+        write_integer(out, age);
+    }
+    out.push('}');
+}
+
+/// Formats the result of [`decode`](super::decode) as canonical JSON, as the `mumbai-gossip decode`
+/// command prints it.
+pub fn outcome_json(decoded: &Result<Decoded, Reason>) -> String {
+    let Decoded { message, skipped } = match decoded {
+        Ok(decoded) => decoded,
+        Err(reason) => return format!(r#"{{"reason":"{reason}","verdict":"rejected"}}"#),
+    };
+    let mut out = format!(
+        r#"{{"message":{},"skipped":["#,
+        message_text(message, &Extensions::default(), true)
+    );
+    for (n, item) in skipped.iter().enumerate() {
+        out.push_str(if n > 0 { r#",{"name":"# } else { r#"{"name":"# });
+        write_string(&mut out, &item.name);
+        let _ = write!(out, r#","reason":"{}"}}"#, item.reason);
+    }
+    out.push_str(r#"],"verdict":"accepted"}"#);
+    out
+}
