@@ -18,6 +18,7 @@ pub fn declare(id: &str, fault: &str) -> Declaration {
         profiles: Vec::new(),
         level: Level::Behaviour,
         runs_last: false,
+        watches_slow_timers: false,
         is_optional: false,
         is_conditional: false,
     }
@@ -34,6 +35,7 @@ pub struct Declaration {
     profiles: Vec<&'static str>,
     level: Level,
     runs_last: bool,
+    watches_slow_timers: bool,
     is_optional: bool,
     is_conditional: bool,
 }
@@ -66,6 +68,11 @@ impl Declaration {
     /// Sets [`Case::runs_last`].
     pub fn running_last(self) -> Self {
         Self { runs_last: true, ..self }
+    }
+
+    /// Sets [`Case::watches_slow_timers`].
+    pub(crate) fn watching_slow_timers(self) -> Self {
+        Self { watches_slow_timers: true, ..self }
     }
 
     /// Sets [`Case::is_optional`].
@@ -113,6 +120,7 @@ impl Declaration {
             needs,
             level: self.level,
             runs_last: self.runs_last,
+            watches_slow_timers: self.watches_slow_timers,
             is_optional: self.is_optional,
             is_conditional: self.is_conditional,
             procedure,

@@ -1,6 +1,9 @@
 //! Runs test cases through an adapter. An adapter that crashes or hangs loses one case, and after
 //! several such failures the run gives up.
 
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::{Mutex, PoisonError};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
@@ -11,6 +14,7 @@ use crate::checks;
 use crate::implementation::adapter::preflight::{self, AdapterInfo};
 use crate::implementation::adapter::recording::RecordingAdapter;
 use crate::implementation::{Adapter, AdapterError, Implementation};
+use crate::lock;
 use crate::oracle::pattern::excerpt;
 use crate::verdict::Verdict;
 
@@ -23,6 +27,14 @@ const MAX_LOST_TIME: Duration = Duration::from_secs(300);
 pub(super) struct OpenAdapter {
     adapter: Box<dyn Adapter>,
     info: AdapterInfo,
+}
+
+impl OpenAdapter {
+    /// Returns whether several processes of the adapter can run at once. An adapter has to say so,
+    /// because its processes could share a scratch file or a port.
+    pub(super) fn allows_parallel_processes(&self) -> bool {
+        self.info.allows_parallel_processes()
+    }
 }
 
 /// Starts the adapter, or records why its cases cannot run. If the user named no profiles, the
@@ -61,53 +73,175 @@ pub(super) fn open(
     Some(OpenAdapter { adapter, info })
 }
 
-/// Runs the test cases, and then stops the adapter.
+/// Runs the test cases on up to `processes` adapters at once, and then stops the adapters.
 pub(super) fn run(
     implementation: &Implementation,
-    OpenAdapter { mut adapter, info }: OpenAdapter,
+    first: OpenAdapter,
     cases: &[&Case],
+    processes: usize,
     deadline: Instant,
     progress: &dyn Progress,
     results: &mut Results,
 ) {
-    let name = &implementation.name;
+    let Implementation { name, limits, .. } = implementation;
     progress.begin(name, implementation.transport(Needs::Core), cases.len());
-    let mut monitored = Monitored {
-        adapter: adapter.as_mut(),
-        failure: None,
-        ends: Instant::now(),
-        limit: implementation.limits.case,
-        encodes: info.encodes(),
-        lacked_encode: false,
-        internal_error: None,
-    };
-    let (mut consecutive, mut lost, mut failed) = (0, Duration::ZERO, 0);
-    let mut failed_basic: Option<&str> = None;
-    let mut are_clusters_blocked = false;
-    for (done, case) in cases.iter().enumerate() {
-        let began = Instant::now();
-        if began >= deadline {
-            let left = cases.len() - done;
-            return results.not_run.push(NotRun::out_of_time(
-                name,
-                Part::Adapter,
-                implementation.limits.run,
-                left,
-            ));
+    let mut run = AdapterRun { implementation, cases, deadline, progress, tally: Mutex::default() };
+    let mut first = Worker::new(first);
+    // Other cases depend on the results of the prerequisites, so those cannot run beside them.
+    let (prerequisites, rest): (VecDeque<usize>, VecDeque<usize>) =
+        (0..cases.len()).partition(|index| processes > 1 && is_prerequisite(cases[*index]));
+    run.work(&mut first, &Mutex::new(prerequisites), VecDeque::pop_front);
+    let rest = Mutex::new(rest);
+    thread::scope(|scope| {
+        for _ in 1..processes.min(cases.len()) {
+            // The slowest cases are the last. If an adapter does not start, the others do its work.
+            let _ = thread::Builder::new().spawn_scoped(scope, || {
+                if let Ok((adapter, info)) = start(implementation) {
+                    let mut worker = Worker::new(OpenAdapter { adapter, info });
+                    run.work(&mut worker, &rest, VecDeque::pop_back);
+                }
+            });
         }
-        monitored.ends = began + monitored.limit;
-        let outcome = run_case(implementation, case, || match (&case.procedure, failed_basic) {
+        run.work(&mut first, &rest, VecDeque::pop_front);
+    });
+    let tally = run.tally.get_mut().unwrap_or_else(PoisonError::into_inner);
+    let left = cases.len() - tally.outcomes.len();
+    results.outcomes.extend(std::mem::take(&mut tally.outcomes).into_values());
+    results.not_run.extend(match &tally.stop {
+        None | Some(Stop::Enough) => None,
+        Some(Stop::OutOfTime) => Some(NotRun::out_of_time(name, Part::Adapter, limits.run, left)),
+        Some(Stop::Breakdowns { consecutive, last }) => {
+            let why = format!(
+                "{left} cases did not run, because the adapter failed in {consecutive} consecutive \
+                 cases and its failures took {} s; the last failure: {last}",
+                tally.lost.as_secs()
+            );
+            let not_run = NotRun::failed(name, Part::Adapter, why);
+            Some(not_run.with_summary("the adapter failed repeatedly"))
+        }
+    });
+}
+
+fn is_prerequisite(case: &Case) -> bool {
+    case.level == Level::Basic || case.id == PREREQUISITE_OF_CLUSTERS
+}
+
+/// Why no further test case starts.
+enum Stop {
+    /// The caller has seen enough failures.
+    Enough,
+    OutOfTime,
+    Breakdowns {
+        consecutive: usize,
+        last: AdapterError,
+    },
+}
+
+/// What the adapters of one implementation have found so far.
+#[derive(Default)]
+struct Tally {
+    /// The outcomes by the index of their test case.
+    outcomes: BTreeMap<usize, Outcome>,
+    /// The indices of the prerequisites that have failed.
+    failed_prerequisites: BTreeSet<usize>,
+    failed: usize,
+    /// The time of the cases in which an adapter broke down.
+    lost: Duration,
+    stop: Option<Stop>,
+}
+
+/// One adapter, and the number of consecutive cases in which it has broken down.
+struct Worker {
+    open: OpenAdapter,
+    consecutive: usize,
+}
+
+impl Worker {
+    fn new(open: OpenAdapter) -> Self {
+        Self { open, consecutive: 0 }
+    }
+}
+
+struct AdapterRun<'a> {
+    implementation: &'a Implementation,
+    cases: &'a [&'a Case],
+    deadline: Instant,
+    progress: &'a dyn Progress,
+    tally: Mutex<Tally>,
+}
+
+impl AdapterRun<'_> {
+    /// Runs the test cases that `next` takes from the queue, until it is empty or the run stops.
+    fn work(
+        &self,
+        worker: &mut Worker,
+        queue: &Mutex<VecDeque<usize>>,
+        next: fn(&mut VecDeque<usize>) -> Option<usize>,
+    ) {
+        while lock(&self.tally).stop.is_none() {
+            let Some(index) = next(&mut lock(queue)) else { return };
+            let began = Instant::now();
+            if began >= self.deadline {
+                lock(&self.tally).stop.get_or_insert(Stop::OutOfTime);
+                return;
+            }
+            let (outcome, breakdown) = self.run_one(&mut worker.open, index);
+            self.progress.end(&outcome);
+            let mut tally = lock(&self.tally);
+            if is_prerequisite(self.cases[index]) && matches!(outcome.verdict, Verdict::Fail(_)) {
+                tally.failed_prerequisites.insert(index);
+            }
+            tally.failed += usize::from(outcome.status() == OutcomeStatus::Fail);
+            let limit = self.implementation.limits.failures;
+            if self.progress.stops_after(&outcome) || limit.is_some_and(|it| tally.failed >= it) {
+                tally.stop.get_or_insert(Stop::Enough);
+            }
+            tally.outcomes.insert(index, outcome);
+            let Some(last) = breakdown else {
+                worker.consecutive = 0;
+                continue;
+            };
+            worker.consecutive += 1;
+            tally.lost += began.elapsed();
+            let consecutive = worker.consecutive;
+            if consecutive >= MAX_CONSECUTIVE_FAILURES || tally.lost >= MAX_LOST_TIME {
+                tally.stop.get_or_insert(Stop::Breakdowns { consecutive, last });
+            }
+        }
+    }
+
+    /// Returns the id of an earlier test case that has failed and that this case needs.
+    fn blocker(&self, index: usize) -> Option<&str> {
+        let blocks = |earlier: &&Case| match self.cases[index].needs {
+            Needs::Codec => false,
+            needs => earlier.level == Level::Basic || needs == Needs::Cluster,
+        };
+        let tally = lock(&self.tally);
+        let failed = tally.failed_prerequisites.range(..index).map(|it| self.cases[*it]);
+        failed.filter(blocks).min_by_key(|case| case.level).map(|case| case.id.as_str())
+    }
+
+    /// Returns the outcome of a test case, and how the adapter broke down, if it did.
+    fn run_one(&self, open: &mut OpenAdapter, index: usize) -> (Outcome, Option<AdapterError>) {
+        let (OpenAdapter { adapter, info }, case) = (open, self.cases[index]);
+        let limit = self.implementation.limits.case;
+        let mut monitored = Monitored {
+            adapter: adapter.as_mut(),
+            failure: None,
+            ends: Instant::now() + limit,
+            limit,
+            encodes: info.encodes(),
+            lacked_encode: false,
+            internal_error: None,
+        };
+        let blocker = self.blocker(index);
+        let outcome = run_case(self.implementation, case, || match (&case.procedure, blocker) {
             _ if !info.offers(case.needs) => {
                 let capability = preflight::capability(case.needs);
                 Verdict::Skipped(format!("the adapter does not offer {capability}")).into()
             }
-            (_, Some(basic)) if case.needs != Needs::Codec => {
-                Outcome::blocked(format!("{basic} must pass first"))
-            }
-            _ if are_clusters_blocked && case.needs == Needs::Cluster => {
-                Outcome::blocked(format!("{PREREQUISITE_OF_CLUSTERS} must pass first"))
-            }
-            (Procedure::Adapter(procedure), _) => {
+            (_, Some(blocker)) => Outcome::blocked(format!("{blocker} must pass first")),
+            (Procedure::Adapter(procedure), None) => {
                 let mut recording = RecordingAdapter::new(&mut monitored);
                 let (verdict, checked) = checks::record(|| procedure(&mut recording));
                 let transcript = recording.into_datagrams();
@@ -118,38 +252,11 @@ pub(super) fn run(
                     ..monitored.explain(verdict)
                 }
             }
-            (Procedure::Wire(_), _) => {
+            (Procedure::Wire(_), None) => {
                 Verdict::Error("this case needs a node process".to_owned()).into()
             }
         });
-        if case.level == Level::Basic && matches!(outcome.verdict, Verdict::Fail(_)) {
-            failed_basic.get_or_insert(&case.id);
-        }
-        are_clusters_blocked |=
-            case.id == PREREQUISITE_OF_CLUSTERS && matches!(outcome.verdict, Verdict::Fail(_));
-        progress.end(&outcome);
-        failed += usize::from(outcome.status() == OutcomeStatus::Fail);
-        let is_last = progress.stops_after(&outcome);
-        results.outcomes.push(outcome);
-        if is_last || implementation.limits.failures.is_some_and(|limit| failed >= limit) {
-            return;
-        }
-        let Some(failure) = monitored.failure.take() else {
-            consecutive = 0;
-            continue;
-        };
-        consecutive += 1;
-        lost += began.elapsed();
-        if consecutive >= MAX_CONSECUTIVE_FAILURES || lost >= MAX_LOST_TIME {
-            let left = cases.len() - done - 1;
-            let why = format!(
-                "{left} cases did not run, because the adapter failed in {consecutive} consecutive \
-                 cases and its failures took {} s; the last failure: {failure}",
-                lost.as_secs()
-            );
-            let not_run = NotRun::failed(name, Part::Adapter, why);
-            return results.not_run.push(not_run.with_summary("the adapter failed repeatedly"));
-        }
+        (outcome, monitored.failure)
     }
 }
 

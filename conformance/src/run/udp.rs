@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, mpsc};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use super::describe_speed;
@@ -63,13 +64,32 @@ impl<'a> UdpRun<'a> {
 
     /// Runs a batch of test cases on new nodes.
     pub(super) fn run(&mut self, cases: &[&Case]) {
+        self.run_and_notify(cases, &|_| ());
+    }
+
+    /// Runs a batch of test cases, and calls `work` as soon as the remaining cases only watch slow
+    /// timers. The other cases therefore have the CPUs to themselves.
+    pub(super) fn run_and_then(&mut self, cases: &[&Case], work: impl FnOnce()) {
+        let (finished, reports) = mpsc::channel();
+        thread::scope(|scope| {
+            scope.spawn(move || {
+                self.run_and_notify(cases, &|case| _ = finished.send(case.watches_slow_timers));
+            });
+            let sensitive = cases.iter().filter(|case| !case.watches_slow_timers).count();
+            // The channel closes early if the batch cannot start or runs out of time.
+            reports.iter().filter(|is_slow| !is_slow).take(sensitive).for_each(drop);
+            work();
+        });
+    }
+
+    fn run_and_notify(&mut self, cases: &[&Case], notify: &(dyn Fn(&Case) + Sync)) {
         if cases.is_empty() || self.start_error.is_some() {
             return;
         }
         let began = Instant::now();
         match start(self.implementation, self.slowdown) {
             Ok(nodes) => {
-                let outcomes = self.run_on(&nodes, cases);
+                let outcomes = self.run_on(&nodes, cases, notify);
                 self.missed += cases.len() - outcomes.len();
                 self.outcomes.extend(outcomes);
             }
@@ -78,7 +98,12 @@ impl<'a> UdpRun<'a> {
         self.took += began.elapsed();
     }
 
-    fn run_on(&self, nodes: &Nodes, cases: &[&Case]) -> Vec<Outcome> {
+    fn run_on(
+        &self,
+        nodes: &Nodes,
+        cases: &[&Case],
+        notify: &(dyn Fn(&Case) + Sync),
+    ) -> Vec<Outcome> {
         let Self { implementation, progress, .. } = *self;
         let speed = describe_speed(&[implementation], nodes.slowdown());
         progress.begin(&implementation.name, &format!("UDP{speed}"), cases.len());
@@ -91,8 +116,11 @@ impl<'a> UdpRun<'a> {
         };
         let jobs = [1, implementation.limits.jobs, 1];
         let scheduler = Scheduler { jobs, deadline: Some(self.deadline), progress };
-        let mut outcomes =
-            scheduler.run(cases, phase, |case| self.run_unless_blocked(&runner, case));
+        let mut outcomes = scheduler.run(cases, phase, |case| {
+            let outcome = self.run_unless_blocked(&runner, case);
+            notify(case);
+            outcome
+        });
         runner.blame_shared_crashes(cases, &mut outcomes);
         outcomes
     }

@@ -10,6 +10,7 @@ mod model_structure;
 mod null;
 mod observe;
 mod oracle;
+mod parallel_adapters;
 mod processes;
 mod reports;
 mod schemas;

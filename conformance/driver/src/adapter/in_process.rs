@@ -192,7 +192,7 @@ impl RustInProcess {
                 "language": "Rust",
                 "version": env!("CARGO_PKG_VERSION"),
                 "profiles": ["core", "membership", "anti-entropy", "legacy", "sealed", "recovery", "networks", "leases"],
-                "capabilities": ["codec", "core", "lease", "save"],
+                "capabilities": ["codec", "core", "lease", "save", "parallel"],
             }),
             Request::Decode { datagram, legacy, seal } => {
                 let frame = match seal.keyring()? {

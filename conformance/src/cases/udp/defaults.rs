@@ -29,6 +29,7 @@ fn failure_detection() -> Case {
         "has other defaults for failure detection than chapter 11",
     )
     .also(&["MGP1-DIS-001", "MGP1-LIV-008", "MGP1-LIV-010"])
+    .watching_slow_timers()
     .optional();
     case.over_udp(relying_on_probe_types(only_warning(|harness| {
         let node = harness.start_with_default_timing(NodeSettings::default())?;
@@ -69,6 +70,7 @@ fn reconnect_interval() -> Case {
         "MGP1-LIV-017/default-interval",
         "has another default for reconnectInterval than chapter 11",
     )
+    .watching_slow_timers()
     .optional();
     case.over_udp(only_warning(|harness| {
         let listen = harness.free_address()?;
@@ -108,6 +110,7 @@ fn sync_interval() -> Case {
         "MGP1-SYN-001/default-interval",
         "has another default for syncInterval than chapter 11",
     )
+    .watching_slow_timers()
     .optional();
     case.over_udp(only_warning(|harness| {
         let node = harness.start_with_default_timing(NodeSettings::default())?;

@@ -40,6 +40,11 @@ impl AdapterInfo {
         self.says(capability(Needs::Codec))
     }
 
+    /// Returns whether several processes of the adapter can run at once.
+    pub(crate) fn allows_parallel_processes(&self) -> bool {
+        self.says("parallel")
+    }
+
     fn says(&self, capability: &str) -> bool {
         self.capabilities.iter().any(|name| name == capability)
     }

@@ -96,6 +96,7 @@ public final class Adapter {
                 .add("core")
                 .add("lease")
                 .add("save")
+                .add("parallel")
                 .add("with-state");
         return hello;
     }

@@ -1,0 +1,61 @@
+//! Several processes of an adapter share the test cases, but only if the adapter agrees.
+
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::Value;
+
+/// The Python adapter with a bug in its store. It records its start, and lists `parallel` on request.
+const ADAPTER: &str = r#"
+import json, os, sys
+sys.path.insert(0, sys.argv[1])
+from adapter import Adapter
+adapter = Adapter()
+open(f"starts/{os.getpid()}", "w").close()
+for line in sys.stdin:
+    request = json.loads(line)
+    response = adapter.respond(request)
+    if request["op"] == "hello" and sys.argv[2] != "parallel":
+        response["ok"]["capabilities"].remove("parallel")
+    if request["op"] == "digest":
+        response["ok"]["digest"] = "0" * 16
+    print(json.dumps(response), flush=True)
+"#;
+
+/// Returns the number of adapter processes, and each case with its verdict.
+fn run(capability: &str, options: &[&str]) -> (usize, Vec<[Value; 2]>) {
+    let directory = tempfile::tempdir().unwrap();
+    let path = |name| directory.path().join(name);
+    std::fs::write(path("faulty.py"), ADAPTER).unwrap();
+    std::fs::create_dir(path("starts")).unwrap();
+    let node = Path::new(env!("CARGO_MANIFEST_DIR")).join("../python-node");
+    let adapter = format!("python3 faulty.py '{}' {capability}", node.display());
+    let output = Command::new(env!("CARGO_BIN_EXE_mumbai-conformance"))
+        .args(["run", "--adapter", &adapter, "--json", "report.json"])
+        .args(["--case", "MGP1-SYN-003/*", "--case", "MGP1-LIV-001/*"])
+        .args(options)
+        .current_dir(&directory)
+        .output()
+        .unwrap();
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    let report: Value =
+        serde_json::from_slice(&std::fs::read(path("report.json")).unwrap()).unwrap();
+    let outcomes = report["outcomes"].as_array().unwrap().iter();
+    let verdicts = outcomes.map(|it| [it["case"].clone(), it["verdict"].clone()]);
+    (std::fs::read_dir(path("starts")).unwrap().count(), verdicts.collect())
+}
+
+#[test]
+fn a_python_adapter_that_agrees_gets_a_process_for_each_cpu_and_the_same_verdicts() {
+    let cpus = std::thread::available_parallelism().unwrap().get();
+    let (processes, verdicts) = run("serial", &[]);
+    assert_eq!(processes, 1);
+    assert_eq!(run("parallel", &[]), (cpus.min(8), verdicts));
+}
+
+#[test]
+fn a_python_adapter_stays_alone_with_one_job_or_a_limit_on_failures() {
+    for options in [["--jobs", "1"], ["--max-failures", "2"]] {
+        assert_eq!(run("parallel", &options).0, 1, "{options:?}");
+    }
+}
