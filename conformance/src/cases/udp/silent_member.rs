@@ -3,6 +3,7 @@
 //! A peer cannot read the member list. Only an ALIVE member has a heartbeat in the node's answers,
 //! though, and the node probes a live member with GOSSIPs but a DEAD member with PINGs.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::json;
@@ -10,9 +11,9 @@ use serde_json::json;
 use super::failure_detection::{latest, pauses};
 use super::{Case, declare, sorted_gaps};
 use crate::checks::expect;
-use crate::implementation::Timing;
+use crate::implementation::{NodeSettings, Timing};
 use crate::spec::message::wall_ms;
-use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer, relying_on_probe_types};
+use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer, relying_on_probe_types};
 use crate::verdict::CaseError;
 
 pub(super) fn cases() -> Vec<Case> {
@@ -52,6 +53,16 @@ fn silent_member() -> Case {
     }))
 }
 
+/// The case tells delays apart that differ by a quarter of an interval. With the usual interval,
+/// that is less than the delays which the other cases cause while they start their nodes.
+fn slow_node(harness: &UdpHarness<'_>) -> Result<Arc<Node>, CaseError> {
+    match harness.start_node(NodeSettings { gossip_interval_ms: 300, ..NodeSettings::default() }) {
+        // With `--target`, there is only one node.
+        Err(CaseError::Skipped(_)) => harness.shared_node(),
+        node => node,
+    }
+}
+
 fn busy() -> CaseError {
     CaseError::disturbed("an answer of the node in time, because the machine is busy")
 }
@@ -83,7 +94,7 @@ struct Silence {
 
 impl Silence {
     fn observe(harness: &UdpHarness<'_>) -> Result<Self, CaseError> {
-        let node = harness.uncrowded_node()?;
+        let node = slow_node(harness)?;
         let (times, interval) = (node.timing, node.timing.gossip_interval);
         let watcher = harness.member("watcher", &node)?;
         let (lost, late) = (harness.member("lost", &node)?, harness.member("late", &node)?);
