@@ -94,12 +94,15 @@ fn model_finding(
         true => "the sequence is not fully shrunk; raise --case-timeout".to_owned(),
         false => format!("the sequence is not fully shrunk: {error}"),
     }));
-    violation.steps.push(replay_hint(&found.sequence, &check.to_string()));
+    let hint = "for every datagram, add `--bundle DIR`, and give the bundle's file in `sequences/` \
+        to `sequences --replay`";
+    violation.steps.push(hint.to_owned());
     let (file, is_crash) = (found.sequence.text(), check.is_about_exit());
     ModelFinding { check, violation, sequences, file, is_crash, known_failure: None }
 }
 
-/// Saves the sequence in a new temporary directory, and says how to replay it.
+/// Saves a sequence that gave no finding, and is therefore in no bundle, in a new temporary
+/// directory. Says how to replay it.
 fn replay_hint(sequence: &Sequence, name: &str) -> String {
     let directory = tempfile::Builder::new().prefix("mumbai-sequence-").tempdir();
     let directory = directory.map_err(|error| format!("cannot save the sequence: {error}"));

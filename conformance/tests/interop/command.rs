@@ -15,7 +15,10 @@ const EXITS_WITH_3: &str = "trap 'kill $!; wait; exit 3' TERM; \"$@\" & wait";
 
 fn interop(directory: &Path, arguments: &str) -> Output {
     let arguments = template::split(arguments).unwrap();
-    Command::new(SUITE).arg("interop").args(arguments).current_dir(directory).output().unwrap()
+    let mut suite = Command::new(SUITE);
+    // The suite keeps the captures of failed attempts in the temporary directory.
+    suite.arg("interop").args(arguments).current_dir(directory).env("TMPDIR", directory);
+    suite.output().unwrap()
 }
 
 fn read(directory: &Path, file: &str) -> String {
@@ -108,6 +111,7 @@ fn the_github_action_runs_the_selected_scenarios_and_shows_the_matrix() {
         .env("PATH", format!("{binaries}:{}", std::env::var("PATH").unwrap()))
         .envs([("COMMAND", "interop"), ("IMPLEMENTATION", "rust"), ("SCENARIOS", "join\n")])
         .envs([("GITHUB_STEP_SUMMARY", "step-summary"), ("GITHUB_OUTPUT", "step-output")])
+        .env("TMPDIR", directory.path())
         .current_dir(&directory)
         .output()
         .unwrap();
@@ -129,6 +133,7 @@ fn the_github_action_gives_an_installed_suite_the_python_node_and_quotes_no_comm
         .envs([("COMMAND", "interop"), ("IMPLEMENTATION", "python"), ("SCENARIOS", "join")])
         .env("GITHUB_ACTION_PATH", root)
         .env_remove("GITHUB_STEP_SUMMARY")
+        .env("TMPDIR", directory.path())
         .current_dir(&directory)
         .output()
         .unwrap();
@@ -227,6 +232,7 @@ fn an_interrupted_run_reports_the_scenarios_that_have_finished() {
     );
     let mut suite = Command::new(SUITE);
     suite.args(template::split(&arguments).unwrap()).current_dir(&directory);
+    suite.env("TMPDIR", directory.path());
     let suite = suite.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let deadline = Instant::now() + Duration::from_secs(120);
     while !directory.path().join("busy").exists() && Instant::now() < deadline {

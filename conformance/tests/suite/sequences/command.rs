@@ -41,6 +41,7 @@ for line in sys.stdin.buffer:
 fn sequences(directory: &Path, bugs: &str, arguments: &[&str]) -> Command {
     std::fs::write(directory.join("faulty.py"), ADAPTER).unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_mumbai-conformance"));
+    command.env("TMPDIR", directory);
     command.args([
         "sequences",
         "--name",
