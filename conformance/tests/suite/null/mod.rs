@@ -54,6 +54,7 @@ impl Kind {
 const RANDOM_RUNS: usize = 20;
 
 #[test]
+#[ignore = "slow; run it with `cargo test -p conformance -- --ignored`"]
 fn null_adapters_pass_no_case() {
     let mut passed = Vec::new();
     for case in cases::all(seed::DEFAULT) {
@@ -158,6 +159,7 @@ impl Drop for NullThread {
 }
 
 #[test]
+#[ignore = "slow; run it with `cargo test -p conformance -- --ignored`"]
 fn null_nodes_pass_no_case_over_udp() {
     let mut cases = cases::all(seed::DEFAULT);
     cases.retain(|case| matches!(case.procedure, Procedure::Wire(_)));
