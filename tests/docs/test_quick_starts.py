@@ -18,7 +18,7 @@ from support.namespaces import run_isolated
 
 STAND_INS = {
     "cargo run -p mumbai-gossip --": "mumbai-gossip",
-    "cargo run -p conformance --": "mumbai-conformance",
+    "cargo conformance": "mumbai-conformance",
     "/path/to/my-node": "mumbai-gossip run",
     "mumbai-conformance run --": "mumbai-conformance run --case 'MGP1-LIV-001/*' --",
 }

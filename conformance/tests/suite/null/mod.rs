@@ -54,7 +54,7 @@ impl Kind {
 const RANDOM_RUNS: usize = 20;
 
 #[test]
-#[ignore = "slow; run it with `cargo test -p conformance -- --ignored`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
 fn null_adapters_pass_no_case() {
     let mut passed = Vec::new();
     for case in cases::all(seed::DEFAULT) {
@@ -159,7 +159,7 @@ impl Drop for NullThread {
 }
 
 #[test]
-#[ignore = "slow; run it with `cargo test -p conformance -- --ignored`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
 fn null_nodes_pass_no_case_over_udp() {
     let mut cases = cases::all(seed::DEFAULT);
     cases.retain(|case| matches!(case.procedure, Procedure::Wire(_)));
