@@ -132,7 +132,7 @@ class Adapter:
 
 def _hello(_adapter: Adapter, _request: Object) -> Object:
     me = {"adapter": 1, "name": "mumbai-gossip", "language": "Python", "version": __version__}
-    return {**me, "profiles": PROFILES, "capabilities": ["codec", "core", "parallel", "lease", "with-state", "save"]}
+    return {**me, "profiles": PROFILES, "capabilities": ["codec", "core", "lease", "with-state", "save", "parallel"]}
 
 
 def _decode(_adapter: Adapter, request: Object) -> Object:
