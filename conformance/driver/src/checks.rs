@@ -44,6 +44,8 @@ pub struct ModelReport {
     /// One finding for each check that did not hold, the most serious first.
     pub findings: Vec<ModelFinding>,
     pub shortfall: Option<Shortfall>,
+    /// The contents of the file that replays a [`Shortfall::Error`].
+    pub error_file: Option<String>,
 }
 
 /// A check of the model that did not hold.

@@ -140,6 +140,7 @@ fn a_known_failure_does_not_hide_an_error_of_the_adapter() {
     let results = run(&implementation(directory.path(), &entry("MGP1-DIS-004")), adapter);
     assert_eq!(results.outcomes[0].status(), OutcomeStatus::Error);
     assert_eq!(results.profiles[0].violated, ["MGP1-DIS-004"]);
+    assert!(results.outcomes[0].checked.model.error_file.is_some(), "the bundle replays the error");
 }
 
 #[test]
