@@ -16,11 +16,13 @@ use crate::cases::{Case, Level, Procedure};
 use crate::implementation::Implementation;
 use crate::implementation::node::ready::swallowed_sigterm;
 use crate::lock;
-use crate::udp::{Node, Nodes, UdpHarness};
+use crate::udp::{Node, Nodes, Timeout, UdpHarness};
 use crate::verdict::Verdict;
 
 /// After this many failures the remaining cases are skipped, so that a broken node takes seconds.
 const MAX_FAILURES: usize = 20;
+/// How long a failed case waits for the last output of its nodes, on an idle machine.
+const LOG_DELAY: Duration = Duration::from_millis(40);
 
 /// The test cases over UDP of one implementation. They can run in several batches, and no node runs
 /// between two batches.
@@ -268,6 +270,13 @@ impl UdpRunner<'_> {
         } else {
             Doubt::about_timing(was_machine_busy)
         };
+        if matches!(verdict, Verdict::Fail(_)) {
+            // Other threads read the nodes' output, and can lag behind the datagram that failed.
+            let pause = Timeout::after(LOG_DELAY);
+            while !pause.is_over() {
+                thread::sleep(LOG_DELAY / 4);
+            }
+        }
         (Outcome { checked, transcript, log: logs(&used), has_crashed, ..verdict.into() }, doubt)
     }
 
