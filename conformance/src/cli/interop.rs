@@ -19,7 +19,7 @@ use crate::interop::{
     ID_PREFIX, InteropScenario, Lineup, Participant, SCENARIOS, combinations, initial_slowdown,
 };
 use crate::lock;
-use crate::report::console::{Matrix, Ticker};
+use crate::report::console::{Focus, Ticker};
 use crate::run::{Mode, NotRun, Outcome, Part, Progress, Results, Scheduler, stale_failures};
 
 pub(super) const EXIT_STATUS: &str = "\
@@ -100,6 +100,7 @@ pub(super) fn main(options: &Interop) -> Result<u8, String> {
     let own: Vec<Implementation> = own.cloned().collect();
     options.output.check(&own)?;
     let about = about_this_run(options.seed);
+    let focus = if options.scenarios.is_empty() { Focus::WholeRun } else { Focus::NamedCases };
     let recorder = Arc::new(Recorder::default());
     let report_finished = {
         let (recorder, output, about, own) =
@@ -107,12 +108,12 @@ pub(super) fn main(options: &Interop) -> Result<u8, String> {
         let began = Instant::now();
         move || {
             if let Some(results) = recorder.interrupted(about.seed, began.elapsed()) {
-                output.report(results, Matrix::Shown, &about, &[], &own);
+                output.report(results, focus, &about, &[], &own);
             }
         }
     };
     let results = unless_interrupted(report_finished, || options.run(selected, &*recorder));
-    Ok(options.output.report(results, Matrix::Shown, &about, &[], &own))
+    Ok(options.output.report(results, focus, &about, &[], &own))
 }
 
 /// Shows the progress, and keeps the outcomes so that an interrupted run can still report them.

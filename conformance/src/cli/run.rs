@@ -1,11 +1,11 @@
 //! `run`: selects test cases and implementations, runs them, and reports the verdicts.
 
-use super::about_this_run;
 use super::implementations::ImplementationOptions;
 use super::output::Output;
+use super::{about_this_run, warn};
 use crate::cases::glob::matches;
 use crate::cases::{self, Case, Level, Needs};
-use crate::report::console::{self, Matrix};
+use crate::report::console::{self, Focus};
 use crate::run::{self, NotRun, OutcomeStatus, Part, Results, stale_failures};
 use crate::spec::requirements;
 
@@ -67,9 +67,8 @@ pub(super) fn main(mut selection: Selection, output: &Output) -> Result<u8, Stri
     let suite = selection.cases.suite()?;
     output.check(&implementations)?;
     let about = about_this_run(selection.cases.seed);
-    // Whoever names test cases wants their results, not an overview.
-    let matrix = if selection.cases.cases.is_empty() { Matrix::Shown } else { Matrix::Omitted };
-    Ok(output.report(selection.run(&suite)?, matrix, &about, &suite, &implementations))
+    let focus = if selection.cases.cases.is_empty() { Focus::WholeRun } else { Focus::NamedCases };
+    Ok(output.report(selection.run(&suite)?, focus, &about, &suite, &implementations))
 }
 
 impl Selection {
@@ -93,7 +92,7 @@ impl Selection {
         for implementation in &implementations {
             let (known, name) = (&implementation.known_failures, &implementation.name);
             for advice in run::settle_known_failures(known, name, &mut results.outcomes) {
-                eprintln!("warning: {advice}");
+                warn(&format!("warning: {advice}"));
             }
             results.stale.extend(stale_failures(
                 known,

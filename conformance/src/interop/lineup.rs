@@ -99,6 +99,7 @@ impl<'a> Lineup<'a> {
         let mut evidence = ClusterEvidence::default();
         let mut has_crashed = false;
         let verdict = if let Some(missing) = scenario.missing(&self.participants) {
+            evidence.lacking = scenario.lacking(&self.participants);
             Verdict::Skipped(missing)
         } else if self.cannot_join.load(Ordering::Relaxed) {
             Verdict::Skipped("join must pass first".to_owned())

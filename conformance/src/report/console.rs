@@ -1,4 +1,5 @@
-//! The report in a terminal: the problems, the matrix, the verdicts, and a last line of totals.
+//! The report in a terminal: the problems, the matrix, the verdicts, the problem to start with, and
+//! a last line of totals.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,9 +8,11 @@ use std::fmt::Write as _;
 use console::Style;
 
 use super::cause::headlines;
-use super::facts::{self, Depth, clip};
-use super::{CommonCause, common_causes, in_order, matrix, printable, shorten};
-use crate::run::{Conformance, Mode, NotRun, Outcome, Part, Results, Retry, StatusCounts};
+use super::facts::{self, Depth, Fact, clip};
+use super::{Screen, in_order, matrix, printable, shorten};
+use crate::run::{
+    Conformance, Mode, NotRun, Outcome, OutcomeStatus, Part, Results, Retry, StatusCounts,
+};
 use crate::verdict::Verdict;
 
 pub use super::progress::Ticker;
@@ -18,6 +21,9 @@ pub use super::progress::Ticker;
 /// cause, which is among the first.
 pub(super) const MAX_SHOWN: usize = 10;
 
+/// The number of skipped test cases that a note names.
+const MAX_NAMED: usize = 2;
+
 /// Describes an outcome in full. Returns `None` if the test case passed or was skipped.
 pub fn problem(outcome: &Outcome, seed: u64) -> Option<String> {
     outcome.is_problem().then(|| describe(outcome, seed, Depth::Full))
@@ -25,11 +31,17 @@ pub fn problem(outcome: &Outcome, seed: u64) -> Option<String> {
 
 /// Returns a heading, followed by the facts about an outcome.
 pub(super) fn describe(outcome: &Outcome, seed: u64, depth: Depth) -> String {
-    let mut text = format!("{}\n", heading(outcome));
-    for (label, content) in facts::of(outcome, seed, depth) {
-        let _ = writeln!(text, "  {label:<10}{}", content.replace('\n', "\n            "));
+    block(Screen::default(), &heading(outcome), &facts::of(outcome, seed, depth))
+}
+
+fn block(screen: Screen, heading: &str, facts: &[Fact]) -> String {
+    let mut text = screen.fill("", heading);
+    for (label, content) in facts {
+        // The reader copies these, and a line break would spoil the copy.
+        let screen = if ["replay", "capture"].contains(label) { Screen::default() } else { screen };
+        text += &screen.fill(&format!("  {label:<10}"), content);
     }
-    printable(&text)
+    text
 }
 
 /// Returns a line such as `FAIL my-node MGP1-JSN-004/datagrams`.
@@ -37,60 +49,132 @@ pub(super) fn heading(outcome: &Outcome) -> String {
     format!("{} {}", outcome.status().name().to_uppercase(), outcome.title())
 }
 
-/// Renders the whole report. The last line counts the test cases, and is green only if the exit
-/// status is 0.
+/// Renders the whole report for a file or a pipe.
 pub fn render(results: &Results, seed: u64, has_colors: bool) -> String {
-    render_with(Matrix::Shown, results, seed, has_colors)
+    Layout { screen: Screen { width: None, has_colors }, ..Layout::default() }.render(results, seed)
 }
 
-/// Whether a report has the matrix and its legend.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Matrix {
-    Shown,
-    Omitted,
+/// Which test cases the reader is interested in.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Focus {
+    /// The whole run. Problems come with the matrix, and a known failure is only named.
+    #[default]
+    WholeRun,
+    /// The test cases that the reader named. Known failures are described, and there is no matrix.
+    NamedCases,
 }
 
-/// Works like [`render`], but can leave out the matrix.
-pub(crate) fn render_with(table: Matrix, results: &Results, seed: u64, has_colors: bool) -> String {
-    let mut text = String::new();
-    for headline in headlines(results) {
-        let _ = writeln!(text, "{}\n", printable(&headline));
-    }
-    let problems = Vec::from_iter(in_order(results).into_iter().filter(|it| it.is_problem()));
-    // The reader starts with the first problem of each implementation.
-    let mut introduced = BTreeSet::new();
-    for outcome in problems.iter().take(MAX_SHOWN) {
-        let subject = outcome.cluster.is_none().then_some(&outcome.implementation);
-        let depth = if introduced.insert(subject) { Depth::Normal } else { Depth::Brief };
-        let _ = writeln!(text, "{}", describe(outcome, seed, depth));
-    }
-    text.push_str(&others(problems.get(MAX_SHOWN..).unwrap_or_default()));
-    if problems.len() > 1 {
-        text.push_str("For all datagrams and logs, add --html FILE or --bundle DIR.\n\n");
-    }
-    for (implementation, description) in &results.descriptions {
-        let _ = writeln!(text, "{}", printable(&format!("{implementation}: {description}")));
-    }
-    if table == Matrix::Shown && !results.outcomes.is_empty() {
-        let legend: String =
-            matrix::legend(results).iter().map(|line| format!("{line}\n")).collect();
-        let _ = writeln!(text, "{}\n{legend}", matrix::render(results, has_colors, printable));
-    }
-    let notes = notes(results);
-    if !notes.is_empty() {
-        let _ = writeln!(text, "{notes}");
-    }
-    text.push_str(&verdicts(results, has_colors));
-    for CommonCause { implementation, first_case, .. } in &common_causes(results) {
-        let _ = writeln!(text, "{}: start with {first_case}", printable(implementation));
-    }
-    let style = if results.exit_status() == 0 { Style::new().green() } else { Style::new().red() };
-    let _ = writeln!(text, "{}", style.force_styling(has_colors).apply_to(totals(results, seed)));
-    text
+/// How to render the report.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Layout {
+    /// Where the report goes.
+    pub screen: Screen,
+    /// What the reader is interested in.
+    pub focus: Focus,
+    /// Whether the run saves the datagrams and logs that the report leaves out.
+    pub saves_evidence: bool,
 }
 
-/// Lists what did not run, outdated known failures, retries, and the reasons for skipped cases.
+impl Layout {
+    /// Renders the whole report. The last line counts the test cases, and is green only if the exit
+    /// status is 0.
+    pub fn render(self, results: &Results, seed: u64) -> String {
+        let Self { screen, .. } = self;
+        let problems = Vec::from_iter(in_order(results).into_iter().filter(|it| it.is_problem()));
+        let is_green = results.exit_status() == 0;
+        let mut sections = Vec::from_iter(headlines(results).iter().map(|it| screen.fill("", it)));
+        sections.extend(self.problems(&problems, seed));
+        let mut notes = remarks(results);
+        match results.mode {
+            // The matrix is the verdict of `interop`, and has the reasons for skipped scenarios.
+            Mode::Interop => sections.push(matrix::of_scenarios(results, screen)),
+            Mode::Run => {
+                sections.extend((!is_green).then(|| self.overview(results)));
+                notes += &skipped(results);
+            }
+        }
+        sections.push(screen.fill("", &notes));
+        let style = if is_green { Style::new().green() } else { Style::new().red() };
+        let totals = screen.fill("", &totals(results, seed));
+        let totals = style.force_styling(screen.has_colors).apply_to(totals.trim_end());
+        let verdicts = verdicts(results, screen);
+        match self.where_to_start(&problems, seed) {
+            Some(start) => sections.extend([verdicts, start, format!("{totals}\n")]),
+            None => sections.push(format!("{verdicts}{totals}\n")),
+        }
+        sections.retain(|section| !section.is_empty());
+        sections.join("\n")
+    }
+
+    /// Describes the first problems, one in each section, and counts the rest.
+    fn problems(self, problems: &[&Outcome], seed: u64) -> Vec<String> {
+        let is_described =
+            |it: &Outcome| it.status() != OutcomeStatus::Known || self.focus == Focus::NamedCases;
+        let (mut sections, mut rest) = (Vec::new(), String::new());
+        // The reader starts with the first problem of each implementation.
+        let mut introduced = BTreeSet::new();
+        for outcome in problems.iter().take(MAX_SHOWN) {
+            if !is_described(outcome) {
+                let reason = clip(outcome.known_failure.as_deref().unwrap_or_default(), 1, 150);
+                rest += &block(self.screen, &heading(outcome), &[("known", reason)]);
+                continue;
+            }
+            let subject = outcome.cluster.is_none().then_some(&outcome.implementation);
+            let depth = if introduced.insert(subject) { Depth::Normal } else { Depth::Brief };
+            sections.push(block(self.screen, &heading(outcome), &facts::of(outcome, seed, depth)));
+        }
+        rest += &self.screen.fill("", &others(problems.get(MAX_SHOWN..).unwrap_or_default()));
+        if sections.len() > 1 && !self.saves_evidence {
+            rest += "For all datagrams and logs, add --html FILE or --bundle DIR.\n";
+        }
+        sections.push(rest);
+        sections
+    }
+
+    /// Says what each adapter calls itself, and in which requirement groups the problems are.
+    fn overview(self, results: &Results) -> String {
+        let descriptions = results.descriptions.iter();
+        let mut text: String =
+            descriptions.map(|(name, it)| self.screen.fill("", &format!("{name}: {it}"))).collect();
+        if self.focus == Focus::WholeRun {
+            text += &matrix::of_problems(results, self.screen);
+        }
+        text
+    }
+
+    /// Repeats the first problem that fails the run, because its description may have scrolled away.
+    /// For each other implementation or cluster, names only its first such problem.
+    fn where_to_start(self, problems: &[&Outcome], seed: u64) -> Option<String> {
+        let is_harmless =
+            |it: &Outcome| matches!(it.status(), OutcomeStatus::Warning | OutcomeStatus::Known);
+        let mut seen = BTreeSet::new();
+        let mut firsts =
+            problems.iter().filter(|it| !is_harmless(it) && seen.insert(&it.implementation));
+        let heading = |it: &Outcome| {
+            let case = it.cluster.as_ref().map_or(it.case.as_str(), |cluster| cluster.scenario);
+            format!("{}: start with {case}", it.implementation)
+        };
+        let first = firsts.next()?;
+        let others: String = firsts.map(|it| self.screen.fill("", &heading(it))).collect();
+        let wanted =
+            ["rule", "problem", "missing", "error", "at fault", "expected", "actual", "replay"];
+        let mut facts = facts::of(first, seed, Depth::Normal);
+        let mut labels = BTreeSet::new();
+        facts.retain(|(label, _)| wanted.contains(label) && labels.insert(*label));
+        for (_, text) in facts.iter_mut().filter(|(it, _)| !["rule", "replay"].contains(it)) {
+            *text = clip(text, 1, 170);
+        }
+        Some(others + &block(self.screen, &heading(first), &facts))
+    }
+}
+
+/// Returns the [`remarks`], what the generated sequences exercised, and the skipped test cases.
 pub(super) fn notes(results: &Results) -> String {
+    printable(&(remarks(results) + &exercised(results) + &skipped(results)))
+}
+
+/// Lists what did not run, outdated known failures, and retries.
+fn remarks(results: &Results) -> String {
     let mut notes = not_run(results);
     for stale in results.stale.iter().take(MAX_SHOWN) {
         let _ = writeln!(notes, "{}", clip(&stale.to_string(), 5, 600));
@@ -102,7 +186,7 @@ pub(super) fn notes(results: &Results) -> String {
     for (outcome, retry) in results.retried() {
         let _ = writeln!(notes, "passed after a retry: {}", retried(outcome, retry));
     }
-    printable(&(notes + &exercised(results) + &skipped(results)))
+    notes
 }
 
 /// Says for each implementation how many requirements the generated sequences exercised.
@@ -126,11 +210,11 @@ fn exercised(results: &Results) -> String {
 
 /// Describes a pass after a retry in one line.
 pub(super) fn retried(outcome: &Outcome, retry: &Retry) -> String {
-    format!("{}; before: {}", outcome.title(), retry.first_failure)
+    format!("{}. The first attempt {}.", outcome.title(), retry.first_failure.trim_end_matches('.'))
 }
 
 /// Lists the verdict of each claimed profile below the name of its implementation.
-fn verdicts(results: &Results, has_colors: bool) -> String {
+fn verdicts(results: &Results, screen: Screen) -> String {
     let mut text = String::new();
     for profiles in results.profiles.chunk_by(|a, b| a.implementation == b.implementation) {
         let _ = writeln!(text, "{}", printable(&profiles[0].implementation));
@@ -140,8 +224,8 @@ fn verdicts(results: &Results, has_colors: bool) -> String {
                 Conformance::Partial | Conformance::NotTested => Style::new().yellow(),
                 Conformance::Failed => Style::new().red(),
             };
-            let verdict = style.force_styling(has_colors).apply_to(it.verdict.name());
-            let _ = writeln!(text, "  {:<14}{verdict:<13}{}", it.profile, printable(&it.detail));
+            let verdict = style.force_styling(screen.has_colors).apply_to(it.verdict.name());
+            text += &screen.fill(&format!("  {:<14}{verdict:<13}", it.profile), &it.detail);
         }
     }
     text
@@ -199,21 +283,40 @@ pub fn not_run(results: &Results) -> String {
     printable(&results.not_run.iter().map(describe).collect::<String>())
 }
 
-/// Lists the reasons for skipped cases, the most frequent first.
+/// Lists the skipped test cases by reason, the most frequent first. Reasons that differ only in
+/// their last word, such as the name of a placeholder, share a line.
 fn skipped(results: &Results) -> String {
-    let mut reasons: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut groups: BTreeMap<&str, (BTreeSet<&str>, Vec<&Outcome>)> = BTreeMap::new();
     for outcome in &results.outcomes {
         if let Verdict::Skipped(why) = &outcome.verdict {
-            *reasons.entry(why).or_default() += 1;
+            let (stem, last_word) = why.split_at(why.rfind(' ').map_or(why.len(), |it| it + 1));
+            let (last_words, outcomes) = groups.entry(stem).or_default();
+            last_words.insert(last_word);
+            outcomes.push(outcome);
         }
     }
-    let mut reasons: Vec<_> = reasons.into_iter().collect();
-    reasons.sort_by_key(|(_, count)| Reverse(*count));
-    let all: usize = reasons.iter().map(|(_, count)| count).sum();
-    if all == 0 {
-        return String::new();
+    let mut groups = Vec::from_iter(groups);
+    groups.sort_by_key(|(_, (_, outcomes))| Reverse(outcomes.len()));
+    let mut text = String::new();
+    for (stem, (last_words, outcomes)) in groups {
+        let name =
+            |it: &&Outcome| if results.claims.len() > 1 { it.title() } else { it.case.clone() };
+        let mut names = Vec::from_iter(outcomes.iter().take(MAX_NAMED).map(name));
+        if let more @ 1.. = outcomes.len() - names.len() {
+            names.push(format!("{more} more"));
+        }
+        let (why, names) = (list(&Vec::from_iter(last_words), "or"), list(&names, "and"));
+        let _ = writeln!(text, "{} skipped: {stem}{why} ({names})", outcomes.len());
     }
-    let reasons: Vec<String> =
-        reasons.iter().map(|(reason, count)| format!("{reason} ({count})")).collect();
-    format!("{all} skipped: {}\n", reasons.join(", "))
+    text
+}
+
+/// Joins items as in `a, b or c`.
+fn list<T: std::borrow::Borrow<str>>(items: &[T], conjunction: &str) -> String {
+    match items {
+        [rest @ .., last] if !rest.is_empty() => {
+            format!("{} {conjunction} {}", rest.join(", "), last.borrow())
+        }
+        _ => items.concat(),
+    }
 }

@@ -6,13 +6,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use comfy_table::{Cell, CellAlignment, Table, presets};
 use console::{Color, Style};
 
+use super::{Screen, printable};
 use crate::cases::Needs;
 use crate::interop::{InteropScenario, SCENARIOS};
 use crate::run::{Mode, Outcome, OutcomeStatus, Results, StatusCounts};
 use crate::spec::groups;
+use crate::verdict::Verdict;
 
 /// The number of lines above the first row: the headings and the rule.
 const HEADER_LINES: usize = 2;
+
+/// The number of columns that the reason beside a skipped scenario should have at least.
+const REASON_WIDTH: usize = 24;
 
 /// The colors of the last cells in each line of a table, by line number.
 type LineColors = BTreeMap<usize, Vec<Option<Color>>>;
@@ -54,38 +59,104 @@ fn paint(line: &str, colors: &[Option<Color>]) -> String {
     parts.join("|")
 }
 
-/// Returns the code and name of each requirement group that has an outcome.
-fn used_groups(results: &Results) -> Vec<(&'static str, &'static str)> {
-    let used: BTreeSet<&str> = results.outcomes.iter().map(Outcome::group).collect();
+/// Returns the code and name of each requirement group that has one of these outcomes.
+fn used_groups(outcomes: &[&Outcome]) -> Vec<(&'static str, &'static str)> {
+    let used: BTreeSet<&str> = outcomes.iter().map(|outcome| outcome.group()).collect();
     groups::GROUPS.into_iter().filter(|(_, name)| used.contains(name)).collect()
 }
 
-/// Renders the matrix, with ANSI colors if `has_colors` is set. `escape` makes the name of an
-/// implementation safe for the output format.
-pub fn render(results: &Results, has_colors: bool, escape: fn(&str) -> String) -> String {
+fn new_table() -> Table {
     let mut table = Table::new();
     table.load_style(presets::ASCII_MARKDOWN);
-    let mut colors = LineColors::new();
-    match results.mode {
-        Mode::Run => colors = fill_with_groups(&mut table, results, escape),
-        Mode::Interop => fill_with_scenarios(&mut table, results, escape),
-    }
-    let lines = table.lines().enumerate().map(|(number, line)| match colors.get(&number) {
-        Some(colors) if has_colors => paint(&line, colors),
-        _ => line,
-    });
-    Vec::from_iter(lines).join("\n")
+    table
 }
 
-fn fill_with_scenarios(table: &mut Table, results: &Results, escape: fn(&str) -> String) {
+/// Renders the whole matrix and its legend. `escape` makes the name of an implementation safe.
+pub fn markdown(results: &Results, escape: fn(&str) -> String) -> String {
+    let all = Vec::from_iter(&results.outcomes);
+    let (table, legend) = match results.mode {
+        Mode::Run => (group_table(results, &all, false, escape), legend(&all).join(" ")),
+        Mode::Interop => {
+            let grid = ScenarioGrid::of(results);
+            let headings = grid.columns.iter().map(|heading| escape(heading));
+            (scenario_table(results, &grid, headings), String::new())
+        }
+    };
+    format!("{table}\n\n{legend}\n")
+}
+
+/// Renders the rows and columns of the matrix of `run` that have a problem, and their legend.
+/// Returns nothing if they are too wide for the screen.
+pub fn of_problems(results: &Results, screen: Screen) -> String {
+    let problems = Vec::from_iter(results.outcomes.iter().filter(|it| it.is_problem()));
+    let table = group_table(results, &problems, screen.has_colors, printable);
+    if problems.is_empty() || !screen.fits(&table, 0) {
+        return String::new();
+    }
+    format!("{table}\n{}", screen.fill("", &legend(&problems).join("\n")))
+}
+
+/// Renders the matrix of `interop`, with the reason beside each skipped scenario. If the names of
+/// the clusters are too wide for the screen, the columns have numbers and a legend.
+pub fn of_scenarios(results: &Results, screen: Screen) -> String {
     let grid = ScenarioGrid::of(results);
-    let headings = grid.columns.iter().map(|heading| escape(heading));
+    if grid.rows.is_empty() {
+        return String::new();
+    }
+    let reasons = Vec::from_iter(grid.rows.iter().map(|(_, row)| {
+        reasons_to_skip(row.iter().flatten().map(|index| &results.outcomes[*index]))
+    }));
+    let spare = if reasons.iter().all(String::is_empty) { 0 } else { REASON_WIDTH };
+    let mut table = scenario_table(results, &grid, grid.columns.iter().map(|it| printable(it)));
+    let mut legend = String::new();
+    if !screen.fits(&table, spare) {
+        table = scenario_table(results, &grid, (1..=grid.columns.len()).map(|it| it.to_string()));
+        let names = grid.columns.iter().zip(1..).map(|(name, number)| format!("{number} = {name}"));
+        legend = screen.fill("Clusters: ", &Vec::from_iter(names).join(", "));
+    }
+    if results.outcomes.iter().flat_map(|it| &it.cluster).any(|it| !it.lacking.is_empty()) {
+        legend +=
+            &screen.fill("", "Needs: a profile to claim, or a {placeholder} for the command.");
+    }
+    let lines = Vec::from_iter(table.lines());
+    let (header, rows) = lines.split_at(lines.len() - reasons.len());
+    let rows = rows.iter().zip(&reasons).map(|(row, reason)| match reason.as_str() {
+        "" => format!("{row}\n"),
+        reason => screen.fill(&format!("{row} "), reason),
+    });
+    format!("{}\n{}{legend}", header.join("\n"), String::from_iter(rows))
+}
+
+/// Says briefly why some cells of one scenario were skipped.
+fn reasons_to_skip<'a>(cells: impl Iterator<Item = &'a Outcome>) -> String {
+    let (mut lacking, mut reasons) = (BTreeSet::new(), BTreeSet::new());
+    for outcome in cells {
+        match (&outcome.verdict, &outcome.cluster) {
+            (_, Some(cluster)) if !cluster.lacking.is_empty() => {
+                lacking.extend(cluster.lacking.iter().map(String::as_str));
+            }
+            (Verdict::Skipped(why), _) => _ = reasons.insert(why.clone()),
+            _ => {}
+        }
+    }
+    let lacking = Vec::from_iter(lacking).join(", ");
+    let needs = (!lacking.is_empty()).then(|| format!("needs {lacking}"));
+    Vec::from_iter(needs.into_iter().chain(reasons)).join("; ")
+}
+
+fn scenario_table(
+    results: &Results,
+    grid: &ScenarioGrid,
+    headings: impl Iterator<Item = String>,
+) -> String {
+    let mut table = new_table();
     table.set_header(std::iter::once("scenario".to_owned()).chain(headings));
-    for (scenario, row) in grid.rows {
+    for (scenario, row) in &grid.rows {
         let cells =
             row.iter().map(|index| index.map_or("", |index| label(&results.outcomes[index])));
         table.add_row(std::iter::once(scenario.name).chain(cells));
     }
+    table.to_string()
 }
 
 /// Returns the words that stand for an outcome in the interop matrix.
@@ -128,18 +199,22 @@ impl ScenarioGrid {
     }
 }
 
-fn fill_with_groups(
-    table: &mut Table,
+/// Renders the rows and columns that have one of the outcomes in `shown`. Their cells count all
+/// outcomes.
+fn group_table(
     results: &Results,
+    shown: &[&Outcome],
+    has_colors: bool,
     escape: fn(&str) -> String,
-) -> LineColors {
+) -> String {
     let mut rows: BTreeMap<(&str, Needs), BTreeMap<&str, StatusCounts>> = BTreeMap::new();
     for outcome in &results.outcomes {
         let row = rows.entry((outcome.implementation.as_str(), outcome.needs)).or_default();
         row.entry(outcome.group()).or_default().add(outcome.status());
         row.entry("all").or_default().add(outcome.status());
     }
-    let mut columns = used_groups(results);
+    rows.retain(|row, _| shown.iter().any(|it| (it.implementation.as_str(), it.needs) == *row));
+    let (mut table, mut columns) = (new_table(), used_groups(shown));
     columns.push(("all", "all"));
     let codes = columns.iter().map(|(code, _)| *code);
     table.set_header(["implementation", "through"].into_iter().chain(codes));
@@ -153,15 +228,16 @@ fn fill_with_groups(
         table
             .add_row([Cell::new(implementation), Cell::new(needs.name())].into_iter().chain(cells));
     }
-    colors
+    let lines = table.lines().enumerate().map(|(number, line)| match colors.get(&number) {
+        Some(colors) if has_colors => paint(&line, colors),
+        _ => line,
+    });
+    Vec::from_iter(lines).join("\n")
 }
 
-/// Returns sentences that explain the cells, rows and columns of the matrix.
-pub fn legend(results: &Results) -> Vec<String> {
-    if results.mode == Mode::Interop {
-        return Vec::new();
-    }
-    let used: BTreeSet<Needs> = results.outcomes.iter().map(|outcome| outcome.needs).collect();
+/// Returns sentences that explain the cells, and the rows and columns that have these outcomes.
+fn legend(shown: &[&Outcome]) -> Vec<String> {
+    let used: BTreeSet<Needs> = shown.iter().map(|outcome| outcome.needs).collect();
     let way = |needs: Needs| {
         let meaning = match needs {
             Needs::Codec => "the adapter's encoder and decoder",
@@ -171,9 +247,9 @@ pub fn legend(results: &Results) -> Vec<String> {
         };
         format!("{} = {meaning}", needs.name())
     };
-    let groups = used_groups(results).into_iter().map(|(code, name)| format!("{code} {name}"));
+    let groups = used_groups(shown).into_iter().map(|(code, name)| format!("{code} {name}"));
     vec![
-        "Cells: cases passed/run; ✓ all passed, ✗ failure, ? inconclusive or error, ! warning, \
+        "Cells: passed/run; ✓ all passed, ✗ failure, ? inconclusive or error, ! warning, \
          ○ known failure."
             .to_owned(),
         format!("Through: {}.", Vec::from_iter(used.into_iter().map(way)).join(", ")),

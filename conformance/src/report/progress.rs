@@ -7,17 +7,22 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use super::Screen;
 use super::console::heading;
 use crate::lock;
 use crate::run::{NotRun, Outcome, Progress};
-use crate::text::{printable, shorten};
+use crate::text::shorten;
 
 /// Pause between two status lines in a log file. A terminal shows the status all the time.
 const LOG_INTERVAL: Duration = Duration::from_secs(30);
 
+/// From this time on, the status line warns against judging the remaining time by its counts.
+const LONG_RUN: Duration = Duration::from_secs(10);
+
 /// Writes progress to standard error.
 pub struct Ticker {
     terminal: console::Term,
+    began: Instant,
     running: Mutex<RunningGroups>,
 }
 
@@ -36,50 +41,53 @@ impl Default for Ticker {
     fn default() -> Self {
         Self {
             terminal: console::Term::stderr(),
+            began: Instant::now(),
             running: Mutex::new(RunningGroups { groups: BTreeMap::new(), printed: Instant::now() }),
         }
     }
 }
 
 // Write errors are ignored, because a run continues even if nobody reads its progress.
-impl Progress for Ticker {
-    fn begin(&self, implementation: &str, transport: &str, cases: usize) {
-        let group = CaseGroup { done: 0, total: cases };
-        let mut running = lock(&self.running);
-        running.groups.insert(implementation.to_owned(), group);
+impl Ticker {
+    /// Replaces the status line with a text that stays.
+    fn print(&self, text: &str) {
         if self.terminal.is_term() {
             let _ = self.terminal.clear_line();
         }
-        let _ =
-            self.terminal.write_line(&format!("{implementation}, {transport}: {}", counted(cases)));
+        let _ = self.terminal.write_str(&Screen::stderr().fill("", text));
+    }
+}
+
+impl Progress for Ticker {
+    fn begin(&self, implementation: &str, transport: &str, cases: usize) {
+        let mut running = lock(&self.running);
+        // The last cases of the previous group may still be running.
+        let previous = running.groups.get(implementation);
+        let unfinished = previous.map_or(0, |group| group.total.saturating_sub(group.done));
+        let group = CaseGroup { done: 0, total: cases + unfinished };
+        running.groups.insert(implementation.to_owned(), group);
+        self.print(&format!("{implementation}, {transport}: {}", counted(cases)));
     }
 
     fn cannot_run(&self, NotRun { implementation, what, why, .. }: &NotRun) {
         let _running = lock(&self.running);
-        if self.terminal.is_term() {
-            let _ = self.terminal.clear_line();
-        }
-        let line = format!("  NOT RUN {implementation} {what}: {}", shorten(why, 8_000));
-        let _ = self.terminal.write_line(&printable(&line));
+        self.print(&format!("  NOT RUN {implementation} {what}: {}", shorten(why, 8_000)));
     }
 
     fn end(&self, outcome: &Outcome) {
-        let is_terminal = self.terminal.is_term();
         let mut running = lock(&self.running);
         if let Some(group) = running.groups.get_mut(&outcome.implementation) {
             group.done += 1;
         }
-        if is_terminal {
-            let _ = self.terminal.clear_line();
-        }
-        if outcome.is_problem() {
-            let _ = self.terminal.write_line(&format!("  {}", heading(outcome)));
-        }
-        let Some(status) = running.status() else {
+        let problem = outcome.is_problem().then(|| format!("  {}", heading(outcome)));
+        self.print(&problem.unwrap_or_default());
+        let Some(status) = running.status(self.began.elapsed()) else {
             return;
         };
-        if is_terminal {
-            let _ = self.terminal.write_str(&status);
+        if self.terminal.is_term() {
+            // Clearing a line that has wrapped would leave its first row behind.
+            let width = usize::from(self.terminal.size().1).saturating_sub(1).max(1);
+            let _ = self.terminal.write_str(&console::truncate_str(&status, width, "…"));
         } else if running.printed.elapsed() >= LOG_INTERVAL {
             running.printed = Instant::now();
             let _ = self.terminal.write_line(&status);
@@ -97,12 +105,13 @@ fn counted(cases: usize) -> String {
 
 impl RunningGroups {
     /// `  java 31/158, python 1200/3089`; finished groups are omitted.
-    fn status(&self) -> Option<String> {
+    fn status(&self, elapsed: Duration) -> Option<String> {
         let unfinished = self.groups.iter().filter(|(_, group)| group.done < group.total);
         let counts: Vec<String> = unfinished
             .map(|(name, group)| format!("{name} {}/{}", group.done, group.total))
             .collect();
-        (!counts.is_empty()).then(|| format!("  {}", counts.join(", ")))
+        let caveat = if elapsed < LONG_RUN { "" } else { "; a few cases take most of the time" };
+        (!counts.is_empty()).then(|| format!("  {}{caveat}", counts.join(", ")))
     }
 }
 
@@ -126,12 +135,21 @@ mod tests {
                     .collect(),
                 printed: Instant::now(),
             }
-            .status()
+            .status(Duration::ZERO)
         };
         assert_eq!(
             status(&[("java", 1), ("python", 2), ("rust", 125)]).as_deref(),
             Some("  java 1/125, python 2/125")
         );
         assert_eq!(status(&[("java", 125)]), None);
+    }
+
+    #[test]
+    fn a_new_group_counts_the_unfinished_cases_of_the_previous_group() {
+        let ticker = Ticker::default();
+        ticker.begin("java", "UDP", 2);
+        ticker.begin("java", "JNI", 100);
+        let status = lock(&ticker.running).status(LONG_RUN);
+        assert_eq!(status.as_deref(), Some("  java 0/102; a few cases take most of the time"));
     }
 }

@@ -10,13 +10,16 @@ use crate::spec::requirements;
 use crate::verdict::Violation;
 
 /// The part of an [`Outcome`](crate::run::Outcome) that only `interop` has. Unless the scenario
-/// failed or had an error, only `nodes` and `scenario` are filled.
+/// failed or had an error, only `nodes`, `scenario` and `lacking` are filled.
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct ClusterEvidence {
     /// The name of each node's implementation.
     pub nodes: Vec<String>,
     /// The name of the scenario.
     pub scenario: &'static str,
+    /// The placeholders and profiles for lack of which the scenario was skipped.
+    #[serde(skip)]
+    pub lacking: Vec<String>,
     /// The entries or member lists that differ from what was expected, one per line.
     pub differences: Vec<String>,
     /// The violated requirements. If there are none, the traffic does not show who is at fault.

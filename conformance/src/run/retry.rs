@@ -12,6 +12,7 @@ use super::{Outcome, OutcomeStatus};
 use crate::lock;
 use crate::oracle::pattern::excerpt;
 pub use crate::retry_policy::RetryPolicy;
+use crate::verdict::Verdict;
 
 /// After this many failures have been confirmed by a retry, later failures are believed at once.
 const MAX_CONFIRMED: usize = 3;
@@ -26,7 +27,7 @@ const MAX_SLOWDOWN: u64 = 8;
 pub struct Retry {
     /// The factor by which timers were longer in the attempt that passed.
     pub slowdown: u64,
-    /// What went wrong in the first attempt.
+    /// What went wrong, as the rest of a sentence that begins with "The first attempt".
     pub first_failure: String,
 }
 
@@ -86,7 +87,7 @@ impl RetryPolicy {
             }
             match (retry.status(), doubt) {
                 (OutcomeStatus::Pass, _) => {
-                    let first_failure = excerpt(&first.summary());
+                    let first_failure = excerpt(&what_went_wrong(&first));
                     latest =
                         Some(Outcome { retry: Some(Retry { slowdown, first_failure }), ..retry });
                     break;
@@ -110,13 +111,21 @@ impl RetryPolicy {
     }
 }
 
+/// Leaves out the advice of an inconclusive attempt, because the retry has already followed it.
+fn what_went_wrong(attempt: &Outcome) -> String {
+    match &attempt.verdict {
+        Verdict::Fail(it) => format!("expected {}, but got {}", it.expected, it.actual),
+        Verdict::Inconclusive(gap) => format!("did not get {}", gap.missing),
+        _ => format!("failed: {}", attempt.summary()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
 
     use super::*;
     use crate::cases::Needs;
-    use crate::verdict::Verdict;
 
     /// `None` is an attempt that passes. Returns the outcome and each attempt's slowdown.
     fn run(policy: &RetryPolicy, script: &[Option<Doubt>]) -> (Outcome, Vec<u64>) {
@@ -146,8 +155,18 @@ mod tests {
         let script = [Some(Doubt::Load), Some(Doubt::Load), None];
         let (outcome, slowdowns) = run(&RetryPolicy::default(), &script);
         assert_eq!((outcome.status(), slowdowns), (OutcomeStatus::Pass, vec![1, 2, 4]));
-        assert_eq!(outcome.retry.unwrap().first_failure, "expected x, got attempt 0");
+        assert_eq!(outcome.retry.unwrap().first_failure, "expected x, but got attempt 0");
         assert_eq!(outcome.first_attempt.unwrap().status(), OutcomeStatus::Fail);
+    }
+
+    #[test]
+    fn a_pass_after_a_disturbed_attempt_does_not_advise_another_attempt() {
+        let disturbed = Verdict::inconclusive("an answer in time", "run the case again");
+        let outcome = RetryPolicy::default().run(1, |slowdown| match slowdown {
+            None => (disturbed.clone().into(), Doubt::Disturbed),
+            Some(_) => (Verdict::Pass.into(), Doubt::None),
+        });
+        assert_eq!(outcome.retry.unwrap().first_failure, "did not get an answer in time");
     }
 
     #[test]

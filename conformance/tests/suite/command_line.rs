@@ -121,6 +121,29 @@ fn no_color_turns_off_the_colors_in_a_terminal() {
     assert_eq!([is_colored(""), is_colored("NO_COLOR=1")], [true, false]);
 }
 
+#[cfg(target_os = "linux")]
+#[test]
+fn smoke_needs_one_row_for_each_step_and_wraps_in_a_narrow_terminal() {
+    let job = Job::new();
+    let widest = |text: &str| text.lines().map(|line| line.chars().count()).max().unwrap();
+    let piped = expect(job.suite(&["smoke"]).args(NODE), 0);
+    assert!(widest(&piped) <= 100, "{piped}");
+    let line = format!("stty cols 50 rows 30; '{SUITE}' smoke --wire '{}'", NODE[1]);
+    let mut script = Command::new("script");
+    script.args(["-qec", &line, "/dev/null"]).stdin(Stdio::null()).current_dir(job.0.path());
+    let narrow = expect(&mut script, 0);
+    assert!(widest(&piped) > 50 && widest(&narrow) <= 50, "{narrow}");
+}
+
+#[test]
+fn interop_shows_the_reason_for_a_skipped_scenario_in_its_row() {
+    let job = Job::new();
+    let mut command = job.suite(&["interop", "--impl", "rust", "--scenario", "nat"]);
+    let text = expect(command.args(["--wire", &format!("{} --seed {{seed}}", NODE[1])]), 3);
+    let row = text.lines().find(|line| line.starts_with("| nat ")).unwrap();
+    assert!(row.ends_with("| needs networks, {advertise}") && !text.contains("has no"), "{text}");
+}
+
 #[test]
 fn a_closed_pipe_changes_neither_the_exit_status_nor_the_reports() {
     let job = Job::new();
@@ -145,11 +168,11 @@ fn a_report_named_dash_is_alone_on_standard_output() {
 }
 
 #[test]
-fn a_python_node_gets_the_matrix_and_its_legend_unless_the_user_names_cases() {
+fn a_failing_python_node_gets_the_matrix_and_its_legend_unless_the_user_names_cases() {
     let job = Job::new();
-    let named = expect(&mut job.ping(&NODE), 0);
+    let named = expect(job.ping(&SCRIPTED).env("MODE", "talkative"), 1);
     let all = expect(job.suite(&["run"]).args(SCRIPTED).env("MODE", "talkative"), 1);
-    assert!(named.contains("1 passed") && named.contains("core          partial"), "{named}");
+    assert!(named.contains("1 failed") && named.contains("core          failed"), "{named}");
     for part in ["| implementation", "Cells:", "Groups:"] {
         assert!(all.contains(part) && !named.contains(part), "{part}:\n{all}\n{named}");
     }
@@ -297,7 +320,12 @@ fn a_python_node_that_passes_after_a_retry_is_marked_and_keeps_its_first_attempt
     let job = Job::new();
     let reports = ["--json", "r.json", "--junit", "junit", "--html", "html", "--bundle", "b"];
     let text = expect(job.ping(&reports).args(SCRIPTED).env("MODE", "flaky"), 0);
-    assert!(text.contains(&format!("passed after a retry: python3 {PING}")), "{text}");
+    assert!(
+        text.contains(&format!(
+            "passed after a retry: python3 {PING}. The first attempt expected "
+        )),
+        "{text}"
+    );
     let report: Value = serde_json::from_str(&job.read("r.json")).unwrap();
     assert!(report["outcomes"][0]["retry"]["slowdown"].as_u64() > Some(1));
     assert_eq!(report["outcomes"][0]["firstAttempt"]["verdict"], "fail");

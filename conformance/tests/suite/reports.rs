@@ -8,11 +8,13 @@ use std::time::Duration;
 use crate::null::{Kind, NullAdapter};
 use conformance::cases::{self, Needs, Procedure};
 use conformance::implementation::adapter::recording::RecordingAdapter;
+use conformance::interop::ClusterEvidence;
 use conformance::oracle::sealed::without_keys;
 use conformance::report::about::About;
 use conformance::report::bundle::{self, Bundle};
-use conformance::report::{console, html, json, junit, summary};
-use conformance::run::{Conformance, NotRun, Outcome, Part, ProfileVerdict, Results, Retry};
+use conformance::report::console::Layout;
+use conformance::report::{Screen, console, html, json, junit, summary};
+use conformance::run::{Conformance, Mode, NotRun, Outcome, Part, ProfileVerdict, Results, Retry};
 use conformance::spec::message;
 use conformance::verdict::{Direction, Gap, LoggedDatagram, Verdict, Violation};
 use serde_json::json;
@@ -79,7 +81,8 @@ fn results() -> Results {
         .extend((4..8).map(|n| outcome(&format!("MGP1-FRM-00{n}/a"), Needs::Codec, Verdict::Pass)));
     let absent = NotRun::failed("absent", Part::Udp, "no node starts".to_owned());
     outcomes[5].log = Some(format!("listening\n{HOSTILE}"));
-    outcomes[8].retry = Some(Retry { slowdown: 2, first_failure: "no `PONG`".to_owned() });
+    outcomes[8].retry =
+        Some(Retry { slowdown: 2, first_failure: "did not get a `PONG`".to_owned() });
     let profiles = vec![
         profile("core", Conformance::Failed, "MGP1-JSN-004, MGP1-STO-006"),
         profile("legacy", Conformance::NotTested, "the command has no {legacy}"),
@@ -221,6 +224,96 @@ fn no_text_of_a_node_controls_the_terminal_or_breaks_the_xml() {
 #[test]
 fn the_console_begins_with_the_cause_and_shows_what_proves_each_failure() {
     insta::assert_snapshot!(console::render(&results(), 1, false));
+}
+
+const TERMINAL: Screen = Screen { width: Some(100), has_colors: false };
+
+/// Renders the report for a terminal, in which only a command may be wider than the screen.
+fn in_terminal(results: &Results) -> String {
+    let text = Layout { screen: TERMINAL, ..Layout::default() }.render(results, 1);
+    let is_too_wide = |line: &&str| line.chars().count() > 100 && !line.starts_with("  replay ");
+    assert_eq!(text.lines().find(is_too_wide), None, "{text}");
+    text
+}
+
+#[test]
+fn a_green_run_shows_only_the_verdicts_and_the_totals() {
+    let mut results = crate::verdicts::assessed(crate::verdicts::all_pass(&["core"]));
+    results.descriptions.insert("node".to_owned(), "node 1.0 (Go)".to_owned());
+    let text = in_terminal(&results);
+    assert!(text.starts_with("node\n  core          conformant   all "), "{text}");
+    assert_eq!(text.lines().count(), 3, "{text}");
+}
+
+#[test]
+fn a_red_run_ends_with_the_rule_to_start_from_and_its_replay_command() {
+    let text = in_terminal(&results());
+    let end = Vec::from_iter(text.lines().rev().take(8));
+    assert!(end[0].starts_with("4 passed, 3 failed, "), "{text}");
+    assert!(end[2].ends_with(" run --case MGP1-STO-006/hostile --seed 1 --impl broken"), "{text}");
+    assert!(end[6].starts_with("  rule      MGP1-STO-006 A node MUST keep"), "{text}");
+    assert_eq!(end[7], "broken: start with MGP1-STO-006/hostile");
+}
+
+#[test]
+fn a_run_that_fails_without_a_violation_ends_with_its_error_and_not_with_a_warning() {
+    let mut results = results();
+    results.outcomes.retain(|it| !it.case.starts_with("MGP1-STO-") && it.needs != Needs::Wire);
+    let end = "broken: start with MGP1-LIV-008/broke\n  error     the adapter died\n  replay ";
+    assert!(in_terminal(&results).contains(end));
+}
+
+#[test]
+fn a_known_failure_is_described_only_if_the_user_names_test_cases() {
+    let mut results = results();
+    results.outcomes.retain(|outcome| outcome.known_failure.is_some());
+    assert!(
+        in_terminal(&results).starts_with("KNOWN broken MGP1-JSN-004/a\n  known     issue 12\n")
+    );
+    let named = Layout { focus: console::Focus::NamedCases, ..Layout::default() };
+    assert!(named.render(&results, 1).contains("  expected  x\n"));
+}
+
+#[test]
+fn the_console_does_not_recommend_a_report_that_the_run_writes() {
+    let text =
+        |saves_evidence| Layout { saves_evidence, ..Layout::default() }.render(&results(), 1);
+    assert_eq!([false, true].map(|it| text(it).contains("--html")), [true, false]);
+}
+
+#[test]
+fn a_matrix_that_is_wider_than_the_terminal_is_left_out() {
+    let error = |case: &cases::Case| outcome(&case.id, case.needs, Verdict::Error("x".to_owned()));
+    let outcomes = cases::quick(1).iter().map(error).collect();
+    let results = Results { outcomes, ..Results::default() };
+    assert!(console::render(&results, 1, false).contains("| implementation "));
+    assert!(!in_terminal(&results).contains("| implementation "));
+}
+
+#[test]
+fn skipped_cases_are_named_and_their_missing_placeholders_share_a_line() {
+    let skipped = |(number, name)| {
+        let verdict = Verdict::Skipped(format!("the command has no {{{name}}}"));
+        outcome(&format!("MGP1-STO-006/{number}"), Needs::Wire, verdict)
+    };
+    let outcomes = ["set", "seed", "set", "host"].into_iter().enumerate().map(skipped).collect();
+    let text = console::render(&Results { outcomes, ..Results::default() }, 1, false);
+    let note = "4 skipped: the command has no {host}, {seed} or {set} \
+        (MGP1-STO-006/0, MGP1-STO-006/1 and 2 more)\n";
+    assert!(text.starts_with(note), "{text}");
+}
+
+#[test]
+fn the_clusters_of_a_wide_interop_matrix_have_numbers() {
+    let cell = |number| {
+        let nodes = vec!["rust".to_owned(), format!("minimal-node-{number}")];
+        let cluster = ClusterEvidence { nodes, scenario: "join", ..ClusterEvidence::default() };
+        Outcome { cluster: Some(cluster.into()), ..Verdict::Pass.into() }
+    };
+    let outcomes = (1..=7).map(cell).collect();
+    let text = in_terminal(&Results { mode: Mode::Interop, outcomes, ..Results::default() });
+    assert!(text.starts_with("| scenario | 1    | 2    |"), "{text}");
+    assert!(text.contains("\nClusters: 1 = rust + minimal-node-1, 2 = "), "{text}");
 }
 
 #[test]

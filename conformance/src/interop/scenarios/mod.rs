@@ -148,11 +148,30 @@ impl InteropScenario {
     /// Explains which placeholders and profiles these nodes lack for the scenario, if any.
     pub fn missing(&self, nodes: &[&Participant]) -> Option<String> {
         let mut reasons: Vec<String> = Vec::new();
-        for need in [Placeholder("seed")].iter().chain(self.needs) {
+        for need in self.all_needs() {
             reasons.extend(nodes.iter().filter_map(|node| need.unmet_by(node, nodes)));
         }
         reasons.dedup();
         (!reasons.is_empty()).then(|| reasons.join("; "))
+    }
+
+    /// Names the placeholders that a node's command lacks, and the profiles that are not claimed.
+    pub(super) fn lacking(&self, nodes: &[&Participant]) -> Vec<String> {
+        let name = |need: Need| match need {
+            Placeholder(it) if !nodes.iter().all(|node| node.has_placeholder(it)) => {
+                Some(format!("{{{it}}}"))
+            }
+            Profile(it) if !nodes.iter().all(|node| node.claims(it)) => Some(it.to_owned()),
+            ProfileInOneNode(it) if !nodes.iter().any(|node| node.claims(it)) => {
+                Some(it.to_owned())
+            }
+            _ => None,
+        };
+        self.all_needs().filter_map(name).collect()
+    }
+
+    fn all_needs(&self) -> impl Iterator<Item = Need> {
+        std::iter::once(Placeholder("seed")).chain(self.needs.iter().copied())
     }
 }
 
