@@ -10,7 +10,7 @@ use crate::implementation::build::checkout;
 use crate::implementation::command::{CommandLine, quote, show};
 use crate::implementation::node::placeholders;
 use crate::implementation::{
-    self, Implementation, Limits, absent, built_in, check_profiles, names,
+    self, Implementation, Limits, Shutdown, absent, built_in, check_profiles, names,
 };
 use crate::run::{NotRun, Part};
 
@@ -40,6 +40,10 @@ pub(super) struct NodeOptions {
     #[arg(long, value_name = "SECONDS", default_value_t = Limits::default().start.as_secs(),
         value_parser = value_parser!(u64).range(1..=3600))]
     start_timeout: u64,
+    /// Stop nodes with SIGTERM unless a test needs a crash, and adapters by closing their input, so
+    /// that coverage tools can write their results
+    #[arg(long)]
+    graceful_stop: bool,
     /// The command that starts a node, unquoted, as an alternative to --wire:
     /// mumbai-conformance run -- ./my-node --id {id} --port {port}
     #[arg(last = true, value_name = "COMMAND")]
@@ -73,8 +77,9 @@ pub(super) struct ImplementationOptions {
     /// Start no more test cases on an implementation after N failures [default: 20 over UDP]
     #[arg(long, value_name = "N")]
     max_failures: Option<usize>,
-    /// Run at most N implementations at once, and at most N UDP test cases on each. UDP cases mostly
-    /// wait, so N can be far above the number of CPUs
+    /// Run at most N implementations at once. For each, run at most N UDP test cases, and at most N
+    /// processes of an adapter with the capability `parallel`. UDP cases mostly wait, so N can be far
+    /// above the number of CPUs
     #[arg(long, value_name = "N", default_value_t = Limits::default().jobs as u64,
         value_parser = value_parser!(u64).range(1..=1024))]
     jobs: u64,
@@ -142,6 +147,11 @@ impl ImplementationOptions {
                 jobs: self.jobs(),
                 failures: self.max_failures,
                 is_shared: false,
+                shutdown: if self.nodes.graceful_stop {
+                    Shutdown::Graceful
+                } else {
+                    Shutdown::Kill
+                },
             };
         }
         let mut names: Vec<&str> = selected.iter().map(|node| node.name.as_str()).collect();

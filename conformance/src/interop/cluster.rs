@@ -127,10 +127,11 @@ impl<'a> ProcessNode<'a> {
         }
     }
 
-    fn kill(&mut self) {
+    /// Stops the node's process with `stop`, and keeps its output.
+    fn end(&mut self, stop: fn(&mut (dyn NodeProcess + 'static))) {
         self.note_crash();
         if let Some(mut process) = self.process.take() {
-            process.kill();
+            stop(&mut *process);
             self.previous_logs.push(output(&*process));
         }
     }
@@ -140,7 +141,7 @@ fn output(process: &dyn NodeProcess) -> String {
     process.log().unwrap_or_else(|| "(no output)".to_owned())
 }
 
-/// The nodes of one scenario, and the relay between them. Dropping it kills the nodes.
+/// The nodes of one scenario, and the relay between them. Dropping it stops the nodes.
 pub struct ProcessCluster<'a> {
     /// The nodes, whether running or not. A node's number is its index.
     pub nodes: Vec<ProcessNode<'a>>,
@@ -217,7 +218,7 @@ impl<'a> ProcessCluster<'a> {
 
     /// Stops a node in whichever way its command allows.
     pub fn stop(&mut self, number: usize) {
-        self.nodes[number].kill();
+        self.nodes[number].end(NodeProcess::shut_down);
     }
 
     /// Kills a node, so that it cannot announce that it leaves.
@@ -229,7 +230,7 @@ impl<'a> ProcessCluster<'a> {
                  `docker run`; run the suite where the node runs",
             ));
         }
-        node.kill();
+        node.end(NodeProcess::kill);
         Ok(())
     }
 
@@ -242,7 +243,7 @@ impl<'a> ProcessCluster<'a> {
         if node.process.as_mut().is_some_and(|process| process.has_outlived_its_wrapper()) {
             return Err(node.unsupported(&swallowed_sigterm()));
         }
-        node.kill();
+        node.end(NodeProcess::kill);
         Ok(status)
     }
 

@@ -135,6 +135,51 @@ fn smoke_needs_one_row_for_each_step_and_wraps_in_a_narrow_terminal() {
     assert!(widest(&piped) > 50 && widest(&narrow) <= 50, "{narrow}");
 }
 
+/// Writes a script that starts the Rust node, and notes its start and its orderly exit in files.
+fn counting_node(job: &Job, status: u8) -> String {
+    let node = format!("'{SUITE}' reference-node run \"$@\"");
+    job.script(
+        "counting",
+        &format!("echo >>started; trap : TERM; {node}; echo >>exited; exit {status}"),
+    );
+    "sh counting --id {id} --port {port} --seed {seed} --gossip-interval-ms {gossip_interval_ms} \
+     --suspect-timeout-ms {suspect_timeout_ms} --failure-timeout-ms {failure_timeout_ms}"
+        .to_owned()
+}
+
+/// Returns how many nodes of [`counting_node`] have started, and how many of those were killed.
+fn started_and_killed(job: &Job) -> (usize, usize) {
+    let count = |name| std::fs::read(job.0.path().join(name)).unwrap_or_default().len();
+    (count("started"), count("started") - count("exited"))
+}
+
+#[test]
+fn nodes_are_killed_unless_the_user_asks_for_a_graceful_stop() {
+    for (option, is_killed) in [(None, true), (Some("--graceful-stop"), false)] {
+        let job = Job::new();
+        let text = expect(job.ping(&["--wire", &counting_node(&job, 0)]).args(option), 0);
+        let (started, killed) = started_and_killed(&job);
+        assert!(started > 0 && !text.contains("warning:"), "{text}");
+        assert_eq!(killed, if is_killed { started } else { 0 });
+    }
+}
+
+#[test]
+fn a_graceful_stop_still_kills_the_node_whose_crash_a_scenario_needs() {
+    let job = Job::new();
+    let mut command = job.suite(&["interop", "--graceful-stop", "--scenario", "crash"]);
+    expect(command.args(["--impl", "rust", "--wire", &counting_node(&job, 0)]), 0);
+    let (started, killed) = started_and_killed(&job);
+    assert!(0 < killed && killed < started, "{killed} of {started}");
+}
+
+#[test]
+fn an_unclean_exit_in_a_graceful_stop_gets_a_warning_and_changes_no_result() {
+    let job = Job::new();
+    let text = expect(&mut job.ping(&["--graceful-stop", "--wire", &counting_node(&job, 23)]), 0);
+    assert_eq!(text.matches("got SIGTERM and ended with exit status: 23").count(), 1, "{text}");
+}
+
 #[test]
 fn interop_shows_the_reason_for_a_skipped_scenario_in_its_row() {
     let job = Job::new();

@@ -2,20 +2,20 @@
 
 use std::net::SocketAddr;
 use std::process::{ExitStatus, Stdio};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Once};
 use std::time::{Duration, Instant};
 
 use super::key_file::KeyFile;
 use super::placeholders::{self, not_offered, values};
 use super::ready::{ReadinessProbe, answers_now};
 use super::{Launcher, NodeProcess, NodeSettings, NotLaunched, Timing};
-use crate::implementation::SetupClock;
 use crate::implementation::command::process_group::Group;
 #[cfg(unix)]
 use crate::implementation::command::process_group::RELAY_TIMEOUT;
 use crate::implementation::command::tail::Tail;
 use crate::implementation::command::template::TemplateError;
 use crate::implementation::command::{CommandLine, show};
+use crate::implementation::{SetupClock, Shutdown};
 use crate::lock;
 
 pub use super::ports::free_port;
@@ -27,7 +27,7 @@ const ATTEMPTS: u32 = 3;
 #[cfg(unix)]
 const PAUSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a node behind a client may take to exit. It can wait five seconds for its peers
+/// How long a node may take to exit after SIGTERM. It can wait five seconds for its peers
 /// (MGP1-REC-002), and the next node may need its port.
 #[cfg(unix)]
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -44,6 +44,8 @@ pub struct ProcessLauncher {
     start_timeout: Duration,
     setup: SetupClock,
     reach: Arc<Mutex<Reach>>,
+    shutdown: Shutdown,
+    unclean_exit: Arc<Once>,
 }
 
 /// How the suite's signals reach the nodes of one command.
@@ -68,7 +70,20 @@ impl ProcessLauncher {
     ) -> Result<Self, TemplateError> {
         placeholders::check(&command)?;
         let command = command.with_default_variable("JAVA_TOOL_OPTIONS", JAVA_OPTIONS);
-        Ok(Self { command, start_timeout, setup, reach: Arc::new(Mutex::new(Reach::Unknown)) })
+        Ok(Self {
+            command,
+            start_timeout,
+            setup,
+            reach: Arc::new(Mutex::new(Reach::Unknown)),
+            shutdown: Shutdown::Kill,
+            unclean_exit: Arc::new(Once::new()),
+        })
+    }
+
+    /// Sets how nodes are stopped when they are no longer needed.
+    #[must_use]
+    pub fn with_shutdown(self, shutdown: Shutdown) -> Self {
+        Self { shutdown, ..self }
     }
 
     fn try_once(&self, settings: &NodeSettings) -> Result<Box<dyn NodeProcess>, NotLaunched> {
@@ -90,6 +105,8 @@ impl ProcessLauncher {
             errors,
             probe,
             reach: Arc::clone(&self.reach),
+            shutdown: self.shutdown,
+            unclean_exit: Arc::clone(&self.unclean_exit),
             is_told_to_exit: false,
         };
         match process.wait_until_ready(self.start_timeout) {
@@ -99,7 +116,7 @@ impl ProcessLauncher {
             }
             Err(why) => {
                 let (ended, crashed) = (!process.is_running(), process.has_crashed());
-                process.kill();
+                process.shut_down();
                 process.errors.settle();
                 process.output.settle();
                 let output = process.describe_output().replace('\n', "\n  ");
@@ -150,6 +167,7 @@ impl Launcher for ProcessLauncher {
     }
 }
 
+#[cfg_attr(not(unix), allow(dead_code))]
 struct Process {
     child: Group,
     settings: NodeSettings,
@@ -158,6 +176,9 @@ struct Process {
     probe: ReadinessProbe,
     /// What is known about all nodes of the launcher.
     reach: Arc<Mutex<Reach>>,
+    shutdown: Shutdown,
+    /// Warns about the first node of the launcher that does not shut down gracefully.
+    unclean_exit: Arc<Once>,
     /// Whether the suite has sent a signal that ends the process.
     is_told_to_exit: bool,
 }
@@ -217,6 +238,31 @@ impl Process {
             Reach::Unknown => self.child.terminate(RELAY_TIMEOUT),
             Reach::Relayed => self.child.terminate(LEAVE_TIMEOUT),
         }
+    }
+
+    /// Lets the node run its exit handlers, and warns if it may not have finished them.
+    #[cfg(unix)]
+    fn exit_gracefully(&mut self) {
+        // Many programs take a second signal as the order to exit at once.
+        if std::mem::replace(&mut self.is_told_to_exit, true) {
+            self.child.wait_within(LEAVE_TIMEOUT);
+        } else {
+            self.child.terminate(LEAVE_TIMEOUT);
+        }
+        let problem = match self.child.try_wait() {
+            Ok(Some(status)) if status.success() => return,
+            Ok(Some(status)) => format!("ended with {status}"),
+            _ => format!("was killed {} s later", LEAVE_TIMEOUT.as_secs()),
+        };
+        self.unclean_exit.call_once(|| {
+            self.errors.settle();
+            eprintln!(
+                "warning: the node at {} got SIGTERM and {problem}\n  --graceful-stop needs a \
+                 command that exits with status 0 on SIGTERM\n  {}",
+                self.address(),
+                crate::text::printable(&self.describe_output().replace('\n', "\n  "))
+            );
+        });
     }
 
     fn describe_output(&self) -> String {
@@ -291,6 +337,14 @@ impl NodeProcess for Process {
                 self.address()
             );
         }
+    }
+
+    #[cfg(unix)]
+    fn shut_down(&mut self) {
+        if self.shutdown == Shutdown::Graceful && self.is_running() {
+            self.exit_gracefully();
+        }
+        self.kill();
     }
 
     #[cfg(unix)]
@@ -382,7 +436,7 @@ fn signal_group(group: &Group, signal: rustix::process::Signal) -> bool {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        self.kill();
+        self.shut_down();
     }
 }
 
