@@ -134,7 +134,7 @@ fn broke(error: AdapterError, expected: &str, documented: &'static str) -> Probl
 
 fn hello(adapter: &mut dyn Adapter) -> Found<Value> {
     match adapter.request(json!({"op": "hello", "adapter": 1})) {
-        Ok(hello) => Ok((hello.to_string(), hello)),
+        Ok(hello) => Ok(("a valid response".to_owned(), hello)),
         Err(error) => Err(broke(
             error,
             r#"{"id":…,"ok":{"adapter":1,"name":…,"language":…,"version":…,"profiles":[…],"capabilities":[…]}}"#,
@@ -205,8 +205,8 @@ fn refused(
         r#"{{"id":…,"error":{{"code":"{wanted}","message":…}}}}, and answers to later requests"#
     );
     match adapter.request(request) {
-        Err(AdapterError::Refused { code, message, .. }) if code == wanted => {
-            Ok((format!("{wanted}: {message}"), ()))
+        Err(AdapterError::Refused { code, .. }) if code == wanted => {
+            Ok((format!("the code is {wanted}"), ()))
         }
         Err(error) => Err(broke(error, &expected, documented)),
         Ok(ok) => Err(Problem::new(format!("ok {ok} to {asked}"), &expected, documented)),
@@ -246,7 +246,7 @@ fn encodes(adapter: &mut dyn Adapter) -> Found<()> {
     let answer = match adapter.request(json!({"op": "encode", "message": wanted["message"]})) {
         Ok(answer) => answer,
         Err(error) if error.is_unknown_op() => {
-            return Ok(("unknown-op: the cases that need it will be skipped".to_owned(), ()));
+            return Ok(("not offered, so the cases that need it will be skipped".to_owned(), ()));
         }
         Err(error) => return Err(broke(error, expected, CODEC)),
     };
@@ -298,12 +298,9 @@ fn machine(adapter: &mut dyn Adapter) -> Found<()> {
             ));
         }
     }
-    refused(
-        adapter,
-        json!({"op": "tick", "node": "smoke", "now": now(2_000)}),
-        "unknown-node",
-        CORE,
-    )
+    let tick = json!({"op": "tick", "node": "smoke", "now": now(2_000)});
+    refused(adapter, tick, "unknown-node", CORE)?;
+    Ok(("the node is gone afterward".to_owned(), ()))
 }
 
 /// Changes right answers and checks that the oracle notices.

@@ -13,13 +13,13 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::{Adapter, AdapterError, envelope};
-use crate::implementation::Limits;
 use crate::implementation::command::process_group::Group;
 use crate::implementation::command::tail::Tail;
 use crate::implementation::command::template::{TemplateError, Values};
 use crate::implementation::command::{CommandLine, show};
+use crate::implementation::{Limits, Shutdown};
 use crate::oracle::pattern::excerpt;
-use crate::text::ascii_json;
+use crate::text::{ascii_json, printable};
 
 /// Maximum length of a line in bytes; many times the largest state in a case.
 const MAX_LINE: usize = 16 * 1024 * 1024;
@@ -72,6 +72,20 @@ impl StdioAdapter {
                 show(&words)
             ))),
             Err(other) => Err(other),
+        }
+    }
+}
+
+impl Drop for StdioAdapter {
+    fn drop(&mut self) {
+        if self.limits.shutdown == Shutdown::Graceful
+            && let Err(why) = self.finish()
+        {
+            eprintln!(
+                "warning: --graceful-stop: an adapter must exit with status 0 when its input ends, \
+                 but {}",
+                printable(&why)
+            );
         }
     }
 }
@@ -260,6 +274,25 @@ fn no_answer(op: &str, got: &[u8], expected: &str) -> AdapterError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[cfg(unix)]
+    #[test]
+    fn an_adapter_sees_the_end_of_its_input_only_in_a_graceful_shutdown() {
+        const SCRIPT: &str = r#"id=0
+            while read -r line; do echo "{\"id\":$id,\"ok\":{}}"; id=1; done; : >finished"#;
+        let finishes = |shutdown| {
+            let directory = tempfile::tempdir().unwrap();
+            std::fs::write(directory.path().join("adapter.sh"), SCRIPT).unwrap();
+            let command = CommandLine::parse("sh adapter.sh").unwrap();
+            let command = command.in_directory(directory.path().to_owned());
+            let mut adapter =
+                StdioAdapter::new(command, Limits { shutdown, ..Limits::default() }).unwrap();
+            adapter.request(json!({"op": "hello"})).unwrap();
+            drop(adapter);
+            directory.path().join("finished").exists()
+        };
+        assert_eq!([Shutdown::Kill, Shutdown::Graceful].map(finishes), [false, true]);
+    }
 
     #[test]
     fn punctuation_inside_a_string_counts_as_no_value() {
