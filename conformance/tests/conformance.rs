@@ -165,7 +165,7 @@ fn case_trial(subject: &Arc<Subject>, case: &Arc<Case>, seed: u64) -> Trial {
         if let Some(retry) = &outcome.retry {
             let Outcome { implementation, case, .. } = &outcome;
             let before = &retry.first_failure;
-            println!("passed after a retry: {implementation} {case}; before: {before}");
+            println!("passed after a retry: {implementation} {case}. The first attempt {before}.");
         }
         if let Verdict::Skipped(reason) = &outcome.verdict {
             return Ok(Completion::ignored_with(reason));
@@ -192,7 +192,7 @@ fn interop_trials(java: &Arc<Subject>, seed: u64) -> impl Iterator<Item = Trial>
             }
             if let Some(retry) = &outcome.retry {
                 println!(
-                    "passed after a retry: {}; before: {}",
+                    "passed after a retry: {}. The first attempt {}.",
                     outcome.title(),
                     retry.first_failure
                 );

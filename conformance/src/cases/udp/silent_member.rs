@@ -64,7 +64,7 @@ fn slow_node(harness: &UdpHarness<'_>) -> Result<Arc<Node>, CaseError> {
 }
 
 fn busy() -> CaseError {
-    CaseError::disturbed("an answer of the node in time, because the machine is busy")
+    CaseError::disturbed("an answer of the node in time")
 }
 
 fn is_for_a_member(answer: &ReceivedDatagram) -> bool {
