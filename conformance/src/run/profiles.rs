@@ -13,7 +13,7 @@ use crate::sequences;
 use crate::spec::requirements::{self, Requirement};
 use crate::verdict::Verdict;
 
-/// The number of requirements or reasons that a verdict names. The JSON report lists all of them.
+/// The number of requirements that a verdict names. The JSON report lists all of them.
 const MAX_NAMED: usize = 3;
 
 /// The profiles that one implementation claims.
@@ -277,7 +277,12 @@ fn assess_profile(
         let count = format!("{} of {} MUST requirements checked", checked.len(), testable.len());
         (Conformance::Partial, format!("{count}; {}", remedy()))
     } else if !incomplete.is_empty() {
-        let count = format!("{} of {} test cases passed", passed.len(), cases.len());
+        let has_run = |it: &&Applied<'_>| {
+            !matches!(it.completion, Completion::Passed | Completion::Warned)
+                && it.outcome.is_some_and(|it| it.status() != OutcomeStatus::Skipped)
+        };
+        let verb = if cases.iter().any(has_run) { "finish" } else { "run" };
+        let count = format!("{} of {} test cases did not {verb}", incomplete.len(), cases.len());
         (Conformance::Partial, format!("{count}; {}", remedy()))
     } else {
         (Conformance::Conformant, format!("all {} MUST requirements checked", testable.len()))
@@ -370,10 +375,12 @@ fn remedy(incomplete: &[&Completion], unchecked: &[&Requirement]) -> String {
         return (*reason).to_owned();
     }
     let (parts, skipped) = (by_frequency(parts).join(" and "), by_frequency(skipped));
-    let mut reasons = skipped[..skipped.len().min(MAX_NAMED)].join("; ");
-    if skipped.len() > MAX_NAMED {
-        reasons += "; see the skipped test cases for more";
-    }
+    // Every report lists the reasons together with the skipped test cases.
+    let reasons = match skipped[..] {
+        [] => String::new(),
+        [only] => only.to_owned(),
+        _ => "see the skipped test cases".to_owned(),
+    };
     match (parts.is_empty(), reasons.is_empty()) {
         (false, true) => format!("{parts} would cover the rest"),
         (false, false) => format!("it needs {parts}; {reasons}"),

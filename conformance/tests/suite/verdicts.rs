@@ -131,7 +131,8 @@ fn one_skipped_case_makes_its_profile_partial_and_the_verdict_says_why() {
     let results = assessed(results);
     assert_eq!((verdicts(&results), results.exit_status()), (vec![Conformant, Partial], 0));
     let detail = &results.profiles[1].detail;
-    assert!(detail.ends_with(&format!(" test cases passed; {reason}")), "{detail}");
+    assert!(detail.starts_with("1 of "), "{detail}");
+    assert!(detail.ends_with(&format!(" test cases did not run; {reason}")), "{detail}");
 }
 
 #[test]
