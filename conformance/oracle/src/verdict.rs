@@ -81,6 +81,8 @@ pub struct Violation {
     pub is_about_default: bool,
     /// Whether it comes from a check of the model that has not been tried on enough nodes.
     pub is_unproven: bool,
+    /// The requirement whose check failed first, if that failure was then traced to `requirement`.
+    pub symptom: Option<RequirementId>,
 }
 
 impl Violation {
@@ -98,6 +100,7 @@ impl Violation {
             evidence: Vec::new(),
             is_about_default: false,
             is_unproven: false,
+            symptom: None,
         }
     }
 

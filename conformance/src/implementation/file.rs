@@ -38,7 +38,7 @@ struct Known {
     reason: Spanned<String>,
     requirement: Option<Spanned<String>>,
     crashes: Option<bool>,
-    revision: Option<u32>,
+    revision: Option<Spanned<u32>>,
 }
 
 /// The first releases recorded a crash only with one of these phrases in `reason`. Such an entry
@@ -239,6 +239,7 @@ impl Source<'_> {
             requirement.is_none() || RECORDED_CRASHES.iter().any(|text| reason.contains(text))
         });
         let requirement = requirement.map(Spanned::into_inner);
+        let revision = revision.map(Spanned::into_inner);
         Ok(KnownFailure { case, reason, requirement, crashes, revision, place })
     }
 }
@@ -254,16 +255,56 @@ pub(crate) fn check_name(name: &str) -> Result<(), String> {
     Ok(())
 }
 
+/// Gives each known failure in the text of an implementation file the revision that `revise` returns.
+pub(crate) fn set_revisions(
+    text: &str,
+    revise: impl Fn(&KnownFailure) -> Option<u32>,
+) -> Result<String, String> {
+    let source = Source { newlines: Vec::new(), file: "" };
+    let mut changed = text.to_owned();
+    let entries = fields_of(text)?.known_failures.map(Spanned::into_inner).unwrap_or_default();
+    // The last entry comes first, so that the offsets of the earlier entries stay valid.
+    for known in entries.into_iter().rev() {
+        let is_inline = text[known.span()].starts_with('{');
+        let number = known.get_ref().revision.as_ref().map(Spanned::span);
+        let before_reason = &text[..known.get_ref().reason.span().start];
+        let entry = source.known_failure(known).map_err(|mistake| mistake.what)?;
+        let Some(revision) = revise(&entry).filter(|it| Some(*it) != entry.revision) else {
+            continue;
+        };
+        if let Some(number) = number {
+            changed.replace_range(number, &revision.to_string());
+        } else if is_inline {
+            let at = before_reason.rfind([',', '{', '\n']).map_or(0, |separator| separator + 1);
+            changed.insert_str(at, &format!(" revision = {revision},"));
+        } else {
+            let at = before_reason.rfind('\n').map_or(0, |line_feed| line_feed + 1);
+            changed.insert_str(at, &format!("revision = {revision}{}", newline(text)));
+        }
+    }
+    Ok(changed)
+}
+
+fn fields_of(text: &str) -> Result<Fields, String> {
+    toml::from_str(text).map_err(|error| error.message().to_owned())
+}
+
+fn newline(text: &str) -> &'static str {
+    if text.contains("\r\n") { "\r\n" } else { "\n" }
+}
+
 /// Adds known failures to the text of an implementation file, in the form that the file already
 /// uses. The function only inserts text, so comments and layout survive.
 pub(crate) fn add_known_failures(text: &str, entries: &[KnownFailure]) -> Result<String, String> {
-    let parse = |text: &str| toml::from_str::<Fields>(text).map_err(|e| e.message().to_owned());
-    let newline = if text.contains("\r\n") { "\r\n" } else { "\n" };
+    if entries.is_empty() {
+        return fields_of(text).map(|_| text.to_owned());
+    }
+    let newline = newline(text);
     let is_inline = |list: &Spanned<Vec<Spanned<Known>>>| {
         list.get_ref().first().is_none_or(|first| text[first.span()].starts_with('{'))
     };
     let mut changed = text.to_owned();
-    if let Some(list) = parse(text)?.known_failures.filter(is_inline) {
+    if let Some(list) = fields_of(text)?.known_failures.filter(is_inline) {
         let bracket = list.span().end - 1;
         let line_start = if text[..bracket].ends_with('\n') { "" } else { "\n" };
         let lines = entries.iter().map(|entry| format!("  {{ {} }},\n", fields(entry).join(", ")));
@@ -282,7 +323,7 @@ pub(crate) fn add_known_failures(text: &str, entries: &[KnownFailure]) -> Result
             .map(|entry| format!("\n[[known_failures]]\n{}\n", fields(entry).join("\n")));
         changed += &(line_start.to_owned() + &tables.collect::<String>()).replace('\n', newline);
     }
-    parse(&changed).map(|_| changed)
+    fields_of(&changed).map(|_| changed)
 }
 
 /// Returns the `key = value` pairs of a known failure.

@@ -159,6 +159,12 @@ impl Outcome {
         }
     }
 
+    /// Returns the requirement whose check failed first, if the failure was traced to another one.
+    pub(crate) fn symptom(&self) -> Option<&'static str> {
+        let Verdict::Fail(violation) = &self.verdict else { return None };
+        violation.symptom.map(|id| id.as_str())
+    }
+
     /// Returns the requirement group under which a matrix counts the outcome. A failure belongs to
     /// the violated requirement, even if the test case is about another requirement.
     pub fn group(&self) -> &'static str {

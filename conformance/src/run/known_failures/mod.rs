@@ -2,10 +2,12 @@
 //! pass fails the run, so that the list stays current.
 //!
 //! A newer suite must not change the exit status of an unchanged node. A test case that is newer
-//! than an entry therefore never makes the entry stale, and may find the entry's bug again.
+//! than an entry therefore never makes the entry stale, and may find the entry's bug again. That
+//! allowance could hide a regression, so the run warns whenever an entry uses it.
 
 mod history;
 mod recording;
+mod renamed;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -13,6 +15,7 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use self::history::{HISTORY, History, Revision};
+use self::renamed::{ANY, is_renamed};
 use super::{Outcome, OutcomeStatus};
 use crate::cases::glob::matches;
 use crate::implementation::KnownFailure;
@@ -20,57 +23,8 @@ use crate::verdict::Verdict;
 
 pub use recording::{check_known_failures, write_known_failures};
 
-/// Failures that a release attributed to another requirement, which the implementation files of that
-/// release still name. Each row has patterns for the test case, the former requirement and the
-/// current requirement.
-const REATTRIBUTED: &[[&str; 3]] = &[
-    ["*", "MGP1-STO-005", "MGP1-STO-001"],
-    ["*", "MGP1-STO-005", "MGP1-STO-002"],
-    ["*", "MGP1-STO-005", "MGP1-STO-003"],
-    ["*", "MGP1-STO-005", "MGP1-STO-004"],
-    ["*", "MGP1-LIV-011", "MGP1-LIV-012"],
-    ["*/datagrams", "MGP1-NET-003", "MGP1-LIV-001"],
-    ["MGP1-LEG-004/holds-no-id", "MGP1-LEG-004", "MGP1-STO-015"],
-    ["MGP1-REC-013/skipped-entries", "MGP1-REC-013", "MGP1-REC-011"],
-    ["MGP1-SEA-001/sealed", "MGP1-SEA-001", "MGP1-LIV-019"],
-    ["MGP1-LIV-004/unsolicited-answers", "MGP1-LIV-004", "MGP1-ERR-002"],
-    ["MGP1-SEA-009/reflected-datagram", "MGP1-LIV-001", "MGP1-SEA-009"],
-    ["MGP1-SEA-009/replayed-datagrams", "MGP1-LIV-*", "MGP1-SEA-009"],
-    ["MGP1-STO-011/deleted-keys-free-their-space", "MGP1-STO-005", "MGP1-STO-011"],
-];
-
 /// The first revision in which a case of sequences reports all its findings.
 const ALL_FINDINGS: Revision = 5;
-
-/// Symptoms that the model named before `ALL_FINDINGS`, each with a cause that it now names
-/// instead.
-const FORMER_SYMPTOMS: &[[&str; 2]] = &[
-    ["MGP1-DIS-002", "MGP1-LIV-008"],
-    ["MGP1-DIS-002", "MGP1-NET-004"],
-    ["MGP1-ERR-001", "MGP1-MSG-002"],
-    ["MGP1-LEA-003", "MGP1-JSN-014"],
-    ["MGP1-LEA-004", "MGP1-LEA-001"],
-    ["MGP1-LEA-004", "MGP1-LEA-002"],
-    ["MGP1-LEA-004", "MGP1-LEA-005"],
-    ["MGP1-LIV-002", "MGP1-LIV-008"],
-    ["MGP1-LIV-002", "MGP1-NET-004"],
-    ["MGP1-LIV-003", "MGP1-LIV-011"],
-    ["MGP1-LIV-003", "MGP1-LIV-013"],
-    ["MGP1-NET-004", "MGP1-LIV-008"],
-    ["MGP1-NET-004", "MGP1-LIV-009"],
-    ["MGP1-REC-006", "MGP1-SYN-007"],
-    ["MGP1-STO-*", "MGP1-JSN-014"],
-    ["MGP1-STO-*", "MGP1-LEA-003"],
-    ["MGP1-STO-009", "MGP1-STO-008"],
-    ["MGP1-STO-015", "MGP1-LIV-022"],
-    ["MGP1-SYN-001", "MGP1-SYN-006"],
-];
-
-fn is_reattributed(case: &str, former: &str, current: &str) -> bool {
-    REATTRIBUTED.iter().any(|[cases, from, to]| {
-        matches(cases, case) && matches(from, former) && matches(to, current)
-    })
-}
 
 /// A known failure that matches no case, or one that passes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, thiserror::Error)]
@@ -90,72 +44,14 @@ pub fn apply_known_failures<'a>(
     outcome: &mut Outcome,
     entries: impl IntoIterator<Item = &'a KnownFailure>,
 ) {
-    apply(outcome, entries, &HISTORY);
-}
-
-fn apply<'a>(
-    outcome: &mut Outcome,
-    entries: impl IntoIterator<Item = &'a KnownFailure>,
-    history: &History,
-) {
-    let is_interop = outcome.cluster.is_some();
-    let entries =
-        Vec::from_iter(entries.into_iter().filter(|it| it.is_for_interop() == is_interop));
-    // Before `ALL_FINDINGS`, a case of sequences reported only its first finding. An entry from then
-    // could not list the later findings, which are often symptoms of the same bug.
-    let mut hiding: Option<&KnownFailure> = None;
-    outcome.match_findings(|alone| {
-        apply_to_verdict(alone, &entries, history);
-        // The model used to report a symptom of this requirement, which could be any other one.
-        let is_renamed = alone.case.starts_with(crate::sequences::CASE_PREFIX)
-            && alone.violated() == ["MGP1-NET-002"];
-        let hides = |entry: &&KnownFailure| {
-            entry.revision(history) < ALL_FINDINGS
-                && entry.names(&alone.case)
-                && (is_renamed || entry.objection(alone).is_none())
-        };
-        hiding = hiding.or_else(|| entries.iter().copied().find(hides));
-        if let Some(entry) = hiding {
-            entry.cover_later_finding(alone);
-        }
-    });
-}
-
-fn apply_to_verdict(outcome: &mut Outcome, entries: &[&KnownFailure], history: &History) {
-    if !can_be_known(outcome) {
-        return;
-    }
-    for entry in entries {
-        if !entry.names(&outcome.case) {
-            continue;
-        }
-        let Some(objection) = entry.objection(outcome) else {
-            outcome.known_failure = Some(entry.reason.clone());
-            outcome.note = entry.current_requirement(outcome).map(|id| {
-                format!("change `requirement` at {} to {id}, which is now reported", entry.place)
-            });
-            return;
-        };
-        outcome.note.get_or_insert(format!("the known failure at {} {objection}", entry.place));
-    }
-    for entry in entries {
-        if entry.cover_newer_case(outcome, |id| entry.lists(id), history) {
-            return;
-        }
+    if outcome.is_problem() {
+        let entries = entries.into_iter().map(|known| Entry::new(known, &[], &HISTORY));
+        apply(outcome, &mut Vec::from_iter(entries));
     }
 }
 
-fn can_be_known(outcome: &Outcome) -> bool {
-    matches!(
-        outcome.status(),
-        OutcomeStatus::Fail | OutcomeStatus::Warning | OutcomeStatus::Inconclusive
-    )
-}
-
-/// Completes the known failures after a run, and returns advice about entries that may be obsolete.
-///
-/// The bug of an entry without a `requirement` is whatever its test cases violate, which is known
-/// only once those cases have run.
+/// Applies the known failures again after a run, when the results of each entry's own test cases
+/// are known. Returns warnings about entries that are out of date.
 pub(crate) fn settle_known_failures(
     known: &[KnownFailure],
     implementation: &str,
@@ -170,37 +66,163 @@ fn settle(
     outcomes: &mut [Outcome],
     history: &History,
 ) -> Vec<String> {
-    let mut advice = Vec::new();
-    for entry in known.iter().filter(|entry| !entry.is_for_interop()) {
-        let named =
-            outcomes.iter().filter(|it| it.involves(implementation) && entry.names(&it.case));
-        let (newer, older): (Vec<&Outcome>, Vec<&Outcome>) =
-            named.partition(|it| entry.predates(&it.case, history));
-        if newer.iter().any(|it| it.verdict == Verdict::Pass)
-            && !newer.iter().any(|it| it.is_problem())
-            && older.iter().all(|it| it.status() == OutcomeStatus::Skipped)
-        {
-            advice.push(format!(
-                "{}: known failure `{}` passed in this run, but its test cases are newer than the \
-                 entry; remove the entry if it also passes in a complete run",
-                entry.place, entry.case
-            ));
+    // The known failures of other implementations can cover an outcome of `interop`.
+    let is_own = |it: &Outcome| it.implementation == implementation && it.cluster.is_none();
+    let own = Vec::from_iter(outcomes.iter().filter(|it| is_own(it)));
+    let mut entries = Vec::from_iter(known.iter().map(|it| Entry::new(it, &own, history)));
+    for outcome in outcomes.iter_mut().filter(|it| is_own(it) && it.is_problem()) {
+        apply(outcome, &mut entries);
+    }
+    entries.iter().flat_map(Entry::warnings).collect()
+}
+
+fn apply(outcome: &mut Outcome, entries: &mut [Entry<'_>]) {
+    let is_interop = outcome.cluster.is_some();
+    let mut entries =
+        Vec::from_iter(entries.iter_mut().filter(|it| it.known.is_for_interop() == is_interop));
+    // Before `ALL_FINDINGS`, a case of sequences reported only its first finding. An entry from then
+    // could not list the later findings, which are often symptoms of the same bug.
+    let mut first_finding: Option<usize> = None;
+    outcome.match_findings(|alone| {
+        (alone.known_failure, alone.note) = (None, None);
+        if !matches!(
+            alone.status(),
+            OutcomeStatus::Fail | OutcomeStatus::Warning | OutcomeStatus::Inconclusive
+        ) {
+            return;
         }
-        if entry.requirement.is_none() {
+        if let Some(index) = entries.iter().position(|entry| entry.covers_own_case(alone)) {
+            first_finding =
+                first_finding.or((entries[index].revision < ALL_FINDINGS).then_some(index));
+            return entries[index].mark_own_case(alone);
+        }
+        let hides = |index: &usize| {
+            alone.status() == OutcomeStatus::Fail && entries[*index].allows_crash(alone)
+        };
+        let newer = entries.iter().position(|entry| entry.covers_newer_case(alone));
+        match newer.or(first_finding.filter(hides)) {
+            Some(index) => entries[index].mark_unlisted(alone),
+            None => alone.note = entries.iter().find_map(|entry| entry.objection(alone)),
+        }
+    });
+}
+
+/// A known failure, with what a run has shown about it.
+struct Entry<'a> {
+    known: &'a KnownFailure,
+    history: &'a History,
+    revision: Revision,
+    /// The requirements that the entry's bug violates.
+    requirements: BTreeSet<&'a str>,
+    /// Whether some of the entry's own test cases passed, and none had a problem.
+    has_passed: bool,
+    /// Whether only cases that are newer than the entry passed, which do not make it stale.
+    needs_advice: bool,
+    /// The test cases in which the entry has covered a failure that it does not list.
+    unlisted: BTreeSet<String>,
+}
+
+impl<'a> Entry<'a> {
+    fn new(known: &'a KnownFailure, outcomes: &[&Outcome], history: &'a History) -> Self {
+        let own = Vec::from_iter(outcomes.iter().copied().filter(|it| known.names(&it.case)));
+        let has_passed = own.iter().any(|it| it.verdict == Verdict::Pass)
+            && !own.iter().any(|it| it.is_problem());
+        let (newer, older): (Vec<_>, Vec<_>) =
+            own.into_iter().partition(|it| known.predates(&it.case, history));
+        let needs_advice = has_passed && older.iter().all(|it| it.verdict != Verdict::Pass);
+        let in_id = known.case.split('/').next().unwrap_or_default();
+        let mut requirements = BTreeSet::from([known.requirement.as_deref().unwrap_or(in_id)]);
+        if known.requirement.is_none() {
             // If all of the entry's cases have changed, only they can show what its bug violates.
             let witnesses = if older.is_empty() { newer } else { older };
-            let violated: BTreeSet<&str> = witnesses.iter().flat_map(|it| it.violated()).collect();
-            let is_open = |it: &&mut Outcome| it.involves(implementation) && can_be_known(it);
-            for outcome in outcomes.iter_mut().filter(is_open) {
-                outcome.match_findings(|alone| {
-                    if can_be_known(alone) {
-                        entry.cover_newer_case(alone, |id| violated.contains(id), history);
-                    }
-                });
-            }
+            requirements.extend(witnesses.iter().flat_map(|it| -> Vec<&'a str> { it.violated() }));
         }
+        let (revision, unlisted) = (known.revision(history), BTreeSet::new());
+        Self { known, history, revision, requirements, has_passed, needs_advice, unlisted }
     }
-    advice
+
+    /// Returns whether the entry lists a requirement, or the name that it used to have in a case.
+    fn lists(&self, case: &str, id: &str) -> bool {
+        self.requirements.iter().any(|it| *it == id || is_renamed(self.revision, case, it, id))
+    }
+
+    fn allows_crash(&self, outcome: &Outcome) -> bool {
+        self.known.crashes || !outcome.has_crashed
+    }
+
+    fn covers_own_case(&self, outcome: &Outcome) -> bool {
+        let mut ids = outcome.violated().into_iter().chain(outcome.symptom());
+        let case = &outcome.case;
+        self.known.names(case)
+            && self.allows_crash(outcome)
+            && (outcome.has_crashed
+                || self.known.requirement.is_none()
+                || outcome.status() == OutcomeStatus::Inconclusive
+                || ids.any(|id| self.lists(case, id) || is_renamed(self.revision, case, ANY, id)))
+    }
+
+    /// Returns whether a newer test case shows the entry's bug again. An inconclusive case shows no
+    /// new bug, and the entry's bug may be its cause, unless that bug is gone.
+    fn covers_newer_case(&self, outcome: &Outcome) -> bool {
+        let is_listed = |id: &str| self.lists(&self.known.case, id);
+        let is_same_bug = || match &outcome.violated()[..] {
+            [] => outcome.status() == OutcomeStatus::Inconclusive && !self.has_passed,
+            ids => ids.iter().copied().all(is_listed) || outcome.symptom().is_some_and(is_listed),
+        };
+        self.known.predates(&outcome.case, self.history)
+            && self.allows_crash(outcome)
+            && is_same_bug()
+    }
+
+    fn mark_own_case(&self, outcome: &mut Outcome) {
+        let KnownFailure { reason, place, requirement, .. } = self.known;
+        let violated = if outcome.has_crashed { Vec::new() } else { outcome.violated() };
+        let is_outdated = requirement.as_deref().is_some_and(|id| !violated.contains(&id));
+        outcome.known_failure = Some(reason.clone());
+        outcome.note = (violated.first().filter(|_| is_outdated))
+            .map(|id| format!("change `requirement` at {place} to {id}, which is now reported"));
+    }
+
+    fn mark_unlisted(&mut self, outcome: &mut Outcome) {
+        let KnownFailure { reason, place, .. } = self.known;
+        self.unlisted.insert(outcome.case.clone());
+        outcome.known_failure = Some(reason.clone());
+        outcome.note = Some(format!(
+            "this failure is not listed, but the older known failure at {place} covers it; unless it \
+             is a regression, record it with --write-known-failures"
+        ));
+    }
+
+    /// Says why the entry does not cover a failure, if it names the test case.
+    fn objection(&self, outcome: &Outcome) -> Option<String> {
+        let why = match &self.known.requirement {
+            _ if !self.known.names(&outcome.case) => return None,
+            Some(requirement) if !outcome.has_crashed => format!("covers only {requirement}"),
+            _ => "does not cover a crash, unless it has `crashes = true`".to_owned(),
+        };
+        Some(format!("the known failure at {} {why}", self.known.place))
+    }
+
+    fn warnings(&self) -> impl Iterator<Item = String> {
+        let KnownFailure { place, case, revision, .. } = self.known;
+        let line = format!("`revision = {}`", self.history.current());
+        let unlisted = Vec::from_iter(self.unlisted.iter().map(String::as_str)).join(", ");
+        let outdated = match (revision, unlisted.is_empty()) {
+            (Some(_), true) => None,
+            (None, true) => Some(format!(
+                "has no `revision`, so it can hide a regression; add the line {line}, or use \
+                 --write-known-failures"
+            )),
+            (_, false) => Some(format!(
+                "also covered failures that it does not list, in {unlisted}; unless they are \
+                 regressions, use --write-known-failures to list them and to set {line}"
+            )),
+        };
+        let passed = "passed in this run, but its test cases are newer than the entry; remove the \
+                      entry if it also passes in a complete run";
+        let texts = outdated.into_iter().chain(self.needs_advice.then(|| passed.to_owned()));
+        texts.map(move |text| format!("{place}: known failure `{case}` {text}"))
+    }
 }
 
 /// Returns the entries whose test cases pass or do not exist. `ids` lists every test case or every
@@ -284,81 +306,6 @@ impl KnownFailure {
         history.is_newer(case, self.revision(history))
     }
 
-    /// Returns whether the entry's bug violates a requirement, as far as the entry itself says.
-    fn lists(&self, requirement: &str) -> bool {
-        let own = self.case.split_once('/').map_or(&*self.case, |(requirement, _)| requirement);
-        let listed = self.requirement.as_deref().unwrap_or(own);
-        listed == requirement || self.is_renamed(&self.case, listed, requirement)
-    }
-
-    /// Marks the failure of a newer test case as known if it shows the entry's bug again, and returns
-    /// whether it did. An inconclusive case shows no new bug, and the listed bug may be its cause.
-    fn cover_newer_case(
-        &self,
-        outcome: &mut Outcome,
-        is_listed: impl Fn(&str) -> bool,
-        history: &History,
-    ) -> bool {
-        let violated = outcome.violated();
-        let is_same_bug = outcome.status() == OutcomeStatus::Inconclusive
-            || !violated.is_empty() && violated.into_iter().all(is_listed);
-        let is_covered = is_same_bug
-            && (self.crashes || !outcome.has_crashed)
-            && self.predates(&outcome.case, history);
-        if is_covered {
-            outcome.known_failure = Some(self.reason.clone());
-            outcome.note = Some(format!(
-                "this case is newer than the known failure at {}, which covers it",
-                self.place
-            ));
-        }
-        is_covered
-    }
-
-    /// Marks a finding as known that the entry's own finding hid when the entry was written.
-    fn cover_later_finding(&self, alone: &mut Outcome) {
-        if alone.status() == OutcomeStatus::Fail && (self.crashes || !alone.has_crashed) {
-            alone.known_failure = Some(self.reason.clone());
-            alone.note = Some(format!(
-                "the known failure at {} is from an earlier suite, so it also covers findings that \
-                 it does not list; remove it and record the failures again with --write-known-failures",
-                self.place
-            ));
-        }
-    }
-
-    /// Says why the entry does not cover this failure of its test case.
-    fn objection(&self, outcome: &Outcome) -> Option<String> {
-        if outcome.has_crashed {
-            let objection = "does not cover a crash, unless it has `crashes = true`";
-            return (!self.crashes).then(|| objection.to_owned());
-        }
-        let requirement = self.requirement.as_deref()?;
-        let is_covered = outcome.status() == OutcomeStatus::Inconclusive
-            || outcome.violated().contains(&requirement)
-            || self.current_requirement(outcome).is_some();
-        (!is_covered).then(|| format!("covers only {requirement}"))
-    }
-
-    /// Returns whether the suite that wrote the entry reported `former` where this one reports
-    /// `current`.
-    fn is_renamed(&self, case: &str, former: &str, current: &str) -> bool {
-        let is_symptom =
-            |[symptom, cause]: &[&str; 2]| matches(symptom, former) && *cause == current;
-        is_reattributed(case, former, current)
-            || case.starts_with(crate::sequences::CASE_PREFIX)
-                && self.revision.is_none_or(|revision| revision < ALL_FINDINGS)
-                && FORMER_SYMPTOMS.iter().any(is_symptom)
-    }
-
-    /// Returns the violated requirement if the entry names the requirement that was reported
-    /// before.
-    fn current_requirement(&self, outcome: &Outcome) -> Option<&'static str> {
-        let former = self.requirement.as_deref()?;
-        let mut others = outcome.violated().into_iter().filter(|current| *current != former);
-        others.find(|current| self.is_renamed(&outcome.case, former, current))
-    }
-
     fn stale(&self, what: String) -> StaleFailure {
         let advice = if self.case.contains('*') {
             "remove this entry, or name only the cases that fail"
@@ -380,6 +327,8 @@ impl KnownFailure {
 mod tests {
     use super::*;
     use crate::cases::Needs;
+    use crate::spec::requirements::RequirementId;
+    use crate::verdict::Violation;
     use std::time::Duration;
 
     pub(super) fn outcome(case: &str, verdict: Verdict) -> Outcome {
@@ -440,6 +389,7 @@ mod tests {
             failure.status()
         };
         assert_eq!(status(None, "MGP1-LEA-002"), OutcomeStatus::Known);
+        assert_eq!(status(None, "MGP1-NET-002"), OutcomeStatus::Known);
         assert_eq!(status(None, "MGP1-LEA-003"), OutcomeStatus::Fail);
         assert_eq!(status(Some(ALL_FINDINGS), "MGP1-LEA-002"), OutcomeStatus::Fail);
     }
@@ -479,7 +429,7 @@ mod tests {
     }
 
     fn status(entry: &KnownFailure, mut outcome: Outcome) -> OutcomeStatus {
-        apply(&mut outcome, [entry], &history());
+        apply(&mut outcome, &mut [Entry::new(entry, &[], &history())]);
         outcome.status()
     }
 
@@ -529,12 +479,68 @@ mod tests {
             let entries = [KnownFailure { revision, ..known(pattern).remove(0) }];
             let mut outcomes = [outcome(case, Verdict::Pass)];
             let stale = stale(&entries, "n", &outcomes, [case].into_iter(), &history());
-            (stale.len(), settle(&entries, "n", &mut outcomes, &history()).len())
+            let warnings = settle(&entries, "n", &mut outcomes, &history());
+            (stale.len(), warnings.iter().filter(|it| it.contains("passed in this run")).count())
         };
         assert_eq!(check("MGP1-FRM-010/*", None, ADDED), (0, 1));
         assert_eq!(check(CHANGED, None, CHANGED), (0, 1));
         assert_eq!(check("MGP1-FRM-010/*", None, IDS[0]), (1, 0));
         assert_eq!(check(ADDED, None, ADDED), (1, 0));
         assert_eq!(check(CHANGED, Some(2), CHANGED), (1, 0));
+    }
+
+    fn warnings(revision: Option<Revision>, outcomes: &mut [Outcome]) -> Vec<String> {
+        let entries = [KnownFailure { revision, ..known(IDS[0]).remove(0) }];
+        settle(&entries, "n", outcomes, &history())
+    }
+
+    #[test]
+    fn an_entry_without_a_revision_gets_a_warning_with_the_line_to_add() {
+        let mut outcomes = [violates(IDS[0], "MGP1-FRM-010")];
+        let [warning] = &warnings(None, &mut outcomes)[..] else { panic!("expected one warning") };
+        assert!(
+            warning.starts_with("n.toml:7: ") && warning.contains("`revision = 2`"),
+            "{warning}"
+        );
+        assert_eq!(outcomes[0].status(), OutcomeStatus::Known);
+        assert!(warnings(Some(1), &mut outcomes).is_empty());
+    }
+
+    #[test]
+    fn a_warning_names_the_cases_that_an_entry_covers_beyond_its_own() {
+        let mut outcomes = [IDS[0], ADDED, CHANGED].map(|case| violates(case, "MGP1-FRM-010"));
+        for revision in [None, Some(1)] {
+            let warning = warnings(revision, &mut outcomes).remove(0);
+            assert!(warning.contains(&format!(" in {ADDED}, {CHANGED}; ")), "{warning}");
+            assert!(warning.contains("`revision = 2`"), "{warning}");
+        }
+        assert!(warnings(Some(2), &mut outcomes).is_empty());
+        assert_eq!(outcomes[1].status(), OutcomeStatus::Fail);
+    }
+
+    #[test]
+    fn an_entry_whose_own_case_passes_excuses_no_inconclusive_case() {
+        let status = |own: Outcome| {
+            let mut outcomes = [own, outcome(CHANGED, Verdict::inconclusive("x", "y"))];
+            apply(&mut outcomes[1], &mut [Entry::new(&known(IDS[0])[0], &[], &history())]);
+            warnings(None, &mut outcomes);
+            outcomes[1].status()
+        };
+        assert_eq!(status(violates(IDS[0], "MGP1-FRM-010")), OutcomeStatus::Known);
+        assert_eq!(status(outcome(IDS[0], Verdict::Pass)), OutcomeStatus::Inconclusive);
+    }
+
+    #[test]
+    fn an_entry_covers_its_failure_after_it_was_traced_to_a_precondition() {
+        let status = |listed: &str| {
+            let requirement = Some(listed.to_owned());
+            let entry = KnownFailure { requirement, revision: Some(2), ..known(IDS[0]).remove(0) };
+            let symptom = Some(RequirementId::new("MGP1-NET-004"));
+            let traced = Violation { symptom, ..Violation::new("MGP1-LIV-009", "x", "y") };
+            status(&entry, outcome(IDS[0], Verdict::Fail(Box::new(traced))))
+        };
+        assert_eq!(status("MGP1-NET-004"), OutcomeStatus::Known);
+        assert_eq!(status("MGP1-LIV-009"), OutcomeStatus::Known);
+        assert_eq!(status("MGP1-NET-002"), OutcomeStatus::Fail);
     }
 }

@@ -6,6 +6,7 @@ use std::path::Path;
 use serde::Serialize;
 
 use super::history::HISTORY;
+use super::settle_known_failures;
 use crate::files::{self, Encoding};
 use crate::implementation::command::{CommandLine, quote, show};
 use crate::implementation::{self, Implementation, KnownFailure, file};
@@ -59,6 +60,9 @@ pub fn check_known_failures(path: &Path, implementation: &Implementation) -> Res
 /// Adds the failures of a run to the implementation file, or creates the file. Returns the number
 /// of added entries. An existing file keeps its comments, encoding and line endings.
 ///
+/// Each entry whose test case ran gets the current revision. It then covers only what it lists, so
+/// the failures that it has covered in newer cases get entries of their own.
+///
 /// # Errors
 /// A message that says why the file cannot be written. The file is then unchanged.
 pub fn write_known_failures(
@@ -67,9 +71,21 @@ pub fn write_known_failures(
     outcomes: &[Outcome],
 ) -> Result<usize, String> {
     check_known_failures(path, implementation)?;
-    let mut entries: Vec<KnownFailure> = outcomes
+    let own = outcomes.iter().filter(|outcome| outcome.involves(&implementation.name));
+    let revise = |entry: &KnownFailure| {
+        let has_run = own.clone().any(|it| {
+            entry.is_for_interop() == it.cluster.is_some()
+                && entry.names(&it.case)
+                && it.status() != OutcomeStatus::Skipped
+        });
+        let revision = entry.revision.max(has_run.then(|| HISTORY.current()));
+        KnownFailure { revision, ..entry.clone() }
+    };
+    let revised = Vec::from_iter(implementation.known_failures.iter().map(revise));
+    let mut problems = Vec::from_iter(own.clone().filter(|it| it.is_problem()).cloned());
+    settle_known_failures(&revised, &implementation.name, &mut problems);
+    let mut entries: Vec<KnownFailure> = problems
         .iter()
-        .filter(|outcome| outcome.involves(&implementation.name) && outcome.is_problem())
         .flat_map(|outcome| {
             let further = outcome.further_findings().map(|(_, alone)| Cow::Owned(alone));
             [Cow::Borrowed(outcome)].into_iter().chain(further)
@@ -89,15 +105,18 @@ pub fn write_known_failures(
     // Several checks of the model can be about one requirement.
     entries.dedup_by_key(|entry| (entry.case.clone(), entry.requirement.clone(), entry.crashes));
     let cannot = |error: String| format!("cannot write {}: {error}", path.display());
-    let (text, encoding) = if !path.exists() {
-        (new_file(path, implementation).map_err(cannot)?, Encoding::Utf8)
-    } else if entries.is_empty() {
-        return Ok(0);
-    } else {
+    let (text, encoding) = if path.exists() {
         files::read_with_encoding(path).map_err(|error| cannot(error.to_string()))?
+    } else {
+        (new_file(path, implementation).map_err(cannot)?, Encoding::Utf8)
     };
-    let text = file::add_known_failures(&text, &entries).map_err(cannot)?;
-    files::write(path, &encoding.encode(&text)).map_err(|error| cannot(error.to_string()))?;
+    let changed = file::set_revisions(&text, |entry| revise(entry).revision)
+        .and_then(|text| file::add_known_failures(&text, &entries))
+        .map_err(cannot)?;
+    if changed != text || !path.exists() {
+        files::write(path, &encoding.encode(&changed))
+            .map_err(|error| cannot(error.to_string()))?;
+    }
     Ok(entries.len())
 }
 
@@ -198,6 +217,56 @@ mod tests {
                 assert_eq!(read.len(), entries + 2, "{after}");
                 assert_eq!(read[entries].requirement.as_deref(), Some("MGP1-FRM-010"));
             }
+        }
+    }
+
+    #[test]
+    fn an_entry_gets_the_current_revision_and_what_it_covered_gets_its_own_entry() {
+        const OWN: &str = "MGP1-STO-006/tie-name-order";
+        const NEWER: &str = "MGP1-STO-006/generated-messages";
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("n.toml");
+        let now = format!("revision = {}", HISTORY.current());
+        let table = |rest: &str| format!("[[known_failures]]\r\ncase = '{OWN}'{rest}\r\n");
+        let inline = |rest: &str| format!("known_failures = [{{ case = '{OWN}', {rest} }}");
+        for (before, after, end) in [
+            (
+                table(" # ours\r\nreason = 'y'"),
+                table(&format!(" # ours\r\n{now}\r\nreason = 'y'")),
+                "",
+            ),
+            (
+                table("\r\nreason = 'y'\r\nrevision = 1"),
+                table(&format!("\r\nreason = 'y'\r\n{now}")),
+                "",
+            ),
+            (inline("reason = 'y'"), inline(&format!("{now}, reason = 'y'")), "]"),
+        ] {
+            std::fs::write(&path, format!("name = 'n'\r\nadapter = 'a'\r\n{before}{end}")).unwrap();
+            let implementation = implementation::read(&path).unwrap();
+            assert_eq!(write_known_failures(&path, &implementation, &[]), Ok(0));
+            assert!(std::fs::read_to_string(&path).unwrap().contains(&before));
+
+            let mut outcomes =
+                [OWN, NEWER].map(|id| outcome(id, Verdict::fail("MGP1-STO-006", "x", "y")));
+            settle_known_failures(&implementation.known_failures, "n", &mut outcomes);
+            assert_eq!(outcomes[1].status(), OutcomeStatus::Known);
+            assert_eq!(write_known_failures(&path, &implementation, &outcomes), Ok(1));
+            let text = std::fs::read_to_string(&path).unwrap();
+            assert!(text.contains(&after), "{text}");
+            let written = implementation::read(&path).unwrap().known_failures;
+            assert!(settle_known_failures(&written, "n", &mut outcomes).is_empty());
+            assert!(outcomes.iter().all(|it| it.status() == OutcomeStatus::Known));
+        }
+    }
+
+    #[test]
+    fn the_template_and_the_manual_show_the_current_revision() {
+        let manual = include_str!("../../../../docs/implementation-file.md");
+        for text in [&file::template("n"), manual] {
+            let entries = text.matches("[[known_failures]]").count();
+            let line = format!("revision = {}\n", HISTORY.current());
+            assert_eq!(text.matches(&line).count(), entries, "expected {line} in {text}");
         }
     }
 
