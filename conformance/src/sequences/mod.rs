@@ -95,10 +95,33 @@ impl<'a> Subject<'a> {
 
     /// Plays a sequence on a new node, as far as the adapter allows.
     ///
+    /// The model blames the profile `networks` for what goes wrong with a message through NAT. If
+    /// the sequence fails as early without NAT, the bug is elsewhere, and that result counts.
+    pub(crate) fn trial(&mut self, sequence: &Sequence, detail: Detail) -> Trial {
+        let is_about_nat =
+            |it: &Finding| it.check.requirement().requirement().profile == "networks";
+        let trial = self.best_trial(sequence, detail);
+        let symptom = match &trial.end {
+            End::Violated(finding) if is_about_nat(finding) => Some(finding.check),
+            _ => return trial,
+        };
+        let mut plain = self.best_trial(&sequence.without_nat(), detail);
+        match (&mut plain.end, plain.played.findings.first_mut()) {
+            (End::Violated(cause), Some(listed))
+                if !is_about_nat(cause) && plain.played.actions <= trial.played.actions =>
+            {
+                (cause.symptom, listed.symptom) = (symptom, symptom);
+                plain
+            }
+            (End::Failed(_), _) => plain,
+            _ => trial,
+        }
+    }
+
     /// A node may implement more profiles than it claims, and a profile can override an earlier
     /// requirement. So a violation counts only if no set of further profiles explains the node. The
     /// result is then the one of the set that explained the most.
-    pub(crate) fn trial(&mut self, sequence: &Sequence, detail: Detail) -> Trial {
+    fn best_trial(&mut self, sequence: &Sequence, detail: Detail) -> Trial {
         let mut best = self.play_as(&self.candidates[0].clone(), sequence, detail);
         for index in 1..self.candidates.len() {
             if unexplained(&best.played) == 0 || matches!(best.end, End::Failed(_)) {
@@ -201,10 +224,70 @@ impl Counterexample {
 
 /// Describes a finding and the steps that led to it.
 pub fn describe(finding: &Finding, steps: &[String]) -> String {
-    let Finding { check, expected, actual } = finding;
+    let Finding { check, expected, actual, .. } = finding;
     let mut text = format!("{check}: {}\n", check.requirement().requirement().sentence);
     for step in steps {
         let _ = writeln!(text, "    {step}");
     }
     format!("{text}  expected: {expected}\n  actual:   {actual}\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::implementation::AdapterError;
+    use crate::implementation::adapter::in_process::RustInProcess;
+
+    /// The Rust node, with a bug that changes each request.
+    struct Faulty(RustInProcess, fn(&mut Value));
+
+    impl Adapter for Faulty {
+        fn request(&mut self, mut body: Value) -> Result<Value, AdapterError> {
+            self.1(&mut body);
+            self.0.request(body)
+        }
+    }
+
+    /// Returns the shrunk failure of a sequence in which a member leaves from behind NAT.
+    fn failure(bug: fn(&mut Value)) -> Violation {
+        let sequence = json!({
+            "config": {"host": "10.0.0.2", "port": 9000, "nodeId": "iut", "randomSeed": 1},
+            "peers": [{
+                "id": "p", "address": "10.0.0.8:9000", "uptime": 0, "clock": 0, "lease": null,
+                "has_run": true, "is_behind_nat": true,
+            }],
+            "actions": [{"do": "join", "peer": 0}, {"do": "depart", "peer": 0}, {"do": "wait", "ms": 3000}],
+        });
+        let sequence: Sequence = serde_json::from_value(sequence).unwrap();
+        let mut adapter = Faulty(RustInProcess::default(), bug);
+        let mut subject = Subject::new(&mut adapter).unwrap();
+        let check = subject.play(&sequence, Detail::None).unwrap().findings[0].check;
+        subject.shrink(sequence, check).unwrap().unwrap().violation()
+    }
+
+    #[test]
+    fn a_bug_that_also_shows_without_nat_is_not_blamed_on_nat() {
+        let violation = failure(|request| {
+            if let Some(config) = request.get_mut("config") {
+                config["verifyTimeout"] = json!(5_000);
+            }
+        });
+        assert_eq!(violation.requirement, "MGP1-LIV-010");
+        assert_eq!(violation.symptom.unwrap(), "MGP1-NET-002");
+    }
+
+    #[test]
+    fn a_bug_that_shows_only_through_nat_is_blamed_on_nat() {
+        let violation = failure(|request| {
+            // The node overlooks the `run` of a leave message.
+            let datagram = request["datagram"].as_str().unwrap_or_default();
+            if datagram.contains(&hex::encode("MEMBERSHIP")) {
+                let [run, other] = ["\"run\"", "\"nur\""].map(hex::encode);
+                request["datagram"] = json!(datagram.replace(&run, &other));
+            }
+        });
+        assert_eq!(violation.requirement, "MGP1-NET-002");
+    }
 }

@@ -27,6 +27,20 @@ impl Sequence {
         self.actions.len()
     }
 
+    /// Returns the sequence in which every peer sends from its own address.
+    pub(super) fn without_nat(&self) -> Self {
+        let mut plain = self.clone();
+        plain.peers.iter_mut().for_each(|peer| peer.is_behind_nat = false);
+        for action in &mut plain.actions {
+            if let Action::Send(SymbolicMessage { oddity, .. }) = action {
+                oddity.take_if(|it| {
+                    matches!(it, Oddity::OtherPort | Oddity::SourceOf(_) | Oddity::RunOf(_))
+                });
+            }
+        }
+        plain
+    }
+
     /// The contents of the file that replays the sequence.
     pub(crate) fn text(&self) -> String {
         serde_json::to_string_pretty(self).unwrap_or_default() + "\n"

@@ -91,9 +91,11 @@ impl Shrinker<'_, '_> {
             return Ok(false);
         }
         self.attempts_left -= 1;
-        let Some(found) = self.subject.find(&candidate, self.best.finding.check)? else {
+        let Some(mut found) = self.subject.find(&candidate, self.best.finding.check)? else {
             return Ok(false);
         };
+        // A known failure can name the symptom, which a simpler sequence need not have.
+        found.finding.symptom = self.best.finding.symptom;
         *self.best = found;
         Ok(true)
     }

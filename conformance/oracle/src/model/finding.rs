@@ -60,11 +60,13 @@ pub struct Finding {
     pub expected: String,
     /// What the node did.
     pub actual: String,
+    /// The check that failed first, if that finding was then traced to `check`.
+    pub symptom: Option<Check>,
 }
 
 impl Finding {
     pub(super) fn new(name: Name, expected: impl Into<String>, actual: impl Into<String>) -> Self {
-        Self { check: Check(name), expected: expected.into(), actual: actual.into() }
+        Self { check: Check(name), expected: expected.into(), actual: actual.into(), symptom: None }
     }
 
     /// The finding for a node that failed while it handled a request.
@@ -80,6 +82,7 @@ impl Finding {
     /// The finding as the violation of a requirement.
     pub fn violation(&self) -> Violation {
         let violation = Violation::new(&self.check.requirement(), &self.expected, &self.actual);
-        Violation { is_unproven: !PROVEN.contains(&self.check.0), ..violation }
+        let symptom = self.symptom.map(Check::requirement);
+        Violation { is_unproven: !PROVEN.contains(&self.check.0), symptom, ..violation }
     }
 }

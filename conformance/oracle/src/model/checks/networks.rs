@@ -34,7 +34,7 @@ pub fn unproved(symptom: Finding) -> Finding {
     }
     let expected =
         format!("a proved message to count as sent from its address: {}", symptom.expected);
-    Finding::new(PROVED, expected, symptom.actual)
+    Finding { symptom: Some(symptom.check), ..Finding::new(PROVED, expected, symptom.actual) }
 }
 
 /// Checks the `run` of a message that the node sent in a datagram of this size, and that size.
