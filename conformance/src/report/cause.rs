@@ -157,11 +157,15 @@ fn distance(outcome: &Outcome) -> (bool, Level) {
     if outcome.has_crashed {
         return (false, Level::Basic);
     }
-    let group = failure.requirement.requirement().group.as_str();
-    match outcome.requirements.contains(&failure.requirement.to_string()) {
+    let id = failure.requirement;
+    let is_about_format = ["FRM", "JSN", "ENV", "MSG"].contains(&id.requirement().group.as_str())
+        || ("MGP1-STO-001"..="MGP1-STO-005").contains(&id.as_str());
+    let is_of_model = !outcome.checked.model.findings.is_empty();
+    match outcome.requirements.contains(&id.to_string()) {
+        _ if failure.symptom.is_some() || is_of_model => (true, level),
         true => (false, level),
         // The node sent an invalid datagram, which is a cause whatever the test case is about.
-        false if ["FRM", "JSN", "ENV", "MSG", "STO"].contains(&group) => (false, Level::Basic),
+        false if is_about_format => (false, Level::Basic),
         false => (true, level),
     }
 }

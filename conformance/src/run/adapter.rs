@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
+use super::outcome::blame_precondition;
 use super::{NotRun, Outcome, OutcomeStatus, Part, Progress, Results, run_case};
 use crate::cases::{Case, Level, Needs, PREREQUISITE_OF_CLUSTERS, Procedure};
 use crate::checks;
@@ -245,6 +246,8 @@ impl AdapterRun<'_> {
                 let mut recording = RecordingAdapter::new(&mut monitored);
                 let (verdict, checked) = checks::record(|| procedure(&mut recording));
                 let transcript = recording.into_datagrams();
+                let profiles = &self.implementation.profiles;
+                let verdict = blame_precondition(verdict, case, profiles, &mut monitored);
                 Outcome {
                     checked,
                     transcript,

@@ -1,6 +1,7 @@
 //! Runs one test case and decides how its verdict counts.
 
 mod findings;
+mod precondition;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
@@ -14,6 +15,8 @@ use crate::spec::{groups, requirements};
 use crate::text::shorten;
 use crate::udp::{Attempt, RATE_LIMITS};
 use crate::verdict::{CaseError, LoggedDatagram, Verdict, Violation, verdict_of};
+
+pub(super) use precondition::blame_precondition;
 
 /// Requirements about answers. A test case explains a wrong answer better than the traffic checker.
 const ANSWER_RULES: [&str; 3] = ["MGP1-LIV-001", "MGP1-LIV-002", "MGP1-DIS-007"];

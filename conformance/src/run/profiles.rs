@@ -206,6 +206,9 @@ fn completion_of(case: &Case, outcome: &Outcome) -> Option<Completion> {
     }
     Some(match &outcome.verdict {
         Verdict::Pass => Completion::Passed,
+        Verdict::Fail(it) if it.symptom.is_some() && outcome.checked.model.findings.is_empty() => {
+            undecided(&format!("relies on {}, which the node violates", it.requirement))
+        }
         Verdict::Fail(violation) if !violation.is_warning() => undecided("failed"),
         // A case about a MUST that stops at a violated SHOULD has not finished its own check.
         Verdict::Fail(_) if is_about_a_must(case) => undecided("stopped at a warning"),

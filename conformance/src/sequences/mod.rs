@@ -8,6 +8,7 @@
 mod driver;
 mod generator;
 mod peers;
+mod replay;
 mod sequence;
 mod shrinking;
 mod spelling;
@@ -20,6 +21,7 @@ use std::path::{Path, PathBuf};
 pub use self::driver::{Detail, Played};
 pub(crate) use self::driver::{End, Trial};
 pub use self::generator::generate;
+pub(crate) use self::replay::{Replay, replay_under_model};
 pub use self::sequence::Sequence;
 pub(crate) use self::shrinking::MAX_ATTEMPTS;
 use crate::implementation::Adapter;

@@ -271,3 +271,34 @@ fn every_format_shows_the_same_verdicts_and_marks_a_retry() {
     assert!(xml.contains("<flakyFailure message=\"too late\""));
     assert!(page.contains("\"java\":null"), "no Java node took part");
 }
+
+#[test]
+fn a_python_node_with_a_late_dead_fails_only_core_and_the_report_starts_there() {
+    const LATE_DEAD: &str = r#"
+import json, subprocess, sys
+adapter = subprocess.Popen([sys.executable, sys.argv[1]], text=True, stdin=subprocess.PIPE)
+for line in sys.stdin:
+    request = json.loads(line)
+    if request["op"] == "create":
+        request["config"]["failureTimeout"] = request["config"].get("failureTimeout", 6000) + 500
+    print(json.dumps(request), file=adapter.stdin, flush=True)
+"#;
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::write(directory.path().join("late.py"), LATE_DEAD).unwrap();
+    let adapter = concat!(env!("CARGO_MANIFEST_DIR"), "/../python-node/adapter.py");
+    let cases = ["LIV-006/heartbeats", "LIV-009/dead", "LIV-019/dead", "NET-004/ping"];
+    let output = std::process::Command::new(env!("CARGO_BIN_EXE_mumbai-conformance"))
+        .args(["run", "--json", "r.json", "--adapter", &format!("python3 late.py '{adapter}'")])
+        .args(cases.map(|case| format!("--case=MGP1-{case}")))
+        .current_dir(directory.path())
+        .output()
+        .unwrap();
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    let report = std::fs::read(directory.path().join("r.json")).unwrap();
+    let report: serde_json::Value = serde_json::from_slice(&report).unwrap();
+    let cause = &report["commonCauses"][0];
+    assert_eq!((&cause["firstCase"], &cause["failures"]), (&"MGP1-LIV-009/dead".into(), &4.into()));
+    let failed =
+        report["profiles"].as_array().unwrap().iter().filter(|it| it["verdict"] == "failed");
+    assert_eq!(Vec::from_iter(failed.map(|it| &it["profile"])), ["core"]);
+}

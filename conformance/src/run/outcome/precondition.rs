@@ -1,0 +1,260 @@
+//! Traces the failure of an adapter case to a basic requirement on which the case relies.
+//!
+//! Many cases need a DEAD member or a merged entry before they reach their own rule, or read their
+//! result from a member's state. A failure is blamed on such a *precondition* only if two
+//! independent signs agree:
+//!
+//! 1. When the case runs again under the model, the first violation is about the precondition.
+//! 2. The node also fails a *control*, which is a plain test case of that precondition.
+//!
+//! The model alone would blame a timer for a message that wrongly counted as a sign of life. The
+//! control alone would blame one bug for every other bug of the node.
+
+use std::sync::LazyLock;
+
+use crate::cases::{self, Case, Needs, Procedure, glob::matches};
+use crate::checks::record;
+use crate::implementation::Adapter;
+use crate::oracle::model::Finding;
+use crate::sequences::{CASE_PREFIX, Replay, replay_under_model};
+use crate::verdict::{Verdict, Violation};
+
+/// A requirement that the cases of other requirements rely on.
+struct Precondition {
+    requirement: &'static str,
+    /// Checks of the model about other requirements, which a violation can fail first.
+    symptoms: &'static [&'static str],
+    /// Patterns for the test cases that show a violation with nothing else involved.
+    controls: &'static [&'static str],
+}
+
+const fn precondition(requirement: &'static str, controls: &'static [&str]) -> Precondition {
+    Precondition { requirement, symptoms: &[], controls }
+}
+
+const PRECONDITIONS: [Precondition; 9] = [
+    Precondition {
+        symptoms: &["MGP1-NET-002/full-answer"],
+        ..precondition("MGP1-LIV-002", &["MGP1-LIV-002/lacking", "MGP1-LIV-002/recent-entries"])
+    },
+    Precondition {
+        symptoms: &["MGP1-LIV-012/period"],
+        ..precondition("MGP1-LIV-008", &["MGP1-LIV-008/suspect", "MGP1-LIV-008/heartbeat"])
+    },
+    precondition("MGP1-LIV-009", &["MGP1-LIV-009/dead"]),
+    precondition("MGP1-LIV-010", &["MGP1-LIV-010/leave", "MGP1-LIV-010/restart"]),
+    // The timelines of the three timers also show a state that changes too early.
+    Precondition {
+        symptoms: &["MGP1-LIV-013/early"],
+        ..precondition(
+            "MGP1-LIV-011",
+            &["MGP1-LIV-008/suspect", "MGP1-LIV-009/dead", "MGP1-LIV-010/leave"],
+        )
+    },
+    precondition("MGP1-LIV-012", &["MGP1-LIV-012/healthy"]),
+    precondition("MGP1-LIV-016", &["MGP1-LIV-016/removed"]),
+    precondition("MGP1-STO-006", &["MGP1-STO-006/timestamp", "MGP1-STO-006/tie-*"]),
+    precondition("MGP1-STO-008", &["MGP1-STO-008/clock", "MGP1-STO-008/ahead"]),
+];
+
+static CONTROLS: LazyLock<Vec<Case>> = LazyLock::new(|| {
+    let is_control = |case: &Case| PRECONDITIONS.iter().any(|it| it.has_control(case));
+    cases::quick(1).into_iter().filter(is_control).collect()
+});
+
+/// Returns the verdict of an adapter case, with a broken precondition under its own requirement.
+/// A warning becomes a skipped case instead, because it must not turn into a failure.
+pub(in crate::run) fn blame_precondition(
+    verdict: Verdict,
+    case: &Case,
+    profiles: &[String],
+    adapter: &mut dyn Adapter,
+) -> Verdict {
+    let Verdict::Fail(symptom) = &verdict else { return verdict };
+    // The findings of sequences already come from the model, and a crash needs no other cause.
+    let is_final = case.needs == Needs::Codec
+        || case.id.starts_with(CASE_PREFIX)
+        || symptom.requirement == "MGP1-ERR-004";
+    let cause = if is_final { None } else { cause(case, profiles, adapter) };
+    match cause.filter(|cause| cause.requirement != symptom.requirement) {
+        None => verdict,
+        Some(Violation { requirement, .. }) if symptom.is_warning() => {
+            Verdict::Skipped(format!("the case relies on {requirement}, which the node violates"))
+        }
+        Some(mut cause) => {
+            cause.steps.push(format!(
+                "the case relies on this rule, so its check of {} failed too: expected {}, got {}",
+                symptom.requirement, symptom.expected, symptom.actual
+            ));
+            cause.symptom = Some(symptom.requirement);
+            Verdict::Fail(Box::new(Violation { evidence: symptom.evidence.clone(), ..cause }))
+        }
+    }
+}
+
+/// Returns the violation of a precondition on which a failed case relies.
+fn cause(case: &Case, profiles: &[String], adapter: &mut dyn Adapter) -> Option<Violation> {
+    let replay = |case, adapter: &mut dyn Adapter| {
+        replay_under_model(adapter, profiles, |adapter| drop(run(case, adapter)))
+    };
+    let seen = replay(case, adapter);
+    if let Some(cause) = confirmed(&seen, adapter) {
+        return Some(cause);
+    }
+    // If the model cannot show the violation in the case itself, it may show it in a control.
+    let is_suspected = |it: &&Precondition| match &seen {
+        Replay::Violated(Finding { check, symptom, .. }) => {
+            it.symptoms.contains(&&*check.to_string())
+                || symptom.is_some_and(|first| first.requirement() == it.requirement)
+        }
+        Replay::NotCovered => case.requirements.iter().any(|id| id == it.requirement),
+        Replay::NothingFound => false,
+    };
+    PRECONDITIONS.iter().filter(is_suspected).flat_map(Precondition::controls).find_map(|control| {
+        let cause = confirmed(&replay(control, adapter), adapter)?;
+        Some(Violation { actual: format!("in {}, {}", control.id, cause.actual), ..cause })
+    })
+}
+
+/// Returns the violation that the model saw, if it is about a precondition whose control fails.
+fn confirmed(seen: &Replay, adapter: &mut dyn Adapter) -> Option<Violation> {
+    let Replay::Violated(Finding { check, expected, actual, .. }) = seen else { return None };
+    let requirement = check.requirement();
+    let precondition = PRECONDITIONS.iter().find(|it| requirement == it.requirement)?;
+    let fails = |control| matches!(run(control, adapter), Verdict::Fail(_));
+    precondition.controls().any(fails).then(|| Violation::new(&requirement, expected, actual))
+}
+
+/// Runs a case without giving the calling case credit for its checks.
+fn run(case: &Case, adapter: &mut dyn Adapter) -> Verdict {
+    match &case.procedure {
+        Procedure::Adapter(procedure) => record(|| procedure(adapter)).0,
+        Procedure::Wire(_) => Verdict::Error("this case needs a node process".to_owned()),
+    }
+}
+
+impl Precondition {
+    fn has_control(&self, case: &Case) -> bool {
+        self.controls.iter().any(|pattern| matches(pattern, &case.id))
+    }
+
+    fn controls(&self) -> impl Iterator<Item = &'static Case> {
+        CONTROLS.iter().filter(|case| self.has_control(case))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::implementation::AdapterError;
+    use crate::implementation::adapter::in_process::RustInProcess;
+    use crate::spec::parameters;
+
+    /// The Rust node, with a bug that changes each request.
+    struct Faulty<F>(RustInProcess, F);
+
+    impl<F: Fn(&mut Value) + Send> Adapter for Faulty<F> {
+        fn request(&mut self, mut body: Value) -> Result<Value, AdapterError> {
+            self.1(&mut body);
+            self.0.request(body)
+        }
+    }
+
+    /// Makes a timeout half a second longer than it is configured.
+    fn late(timeout: &'static str) -> impl Fn(&mut Value) + Send {
+        move |request| {
+            if let Some(config) = request.get_mut("config") {
+                let wanted = config[timeout].as_u64().unwrap_or(parameters::default(timeout));
+                config[timeout] = json!(wanted + 500);
+            }
+        }
+    }
+
+    /// Violates MGP1-STO-011.
+    fn ignores_max_entries(request: &mut Value) {
+        if let Some(config) = request.get_mut("config") {
+            config["maxEntries"] = json!(1_000);
+        }
+    }
+
+    fn verdicts(patterns: &[&str], bug: impl Fn(&mut Value) + Send) -> Vec<Verdict> {
+        let profiles = ["core", "membership", "anti-entropy", "recovery", "networks", "leases"];
+        let profiles = profiles.map(str::to_owned);
+        let mut adapter = Faulty(RustInProcess::default(), bug);
+        let is_wanted = |case: &Case| {
+            case.needs == Needs::Core && patterns.iter().any(|it| matches(it, &case.id))
+        };
+        let judge = |case: Case| {
+            blame_precondition(run(&case, &mut adapter), &case, &profiles, &mut adapter)
+        };
+        cases::quick(1).into_iter().filter(is_wanted).map(judge).collect()
+    }
+
+    /// Returns each violated requirement, with the symptom that was traced to it.
+    fn blamed(verdicts: &[Verdict]) -> BTreeSet<(&'static str, Option<&'static str>)> {
+        let names = |verdict: &Verdict| match verdict {
+            Verdict::Fail(it) => Some((it.requirement.as_str(), it.symptom.map(|id| id.as_str()))),
+            _ => None,
+        };
+        verdicts.iter().filter_map(names).collect()
+    }
+
+    #[test]
+    fn a_late_timer_is_blamed_for_the_failures_of_other_profiles() {
+        let cases =
+            ["MGP1-LIV-01*", "MGP1-LEG-004", "MGP1-LEA-001", "MGP1-NET-004", "*-through-nat"];
+        for (timeout, requirement) in [
+            ("suspectTimeout", "MGP1-LIV-008"),
+            ("failureTimeout", "MGP1-LIV-009"),
+            ("verifyTimeout", "MGP1-LIV-010"),
+        ] {
+            let blamed = blamed(&verdicts(&cases, late(timeout)));
+            assert!(blamed.iter().all(|(id, _)| *id == requirement), "{timeout}: {blamed:?}");
+            let is_about_nat = |id: &str| id.starts_with("MGP1-NET-");
+            assert!(blamed.iter().any(|(_, symptom)| symptom.is_some_and(is_about_nat)));
+        }
+    }
+
+    #[test]
+    fn a_broken_precondition_turns_no_warning_into_a_failure() {
+        let reason = "the case relies on MGP1-LIV-009, which the node violates".to_owned();
+        let verdicts = verdicts(&["MGP1-REC-002/dead-member"], |request| {
+            (0..4).for_each(|_| late("failureTimeout")(request));
+        });
+        assert_eq!(verdicts, [Verdict::Skipped(reason)]);
+    }
+
+    #[test]
+    fn a_second_bug_keeps_its_own_requirement() {
+        let verdicts = verdicts(&["MGP1-STO-011/full"], |request| {
+            late("failureTimeout")(request);
+            ignores_max_entries(request);
+        });
+        assert_eq!(blamed(&verdicts), [("MGP1-STO-011", None)].into());
+    }
+
+    #[test]
+    fn a_timer_that_passes_its_control_is_not_blamed_for_a_wrong_sign_of_life() {
+        let ignores_nat = |request: &mut Value| {
+            if request["from"] == "127.0.0.1:9050" {
+                request["from"] = json!("127.0.0.1:9001");
+            }
+        };
+        let verdicts = verdicts(&["MGP1-NET-004/sign-of-life"], ignores_nat);
+        assert_eq!(blamed(&verdicts), [("MGP1-NET-004", None)].into());
+    }
+
+    #[test]
+    fn every_control_is_a_case_that_a_correct_node_passes() {
+        for pattern in PRECONDITIONS.iter().flat_map(|it| it.controls) {
+            assert!(CONTROLS.iter().any(|case| matches(pattern, &case.id)), "{pattern}");
+        }
+        for control in CONTROLS.iter() {
+            assert_eq!(run(control, &mut RustInProcess::default()), Verdict::Pass);
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! Lets the model watch the nodes of a written test case, to find where they first go wrong.
+
+use std::collections::BTreeMap;
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::thread;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::implementation::{Adapter, AdapterError};
+use crate::oracle::model::{Finding, Input, Model, Response, State, Time};
+
+/// The number of steps that the model checks, because a cluster can have very many.
+const MAX_STEPS: usize = 10_000;
+
+/// The settings of a node that the model does not cover.
+const NOT_COVERED: [&str; 3] = ["legacy", "keys", "saved"];
+
+/// What the model saw in a test case.
+pub(crate) enum Replay {
+    /// The first violation that can fail a run, with its time.
+    Violated(Finding),
+    NothingFound,
+    /// The case needs a node that the model does not cover.
+    NotCovered,
+}
+
+/// Runs `case` on an adapter that claims these profiles. The case gets an error from the adapter as
+/// soon as the model has seen enough.
+pub(crate) fn replay_under_model(
+    adapter: &mut dyn Adapter,
+    profiles: &[String],
+    case: impl FnOnce(&mut dyn Adapter),
+) -> Replay {
+    // An adapter has to be `Send` and a model is not, so the models live in their own thread.
+    let (sender, steps) = sync_channel(0);
+    thread::scope(|scope| {
+        let models = thread::Builder::new().spawn_scoped(scope, || check(steps, profiles));
+        case(&mut Watched { adapter, steps: sender });
+        models.ok().and_then(|models| models.join().ok()).unwrap_or(Replay::NothingFound)
+    })
+}
+
+/// A request that returns effects, those effects, and the node's state afterwards.
+struct Step {
+    request: Value,
+    effects: Value,
+    state: Value,
+}
+
+/// Passes requests on, and sends each step to the models.
+struct Watched<'a> {
+    adapter: &'a mut dyn Adapter,
+    steps: SyncSender<Step>,
+}
+
+impl Adapter for Watched<'_> {
+    fn request(&mut self, request: Value) -> Result<Value, AdapterError> {
+        let effects = self.adapter.request(request.clone())?;
+        // Only the creator of a node can destroy it, so `create` has to return its response.
+        let is_create = request["op"] == "create";
+        if input(&request).is_some() {
+            let state = json!({"op": "state", "node": request["node"], "now": request["now"]});
+            let state = self.adapter.request(state)?;
+            let step = Step { request, effects: effects.clone(), state };
+            if self.steps.send(step).is_err() && !is_create {
+                let op = "state".to_owned();
+                return Err(AdapterError::OutOfTime { op, limit: Duration::ZERO });
+            }
+        }
+        Ok(effects)
+    }
+}
+
+fn check(steps: Receiver<Step>, profiles: &[String]) -> Replay {
+    let mut nodes: BTreeMap<String, (Model, Option<Time>)> = BTreeMap::new();
+    for Step { request, effects, state } in steps.into_iter().take(MAX_STEPS) {
+        let (node, config, now) =
+            (request["node"].to_string(), &request["config"], &request["now"]);
+        if NOT_COVERED.iter().any(|name| !config[name].is_null() && config[name] != false) {
+            return Replay::NotCovered;
+        }
+        let clocks = now["mono"].as_i64().zip(now["wall"].as_i64());
+        let (Some(input), Some(clocks), Ok(state)) = (input(&request), clocks, State::read(state))
+        else {
+            break;
+        };
+        let start = || (Model::new(config, profiles, profiles, clocks), None);
+        let (model, wake) = nodes.entry(node).or_insert_with(start);
+        // A refused write has no effects, so the earlier `wake` still applies.
+        *wake = effects["wake"].as_i64().or(*wake);
+        if let Err(mut finding) = model.step(clocks, &input, &response(&effects, *wake), &state) {
+            finding.actual = format!("at {} ms: {}", clocks.0, finding.actual);
+            return Replay::Violated(finding);
+        }
+    }
+    Replay::NothingFound
+}
+
+fn input(request: &Value) -> Option<Input> {
+    let text = |name: &str| request[name].as_str().map(str::to_owned);
+    Some(match request["op"].as_str()? {
+        "create" => Input::Create,
+        "tick" => Input::Tick,
+        "datagram" => Input::Datagram { from: text("from")?, bytes: payload(request)? },
+        "set" => Input::Set {
+            key: text("key")?,
+            value: request["value"].clone(),
+            registered: request["registered"] == true,
+        },
+        "delete" => Input::Delete { key: text("key")? },
+        "stop" => Input::Stop,
+        _ => return None,
+    })
+}
+
+fn response(effects: &Value, wake: Option<Time>) -> Response {
+    let list = |name: &str| effects[name].as_array().into_iter().flatten();
+    let sent = |item: &Value| Some((item["to"].as_str()?.to_owned(), payload(item)?));
+    Response {
+        sent: list("sent").filter_map(sent).collect(),
+        events: list("events").cloned().collect(),
+        outcome: effects["outcome"].clone(),
+        refused: effects["refused"].as_str().map(str::to_owned),
+        wake,
+        unsent: effects["unsent"] == true,
+    }
+}
+
+fn payload(item: &Value) -> Option<Vec<u8>> {
+    hex::decode(item["datagram"].as_str()?).ok()
+}
