@@ -18,7 +18,7 @@ use crate::spec::fixtures::{Decode, Merge, Vector, load};
 use crate::spec::message::{entry, wall_ms};
 use crate::spec::requirements::{self, Requirement};
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
-use crate::verdict::{CaseError, LoggedDatagram};
+use crate::verdict::{CaseError, LoggedDatagram, Violation};
 
 /// Address and time of the peer `p1` in all vectors.
 const HOME: &str = "127.0.0.1:9001";
@@ -291,11 +291,37 @@ impl<'a> VectorSender<'a> {
         Ok(Box::new(move || {
             sent.check_node_answers(&self.member, &control)?;
             for (key, (before, after)) in keys.iter().zip(before.iter().zip(&after)) {
-                let expected = winner(key, self.member.entry(key, before, mark)?, &entries[key]);
-                sent.check_entry(key, self.member.entry(key, after, mark)?, expected)?;
+                let held = self.member.entry(key, before, mark)?;
+                let needs_merge = held.is_some();
+                let expected = winner(key, held, &entries[key]);
+                match sent.check_entry(key, self.member.entry(key, after, mark)?, expected) {
+                    Err(CaseError::Violated(symptom)) if needs_merge => {
+                        return Err(self.blame_merge(*symptom));
+                    }
+                    result => result?,
+                }
             }
             Ok(())
         }))
+    }
+
+    /// The vectors share their keys, so they rely on a newer entry replacing an older one. Blames
+    /// that rule if it also fails for two plain entries, and otherwise returns the symptom.
+    fn blame_merge(&self, symptom: Violation) -> CaseError {
+        let (key, mark) = (format!("plain-{}", later()), self.member.mark());
+        let mut gossips = Vec::new();
+        for value in ["older", "newer"] {
+            self.member.send_entries(json!({&key: entry(json!(value), later(), "p1")}));
+            gossips.extend(self.member.last_sent());
+        }
+        match self.member.entry(&key, &self.member.request_entry(&key), mark) {
+            Ok(Some(held)) if held["value"] == "older" => {
+                let expected = format!("the newer of two entries for the key {key:?}");
+                let cause = Violation::new("MGP1-STO-006", expected, held.to_string());
+                Violation { evidence: gossips, symptom: Some(symptom.requirement), ..cause }.into()
+            }
+            _ => symptom.into(),
+        }
     }
 
     /// The entries of a merge vector, in their order and backwards, each time with new keys.
