@@ -63,7 +63,7 @@ static CONTROLS: LazyLock<Vec<Case>> = LazyLock::new(|| {
 });
 
 /// Returns the verdict of an adapter case, with a broken precondition under its own requirement.
-/// A warning becomes a skipped case instead, because it must not turn into a failure.
+/// A warning only names the precondition, because it must not change the exit status.
 pub(in crate::run) fn blame_precondition(
     verdict: Verdict,
     case: &Case,
@@ -79,7 +79,11 @@ pub(in crate::run) fn blame_precondition(
     match cause.filter(|cause| cause.requirement != symptom.requirement) {
         None => verdict,
         Some(Violation { requirement, .. }) if symptom.is_warning() => {
-            Verdict::Skipped(format!("the case relies on {requirement}, which the node violates"))
+            let mut warning = symptom.clone();
+            warning
+                .steps
+                .push(format!("the case relies on {requirement}, which the node violates"));
+            Verdict::Fail(warning)
         }
         Some(mut cause) => {
             cause.steps.push(format!(
@@ -225,7 +229,8 @@ mod tests {
         let verdicts = verdicts(&["MGP1-REC-002/dead-member"], |request| {
             (0..4).for_each(|_| late("failureTimeout")(request));
         });
-        assert_eq!(verdicts, [Verdict::Skipped(reason)]);
+        let [Verdict::Fail(warning)] = &verdicts[..] else { panic!("{verdicts:?}") };
+        assert!(warning.is_warning() && warning.steps.contains(&reason), "{warning:?}");
     }
 
     #[test]
