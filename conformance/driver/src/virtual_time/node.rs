@@ -55,6 +55,11 @@ impl SentDatagram {
         self.message["data"]["digests"].is_object()
     }
 
+    /// Whether it is a PONG or a SYNC response, which no timer sends.
+    fn is_reply(&self) -> bool {
+        self.kind() == "PONG" || self.kind() == "SYNC" && !self.is_request()
+    }
+
     /// Whether it is a SYNC request for the empty prefix.
     pub fn starts_exchange(&self) -> bool {
         self.is_request() && self.message["data"]["prefix"] == ""
@@ -95,6 +100,8 @@ pub struct AdapterNode {
     /// Checks what it sends.
     checker: Option<TrafficChecker>,
     has_keys: bool,
+    /// The clocks of the last call, if that call was a tick.
+    ticked: Option<Now>,
 }
 
 impl AdapterNode {
@@ -151,7 +158,8 @@ impl AdapterNode {
     ) -> Result<(Self, Effects), CaseError> {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let handle = format!("node-{}", NEXT.fetch_add(1, Ordering::Relaxed));
-        let mut machine = Self { handle, wake: None, has_unsent_entries: false, checker, has_keys };
+        let mut machine =
+            Self { handle, wake: None, has_unsent_entries: false, checker, has_keys, ticked: None };
         let effects = machine.act(adapter, now, "create", json!({"config": config}))?;
         Ok((machine, effects))
     }
@@ -159,6 +167,7 @@ impl AdapterNode {
     /// Ticks the node: it does what is due.
     pub fn tick(&mut self, adapter: &mut dyn Adapter, now: Now) -> Result<Effects, CaseError> {
         let effects = self.act(adapter, now, "tick", json!({}))?;
+        self.ticked = Some(now);
         match self.wake {
             Some(wake) if wake <= now.mono => Err(CaseError::Adapter(AdapterError::Garbage {
                 op: "tick".to_owned(),
@@ -212,16 +221,15 @@ impl AdapterNode {
         bytes: &[u8],
     ) -> Result<Effects, CaseError> {
         let body = json!({"from": from.to_string(), "datagram": hex::encode(bytes)});
-        // After a pause, the node may first do what is overdue.
-        let is_overdue = self.wake.is_some_and(|wake| wake <= now.mono);
+        // Any call may run the timers that are due, even before `wake`. The datagram is therefore
+        // the cause of a probe only if a tick has just run them.
+        let has_run_timers = self.ticked == Some(now);
+        let is_caused = |sent: &&SentDatagram| sent.is_reply() || has_run_timers && sent.is_probe();
         let effects = self.act(adapter, now, "datagram", body)?;
         let Some(checker) = &mut self.checker else { return Ok(effects) };
         let rejected =
             effects.outcome.as_ref().is_some_and(|outcome| outcome["verdict"] == "rejected");
-        if rejected
-            && !is_overdue
-            && let Some(sent) = effects.sent.first()
-        {
+        if rejected && let Some(sent) = effects.sent.iter().find(is_caused) {
             let actual = format!("a {} to {}", sent.message["type"], sent.to);
             return Err(CaseError::violated(
                 "MGP1-ERR-002",
@@ -244,12 +252,13 @@ impl AdapterNode {
         op: &str,
         body: Value,
     ) -> Result<Effects, CaseError> {
+        let effects = self.act(adapter, now, op, body)?;
         if op == "leave"
             && let Some(checker) = &mut self.checker
         {
             checker.leaves();
         }
-        self.act(adapter, now, op, body)
+        Ok(effects)
     }
 
     /// Tells it that it will leave. An adapter need not know this operation.
@@ -301,6 +310,7 @@ impl AdapterNode {
         op: &str,
         body: Value,
     ) -> Result<Effects, CaseError> {
+        self.ticked = None;
         let mut answer = self.ask(adapter, now, op, body)?;
         let outcome = answer.get_mut("outcome").map(Value::take);
         if let Some(reason) = answer.get("refused").filter(|reason| !reason.is_null()) {
@@ -332,6 +342,10 @@ impl AdapterNode {
                     let judged = checks::of_traffic(checker, result).map_err(|violation| {
                         Violation { evidence: vec![logged(now.mono, to, &bytes)], ..violation }
                     })?;
+                    // MGP1-LIV-019 forbids other messages only after the first leave message.
+                    if op == "leave" && judged.message["type"] == "MEMBERSHIP" {
+                        checker.leaves();
+                    }
                     (judged.frame, judged.message, judged.extensions)
                 }
                 None => (Frame::Raw, Value::Null, Extensions::default()),

@@ -550,6 +550,39 @@ mod tests {
         assert_eq!(run_after_silence(&steps), Ok(()));
     }
 
+    /// The Rust node, except that it calls each GOSSIP rejected.
+    struct CallsGossipRejected(RustInProcess);
+
+    impl Adapter for CallsGossipRejected {
+        fn request(&mut self, body: Value) -> Result<Value, AdapterError> {
+            let is_gossip =
+                body["datagram"].as_str().is_some_and(|it| it.contains(&hex::encode("GOSSIP")));
+            let mut response = self.0.request(body)?;
+            if is_gossip {
+                response["outcome"] = json!({"verdict": "rejected", "reason": "body.pingId"});
+            }
+            Ok(response)
+        }
+    }
+
+    #[test]
+    fn a_rejected_datagram_is_blamed_for_any_reply_but_for_a_probe_only_directly_after_a_tick() {
+        let blamed = |ticks: bool, data: Value| {
+            let adapter = &mut CallsGossipRejected(RustInProcess::default());
+            let result = run_timeline(adapter, "MGP1-LIV-005", &Map::new(), WALL, &[], |runner| {
+                runner.command("set", json!({"key": "k", "value": 1}))?;
+                if ticks {
+                    runner.tick(1)?;
+                }
+                runner.receive_now(([127, 0, 0, 1], 9050).into(), "GOSSIP", data)
+            });
+            matches!(result, Err(CaseError::Violated(it)) if it.requirement == "MGP1-ERR-002")
+        };
+        assert!(blamed(true, json!({})));
+        assert!(blamed(false, json!({"pingId": "q"})));
+        assert!(!blamed(false, json!({})));
+    }
+
     #[test]
     fn a_step_fails_when_its_wait_is_over() {
         let result = run_after_silence(&[is_in_state(2_000, 2_400, "SUSPECT")]);
