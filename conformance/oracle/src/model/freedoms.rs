@@ -25,8 +25,8 @@ macro_rules! granted {
     };
 }
 
-/// Declares freedoms that no sentence grants, each with the reason why the model needs it.
-macro_rules! undecided {
+/// Declares tolerances that no sentence mentions, each with the reason why the model needs it.
+macro_rules! tolerated {
     ($($name:ident = $reason:literal;)*) => {
         $(#[doc = $reason] pub(super) const $name: Freedom = Freedom;)*
     };
@@ -40,6 +40,7 @@ granted! {
         `create`, or leave them to the next `tick`.";
 
     // Chapter 5.
+    ROUNDED_AGE = "An age that is an exact multiple of 100 ms may be given as the next tenth";
     CLOSE_PROBE = "If that PONG is rejected because it comes from the wrong source address, the node may \
         close the probe or keep it open.";
     KEEP_PROBE = "The node may keep the probe open, but closing it is recommended.";
@@ -110,6 +111,8 @@ granted! {
     // Chapter 8.
     DOUBLED_DIGIT = "A digit that occurs twice in `more` needs only one request.";
     OPEN_REQUESTS = "A node may have several requests open at a time.";
+    OVERLAP = "If that exchange is still running, the next exchange can wait until the running one is \
+        complete or given up.";
     GIVE_UP_EARLY = "It may also give up when the partner becomes SUSPECT or unverified, or has restarted.";
     IGNORE_OWN_SEED = "A node may count it as a seed in MGP1-SYN-007, but ignoring it is recommended";
 
@@ -142,50 +145,53 @@ granted! {
     OMIT_LEASES = "A SYNC response with a single entry omits `leases` if it would not fit otherwise.";
     KEEP_LEASE = "If the id already has a running lease, the node may keep that lease, which is \
         recommended, or replace it.";
+
+    // Chapter 14 lists the points that no requirement decides.
+    REPLY_FIRST = "A reply may be built before or after the node applies the message that it answers.";
+    ANSWER_WITHOUT_ROOM = "An answer for whose sender the member list has no room may count or not for \
+        reports, for joining, and for the rounds of MGP1-REC-010.";
+    POSTPONED_PROBE = "A probe that a limit of chapter 7 forbids may be dropped or sent later.";
+    EMPTY_PROBE = "A probe other than the periodic GOSSIP may have neither heartbeats nor entries.";
+    CATCH_UP = "After a pause, the next periodic GOSSIP may go out at once or up to a `gossipInterval` \
+        later.";
+    PAUSE_BEFORE_SIGN = "A pause may count or not towards the silence after a sign of life of which the \
+        node learns only after that pause.";
+    REFUSE_FUTURE_WRITE = "If the held entry is dated exactly `maxFutureSkew` ahead, a local write may \
+        get the `timestamp` of MGP1-STO-008, or be refused with `entry.future` under MGP1-STO-005.";
+    COUNT_REFUSALS = "A refused local write may be counted under its reason or not.";
+    HIDE_EXPIRED = "Readers may see an expired registration or not until the tick that drops it.";
+    EVICTED_REGISTRATION = "A node may write its own registration again or give it up after \
+        MGP1-STO-012 has dropped it.";
+    ANY_TIED_TOMBSTONE = "Without the profile `recovery`, tombstones with the same `timestamp` may be \
+        dropped in any order.";
+    ITEM_FOR_NAMESAKE = "If another node with a lease has the node's own id, `leases` may have an item \
+        for that id or not.";
+    LEASES_IN_OTHER_TYPES = "The `leases` of a PING or a SYNC request, where chapter 18 does not define \
+        the field, may be used or ignored.";
+    OLD_DIGESTS = "A repeated request may have the current digests or those of the first request.";
+    MISSED_EXCHANGE = "An exchange that was due while the node had no ALIVE member may be made up for \
+        or skipped.";
+    NEEDLESS_PREFERENCE = "A member may lose its place in the queue of chapter 16 if it is the partner \
+        already, has to be avoided, is no longer ALIVE, or is no longer the longest-running member.";
+    OWN_UPTIME = "For MGP1-REC-014, a node may measure its own running time with either clock.";
+    EXCHANGES_WHILE_LEAVING = "A node that is about to leave may continue or stop its exchanges.";
+    MAINTENANCE_AS_WRITE = "A renewal or a repair may count as a write for MGP1-REC-002 and \
+        MGP1-REC-010 or not.";
+    MESSAGES_BEFORE_LEAVING = "A node may send other messages directly before its MEMBERSHIP \
+        messages.";
 }
 
-// These are not options of the protocol. In each situation, either no requirement prescribes one
-// behavior, or the model cannot see enough to tell a correct node from a wrong one.
-undecided! {
-    REPLY_FIRST = "No requirement says whether a node builds its reply before or after it applies the \
-        message.";
-    ANSWER_WITHOUT_ROOM = "The requirements about reports, joining and rounds speak of members. They do \
-        not say whether an answer counts if the member list has no room for its sender.";
-    PAUSE_BEFORE_SIGN = "MGP1-LIV-013 does not say whether a node leaves a pause out of the silence that \
-        follows a sign of life of which it learns only after that pause.";
-    ROUNDED_AGE = "Chapter 5 gives an age in tenths of a second, but does not say how to round it.";
-    POSTPONED_PROBE = "No requirement says whether a probe that a limit forbids is dropped or sent later.";
-    EMPTY_PROBE = "MGP1-DIS-002 prescribes the contents of the periodic GOSSIP only.";
+// These are not options of the protocol. In each situation, the model cannot see enough to tell a
+// correct node from a wrong one.
+tolerated! {
     PERIODIC_PROBE_COUNTS = "MGP1-DIS-005 exempts the periodic GOSSIP, but the model cannot always tell \
         that GOSSIP from other probes.";
-    CATCH_UP = "No requirement says when the periodic GOSSIP is due after a pause.";
     COLLECT_ENTRIES = "The model does not tell a broadcast that waits for `broadcastInterval` after the \
         last broadcast from one that waits as long after the write.";
-    MESSAGES_BEFORE_LEAVING = "MGP1-LIV-019 forbids messages only after the MEMBERSHIP message.";
-    REFUSE_FUTURE_WRITE = "The successor of an entry that is exactly `maxFutureSkew` ahead is \
-        future-dated. MGP1-STO-008 prescribes that write, and MGP1-STO-005 refuses it.";
-    COUNT_REFUSALS = "MGP1-ERR-003 does not say whether a refused local write is counted.";
-    HIDE_EXPIRED = "No requirement says whether readers see a registration between its expiry and the tick \
-        that drops it.";
-    EVICTED_REGISTRATION = "No requirement says whether a node writes its own registration again after \
-        MGP1-STO-012 has dropped it.";
-    ANY_TIED_TOMBSTONE = "Without the profile `recovery`, no requirement orders tombstones that have the \
-        same `timestamp`.";
-    OLD_DIGESTS = "MGP1-SYN-005 does not say whether a repeated request has new digests.";
-    SHARED_RETRY_TIMER = "A node can repeat all open requests on one timer, and the model cannot see when \
-        that timer started.";
-    HURRIED_EXCHANGE = "No requirement limits the exchanges of a node that is not yet synchronized.";
-    MISSED_EXCHANGE = "MGP1-SYN-001 does not say whether an exchange that was due without a partner is \
-        made up for.";
-    EXCHANGES_WHILE_LEAVING = "No requirement says whether a node that is about to leave continues its \
-        exchanges.";
-    NEEDLESS_PREFERENCE = "Chapter 16 does not say whether a node still prefers a member that is its \
-        partner already, that it should avoid, that is no longer ALIVE, or that is no longer the oldest.";
-    OWN_UPTIME = "MGP1-REC-014 does not say with which clock a node measures how long it has been running.";
-    MAINTENANCE_AS_WRITE = "Chapter 16 does not say whether a renewal or a repair counts as a write for \
-        the rounds before leaving.";
-    ITEM_FOR_NAMESAKE = "No row of chapter 18 says what to send if another node with a lease has the \
-        node's own id.";
+    SHARED_RETRY_TIMER = "A node that counts the wait in ticks can repeat a request up to a tick early, \
+        and the model cannot see when that count started.";
+    HURRIED_EXCHANGE = "The model does not follow every reason for which a node that is not yet \
+        synchronized starts an exchange early.";
 }
 
 #[cfg(test)]

@@ -108,7 +108,7 @@ fn heartbeat(
         ledger.reach(RELOCATED_AGE);
     }
     require!(ledger, rule => (least..=most).contains(age),
-        expected "a heartbeat of {address} from {least} to {most}", got "{age}");
+        expected "a heartbeat of {address} from {least} to {most}, its age in tenths rounded up", got "{age}");
     if let Some(theirs) = probe.and_then(|probe| probe.message.heartbeats.get(address)) {
         require!(ledger, "LIV-002/only-newer" => theirs > age,
             expected "no heartbeat of {address}, because the probe has {theirs}", got "{age}");

@@ -12,7 +12,7 @@ use crate::model::freedoms::{
 use crate::model::ledger::{Ledger, require};
 use crate::model::observation::{Message, MessageType, Sent, Status};
 use crate::model::room::{entries_size, fits};
-use crate::model::state::exchanges::{Exchange, Hypothesis};
+use crate::model::state::exchanges::{Exchange, Hypothesis, Role};
 use crate::model::state::members::Member;
 use crate::model::state::node::Node;
 use crate::model::stored::{Stored, digest_of, digests, groups};
@@ -110,17 +110,20 @@ pub fn request_digests(
     Ok(())
 }
 
-/// Checks that a request continues the hypothesis's exchange, or may start one.
+/// Checks that a request can have this role under the hypothesis.
 pub fn request(
     ledger: &Ledger,
     node: &Node,
     hypothesis: &Hypothesis,
+    role: Role,
     request: &Sent,
 ) -> Checked<Option<Finding>> {
     let (to, prefix) = (&request.to, &request.message.prefix);
-    match hypothesis.exchange() {
-        Some(exchange) => further_request(ledger, node, exchange, to, prefix).map(|()| None),
-        None => first_request(ledger, node, hypothesis, to, prefix),
+    match role {
+        Role::Starts => first_request(ledger, node, hypothesis, to, prefix),
+        Role::Continues(place) => {
+            further_request(ledger, node, &hypothesis.running()[place], to, prefix).map(|()| None)
+        }
     }
 }
 
@@ -132,7 +135,7 @@ fn further_request(
     prefix: &str,
 ) -> Checked {
     let (partner, open) = (exchange.partner(), exchange.open_prefixes());
-    require!(ledger, STRAY => to == partner && exchange.is_open(prefix),
+    require!(ledger, STRAY => exchange.awaits(to, prefix),
         expected "requests to {partner} for the prefixes {open:?}", got "one to {to} for {prefix:?}");
     if let Some(last) = exchange.last_request(prefix).filter(|_| !exchange.is_doubled(prefix)) {
         let (pause, half) = (node.now() - last, node.config().half_interval());
@@ -163,7 +166,9 @@ fn first_request(
     let Some((avoided, name)) = hypothesis.avoided() else { return Ok(None) };
     let is_sound =
         |address| members.both().iter().all(|list| list.get(address).is_some_and(Member::is_sound));
-    if !members.list().keys().any(|address| address != avoided && is_sound(address)) {
+    let mut others =
+        members.list().keys().filter(|it| *it != avoided && !hypothesis.is_partner(it));
+    if !others.any(is_sound) {
         return Ok(None);
     }
     let expected = format!("the next exchange with another member than {to}");
@@ -195,9 +200,9 @@ pub fn progress(
     if node.me.is_paused() || EXCHANGES_WHILE_LEAVING.allows(node.leaving.is_stopping()) {
         return Ok(None);
     }
-    match hypothesis.exchange() {
-        Some(exchange) => running(ledger, node, exchange).map(|()| None),
-        None => idle(ledger, node, hypothesis),
+    match hypothesis.running() {
+        [] => idle(ledger, node, hypothesis),
+        all => all.iter().try_for_each(|exchange| running(ledger, node, exchange)).map(|()| None),
     }
 }
 

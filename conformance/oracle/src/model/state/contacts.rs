@@ -37,6 +37,8 @@ struct Wanted {
     since: Time,
     /// The check that demands the probe, unless the probe is optional.
     demand: Option<Name>,
+    /// Whether the node has sent a probe since that may have been the periodic GOSSIP.
+    was_overtaken: bool,
 }
 
 /// Until when the node has to probe a candidate, and until when it may.
@@ -153,8 +155,8 @@ impl Contacts {
     /// Notes a reason to probe the address. Without a `demand`, the probe is optional.
     pub fn want_probe(&mut self, me: &Me, address: &str, demand: Option<Name>) {
         let earlier = self.wanted.get(address).and_then(|wanted| wanted.demand);
-        self.wanted
-            .insert(address.to_owned(), Wanted { since: me.now(), demand: demand.or(earlier) });
+        let wanted = Wanted { since: me.now(), demand: demand.or(earlier), was_overtaken: false };
+        self.wanted.insert(address.to_owned(), wanted);
     }
 
     pub fn add_candidate(&mut self, me: &Me, members: &Members, address: &str) {
@@ -197,9 +199,16 @@ impl Contacts {
     }
 
     /// Notes a probe that the node sent. Returns the check that demanded the probe, if any.
-    pub fn note_probe(&mut self, me: &Me, to: &str) -> Option<Name> {
+    pub fn note_probe(&mut self, me: &Me, to: &str, may_be_periodic: bool) -> Option<Name> {
         if let Some(candidate) = self.candidates.get_mut(to).filter(|it| !it.was_probed) {
             (candidate.may_until, candidate.was_probed) = (latest_timeout(me), true);
+        }
+        let wanted = self.wanted.get_mut(to)?;
+        // A postponed probe can still follow the periodic GOSSIP.
+        let is_postponed = wanted.since < me.now() && !wanted.was_overtaken;
+        if POSTPONED_PROBE.allows(is_postponed && may_be_periodic) {
+            wanted.was_overtaken = true;
+            return wanted.demand.take();
         }
         self.wanted.remove(to)?.demand
     }

@@ -41,10 +41,11 @@ impl Deadlines {
         now - self.since(due, now).max(due.not_before)
     }
 
-    /// Keeps these duties, and forgets all others.
+    /// Keeps these duties, and forgets all others. A duty that is held back now cannot have been due
+    /// earlier, even if a later step lifts that limit.
     pub fn keep(&mut self, duties: Vec<Due>, now: Time) {
         let with_time = |due: Due| {
-            let since = self.since(&due, now);
+            let since = self.since(&due, now).max(due.not_before.min(now));
             ((due.check, due.what), since)
         };
         self.0 = duties.into_iter().map(with_time).collect();

@@ -1,8 +1,9 @@
 //! The node's own exchanges.
 //!
 //! The output of a node does not show everything about its exchanges. A request for the empty
-//! prefix can be a repetition or a new exchange, and giving up is silent. The model therefore keeps
-//! every [`Hypothesis`] that explains the output so far, and reports a violation when none is left.
+//! prefix can be a repetition or a new exchange, exchanges can overlap, and giving up is silent. The
+//! model therefore keeps every [`Hypothesis`] that explains the output so far, and reports a
+//! violation when none is left.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +12,9 @@ use super::members::{Member, Members};
 use super::preferences::{OLDEST, Preferences, Trigger};
 use crate::model::duty::Duty;
 use crate::model::finding::{Finding, Name};
-use crate::model::freedoms::{DOUBLED_DIGIT, HURRIED_EXCHANGE, IGNORE_OWN_SEED, OPEN_REQUESTS};
+use crate::model::freedoms::{
+    DOUBLED_DIGIT, HURRIED_EXCHANGE, IGNORE_OWN_SEED, OPEN_REQUESTS, OVERLAP,
+};
 use crate::model::observation::Message;
 use crate::model::stored::Digests;
 use crate::model::time::{NEVER, Time};
@@ -23,14 +26,18 @@ pub const AFTER_TIMEOUT: Name = "SYN-006/other-partner";
 const MAX_PREFIX: usize = 63;
 /// The cap on permitted early exchanges, which keeps the number of hypotheses small.
 const MAX_EARLY_STARTS: u8 = 8;
+/// The hypotheses multiply with each overlapping exchange, so the model loses track beyond these
+/// numbers.
+const MAX_RUNNING: usize = 3;
+const MAX_HYPOTHESES: usize = 500;
 
 #[derive(Clone)]
 pub struct Exchanges {
     hypotheses: BTreeSet<Hypothesis>,
     /// When the node became synchronized.
     synchronized: Option<Time>,
-    /// The digests in the last request for each prefix.
-    requested: BTreeMap<String, Digests>,
+    /// When the node last sent each prefix with these digests.
+    requested: BTreeMap<(String, Digests), Time>,
 }
 
 impl Exchanges {
@@ -45,19 +52,26 @@ impl Exchanges {
         self.hypotheses.iter()
     }
 
+    /// Whether too many exchanges have overlapped. The model then accepts any requests.
+    pub fn has_lost_track(&self) -> bool {
+        self.hypotheses.is_empty()
+    }
+
     pub fn synchronized_since(&self) -> Option<Time> {
         self.synchronized
     }
 
     /// Whether the request can be an unchanged repetition of an open request.
     pub fn may_repeat(&self, request: &Message) -> bool {
-        let exchanges = || self.hypotheses().filter_map(Hypothesis::exchange);
-        self.requested.get(&request.prefix) == Some(&request.digests)
-            && exchanges().any(|exchange| exchange.last_request(&request.prefix).is_some())
+        let running = self.hypotheses().flat_map(Hypothesis::running);
+        let oldest = running.filter_map(|exchange| exchange.last_request(&request.prefix)).min();
+        let sent = self.requested.get(&(request.prefix.clone(), request.digests.clone()));
+        let oldest = if self.has_lost_track() { Some(NEVER) } else { oldest };
+        oldest.zip(sent).is_some_and(|(oldest, sent)| *sent >= oldest)
     }
 
-    pub fn note_request(&mut self, request: &Message) {
-        self.requested.insert(request.prefix.clone(), request.digests.clone());
+    pub fn note_request(&mut self, me: &Me, request: &Message) {
+        self.requested.insert((request.prefix.clone(), request.digests.clone()), me.now());
     }
 
     pub fn note_synchronized(&mut self, me: &Me) {
@@ -69,7 +83,9 @@ impl Exchanges {
     }
 
     pub fn keep(&mut self, hypotheses: BTreeSet<Hypothesis>) {
-        self.hypotheses = hypotheses;
+        let is_crowded = |it: &Hypothesis| it.running.len() > MAX_RUNNING;
+        let is_too_much = hypotheses.len() > MAX_HYPOTHESES || hypotheses.iter().any(is_crowded);
+        self.hypotheses = if OVERLAP.allows(is_too_much) { BTreeSet::new() } else { hypotheses };
     }
 
     /// Of hypotheses that differ only in when their last exchange ended, keeps the latest, which
@@ -124,8 +140,9 @@ impl Exchange {
         self.open.keys().collect()
     }
 
-    pub fn is_open(&self, prefix: &str) -> bool {
-        self.open.contains_key(prefix)
+    /// Whether the exchange has this partner, and waits for a response for the prefix.
+    pub fn awaits(&self, partner: &str, prefix: &str) -> bool {
+        self.partner == partner && self.open.contains_key(prefix)
     }
 
     pub fn is_doubled(&self, prefix: &str) -> bool {
@@ -157,6 +174,34 @@ impl Exchange {
         })
     }
 
+    /// The states in which a response that belongs to the exchange can leave it. In a state without
+    /// an open prefix, the exchange has ended.
+    fn after(&self, me: &Me, response: &Message, merged: Merged) -> Vec<Self> {
+        let prefix = &response.prefix;
+        let mut states = Vec::new();
+        // A request that the node has queued but not sent may count as open or not.
+        if OPEN_REQUESTS.allows(self.last_request(prefix).is_none()) {
+            states.push(self.clone());
+        }
+        let options: &[bool] = match merged.brings_new_entry {
+            Duty::Must => &[true],
+            Duty::May => &[true, false],
+            Duty::MustNot => &[false],
+        };
+        for has_brought in options {
+            let mut exchange = Self { heard: me.now(), ..self.clone() };
+            exchange.has_skipped_future |= merged.has_skipped_future;
+            exchange.apply(response, *has_brought);
+            if self.is_doubled(prefix) {
+                let mut waiting = exchange.clone();
+                waiting.open.insert(prefix.clone(), None);
+                states.push(waiting);
+            }
+            states.push(exchange);
+        }
+        states
+    }
+
     /// Closes the prefix of a response, and opens the prefixes that the node has to request next.
     fn apply(&mut self, response: &Message, has_brought: bool) {
         let prefix = &response.prefix;
@@ -180,7 +225,8 @@ impl Exchange {
 /// One possible state of the node as a requester.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Hypothesis {
-    exchange: Option<Exchange>,
+    /// The running exchanges, in the order of their starts.
+    running: Vec<Exchange>,
     is_synchronized: bool,
     /// When the last exchange started.
     started: Time,
@@ -203,18 +249,25 @@ pub struct Hypothesis {
     ended: Time,
 }
 
-/// What a SYNC response does to a hypothesis.
-pub enum Outcome {
-    /// The exchange continues, or there was none.
-    Continues(Hypothesis),
-    /// The response was the last one of this exchange.
-    Ends(Hypothesis, Exchange),
+/// What the entries of a SYNC response did to the store.
+#[derive(Clone, Copy)]
+pub struct Merged {
+    pub brings_new_entry: Duty,
+    pub has_skipped_future: bool,
+}
+
+/// What a SYNC request does.
+#[derive(Clone, Copy)]
+pub enum Role {
+    Starts,
+    /// It belongs to the exchange at this place of [`Hypothesis::running`].
+    Continues(usize),
 }
 
 impl Hypothesis {
     fn new(is_synchronized: bool) -> Self {
         Self {
-            exchange: None,
+            running: Vec::new(),
             is_synchronized,
             started: NEVER,
             has_brought: false,
@@ -229,8 +282,40 @@ impl Hypothesis {
         }
     }
 
-    pub fn exchange(&self) -> Option<&Exchange> {
-        self.exchange.as_ref()
+    pub fn running(&self) -> &[Exchange] {
+        &self.running
+    }
+
+    pub fn is_partner(&self, address: &str) -> bool {
+        self.running.iter().any(|exchange| exchange.partner == address)
+    }
+
+    /// Whether no exchange has started after this exchange. Only such an exchange says anything about
+    /// the time and the partner of the next one.
+    fn is_last(&self, exchange: &Exchange) -> bool {
+        exchange.started == self.started
+    }
+
+    /// The roles that a request can have. If it can have none, returns the role that comes closest.
+    pub fn roles(&self, me: &Me, members: &Members, to: &str, prefix: &str) -> Vec<Role> {
+        let Some(last) = self.running.len().checked_sub(1) else { return vec![Role::Starts] };
+        // Of several exchanges that wait for the same response, the most overdue one asks first.
+        let waiting = (0..=last).filter(|place| self.running[*place].awaits(to, prefix));
+        let continues = waiting.min_by_key(|place| self.running[*place].last_request(prefix));
+        // A node that does not wait for its running exchange has to start the next one on time.
+        let due = self.started + me.config().sync_interval;
+        let is_late = |since: Time| me.now() - due.max(since) > me.config().tick();
+        let is_on_time = !self.is_early(me) && !members.has_partner_since(me).is_some_and(is_late);
+        let is_due = is_on_time || !self.is_last(&self.running[last]);
+        let may_start = OVERLAP.allows(prefix.is_empty() && (is_due || !self.is_partner(to)));
+        let roles = continues.map(Role::Continues).into_iter();
+        let roles = Vec::from_iter(roles.chain(may_start.then_some(Role::Starts)));
+        if roles.is_empty() { vec![Role::Continues(last)] } else { roles }
+    }
+
+    /// Whether an exchange that starts now comes before its `syncInterval` has passed.
+    fn is_early(&self, me: &Me) -> bool {
+        me.now() - self.started < me.config().sync_interval - me.config().tick()
     }
 
     pub fn is_synchronized(&self) -> bool {
@@ -288,8 +373,8 @@ impl Hypothesis {
         Self { hurried: None, ..self }
     }
 
-    pub fn set_sent_before(&mut self, count: usize) {
-        self.sent_before = count;
+    pub fn with_sent_before(self, sent_before: usize) -> Self {
+        Self { sent_before, ..self }
     }
 
     fn allow_early_start(&mut self) {
@@ -307,10 +392,9 @@ impl Hypothesis {
             if !members.before().contains_key(address) {
                 self.preferences.waive(|_, check| check == OLDEST);
             }
-            let partner = self.exchange().map(Exchange::partner);
             let applies = |check: &Name| {
-                partner != Some(address)
-                    && (self.is_synchronized || *check == OLDEST && partner.is_some())
+                !self.is_partner(address)
+                    && (self.is_synchronized || *check == OLDEST && !self.running.is_empty())
             };
             let check = check.filter(applies);
             self.preferences.add(me, address, check);
@@ -324,27 +408,28 @@ impl Hypothesis {
         }
     }
 
-    /// Notes a request, which continues the running exchange or starts one as RUN EXCHANGE does.
+    /// Notes a request, which continues a running exchange or starts one as RUN EXCHANGE does.
     pub fn request(
         &mut self,
         me: &Me,
         members: &Members,
-        (to, prefix): (&str, &str),
+        (role, to, prefix): (Role, &str, &str),
         has_repairs: bool,
     ) {
-        match &mut self.exchange {
-            Some(exchange) => drop(exchange.open.insert(prefix.to_owned(), Some(me.now()))),
-            None => self.start(me, members, to, has_repairs),
+        match role {
+            Role::Starts => self.start(me, members, to, has_repairs),
+            Role::Continues(place) => {
+                self.running[place].open.insert(prefix.to_owned(), Some(me.now()));
+            }
         }
     }
 
     fn start(&mut self, me: &Me, members: &Members, partner: &str, has_repairs: bool) {
         let (now, avoid) = (me.now(), self.avoid.take());
-        let pause = now - self.started;
-        if pause < me.config().sync_interval - me.config().tick() {
+        if self.is_early(me) {
             let may_hurry = HURRIED_EXCHANGE.allows(!self.is_synchronized && avoid.is_none());
             if !may_hurry && !has_repairs && self.early_starts == 0 {
-                self.hurried = Some(pause);
+                self.hurried = Some(now - self.started);
             }
             // A preferred member that the node has to avoid keeps its place in the queue.
             let is_put_off =
@@ -355,7 +440,7 @@ impl Hypothesis {
         }
         self.preferences.waive(|address, _| address == partner);
         (self.started, self.has_brought) = (now, false);
-        self.exchange = Some(Exchange {
+        self.running.push(Exchange {
             partner: partner.to_owned(),
             incarnation: members.get(partner).map(incarnation),
             started: now,
@@ -367,61 +452,55 @@ impl Hypothesis {
         });
     }
 
-    /// The hypothesis that the node gives up its exchange now. `avoid` is the check that demands
-    /// another partner for the next exchange, if one does.
-    pub fn give_up(&self, me: &Me, avoid: Option<Name>) -> Self {
-        let avoided = self.exchange().map(|exchange| exchange.partner.clone()).zip(avoid);
-        let mut idle = Self { exchange: None, ended: me.now(), ..self.clone() };
-        idle.avoid = avoided.or(idle.avoid);
-        idle.allow_early_start();
-        idle
+    /// The hypothesis that the node gives up the exchange at this place now. `avoid` is the check
+    /// that demands another partner for the next exchange, if one does.
+    pub fn give_up(&self, me: &Me, place: usize, avoid: Option<Name>) -> Self {
+        let mut next = Self { ended: me.now(), ..self.clone() };
+        let exchange = next.running.remove(place);
+        next.avoid = avoid.and_then(|check| self.avoiding(&exchange, check));
+        next.allow_early_start();
+        next
+    }
+
+    fn avoiding(&self, exchange: &Exchange, check: Name) -> Option<(String, Name)> {
+        self.is_last(exchange).then(|| (exchange.partner.clone(), check))
     }
 
     /// CONTINUE EXCHANGE, up to the point at which no prefix is open. Returns each possible
-    /// outcome.
+    /// outcome, with the exchange that the response ends.
     pub fn continue_exchange(
-        self,
+        &self,
         me: &Me,
         response: &Message,
-        brings_new_entry: Duty,
-        has_skipped_future: bool,
-    ) -> Vec<Outcome> {
-        let prefix = &response.prefix;
-        let belongs = |it: &&Exchange| it.partner == response.address && it.is_open(prefix);
-        let Some(running) = self.exchange().filter(belongs) else {
-            return vec![Outcome::Continues(self)];
-        };
-        let continues =
-            |it: Exchange| Outcome::Continues(Self { exchange: Some(it), ..self.clone() });
-        let mut outcomes = Vec::new();
-        // A request that the node has queued but not sent may count as open or not.
-        if OPEN_REQUESTS.allows(running.last_request(prefix).is_none()) {
-            outcomes.push(continues(running.clone()));
-        }
-        let options: &[bool] = match brings_new_entry {
-            Duty::Must => &[true],
-            Duty::May => &[true, false],
-            Duty::MustNot => &[false],
-        };
-        for has_brought in options {
-            let mut exchange = Exchange { heard: me.now(), ..running.clone() };
-            exchange.has_skipped_future |= has_skipped_future;
-            exchange.apply(response, *has_brought);
-            if running.is_doubled(prefix) {
-                let mut waiting = exchange.clone();
-                waiting.open.insert(prefix.clone(), None);
-                outcomes.push(continues(waiting));
+        merged: Merged,
+    ) -> Vec<(Self, Option<Exchange>)> {
+        let belongs = |it: &Exchange| it.awaits(&response.address, &response.prefix);
+        let is_shared = self.running.iter().filter(|it| belongs(it)).count() > 1;
+        let mut outcomes = vec![(Self { running: Vec::new(), ..self.clone() }, None)];
+        for exchange in &self.running {
+            let mut states = Vec::new();
+            // A response has no request id, so the node may give it to another of its exchanges.
+            if !belongs(exchange) || OVERLAP.allows(is_shared) {
+                states.push(exchange.clone());
             }
-            if !exchange.open.is_empty() {
-                outcomes.push(continues(exchange));
-                continue;
+            if belongs(exchange) {
+                states.extend(exchange.after(me, response, merged));
             }
-            let has_brought = exchange.has_brought;
-            let mut idle = Self { exchange: None, ended: me.now(), has_brought, ..self.clone() };
-            if has_brought {
-                idle.allow_early_start();
-            }
-            outcomes.push(Outcome::Ends(idle, exchange));
+            let with_state = |(mut next, ended): (Self, Option<Exchange>), state: &Exchange| {
+                if !state.open.is_empty() {
+                    next.running.push(state.clone());
+                    return (next, ended);
+                }
+                next.ended = me.now();
+                if state.has_brought {
+                    next.has_brought |= self.is_last(state);
+                    next.allow_early_start();
+                }
+                (next, Some(state.clone()))
+            };
+            outcomes = (outcomes.iter())
+                .flat_map(|outcome| states.iter().map(|state| with_state(outcome.clone(), state)))
+                .collect();
         }
         outcomes
     }
@@ -434,7 +513,7 @@ impl Hypothesis {
     /// The hypothesis that this exchange, which has just ended, was not complete because of
     /// `check`.
     pub fn after_incomplete(&self, exchange: &Exchange, check: Name) -> Self {
-        let avoid = Some((exchange.partner.clone(), "REC-013/other-partner"));
+        let avoid = self.avoiding(exchange, "REC-013/other-partner");
         Self { avoid, incomplete: Some(check), ..self.clone() }
     }
 }

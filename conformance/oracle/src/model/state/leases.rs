@@ -7,10 +7,10 @@ use super::members::{Member, Members, named};
 use crate::model::duty::Duty;
 use crate::model::finding::Name;
 use crate::model::freedoms::{
-    EXTEND_LEASES, KEEP_LEASE, LATE_LEASE, LATE_STATE, LEASE_AFTER_REUSE, LIMIT_LEASES,
-    LOWER_CUTOFF, REPLACE_LEASE,
+    EXTEND_LEASES, KEEP_LEASE, LATE_LEASE, LATE_STATE, LEASE_AFTER_REUSE, LEASES_IN_OTHER_TYPES,
+    LIMIT_LEASES, LOWER_CUTOFF, REPLACE_LEASE,
 };
-use crate::model::observation::Message;
+use crate::model::observation::{Message, MessageType};
 use crate::model::stored::Stored;
 use crate::model::time::{NEVER, Span, Time, to_time};
 
@@ -208,7 +208,8 @@ impl Leases {
         if !me.config().implements.leases || me.now() > until.max {
             return;
         }
-        let is_certain = me.now() < until.min;
+        let is_other_type = matches!(message.kind, MessageType::Ping | MessageType::Request);
+        let is_certain = me.now() < until.min && !LEASES_IN_OTHER_TYPES.allows(is_other_type);
         let lower = |span: Span, to: Time| {
             let lowered = span.least(Span::at(to));
             if is_certain { lowered } else { lowered.or(span) }

@@ -6,8 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::me::Me;
 use super::members::Members;
 use super::probes::Probe;
+use super::rates::Rates;
 use super::store::Store;
-use crate::model::freedoms::{KEEP_ROUNDS, OMIT_REPLACED_WRITE};
+use crate::model::freedoms::{
+    ANSWER_WITHOUT_ROOM, KEEP_ROUNDS, OMIT_REPLACED_WRITE, POSTPONE_ROUND,
+};
 use crate::model::observation::{Message, MessageType, Sent};
 use crate::model::stored::Stored;
 use crate::model::time::{NEVER, Time};
@@ -110,19 +113,20 @@ impl Leaving {
         self.unacknowledged = None;
     }
 
-    pub fn note_answer(&mut self, answer: &Message, probe: Probe) {
+    pub fn note_answer(&mut self, answer: &Message, probe: Probe, is_listed: bool) {
         if !answer.has_heartbeats {
             return;
         }
         self.unacknowledged.take_if(|(_, written)| probe.sent >= *written);
         self.answered.extend(self.rounds.range(..=probe.sent).next_back());
-        if let Some(probes) = self.whole_rounds.get_mut(&probe.sent) {
+        let round = self.whole_rounds.get_mut(&probe.sent);
+        if let Some(probes) = round.filter(|_| ANSWER_WITHOUT_ROOM.allows(is_listed)) {
             probes.remove(&answer.ping_id);
         }
     }
 
     /// Notes the round in the messages of a stopping node, if they have one.
-    pub fn note_round(&mut self, me: &Me, store: &Store, sent: &[Sent]) {
+    pub fn note_round(&mut self, me: &Me, store: &Store, rates: &Rates, sent: &[Sent]) {
         let messages = || sent.iter().map(|sent| &sent.message);
         let broadcast = messages().filter(|message| message.is_broadcast());
         let keys: BTreeSet<&str> =
@@ -131,14 +135,21 @@ impl Leaving {
             return;
         }
         // An answer to a probe that went out before the broadcast says nothing about the broadcast.
-        let later = messages().skip_while(|message| !message.is_broadcast());
-        let probes = later.filter(|it| it.is_probe() && it.kind == MessageType::Gossip);
-        let probes: BTreeSet<String> = probes.map(|probe| probe.ping_id.clone()).collect();
+        let later = sent.iter().skip_while(|it| !it.message.is_broadcast());
+        let is_probe = |it: &&Sent| it.message.is_probe() && it.message.kind == MessageType::Gossip;
+        let probes = Vec::from_iter(later.filter(is_probe));
+        let has_probe = match probes[..] {
+            [] => false,
+            // If MGP1-DIS-005 holds back the round's probe, this one is the periodic GOSSIP.
+            [only] => !POSTPONE_ROUND.allows(rates.latest_probes(me, &only.to).0 > 1),
+            _ => true,
+        };
         let is_whole = self.open_writes(store).all(|entry| keys.contains(&*entry.key));
         self.rounds.insert(me.now());
         self.broadcast.extend(keys.into_iter().map(|key| (key.to_owned(), me.now())));
-        if is_whole && !probes.is_empty() {
-            self.whole_rounds.insert(me.now(), probes);
+        if is_whole && has_probe {
+            let ids = probes.iter().map(|probe| probe.message.ping_id.clone());
+            self.whole_rounds.insert(me.now(), ids.collect());
         }
     }
 }

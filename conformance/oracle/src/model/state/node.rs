@@ -124,7 +124,10 @@ impl Node {
         if let Some(own) = own {
             let again = me.write(key, held, own);
             if held.is_none_or(|held| held != own && may_be_holder) {
+                // If that write is future-dated, MGP1-STO-017 can replace it in the same step.
+                let renewal = me.is_future(again.time()).then(|| me.write(key, Some(&again), own));
                 options.push(("STO-016/writes-again", again));
+                options.extend(renewal.map(|entry| ("STO-017/renews", entry)));
             } else if held.into_iter().chain([own]).any(|it| needs_renewal(me, it, 1)) {
                 options.push(("STO-017/renews", again));
             }
@@ -189,6 +192,7 @@ impl Node {
         self.triggers.begin_step();
         self.counters.begin_step();
         self.leases_before.clone_from(&self.leases);
+        self.registrations.note_expiry(&self.me, &self.members, self.store.entries());
         if let Some(pause) = self.me.notice_pause() {
             self.deadlines = Deadlines::default();
             self.members.forgive_pause(&self.me, pause);
@@ -200,7 +204,7 @@ impl Node {
     pub fn answer(&mut self, answer: &Message, probe: Probe, is_listed: bool) {
         let (me, address) = (&self.me, &answer.address);
         self.contacts.note_answer(answer, is_listed);
-        self.leaving.note_answer(answer, probe);
+        self.leaving.note_answer(answer, probe, is_listed);
         self.reports.note_answer(me, answer, probe, is_listed);
         if is_listed {
             let lease = (announced_in(me, answer), self.leases.cutoff(me, &self.members, answer));

@@ -8,6 +8,10 @@ use crate::model::freedoms::{CLOSE_PROBE, KEEP_PROBE, LIMIT_PROBES};
 use crate::model::observation::Message;
 use crate::model::time::Time;
 
+/// The number of open probes for which the model assumes room, unless `maxMembers` is smaller. The
+/// candidates of MGP1-LIV-015 alone can need this many.
+const ROOM: usize = 32;
+
 #[derive(Clone, Default)]
 pub struct Probes {
     /// The unanswered probes by `pingId`.
@@ -44,8 +48,7 @@ impl Probes {
         let config = me.config();
         let earliest = me.now() - config.failure_timeout - config.tick();
         let count = self.open.values().filter(|open| open.probe.sent >= earliest).count();
-        // The model assumes that a node has room for at least `maxMembers` open probes.
-        if LIMIT_PROBES.allows(count >= config.max_members) {
+        if LIMIT_PROBES.allows(count >= ROOM.min(config.max_members)) {
             self.open.values_mut().for_each(|open| open.may_be_closed |= !is_member(&open.to));
         }
         let probe = Probe { sent: me.now(), wall: me.wall() };

@@ -101,6 +101,16 @@ impl Registrations {
         }
     }
 
+    /// Marks the expired registrations that the node may drop and fail to write again before it
+    /// handles this step's input, which can then hide the loss or make room.
+    pub fn note_expiry(&mut self, me: &Me, members: &Members, held: &Entries) {
+        for own in self.own.values_mut().filter(|own| me.is_expired(&own.entry)) {
+            let others = held.values().filter(|it| !it.deleted && it.key != own.entry.key);
+            let is_full = others.count() >= me.config().max_entries;
+            own.is_optional |= DROP_BEFORE_RENEWAL.allows(is_full || !members.holds_id(me)[0]);
+        }
+    }
+
     /// Marks the registrations that the node may have given up, given the entries that the model
     /// `expected` and the `actual` entries of the node.
     pub fn note_losses(

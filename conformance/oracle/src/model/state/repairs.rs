@@ -131,7 +131,8 @@ impl Repairs {
     }
 
     /// Starts a repair if an exchange has ended. `ends` has one item for each hypothesis: the
-    /// exchange that ends in this step under that hypothesis.
+    /// exchange that ends in this step under that hypothesis. Without hypotheses, any response may
+    /// end an exchange.
     pub fn note_ends(
         &mut self,
         me: &Me,
@@ -140,12 +141,15 @@ impl Repairs {
         ends: &[Option<Exchange>],
     ) {
         let Some(future) = &mut self.future else { return };
-        if !ends.iter().flatten().any(|exchange| exchange.started() >= future.since.min) {
+        let is_known = !ends.is_empty();
+        if is_known && !ends.iter().flatten().any(|it| it.started() >= future.since.min) {
             return;
         }
         let noticed = future.since.max + me.config().tick();
         let counts = |it: &Exchange| it.started() > noticed && !it.has_skipped_future();
-        let is_due = !future.was_repaired && ends.iter().all(|it| it.as_ref().is_some_and(counts));
+        let is_due = is_known
+            && !future.was_repaired
+            && ends.iter().all(|it| it.as_ref().is_some_and(counts));
         let due =
             store.future_entries(me).filter(|it| is_due && future.digests.contains(&it.digest));
         let (due, was_plausible) = (due.cloned().collect(), is_plausible(me, members));

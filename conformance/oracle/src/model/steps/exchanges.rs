@@ -7,17 +7,19 @@ use crate::model::finding::{Check, Checked, Finding};
 use crate::model::freedoms::{GIVE_UP_EARLY, TIMERS_FIRST};
 use crate::model::ledger::Ledger;
 use crate::model::observation::{Message, MessageType, Sent};
-use crate::model::state::exchanges::{AFTER_TIMEOUT, Exchange, Hypothesis, Outcome};
+use crate::model::state::exchanges::{AFTER_TIMEOUT, Exchange, Hypothesis, Merged};
 use crate::model::state::node::Node;
 use crate::model::stored::Entries;
+use crate::model::time::{NEVER, Time};
 
 fn requests_in(sent: &[Sent]) -> impl Iterator<Item = &Sent> {
     sent.iter().filter(|it| it.message.kind == MessageType::Request)
 }
 
-/// Adds the hypotheses in which the node gives up its exchange, and applies a received response.
+/// Adds the hypotheses in which the node gives up an exchange, and applies a received response.
 pub fn advance(node: &mut Node, ledger: &Ledger, sent: &[Sent], actual: &Entries) {
-    let hypotheses = node.exchanges.hypotheses().flat_map(|it| with_giving_up(node, it, actual));
+    let hypotheses =
+        node.exchanges.hypotheses().flat_map(|it| with_giving_up(node, it, NEVER, actual));
     let hypotheses = hypotheses.flat_map(|it| with_requests_first(node, ledger, it, sent));
     let verified = node.handled.received().filter(|received| received.is_verified());
     let Some(response) = verified.map(|it| &it.message).filter(|_| node.handled.is_response())
@@ -26,22 +28,18 @@ pub fn advance(node: &mut Node, ledger: &Ledger, sent: &[Sent], actual: &Entries
         return node.exchanges.keep_distinct(hypotheses);
     };
     let (me, store) = (&node.me, &node.store);
-    let brings_new_entry = store.has_new_entry(me, &node.handled, actual);
-    let outcomes = hypotheses.flat_map(|it| {
-        it.continue_exchange(me, response, brings_new_entry, store.has_skipped_future())
-    });
+    let merged = Merged {
+        brings_new_entry: store.has_new_entry(me, &node.handled, actual),
+        has_skipped_future: store.has_skipped_future(),
+    };
     let (mut next, mut ends) = (BTreeSet::new(), Vec::new());
-    for outcome in outcomes {
-        match outcome {
-            Outcome::Continues(hypothesis) => {
-                next.insert(hypothesis);
-                ends.push(None);
-            }
-            Outcome::Ends(idle, exchange) => {
-                next.extend(after_end(node, ledger, &idle, &exchange, response));
-                ends.push(Some(exchange));
-            }
+    for (hypothesis, ended) in hypotheses.flat_map(|it| it.continue_exchange(me, response, merged))
+    {
+        match &ended {
+            Some(exchange) => next.extend(after_end(node, ledger, &hypothesis, exchange, response)),
+            None => drop(next.insert(hypothesis)),
         }
+        ends.push(ended);
     }
     node.exchanges.keep_distinct(next);
     if !me.is_future(response.timestamp) {
@@ -49,17 +47,25 @@ pub fn advance(node: &mut Node, ledger: &Ledger, sent: &[Sent], actual: &Entries
     }
 }
 
-/// The hypothesis that the exchange continues stays too, until MGP1-SYN-006 rules it out.
-fn with_giving_up(node: &Node, hypothesis: &Hypothesis, actual: &Entries) -> Vec<Hypothesis> {
+/// Adds the hypotheses in which the node gives up exchanges that it has started `since` that time.
+/// The hypothesis that an exchange continues stays too, until MGP1-SYN-006 rules it out.
+fn with_giving_up(
+    node: &Node,
+    hypothesis: &Hypothesis,
+    since: Time,
+    actual: &Entries,
+) -> Vec<Hypothesis> {
     let mut options = vec![hypothesis.clone()];
-    let Some(exchange) = hypothesis.exchange() else { return options };
-    if exchange.overtime(&node.me) >= 0 {
-        options.push(hypothesis.give_up(&node.me, Some(AFTER_TIMEOUT)));
-    }
-    if GIVE_UP_EARLY.allows(!exchange.has_same_partner(&node.members))
-        || node.repairs.may_interrupt(&node.me, &node.store, exchange, actual)
-    {
-        options.push(hypothesis.give_up(&node.me, None));
+    // Going backward keeps the places of the remaining exchanges valid.
+    let running = hypothesis.running().iter().enumerate().rev();
+    for (place, exchange) in running.take_while(|(_, it)| it.started() >= since) {
+        let is_over = exchange.overtime(&node.me) >= 0;
+        let may_be_early = GIVE_UP_EARLY.allows(!exchange.has_same_partner(&node.members))
+            || node.repairs.may_interrupt(&node.me, &node.store, exchange, actual);
+        for option in options.clone() {
+            options.extend(is_over.then(|| option.give_up(&node.me, place, Some(AFTER_TIMEOUT))));
+            options.extend(may_be_early.then(|| option.give_up(&node.me, place, None)));
+        }
     }
     options
 }
@@ -68,17 +74,16 @@ fn with_giving_up(node: &Node, hypothesis: &Hypothesis, actual: &Entries) -> Vec
 fn with_requests_first(
     node: &Node,
     ledger: &Ledger,
-    mut hypothesis: Hypothesis,
+    hypothesis: Hypothesis,
     sent: &[Sent],
 ) -> Vec<Hypothesis> {
     let mut options = vec![hypothesis.clone()];
     if node.config().implements.anti_entropy && TIMERS_FIRST.allows(node.handled.is_response()) {
-        for request in requests_in(sent) {
-            if explain_request(node, ledger, &mut hypothesis, request).is_err() {
-                break;
-            }
-            hypothesis.set_sent_before(options.len());
-            options.push(hypothesis.clone());
+        let mut latest = BTreeSet::from([hypothesis]);
+        for (count, request) in (1..).zip(requests_in(sent)) {
+            let explained = latest.iter().flat_map(|it| explain_request(node, ledger, it, request));
+            latest = explained.flatten().map(|it| it.with_sent_before(count)).collect();
+            options.extend(latest.iter().cloned());
         }
     }
     options
@@ -113,16 +118,19 @@ pub fn requests(node: &mut Node, ledger: &Ledger, sent: &[Sent], is_synchronized
     }
     for (place, Sent { message, .. }) in requests_in(sent).enumerate() {
         let may_be_first = !node.handled.is_response()
+            || node.exchanges.has_lost_track()
             || node.exchanges.hypotheses().any(|it| place < it.sent_before());
         sync::request_digests(ledger, node, message, may_be_first)?;
-        node.exchanges.note_request(message);
+        node.exchanges.note_request(&node.me, message);
     }
     let (mut survivors, mut findings) = (BTreeSet::new(), Vec::new());
-    for mut hypothesis in node.exchanges.take() {
-        let is_idle = hypothesis.exchange().is_none();
-        match explain(node, ledger, &mut hypothesis, sent, is_synchronized) {
-            Ok(()) => drop(survivors.insert(hypothesis)),
-            Err(finding) => findings.push((is_idle, finding)),
+    for hypothesis in node.exchanges.take() {
+        let is_idle = hypothesis.running().is_empty();
+        for result in explain(node, ledger, hypothesis, sent, is_synchronized) {
+            match result {
+                Ok(hypothesis) => drop(survivors.insert(hypothesis)),
+                Err(finding) => findings.push((is_idle, finding)),
+            }
         }
     }
     // Report the finding of the hypothesis that came closest to explaining the step.
@@ -141,36 +149,55 @@ pub fn requests(node: &mut Node, ledger: &Ledger, sent: &[Sent], is_synchronized
     Ok(())
 }
 
+/// Returns one result for each way in which the hypothesis can account for the step's requests.
 fn explain(
     node: &Node,
     ledger: &Ledger,
-    hypothesis: &mut Hypothesis,
+    mut hypothesis: Hypothesis,
     sent: &[Sent],
     is_synchronized: bool,
-) -> Checked {
+) -> Vec<Checked<Hypothesis>> {
     hypothesis.prefer(&node.me, &node.members, node.triggers.current(), node.has_repairs());
-    for request in requests_in(sent).skip(hypothesis.sent_before()) {
-        explain_request(node, ledger, hypothesis, request)?;
+    let requests = requests_in(sent).skip(hypothesis.sent_before());
+    let mut results = vec![Ok(hypothesis.with_sent_before(0))];
+    for request in requests {
+        let explain = |result: Checked<Hypothesis>| match result {
+            Ok(hypothesis) => explain_request(node, ledger, &hypothesis, request),
+            failed => vec![failed],
+        };
+        let mut seen = BTreeSet::new();
+        let is_new = |result: &Checked<Hypothesis>| seen.insert(result.clone());
+        results = results.into_iter().flat_map(explain).filter(is_new).collect();
     }
-    hypothesis.set_sent_before(0);
-    hypothesis.advise(sync::progress(ledger, node, hypothesis, is_synchronized)?);
-    Ok(())
+    let with_progress = |mut hypothesis: Hypothesis| {
+        hypothesis.advise(sync::progress(ledger, node, &hypothesis, is_synchronized)?);
+        Ok(hypothesis)
+    };
+    results.into_iter().map(|result| result.and_then(with_progress)).collect()
 }
 
+/// Returns one result for each role that the request can have.
 fn explain_request(
     node: &Node,
     ledger: &Ledger,
-    hypothesis: &mut Hypothesis,
+    hypothesis: &Hypothesis,
     request: &Sent,
-) -> Checked {
-    hypothesis.advise(sync::request(ledger, node, hypothesis, request)?);
-    hypothesis.request(
-        &node.me,
-        &node.members,
-        (&request.to, &request.message.prefix),
-        node.has_repairs(),
-    );
-    Ok(())
+) -> Vec<Checked<Hypothesis>> {
+    let (to, prefix) = (&request.to, &request.message.prefix);
+    let in_role = |hypothesis: &Hypothesis, role| {
+        let mut next = hypothesis.clone();
+        next.advise(sync::request(ledger, node, hypothesis, role, request)?);
+        next.request(&node.me, &node.members, (role, to, prefix), node.has_repairs());
+        Ok(next)
+    };
+    // A node that runs its timers before and after the input can give up what it has just started.
+    let options = if TIMERS_FIRST.allows(prefix.is_empty()) {
+        with_giving_up(node, hypothesis, node.now(), node.store.entries())
+    } else {
+        vec![hypothesis.clone()]
+    };
+    let roles = options.iter().map(|it| (it, it.roles(&node.me, &node.members, to, prefix)));
+    roles.flat_map(|(it, roles)| roles.into_iter().map(move |role| in_role(it, role))).collect()
 }
 
 /// Drops the hypotheses in which an exchange started too early. If none would be left, reports the
