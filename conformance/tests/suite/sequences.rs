@@ -4,6 +4,8 @@ mod command;
 mod generator;
 mod verdicts;
 
+use std::process::Command;
+
 use conformance::implementation::adapter::in_process::RustInProcess;
 use conformance::implementation::{Adapter, AdapterError, built_in};
 use conformance::oracle::model::Check;
@@ -221,4 +223,31 @@ fn the_java_node_passes_the_saved_sequences() {
 #[test]
 fn the_python_node_passes_the_saved_sequences() {
     saved_sequences_pass("python");
+}
+
+/// These sequences showed a false alarm only on a node that differs from the reference nodes.
+#[test]
+fn permitted_variants_of_the_python_node_pass_their_saved_sequences() {
+    let saved: [(&str, &[&str]); 4] = [
+        ("host-limit-ends", &["limits the probes to a host whose members are all DEAD"]),
+        ("lost-registration-returns", &["drops an expired registration, *", "checks all its *"]),
+        ("periodic-gossip-in-round", &["does not count a periodic GOSSIP *"]),
+        ("rewrite-and-renewal-in-one-step", &["repairs its registrations as soon as *"]),
+    ];
+    for (name, variants) in saved {
+        let directory = tempfile::tempdir().unwrap();
+        let suite = |arguments: &[&str]| {
+            let mut command = Command::new(env!("CARGO_BIN_EXE_mumbai-conformance"));
+            let output = command.args(arguments).current_dir(&directory).output().unwrap();
+            assert!(output.status.success(), "{name}: {output:?}");
+            String::from_utf8(output.stdout).unwrap()
+        };
+        let mut write = vec!["audit", "--variants", "--write", "."];
+        write.extend(variants.iter().flat_map(|variant| ["--variant", variant]));
+        assert_eq!(suite(&write).lines().count(), 1, "{name} needs one node with all its variants");
+        let file = format!("{}/tests/suite/sequences/{name}.json", env!("CARGO_MANIFEST_DIR"));
+        let replay =
+            suite(&["sequences", "--replay", &file, "--impl", "1/implementations/python.toml"]);
+        assert!(replay.ends_with("The model found nothing.\n"), "{name}: {replay}");
+    }
 }
