@@ -8,6 +8,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
+import java.util.Map;
 import java.util.NavigableMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Semaphore;
@@ -540,10 +541,15 @@ public final class UdpNode {
     }
 
     private void followKeys(KeyFile keyFile) throws InterruptedException {
-        for (int second = 1; !ended.await(1, TimeUnit.SECONDS); second++) {
+        Map<String, Long> reported = Map.of();
+        for (int seconds = 1; !ended.await(1, TimeUnit.SECONDS); seconds++) {
             keyFile.check();
-            if (second % 60 == 0) {
-                keyFile.reportOtherSeals(status.acceptedByKey());
+            Map<String, Long> accepted = status.acceptedByKey();
+            // The operator learns of the first plaintext datagram at once.
+            if (seconds == 60 || accepted.containsKey(Keyring.PLAIN) && !reported.containsKey(Keyring.PLAIN)) {
+                keyFile.reportOtherSeals(accepted);
+                reported = accepted;
+                seconds = 0;
             }
         }
     }
