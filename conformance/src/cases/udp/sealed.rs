@@ -1,7 +1,8 @@
 //! Chapter 15: nodes with keys, and what hosts without the key achieve.
 
+use std::cell::Cell;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
@@ -23,11 +24,17 @@ const UNKNOWN: u8 = 2;
 /// How long a node program may take to use a changed key file: the 5 seconds of MGP1-SEA-013, and a
 /// tick of a node with the default `gossipInterval`.
 const KEY_CHANGE: Duration = Duration::from_millis(5_250);
+/// The period of the warnings of MGP1-SEA-010 and MGP1-SEA-017, in milliseconds.
+const MINUTE: u64 = 60_000;
+/// How many more datagrams with the same problem follow a warning.
+const REPETITIONS: usize = 20;
 
 pub(super) fn cases() -> Vec<Case> {
     vec![
         key_rotation(),
         unusable_key_file(),
+        missing_key_file(),
+        plain_warning(),
         invalid_key_files(),
         key_file(),
         legacy(),
@@ -220,7 +227,7 @@ fn invalid_frames() -> Case {
 fn time_window() -> Case {
     let case = declare(
         "MGP1-SEA-008/time-window",
-        "accepts old datagrams for ever, or does not mention a wrong clock",
+        "accepts old datagrams for ever, or warns of a wrong clock never or too often",
     )
     .also(&["MGP1-SEA-010"]);
     case.over_udp(|harness| {
@@ -239,7 +246,8 @@ fn time_window() -> Case {
         let other = harness.silent_peer("wrong-clock", node.address)?;
         let ping = other.message("PING", json!({"pingId": "late"})).to_string();
         let earlier_log = node.process().log_tail();
-        other.send_unsealed(&at(HOURS_7).1(ping.as_bytes()));
+        let send_old_ping = || other.send_unsealed(&at(HOURS_7).1(ping.as_bytes()));
+        send_old_ping();
         check_not_answered(
             &peer,
             "MGP1-SEA-008",
@@ -255,7 +263,71 @@ fn time_window() -> Case {
             Ok(mentions_seven_hours(log.strip_prefix(&earlier_log).unwrap_or(&log)))
         })?;
         let expected = "a warning with the difference of 25200 s after a datagram from 7 hours ago";
-        expect("MGP1-SEA-010", expected).that(is_logged, node.process().log_tail())
+        expect("MGP1-SEA-010", expected).that(is_logged, node.process().log_tail())?;
+        let lines = count_new_lines(harness, &node, mentions_seven_hours, send_old_ping)?;
+        check_is_not_repeated("MGP1-SEA-010", &node, lines)
+    })
+}
+
+/// Calls `send` repeatedly, and returns how many matching lines the node writes meanwhile.
+fn count_new_lines(
+    harness: &UdpHarness<'_>,
+    node: &Node,
+    is_match: fn(&str) -> bool,
+    send: impl Fn(),
+) -> Result<usize, CaseError> {
+    let count =
+        || node.process().log().unwrap_or_default().lines().filter(|it| is_match(it)).count();
+    let (pacer, interval) = (harness.pacer(node)?, node.timing.gossip_interval);
+    // An earlier warning may have several lines.
+    pacer.wait(interval / 2)?;
+    let before = count();
+    for _ in 0..REPETITIONS {
+        send();
+        pacer.wait(interval / 4)?;
+    }
+    Ok(count().saturating_sub(before))
+}
+
+/// A few lines prove nothing, because a node may log other things, and the minute may be over.
+fn check_is_not_repeated(requirement: &str, node: &Node, lines: usize) -> Result<(), CaseError> {
+    let log = node.process().log_tail();
+    expect(requirement, "at most one warning per minute").that(
+        lines < REPETITIONS / 4,
+        format!("{lines} more lines for {REPETITIONS} more datagrams; {log}"),
+    )
+}
+
+/// MGP1-SEA-017 leaves the wording to the node, so any output counts as the warning.
+fn plain_warning() -> Case {
+    let case = declare(
+        "MGP1-SEA-017/warning",
+        "accepts plain datagrams without a warning, or warns of each one",
+    );
+    case.over_udp(|harness| {
+        let node = harness.start_node(NodeSettings { plain: Plain::Accept, ..with_keys(&[0]) })?;
+        // This peer never becomes a member, so the node has nothing else to log.
+        let peer = harness.silent_peer("plain-warning", node.address)?;
+        let ping = || peer.message("PING", json!({"pingId": "plain"})).to_string().into_bytes();
+        let send_plain = || peer.send_unsealed(&ping());
+        let send_sealed = || peer.send_unsealed(&seal(&own_key(0), &ping()));
+        let logs_any_datagram = count_new_lines(harness, &node, |_| true, send_sealed)? > 1;
+
+        let before = node.process().log_tail();
+        // A node may leave its first warning to a timer that runs once per minute.
+        let limit = Duration::from_millis(MINUTE + node.timing.gossip_interval);
+        let (started, step) = (Instant::now(), Duration::from_millis(100));
+        while node.process().log_tail() == before && started.elapsed() < limit + 10 * step {
+            send_plain();
+            std::thread::sleep(step);
+        }
+        expect("MGP1-SEA-017", "a warning within a minute of accepting plain datagrams")
+            .that(node.process().log_tail() != before, "no output")?;
+        if logs_any_datagram {
+            return Ok(());
+        }
+        let lines = count_new_lines(harness, &node, |_| true, send_plain)?;
+        check_is_not_repeated("MGP1-SEA-017", &node, lines)
     })
 }
 
@@ -662,6 +734,27 @@ impl<'a> Rotation<'a> {
         answered(&self.peers[0], &[datagram]).map(|answered| answered.is_some())
     }
 
+    /// Makes the key file unusable, and checks that the node warns and keeps its keys.
+    fn check_warns(&self, state: &str, spoil: impl FnOnce()) -> Result<(), CaseError> {
+        let log = || self.node.process().log_tail();
+        // The lines about the new members must not pass for the warning.
+        self.harness.pacer(&self.node)?.wait(2 * self.node.timing.gossip_interval)?;
+        let before = log();
+        spoil();
+        let while_ = format!("the key file is {state}");
+        let warns = self.wait(KEY_CHANGE, &while_, || Ok(log() != before))?;
+        expect("MGP1-SEA-014", format!("a warning about a key file that is {state}"))
+            .that(warns, "no output")
+    }
+
+    /// Checks that the node still follows its key file after an error.
+    fn check_recovers(&self) -> Result<(), CaseError> {
+        self.change_keys(&[0, 1].map(key_line).concat());
+        let opens = self.wait(KEY_CHANGE, "the key file is corrected", || self.opens(1))?;
+        let expected = "a node that uses a new key 5 s after its key file was corrected";
+        expect("MGP1-SEA-013", expected).that(opens, "no answer to datagrams with that key")
+    }
+
     fn seals_with(&self, key: u8) -> Result<bool, CaseError> {
         let pong = self.peers[0].probe("PING", json!({}))?;
         Ok(pong.bytes.get(1..5) == Some(&own_key(key).id()[..]))
@@ -701,27 +794,43 @@ fn key_rotation() -> Case {
 fn unusable_key_file() -> Case {
     let case = declare(
         "MGP1-SEA-014/unusable-key-file",
-        "loses its keys, or members, while its key file is half written or missing",
+        "loses its keys while its key file is half written, or ignores the corrected file",
+    )
+    .also(&["MGP1-SEA-013"]);
+    case.over_udp(|harness| {
+        // Far less than the second of MGP1-SEA-013, because a busy machine delays the next version.
+        const LIFETIME: Duration = Duration::from_millis(300);
+        let rotation = Rotation::start(harness)?;
+        rotation.check_warns("half written", || {
+            rotation.change_keys(&format!("{}{}", key_line(0), &key_line(1)[..40]));
+        })?;
+        // Each version of the file is valid, but the node must not use any, because no two reads
+        // that are a second apart find the same text.
+        let next_version = Cell::new(Instant::now());
+        rotation.wait(KEY_CHANGE / 2, "the key file changes all the time", || {
+            if Instant::now() >= next_version.get() {
+                next_version.set(Instant::now() + LIFETIME);
+                rotation.change_keys(&format!("{}# {}", key_line(UNKNOWN), rand::random::<u64>()));
+            }
+            Ok(false)
+        })?;
+        rotation.check_recovers()
+    })
+}
+
+/// This case has a node of its own, because a node may limit the rate of its warnings.
+fn missing_key_file() -> Case {
+    let case = declare(
+        "MGP1-SEA-014/missing-key-file",
+        "loses its keys or stays silent while its key file is missing, or ignores the new file",
     )
     .also(&["MGP1-SEA-013"]);
     case.over_udp(|harness| {
         let rotation = Rotation::start(harness)?;
-        let log = || rotation.node.process().log_tail();
-        // The lines about the new members must not pass for the warning.
-        harness.pacer(&rotation.node)?.wait(2 * rotation.node.timing.gossip_interval)?;
-        let before = log();
-        rotation.change_keys(&format!("{}{}", key_line(0), &key_line(1)[..40]));
-        let warns =
-            rotation.wait(KEY_CHANGE, "the key file is half written", || Ok(log() != before))?;
-        expect("MGP1-SEA-014", "a warning about an invalid key file").that(warns, "no output")?;
-        // Each version of the file is valid, but the node must not use any, because no two reads
-        // find the same text.
-        rotation.wait(KEY_CHANGE / 2, "the key file changes all the time", || {
-            rotation.change_keys(&format!("{}# {}", key_line(UNKNOWN), rand::random::<u64>()));
-            Ok(false)
-        })?;
-        rotation.node.key_file.iter().for_each(KeyFile::delete);
-        rotation.wait(KEY_CHANGE / 2, "the key file is missing", || Ok(false)).map(drop)
+        rotation
+            .check_warns("missing", || rotation.node.key_file.iter().for_each(KeyFile::delete))?;
+        rotation.wait(KEY_CHANGE / 2, "the key file is missing", || Ok(false))?;
+        rotation.check_recovers()
     })
 }
 
