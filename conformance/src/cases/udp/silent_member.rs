@@ -17,7 +17,7 @@ use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer, relying_on_probe_t
 use crate::verdict::CaseError;
 
 pub(super) fn cases() -> Vec<Case> {
-    vec![silent_member()]
+    vec![silent_member(), probe_rate()]
 }
 
 fn silent_member() -> Case {
@@ -53,7 +53,7 @@ fn silent_member() -> Case {
     }))
 }
 
-/// The case tells delays apart that differ by a quarter of an interval. With the usual interval,
+/// These cases tell delays apart that differ by a quarter of an interval. With the usual interval,
 /// that is less than the delays which the other cases cause while they start their nodes.
 fn slow_node(harness: &UdpHarness<'_>) -> Result<Arc<Node>, CaseError> {
     match harness.start_node(NodeSettings { gossip_interval_ms: 300, ..NodeSettings::default() }) {
@@ -61,6 +61,55 @@ fn slow_node(harness: &UdpHarness<'_>) -> Result<Arc<Node>, CaseError> {
         Err(CaseError::Skipped(_)) => harness.shared_node(),
         node => node,
     }
+}
+
+/// A periodic GOSSIP between two slow probes makes them look fast. At most three periodic GOSSIPs
+/// fall into a measurement, so they cannot do that for most of six members.
+fn probe_rate() -> Case {
+    let case = declare(
+        "MGP1-LIV-012/probe-rate",
+        "probes silent or unverified members less often than every half gossipInterval",
+    );
+    case.over_udp(relying_on_probe_types(|harness| {
+        let node = slow_node(harness)?;
+        let (times, interval) = (node.timing, node.timing.gossip_interval);
+        let silent = harness.members(&["s1", "s2", "s3", "s4", "s5", "s6"], &node)?;
+        let leaving = harness.members(&["u1", "u2", "u3", "u4", "u5", "u6"], &node)?;
+        // Each member has a last message, and the time of the node's answer to it.
+        let last_message = |peer: &UdpPeer, kind| {
+            harness.join(peer)?;
+            peer.stop_answering();
+            peer.send(kind, json!({}));
+            peer.probe("PING", json!({})).map(|answer| answer.sent())
+        };
+        let mut groups = Vec::new();
+        for (state, peers, kind, delay) in [
+            ("unverified", &leaving, "MEMBERSHIP", 0),
+            ("silent", &silent, "GOSSIP", times.suspect_timeout),
+        ] {
+            let starts = peers.iter().map(|peer| Ok(last_message(peer, kind)? + delay));
+            groups.push((state, peers, starts.collect::<Result<Vec<u64>, CaseError>>()?));
+        }
+        let duration = interval * 5 / 2;
+        harness.pacer(&node)?.wait(times.suspect_timeout + duration)?;
+        for (state, peers, starts) in groups {
+            let shortest_gap = |(peer, start): (&UdpPeer, u64)| {
+                let mut probes = peer.probes_since(0);
+                // The probe of MGP1-LIV-005 comes before the start or right after it.
+                let window = start + 3..start + duration;
+                probes.retain(|it| it.kind() == "GOSSIP" && window.contains(&it.sent()));
+                sorted_gaps(&probes).first().copied()
+            };
+            let gaps = peers.iter().zip(starts).filter_map(shortest_gap);
+            // Each probe may be a quarter interval late.
+            let limit = interval * 7 / 8;
+            let fast = gaps.filter(|gap| *gap < limit).count();
+            let expected = format!("a probe every {} ms to each {state} member", interval / 2);
+            let actual = format!("only {fast} of 6 members got two probes within {limit} ms");
+            expect("MGP1-LIV-012", expected).showing(&peers[0]).that(fast > 3, actual)?;
+        }
+        Ok(())
+    }))
 }
 
 fn busy() -> CaseError {
