@@ -42,7 +42,7 @@ pub(crate) struct Row {
     /// The checks that fail, in the order in which they first do. `None` if the model has no check
     /// for the broken requirement.
     checks: Option<Vec<String>>,
-    /// If neither of those catches the fault, the first other case that does.
+    /// A slower case that catches the fault, usually over UDP.
     other_case: Option<String>,
 }
 
@@ -73,40 +73,46 @@ impl Row {
         })
     }
 
-    /// Tries slower cases, unless something has caught the fault.
+    /// Keeps the other case of the committed row if that case still catches the fault. A new search
+    /// would be slower, and on a busy machine it could find another case first.
+    pub(crate) fn with_other_case_of(
+        self,
+        committed: Option<&Self>,
+        repository: &Path,
+        suite: &[Case],
+        fault: &Fault,
+    ) -> Result<Self, String> {
+        let Some(id) = committed.and_then(|row| row.other_case.as_ref()) else { return Ok(self) };
+        let named = Vec::from_iter(suite.iter().filter(|case| case.id == *id));
+        let ways = [Way::Udp(Base::Python), Way::Clusters, Way::Adapter];
+        let other_case = first_failure(repository, fault, ways.map(|way| (way, &named[..])))?;
+        Ok(Self { other_case, ..self })
+    }
+
+    /// Tries slower cases, unless a written case has caught the fault.
     pub(crate) fn with_other_case(
         self,
         repository: &Path,
         suite: &[Case],
         fault: &Fault,
     ) -> Result<Self, String> {
-        if self.is_caught_quickly() || fault.survives.is_some() {
+        if self.is_caught() || fault.survives.is_some() {
             return Ok(self);
         }
         let all = Vec::from_iter(suite.iter().filter(|case| !case.is_optional));
         let own = Vec::from_iter(all.iter().copied().filter(|case| fault.is_own_case(case)));
-        let over_udp = fault.udp.is_none().then_some((Way::Udp(Base::Python), &own));
-        for (way, cases) in
-            over_udp.into_iter().chain([(Way::Clusters, &own), (Way::Adapter, &all)])
-        {
-            if let Some(case) = find(repository, cases, way, Some(fault), &[])?.case {
-                return Ok(Self { other_case: Some(case), ..self });
-            }
-        }
-        Ok(self)
+        let over_udp = fault.udp.is_none().then_some((Way::Udp(Base::Python), &own[..]));
+        let trials = over_udp.into_iter().chain([(Way::Clusters, &own[..]), (Way::Adapter, &all)]);
+        Ok(Self { other_case: first_failure(repository, fault, trials)?, ..self })
     }
 
-    fn is_caught_quickly(&self) -> bool {
-        !self.cases.is_empty() || self.checks().is_some_and(|checks| !checks.is_empty())
+    /// The model does not count, because a change to its generator can lose a rare situation.
+    fn is_caught(&self) -> bool {
+        !self.cases.is_empty() || self.other_case.is_some()
     }
 
     pub(crate) fn is_about(&self, fault: &Fault) -> bool {
         self.breaks == fault.breaks && self.fault == fault.name
-    }
-
-    /// Whether the rows agree in the columns that [`Row::measure`] fills.
-    pub(crate) fn agrees_with(&self, other: &Self) -> bool {
-        (&self.cases, &self.checks) == (&other.cases, &other.checks)
     }
 
     /// The model's failed checks, if the model was tried on the fault.
@@ -139,6 +145,15 @@ impl Row {
             other_case: (other_case != NOT_TRIED).then(|| other_case.to_owned()),
         })
     }
+}
+
+fn first_failure<'a>(
+    repository: &Path,
+    fault: &Fault,
+    trials: impl IntoIterator<Item = (Way, &'a [&'a Case])>,
+) -> Result<Option<String>, String> {
+    let run = |(way, cases)| find(repository, cases, way, Some(fault), &[]).map(|it| it.case);
+    trials.into_iter().map(run).find_map(Result::transpose).transpose()
 }
 
 fn failed_cases(
@@ -248,11 +263,11 @@ mod tests {
     }
 
     #[test]
-    fn every_fault_has_a_row_in_which_something_catches_it() {
+    fn every_fault_has_a_row_in_which_a_written_case_catches_it() {
         let (faults, rows) = table();
-        let is_caught = |row: &Row| row.is_caught_quickly() || row.other_case.is_some();
         let has_row = |fault: &Fault| {
-            rows.iter().any(|row| row.is_about(fault) && is_caught(row) == fault.survives.is_none())
+            rows.iter()
+                .any(|row| row.is_about(fault) && row.is_caught() == fault.survives.is_none())
         };
         let wrong = Vec::from_iter(faults.iter().filter(|it| !has_row(it)).map(|it| &it.name));
         assert!(wrong.is_empty(), "{ADVICE}: {wrong:#?}");

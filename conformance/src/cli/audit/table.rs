@@ -20,12 +20,13 @@ pub(super) fn try_faults(audit: &Audit, repository: &Path) -> Result<Report, Str
     let faults = audit.select_faults(all.clone())?;
     let (suite, sequences, done) = (cases::quick(1), Sequences::new()?, AtomicUsize::new(0));
     let measured = in_parallel(&faults, workers(), |fault| {
-        let row = Row::measure(repository, &suite, &sequences, fault).and_then(|row| {
-            match audit.update {
+        let old = committed.iter().find(|row| row.is_about(fault));
+        let row = Row::measure(repository, &suite, &sequences, fault)
+            .and_then(|row| row.with_other_case_of(old, repository, &suite, fault))
+            .and_then(|row| match audit.update {
                 true => row.with_other_case(repository, &suite, fault),
                 false => Ok(row),
-            }
-        });
+            });
         let count = done.fetch_add(1, Ordering::Relaxed) + 1;
         let checks = row
             .as_ref()
@@ -38,7 +39,7 @@ pub(super) fn try_faults(audit: &Audit, repository: &Path) -> Result<Report, Str
         let old = committed.iter().find(|row| row.is_about(fault));
         match row {
             Err(why) => problems.push(format!("error: the node with `{}` was not tested: {why}", fault.name)),
-            Ok(row) if audit.update || old.is_some_and(|old| old.agrees_with(&row)) => rows.push(row),
+            Ok(row) if audit.update || old == Some(&row) => rows.push(row),
             Ok(row) => problems.push(format!(
                 "{FILE} differs; if the change is intended, run this command with --update\n- {}\n+ {}",
                 old.map(Row::line).unwrap_or_default(),
