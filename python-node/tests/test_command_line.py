@@ -16,6 +16,7 @@ from process import ADAPTER, COMMAND, ENVIRONMENT, OTHERS, NodeProcess, run
 from support import eventually
 
 from mumbai_gossip import ProductionGossipProtocol
+from mumbai_gossip._cli.options import OPTIONS, Misplaced, gather
 from mumbai_gossip._cli.run import JsonLines
 
 
@@ -36,6 +37,7 @@ class Usage(unittest.TestCase):
             ("--suspect-timeout-ms must be greater than --gossip-interval-ms (1000)", "--suspect-timeout-ms", "5"),
             ("--failure-timeout-ms", "--suspect-timeout-ms", "9000"),
             ("HOST:PORT", "--seed", "127.0.0.1"),
+            ("repeat --seed", "--seed", "127.0.0.1:1,127.0.0.1:2"),
             ("KEY=VALUE", "--set", "k"),
             ("entry.size", "--register", f"k={'x' * 700}"),
             ("loud", "--log", "loud"),
@@ -91,6 +93,40 @@ class Usage(unittest.TestCase):
             ],
         )
         self.assertEqual((hello["id"], hello["ok"]["adapter"], got.returncode), (4, 1, 0))
+
+
+@unittest.skipIf(sys.version_info < (3, 11), "tomllib needs Python 3.11")
+class MisplacedSettings(unittest.TestCase):
+    def file(self, text: str) -> str:
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        path = Path(folder.name) / "config.toml"
+        path.write_text(text)
+        return str(path)
+
+    def misplaced(self, text: str) -> list[Misplaced]:
+        return list(gather({**dict.fromkeys(OPTIONS), "config": self.file(text)})["misplaced"])
+
+    def test_a_setting_below_a_section_is_found_with_its_line(self) -> None:
+        for section in ("[metadata]", "[set]", "[register.'api/1']", "[[set.list]]"):
+            found = self.misplaced(f"port = 1\n{section}\nzone = 'a'\n\n key_file = 'k'\r\n'fanout' = 2")
+            self.assertEqual([(it.place[-6:], it.key) for it in found], [("line 5", "key_file"), ("line 6", "fanout")])
+
+    def test_data_that_cannot_be_a_misplaced_setting_is_not_found(self) -> None:
+        above = "metadata.port = 1\nregister = {port = 1}\n"
+        below = "api = {port = 1}\n# port = 1\ntext = '''\nport = 1\n'''\n[set.seed]"
+        self.assertEqual(self.misplaced(f"{above}[set]\n{below}"), [])
+
+    def test_a_node_starts_and_warns_that_it_is_unencrypted(self) -> None:
+        process = NodeProcess("a", "--config", self.file("[metadata]\nkey_file = 'k'"))
+        self.addCleanup(process.close)
+        self.assertIn("line 2: `key_file`", process.read_log("this node is unencrypted")[-1])
+
+    def test_a_node_with_another_key_file_is_not_called_unencrypted(self) -> None:
+        self.assertNotIn("unencrypted", Misplaced("line 1", "key_file").describe(is_encrypted=True))
+
+    def test_an_id_below_a_section_is_named_instead_of_reported_missing(self) -> None:
+        self.assertIn("line 2: `id` is below a [section]", run("run", "--config", self.file("[set]\nid = 'a'")).stderr)
 
 
 class Run(unittest.TestCase):

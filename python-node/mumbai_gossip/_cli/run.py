@@ -39,20 +39,21 @@ def run(options: dict[str, Any]) -> None:
     """Runs a node until SIGINT, SIGTERM or SIGHUP, then leaves; raises StartError, OSError or ValueError."""
     settings = gather(options)
     level = str(settings.get("log", "info")).lower()
+    misplaced = [(it.key, it.describe(is_encrypted="key_file" in settings)) for it in settings["misplaced"]]
     if "id" not in settings:
-        raise ValueError("--id is missing, and MUMBAI_GOSSIP_ID is not set; see --help")
+        raise ValueError(dict(misplaced).get("id", "--id is missing, and MUMBAI_GOSSIP_ID is not set; see --help"))
     node_id = socket.gethostname() if settings["id"] == "@hostname" else settings["id"]
     if level not in _LEVELS:
         raise ValueError(f"--log takes {', '.join(_LEVELS)}, not `{level}`")
     log_format = settings.get("log_format", "text").lower()
     if log_format not in ("text", "json"):
         raise ValueError(f"--log-format takes text or json, not `{log_format}`")
-    advertise = settings.get("advertise")
+    advertise, seeds = settings.get("advertise"), [str(seed) for seed in settings.get("seed", ())]
     node = _StandaloneNode(
         node_id,
         settings.get("host", "127.0.0.1"),
         settings.get("port", 0),
-        [_host_and_port(str(seed)) for seed in settings.get("seed", ())],
+        [_seed(seed) for seed in seeds],
         cluster=settings.get("cluster", ""),
         metadata=settings.get("metadata"),
         advertise=None if advertise is None else _advertised(advertise),
@@ -66,6 +67,8 @@ def run(options: dict[str, Any]) -> None:
     logging.basicConfig(level=_LEVELS[level], format="%(asctime)s %(levelname)-7s %(message)s")
     if log_format == "json":
         logging.root.handlers[0].setFormatter(JsonLines(node.node_id))
+    for warning in [text for _, text in misplaced] + [_several_seeds(seed) for seed in seeds if "," in seed]:
+        _log.warning("%s: %s", node.node_id, warning)
     for text in nearly_json(options):
         _log.warning("%s: %r is not JSON, so it is stored as a string", node.node_id, text)
     # Installed before the node starts, so that no signal is missed. Each writes a byte, because
@@ -151,6 +154,17 @@ def notify(state: str) -> None:
 def _advertised(text: str) -> tuple[str, int]:
     is_host = text[-1:] == "]" or ":" not in text or (text[0] != "[" and text.count(":") > 1)
     return (text, 0) if is_host else _host_and_port(text)
+
+
+def _seed(text: str) -> tuple[str, int]:
+    # `a,b:9100` passes for a host name, so it gets only a warning.
+    if "," in text and split_address(text) is None:
+        raise ValueError(_several_seeds(text))
+    return _host_and_port(text)
+
+
+def _several_seeds(text: str) -> str:
+    return f"`{text}` is not one HOST:PORT; repeat --seed, or give `seed` one string for each seed"
 
 
 def _host_and_port(text: str) -> tuple[str, int]:

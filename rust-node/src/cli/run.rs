@@ -30,6 +30,7 @@ pub(super) fn run(settings: Settings) -> Result<(), CliError> {
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime = runtime.map_err(CliError::failure)?;
     let log = Log::start(level, format, &config.node_id);
+    settings.warnings().for_each(|warning| tracing::warn!("{warning}"));
     let result = runtime.block_on(run_node(&settings, listen, config));
     drop(runtime);
     log.flush();

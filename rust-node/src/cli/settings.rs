@@ -8,6 +8,7 @@ use std::time::Duration;
 use clap::{Arg, ArgMatches, Args, Command, value_parser};
 use serde::Deserialize;
 use serde_json::{Map, Value};
+use toml::de::DeTable;
 use tracing::level_filters::LevelFilter;
 
 use super::arguments::host_and_port;
@@ -107,6 +108,31 @@ pub(super) struct Settings {
     #[arg(skip)]
     #[serde(flatten)]
     parameters: BTreeMap<String, u64>,
+    #[arg(skip)]
+    #[serde(skip)]
+    misplaced: Vec<Misplaced>,
+}
+
+/// A key that has the name of a setting, but that TOML assigns to the `[section]` above it.
+#[derive(Debug)]
+struct Misplaced {
+    /// The file and the line.
+    place: String,
+    key: String,
+}
+
+impl Misplaced {
+    fn describe(&self, is_encrypted: bool) -> String {
+        let Self { place, key } = self;
+        let effect = match key.as_str() {
+            "key_file" | "key-file" if !is_encrypted => ", and this node is unencrypted",
+            _ => "",
+        };
+        format!(
+            "{place}: `{key}` is below a [section], so it is data and not a setting{effect}; \
+             move it above the first [section], or write the table inline if it is data"
+        )
+    }
 }
 
 /// The key of a parameter: `suspectTimeout` is `suspect_timeout_ms`.
@@ -181,7 +207,14 @@ impl Settings {
         let text = crate::text::read(&path).map_err(CliError::usage)?;
         let file =
             Self::from_toml(&text).map_err(|why| CliError::usage(format!("{path}: {why}")))?;
-        Ok(self.over(file))
+        Ok(Self { misplaced: find_misplaced(&path, &text), ..self.over(file) })
+    }
+
+    /// The likely mistakes that do not keep the node from starting.
+    pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
+        let misplaced = self.misplaced.iter().map(|it| it.describe(self.key_file.is_some()));
+        let lists = self.seed.iter().filter(|seed| seed.contains(','));
+        misplaced.chain(lists.map(|list| several_seeds(list)))
     }
 
     fn from_toml(text: &str) -> Result<Self, String> {
@@ -229,6 +262,7 @@ impl Settings {
             log_format: self.log_format.or(file.log_format),
             config: None,
             parameters,
+            misplaced: Vec::new(),
         }
     }
 
@@ -286,8 +320,18 @@ impl Settings {
     /// The address to listen on, and the configuration of the node.
     pub(super) fn node(&self) -> Result<(SocketAddr, Config), CliError> {
         let id = self.id.clone().ok_or_else(|| {
-            CliError::usage("--id is missing, and MUMBAI_GOSSIP_ID is not set; see --help")
+            match self.misplaced.iter().find(|it| it.key == "id") {
+                Some(id) => CliError::usage(id.describe(self.key_file.is_some())),
+                None => {
+                    CliError::usage("--id is missing, and MUMBAI_GOSSIP_ID is not set; see --help")
+                }
+            }
         })?;
+        // `a,b:9100` passes for a host name, so it gets only a warning.
+        let is_list = |seed: &&String| seed.contains(',') && seed.matches(':').count() != 1;
+        if let Some(list) = self.seed.iter().find(is_list) {
+            return Err(CliError::usage(several_seeds(list)));
+        }
         // Cloned hosts get their names late, when the files of services are read already.
         let id = match id.as_str() {
             "@hostname" => gethostname::gethostname().to_string_lossy().into_owned(),
@@ -323,6 +367,35 @@ impl Settings {
         }
         Ok((listen, config))
     }
+}
+
+fn several_seeds(list: &str) -> String {
+    format!("`{list}` is not one HOST:PORT; repeat --seed, or give `seed` one string for each seed")
+}
+
+/// The keys of a file that look like settings but are in a table. A key counts only if it starts its
+/// line, because appending a line cannot put a key into an inline table.
+fn find_misplaced(path: &str, text: &str) -> Vec<Misplaced> {
+    let Ok(file) = DeTable::parse(text) else { return Vec::new() };
+    let command = Settings::arguments(Command::new(""));
+    let is_setting = |key: &str| {
+        let flag = key.replace('_', "-");
+        key != "config" && command.get_arguments().any(|it| it.get_long() == Some(&flag))
+    };
+    let mut found = BTreeMap::new();
+    let mut values: Vec<_> = file.get_ref().values().collect();
+    while let Some(value) = values.pop() {
+        values.extend(value.get_ref().as_array().into_iter().flat_map(|items| items.iter()));
+        for (key, value) in value.get_ref().as_table().into_iter().flatten() {
+            let before = text[..key.span().start].trim_end_matches([' ', '\t']);
+            if before.ends_with('\n') && is_setting(key.get_ref()) {
+                found.insert(before.lines().count() + 1, key.get_ref().to_string());
+            }
+            values.push(value);
+        }
+    }
+    let place = |line| format!("{path}: line {line}");
+    found.into_iter().map(|(line, key)| Misplaced { place: place(line), key }).collect()
 }
 
 /// Names the first key of a file that no flag has, or whose value does not fit.
@@ -495,6 +568,53 @@ mod tests {
             let place = format!("line {}: ", 1 + line.lines().count());
             assert!(error.starts_with(&place) && error.contains(said), "{error}");
         }
+    }
+
+    fn with_file(flags: Settings, text: &str) -> Settings {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        let config = file.path().to_str().map(str::to_owned);
+        Settings { config, ..flags }.with_file().unwrap()
+    }
+
+    #[test]
+    fn a_setting_below_a_section_gets_a_warning_with_its_line() {
+        for section in ["[metadata]", "[set]", "[register.'api/1']", "[[set.list]]"] {
+            let text =
+                format!("port = 1\n{section}\nzone = 'a'\n\n key_file = 'k'\r\n'fanout' = 2");
+            let warnings: Vec<_> = with_file(Settings::default(), &text).warnings().collect();
+            let [key_file, fanout] = &warnings[..] else { panic!("{warnings:?}") };
+            assert!(key_file.contains("line 5: `key_file`") && key_file.contains("unencrypted"));
+            assert!(fanout.contains("line 6: `fanout`") && !fanout.contains("unencrypted"));
+        }
+    }
+
+    #[test]
+    fn a_node_with_another_key_file_is_not_called_unencrypted() {
+        let flags = Settings { key_file: Some("k".into()), ..Settings::default() };
+        let warning = with_file(flags, "[set]\nkey_file = 'k'").warnings().next().unwrap();
+        assert!(!warning.contains("unencrypted"), "{warning}");
+    }
+
+    #[test]
+    fn data_that_cannot_be_a_misplaced_setting_gets_no_warning() {
+        let text = "metadata.port = 1\nregister = {port = 1}\n[set]\napi = {port = 1}\n\
+                    # port = 1\ntext = '''\nport = 1\n'''\n[set.seed]";
+        assert_eq!(with_file(Settings::default(), text).warnings().next(), None);
+    }
+
+    #[test]
+    fn an_id_below_a_section_is_named_instead_of_reported_missing() {
+        let error = with_file(Settings::default(), "[set]\nid = 'a'").node().unwrap_err().line;
+        assert!(error.contains("line 2: `id` is below a [section]"), "{error}");
+    }
+
+    #[test]
+    fn seeds_with_commas_get_the_advice_to_repeat_the_flag() {
+        assert!(parse("id = 'a'\nseed = ['a:1,b:1']").unwrap_err().contains("repeat --seed"));
+        let settings = Settings::from_toml("id = 'a'\nseed = ['a,b:1']").unwrap();
+        assert!(settings.node().is_ok());
+        assert!(settings.warnings().any(|warning| warning.contains("repeat --seed")));
     }
 
     #[test]

@@ -50,6 +50,16 @@ async fn running_nodes_follow_their_key_file() {
     tokio::time::timeout(DEADLINE, node.stop()).await.unwrap();
 }
 
+#[test]
+fn a_key_file_below_a_section_gets_the_warning_that_the_node_is_unencrypted() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("config.toml");
+    fs::write(&path, "[metadata]\nkey_file = 'keys'").unwrap();
+    let mut process = Process::start(&["--config", path.to_str().unwrap()]);
+    let lines = process.log_lines();
+    while !lines.recv_timeout(DEADLINE).expect("a warning").contains("is unencrypted") {}
+}
+
 fn wall() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis();
     now.try_into().unwrap()

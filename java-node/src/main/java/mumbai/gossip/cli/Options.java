@@ -68,6 +68,8 @@ final class Options {
     /** Where settings stand in the file, for errors. */
     private final Map<String, String> places = new HashMap<>();
 
+    private List<Misplaced> misplaced = List.of();
+
     private Options() {}
 
     /** One line for each flag. */
@@ -167,10 +169,14 @@ final class Options {
         return name.equals("seed") ? "a list such as [\"HOST:PORT\"]" : "a single value";
     }
 
+    private static boolean isSetting(String key) {
+        return TABLE.containsKey(key.replace('_', '-')) && !key.equals("config");
+    }
+
     private static String unknown(String name, JsonNode value) {
         if (name.startsWith("http") || name.equals("dns")) {
             return " is unknown; only the Rust node has it";
-        } else if (TABLE.containsKey(name) && !name.equals("config")) {
+        } else if (isSetting(name)) {
             return " is unknown; write `" + name.replace('-', '_') + "`";
         }
         return value.isObject() ? " is unknown; settings need no section" : " is unknown; see --help";
@@ -187,9 +193,7 @@ final class Options {
             for (Map.Entry<String, JsonNode> setting : toml.readTree(text).properties()) {
                 String name = setting.getKey().replace('_', '-');
                 JsonNode value = setting.getValue();
-                boolean known = TABLE.containsKey(name)
-                        && !name.equals("config")
-                        && setting.getKey().indexOf('-') < 0;
+                boolean known = isSetting(name) && setting.getKey().indexOf('-') < 0;
                 if (!known || PAIRS.contains(name) != value.isObject() || name.equals("seed") != value.isArray()) {
                     throw new UsageException(place(path, text, setting.getKey())
                             + (known ? " must be " + kind(name) : unknown(name, value)));
@@ -216,6 +220,7 @@ final class Options {
                     }
                 }
             }
+            options.misplaced = Misplaced.find(path, text, toml, Options::isSetting);
             return options;
         } catch (JsonProcessingException e) {
             int line = e.getLocation() == null ? 0 : e.getLocation().getLineNr();
@@ -241,6 +246,11 @@ final class Options {
 
     private void add(String name, String value) {
         values.computeIfAbsent(name, any -> new ArrayList<>()).add(value);
+    }
+
+    /** The keys of the file that look like settings but are in a table. */
+    List<Misplaced> misplaced() {
+        return misplaced;
     }
 
     boolean has(String name) {

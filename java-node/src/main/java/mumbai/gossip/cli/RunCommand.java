@@ -53,11 +53,17 @@ final class RunCommand {
 
     static void run(Options options, PrintStream out) throws UsageException, IOException, InterruptedException {
         String given = options.text("id", null);
+        boolean isEncrypted = options.has("key-file");
         if (given == null) {
-            throw new UsageException("--id is missing, and MUMBAI_GOSSIP_ID is not set; see --help");
+            throw new UsageException(options.misplaced().stream()
+                    .filter(misplaced -> misplaced.key().equals("id"))
+                    .map(misplaced -> misplaced.describe(isEncrypted))
+                    .findFirst()
+                    .orElse("--id is missing, and MUMBAI_GOSSIP_ID is not set; see --help"));
         }
         String id = given.equals("@hostname") ? hostname() : given;
         ProcessLog.start(id, options.text("log", "info"), options.text("log-format", "text"));
+        options.misplaced().forEach(misplaced -> warn(misplaced.describe(isEncrypted)));
         MumbaiGossipProtocol node;
         try {
             node = new MumbaiGossipProtocol(id, options.text("host", "127.0.0.1"), port(options), config(options));
@@ -110,9 +116,13 @@ final class RunCommand {
         if (port != 0) {
             return config.seed(host, port);
         }
-        System.getLogger(RunCommand.class.getName())
-                .log(System.Logger.Level.WARNING, "ignoring seed " + host + ":0 because no node can listen on port 0");
+        warn("ignoring seed " + host + ":0 because no node can listen on port 0");
         return config;
+    }
+
+    /** The logger is no constant, because the log starts after this class loads. */
+    private static void warn(String text) {
+        System.getLogger(RunCommand.class.getName()).log(System.Logger.Level.WARNING, text);
     }
 
     private static void start(MumbaiGossipProtocol node) throws UsageException, IOException {
@@ -149,6 +159,10 @@ final class RunCommand {
             config.stateDir(Path.of(options.text("state-dir", null)));
         }
         for (String seed : options.all("seed")) {
+            if (seed.contains(",")) {
+                throw new UsageException(
+                        "`" + seed + "` is not one HOST:PORT; repeat --seed, or give `seed` one string for each seed");
+            }
             address(seed, (host, port) -> seed(config, host, port));
         }
         if (options.has("advertise")) {

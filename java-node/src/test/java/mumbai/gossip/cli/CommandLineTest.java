@@ -332,6 +332,51 @@ class CommandLineTest {
         assertAdvises("larger than 1 MB", "--key-file", file);
     }
 
+    private static List<Misplaced> misplaced(Path folder, String text) throws IOException, UsageException {
+        Path file = Files.writeString(folder.resolve("config.toml"), text);
+        return Options.parse(List.of("--config", file.toString()), Map.of()).misplaced();
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"[metadata]", "[set]", "[register.'api/1']", "[[set.list]]"})
+    void aSettingBelowASectionIsFoundWithItsLine(String section, @TempDir Path folder) throws Exception {
+        String line = folder.resolve("config.toml") + ": line ";
+        assertEquals(
+                List.of(new Misplaced(line + 5, "key_file"), new Misplaced(line + 6, "fanout")),
+                misplaced(folder, "port = 1\n" + section + "\nzone = 'a'\n\n key_file = 'k'\r\n'fanout' = 2"));
+    }
+
+    @Test
+    void dataThatCannotBeAMisplacedSettingIsNotFound(@TempDir Path folder) throws Exception {
+        String above = "metadata.port = 1\nregister = {port = 1}\n";
+        String below = "api = {port = 1}\n# port = 1\ntext = '''\nport = 1\n'''\n[set.seed]";
+        assertEquals(List.of(), misplaced(folder, above + "[set]\n" + below));
+    }
+
+    @Test
+    void onlyANodeWithoutAnotherKeyFileIsCalledUnencrypted(@TempDir Path folder) throws IOException {
+        Path file = Files.writeString(folder.resolve("config.toml"), "[metadata]\nkey_file = 'k'");
+        try (RecordedLog log = new RecordedLog(RunCommand.class)) {
+            // The invalid port ends the command after its warnings.
+            run("", "run", "--id", "a", "--port", "65536", "--config", file.toString(), "--key-file", "k");
+            assertTrue(log.contains("line 2: `key_file`") && !log.contains("unencrypted"));
+            run("", "run", "--id", "a", "--port", "65536", "--config", file.toString());
+            assertTrue(log.contains("this node is unencrypted"));
+        }
+    }
+
+    @Test
+    void anIdBelowASectionIsNamedInsteadOfReportedMissing(@TempDir Path folder) throws IOException {
+        Path file = Files.writeString(folder.resolve("config.toml"), "[set]\nid = 'a'");
+        assertEquals(2, run("", "run", "--config", file.toString()));
+        assertTrue(err.toString(StandardCharsets.UTF_8).contains("line 2: `id` is below a [section]"));
+    }
+
+    @Test
+    void seedsWithCommasGetTheAdviceToRepeatTheFlag() {
+        assertAdvises("repeat --seed", "--seed", "127.0.0.1:1,127.0.0.1:2");
+    }
+
     @Test
     void keygenPrintsALineForAKeyFile() {
         assertEquals(0, run("", "keygen"));
