@@ -162,6 +162,17 @@ class KeyFiles(unittest.TestCase):
         self.open()
         self.assertEqual(len(self.warnings), 3)
 
+    def test_a_key_that_was_appended_to_a_comment_is_a_warning(self) -> None:
+        self.write(f"{NEW} # {NEW_ID}\n# {OLD} # {OLD_ID}\n")
+        file = self.open()
+        self.assertEqual(self.warnings, [])
+        for end in (f"{NEW} # {NEW_ID}", "# keys", "# 1", f"#{OLD}"):
+            self.write(f"{OLD}\n{end}{NEW} # {NEW_ID}\n")
+            self.assertEqual([file.check(), file.check()], [False, True])
+        self.open()
+        self.assertEqual(["line 2 has a key in its comment" in line for line in self.warnings], [True] * 5)
+        self.assertNotIn(NEW, "".join(self.warnings))
+
     def test_errors_and_objects_show_no_key(self) -> None:
         keyring = Keyring(OLD)
         shown = [repr(vars(keyring))]

@@ -14,6 +14,7 @@ use crate::sealed::Keyring;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The minimum time between two warnings about the same error.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+const KEY_DIGITS: usize = 64;
 
 /// Replaces the keys of a node when the file changes, until the node stops. Blocks.
 pub(crate) fn follow(path: PathBuf, worker: &Worker) {
@@ -76,6 +77,12 @@ impl KeyFile {
         }
         let keyring = parse_key_file(&self.path, &text)?;
         self.used = found;
+        if let Some(line) = key_in_comment(&String::from_utf8_lossy(&text)) {
+            let path = self.path.display();
+            tracing::warn!(
+                "{path}: line {line} has a key in its comment, so that key is not used; move it to a line of its own"
+            );
+        }
         Ok(Some(keyring))
     }
 
@@ -85,6 +92,17 @@ impl KeyFile {
         let shared = text.filter(|_| is_shared(&self.path));
         std::mem::replace(&mut self.shared, shared) != shared && shared.is_some()
     }
+}
+
+/// The number of the first line with a key after other text, as appending to a file without a final
+/// line feed leaves it. A key that directly follows `#` was commented out on purpose.
+fn key_in_comment(text: &str) -> Option<usize> {
+    let has_key = |line: &str| {
+        let line = line.trim_start_matches(['#', ' ', '\t']);
+        let mut runs = line.split(|c: char| !c.is_ascii_hexdigit()).map(str::len);
+        runs.next() > Some(KEY_DIGITS) || runs.any(|digits| digits >= KEY_DIGITS)
+    };
+    text.lines().position(has_key).map(|index| index + 1)
 }
 
 #[cfg(unix)]
@@ -146,6 +164,14 @@ mod tests {
         assert!(noticed(0o644, 2), "new keys");
         assert!(!noticed(0o600, 2));
         assert!(noticed(0o602, 2));
+    }
+
+    #[test]
+    fn a_key_that_was_appended_to_a_comment_is_noticed() {
+        for end in [format!("{OLD} # 0a1b2c3d"), "# keys".into(), "# 1".into(), format!("#{OLD}")] {
+            assert_eq!(key_in_comment(&format!("\n{end}{NEW} # 4e5f6a7b\n")), Some(2), "{end}");
+        }
+        assert_eq!(key_in_comment(&format!("{NEW} # 4e5f6a7b\n# {OLD} # 0a1b2c3d\n")), None);
     }
 
     #[test]

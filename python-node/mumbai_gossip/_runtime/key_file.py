@@ -10,6 +10,10 @@ from .._wire.sealed import Keyring
 from ..parameters import ConfigError
 from . import text_file
 
+# The key with which a line starts. A key that directly follows `#` was commented out on purpose.
+_LEADING_KEY = re.compile(r"^[# \t]*[0-9a-fA-F]{64}(?![0-9a-fA-F])")
+_KEY = re.compile("[0-9a-fA-F]{64}")
+
 
 class KeyFile:
     """A keyring that follows its file."""
@@ -27,6 +31,7 @@ class KeyFile:
         self._is_open_to_all = False
         self._used = self._last = self._read()
         self.keyring = Keyring(self._used, plain, path)
+        self._check_comments()
 
     def check(self) -> bool:
         """Reads the file again; returns whether the keys changed.
@@ -44,7 +49,18 @@ class KeyFile:
             self._warn(f"{why}; keeping the current keys")
             return False
         self._used = last
+        self._check_comments()
         return True
+
+    def _check_comments(self) -> None:
+        """Warns about a key after other text, as appending to a file without a final line feed leaves it."""
+        for number, line in enumerate(self._used.split("\n"), 1):
+            if _KEY.search(_LEADING_KEY.sub("", line)):
+                self._warn(
+                    f"{self._path}: line {number} has a key in its comment, so that key is not used; "
+                    "move it to a line of its own"
+                )
+                return
 
     def _read(self) -> str:
         try:

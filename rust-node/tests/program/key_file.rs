@@ -51,6 +51,22 @@ async fn running_nodes_follow_their_key_file() {
 }
 
 #[test]
+fn a_node_warns_about_a_key_in_a_comment_without_showing_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let (path, new) = (folder.path().join("keys"), keygen());
+    fs::write(&path, keygen().trim_end().to_owned() + &new).unwrap();
+    let mut process = Process::start(&["--key-file", path.to_str().unwrap()]);
+    let lines = process.log_lines();
+    loop {
+        let line = lines.recv_timeout(DEADLINE).expect("a warning");
+        assert!(!line.contains(&new[..64]), "the log shows a key");
+        if line.contains("line 1 has a key in its comment") {
+            break;
+        }
+    }
+}
+
+#[test]
 fn a_key_file_below_a_section_gets_the_warning_that_the_node_is_unencrypted() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("config.toml");

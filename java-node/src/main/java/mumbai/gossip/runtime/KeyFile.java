@@ -17,6 +17,10 @@ import mumbai.gossip.wire.Keyring;
 public final class KeyFile {
     private static final System.Logger LOGGER = System.getLogger(KeyFile.class.getName());
     private static final Pattern KEY = Pattern.compile("[0-9a-fA-F]{32}");
+    private static final Pattern WHOLE_KEY = Pattern.compile("[0-9a-fA-F]{64}");
+    /** The key with which a line starts. A key that directly follows {@code #} was commented out on purpose. */
+    private static final Pattern LEADING_KEY = Pattern.compile("^[# \t]*[0-9a-fA-F]{64}(?![0-9a-fA-F])");
+
     private static final Set<PosixFilePermission> OF_OTHERS =
             EnumSet.of(PosixFilePermission.OTHERS_READ, PosixFilePermission.OTHERS_WRITE);
 
@@ -48,6 +52,7 @@ public final class KeyFile {
             used = last;
             keyring = new Keyring(used, plain);
             checkAccess();
+            checkComments();
         } catch (IOException | IllegalArgumentException e) {
             if (e instanceof IOException && Files.isRegularFile(path)) {
                 throw new IOException(describe(e), e);
@@ -74,6 +79,7 @@ public final class KeyFile {
                 keyring.replace(last);
                 used = last;
                 LOGGER.log(System.Logger.Level.INFO, "loaded encryption keys from " + path + ": " + keyring);
+                checkComments();
             }
         } catch (IOException | RuntimeException e) {
             warnings.warn(() -> describe(e) + "; keeping the current keys");
@@ -123,6 +129,22 @@ public final class KeyFile {
         return e instanceof IOException
                 ? e.getMessage() + "; check that the key file exists and is readable"
                 : path + ": " + e.getMessage();
+    }
+
+    /** Warns about a key after other text, as appending to a file without a final line feed leaves it. */
+    private void checkComments() {
+        String[] lines = used.split("\n", -1);
+        for (int i = 0; i < lines.length; i++) {
+            if (WHOLE_KEY
+                    .matcher(LEADING_KEY.matcher(lines[i]).replaceFirst(""))
+                    .find()) {
+                LOGGER.log(
+                        System.Logger.Level.WARNING,
+                        path + ": line " + (i + 1) + " has a key in its comment, so that key is not used; "
+                                + "move it to a line of its own");
+                return;
+            }
+        }
     }
 
     /** Warns, but continues: secrets in containers often have such a mode. */

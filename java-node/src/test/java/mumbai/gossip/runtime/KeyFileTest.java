@@ -56,6 +56,25 @@ class KeyFileTest {
     }
 
     @Test
+    void aKeyThatWasAppendedToACommentIsAWarning() throws IOException {
+        for (String end : List.of(NEW.strip(), "# keys", "# 1", "#" + OLD.substring(0, 64))) {
+            Files.writeString(path, OLD + end + NEW);
+            try (RecordedLog log = new RecordedLog(KeyFile.class)) {
+                file.check();
+                file.check();
+                assertTrue(log.contains("line 2 has a key in its comment"), end);
+                assertFalse(log.contains(NEW.substring(0, 64)));
+            }
+        }
+        try (RecordedLog log = new RecordedLog(KeyFile.class)) {
+            new KeyFile(Files.writeString(path, NEW + "# " + OLD), Plain.REFUSE);
+            assertFalse(log.contains("has a key in its comment"));
+            new KeyFile(Files.writeString(path, OLD.strip() + NEW), Plain.REFUSE);
+            assertTrue(log.contains("line 1 has a key in its comment"));
+        }
+    }
+
+    @Test
     void aHalfWrittenFileIsNeverUsedEvenIfItIsValid() throws IOException {
         Files.writeString(path, NEW);
         assertKeysAfterCheck(OLD);
