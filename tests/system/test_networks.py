@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import socket
 import subprocess
 import tempfile
 import time
@@ -167,6 +169,78 @@ def several_addresses(cluster: Cluster, languages: list[str]) -> list[str]:
     return wait_for(cluster.missing)
 
 
+def answers_from(expected: str, to: str, own: str) -> list[str]:
+    """Sends PINGs from the test's own namespace until a node's PONG has the expected source."""
+
+    def wrong_source() -> list[str]:
+        with socket.socket(socket.AF_INET6 if ":" in own else socket.AF_INET, socket.SOCK_DGRAM) as udp:
+            udp.bind((own, 0))
+            udp.settimeout(1)
+            address = f"{f'[{own}]' if ':' in own else own}:{udp.getsockname()[1]}"
+            sender = {"protocolVersion": 1, "senderId": "peer", "address": address, "updated": 1}
+            ping = {**sender, "type": "PING", "timestamp": int(time.time() * 1000), "data": {"pingId": "abcdefghijkl"}}
+            udp.sendto(json.dumps(ping).encode(), (to, 9100))
+            try:
+                source = udp.recvfrom(2000)[1][0]
+            except TimeoutError:
+                source = "nowhere"
+        return [] if source == expected else [f"the answer comes from {source}, not from {expected}"]
+
+    return wait_for(wrong_source)
+
+
+def late_address(cluster: Cluster, languages: list[str]) -> list[str]:
+    """--host :: with a floating address that arrives after the start"""
+    host = Host("a")
+    run("ip", "link", "add", "peer", "type", "veth", "peer", "name", "eth0", "netns", host.space)
+    run("ip", "link", "set", "peer", "up")
+    host.ip("link", "set", "eth0", "up")
+    for own, primary in (("10.0.0.1/24", "10.0.0.2/24"), ("fd00::1/64", "fd00::2/64")):
+        run("ip", "address", "add", own, "dev", "peer", "nodad")
+        host.ip("address", "add", primary, "dev", "eth0", "nodad")
+    for own, primary, floating in (("10.0.0.1", "10.0.0.2", "10.0.0.99"), ("fd00::1", "fd00::2", "fd00::99")):
+        cluster.start("a", host, languages[0], "--host", "::", "--advertise", floating)
+        if silent := answers_from(primary, primary, own):
+            return silent
+        # A deprecated address is never the source that the system chooses.
+        host.ip("address", "add", floating, "dev", "eth0", "nodad", "preferred_lft", "0")
+        if wrong := answers_from(floating, floating, own):
+            return wrong
+        cluster.stop()
+    return []
+
+
+def floating_address_gone(cluster: Cluster, languages: list[str]) -> list[str]:
+    """the advertised address moves from the host to a NAT router"""
+    switch = Switch()
+    container = behind_nat(switch, 1, is_published=True)
+    container.ip("address", "add", "10.0.0.1/32", "dev", "lo")
+    cluster.start("c", container, languages[0], *CONTAINER, "10.0.0.1:9101", *SEED)
+    wait_for(lambda: [] if "listening" in cluster.log("c") else ["c has not started"])
+    container.ip("address", "del", "10.0.0.1/32", "dev", "lo")
+    cluster.start("a", outside(switch, 2), languages[1], "--host", "10.0.0.2")
+    return wait_for(cluster.missing)
+
+
+def nonlocal_bind(cluster: Cluster, languages: list[str]) -> list[str]:
+    """behind IPv6 NAT, a host that lets sockets bind to foreign addresses and send from them"""
+    switch, inner, host = Switch(), Switch(), Host("balancer")
+    router = outside(switch, 1)
+    router.connect(inner, "eth1", "fd01::1/64")
+    host.connect(inner, "eth0", "fd01::2/64")
+    host.ip("route", "add", "default", "via", "fd01::1")
+    host.call("sysctl", "-qw", "net.ipv6.ip_nonlocal_bind=1")
+    router.call("sysctl", "-qw", "net.ipv6.conf.all.forwarding=1")
+    # Clouds drop datagrams with a source that the host was not given.
+    router.call("ip6tables", "-A", "FORWARD", "-i", "eth1", "!", "-s", "fd01::2", "-j", "DROP")
+    nat = ["ip6tables", "-t", "nat", "-p", "udp"]
+    router.call(*nat, "-A", "POSTROUTING", "-o", "eth0", "-j", "MASQUERADE")
+    router.call(*nat, "-A", "PREROUTING", "-i", "eth0", "-j", "DNAT", "--to", "fd01::2")
+    cluster.start("a", outside(switch, 2), languages[1], "--host", "fd00::2")
+    cluster.start("c", host, languages[0], "--host", "::", "--advertise", "fd00::1", "--seed", "[fd00::2]:9100")
+    return wait_for(cluster.missing)
+
+
 def ipv6_only(cluster: Cluster, languages: list[str]) -> list[str]:
     """--host :: on hosts with IPv6 alone and several addresses"""
     switch = Switch()
@@ -282,7 +356,7 @@ def entries_lost(cluster: Cluster, languages: list[str]) -> list[str]:
 NETWORKS = (
     published_port, published_port_with_keys, nat_on_both_sides, several_addresses, ipv6_only, small_packets,
     link_returns, nobody_reaches_it, host_forgotten, no_route, firewall,
-    address_gone, entries_lost,
+    address_gone, entries_lost, late_address, floating_address_gone, nonlocal_bind,
 )  # fmt: skip
 
 

@@ -6,6 +6,7 @@ import contextlib
 import selectors
 import socket
 import sys
+import time
 
 from .._wire.identifiers import address_of, socket_address
 
@@ -14,6 +15,7 @@ _RECEIVE_BUFFER = 1024 * 1024
 _LARGEST = 65_536
 _ALL_ADDRESSES = ("0.0.0.0", "::")
 _IS_WINDOWS = sys.platform == "win32"
+_BIND_INTERVAL_SECONDS = 1.0
 
 
 class Sockets:
@@ -27,6 +29,10 @@ class Sockets:
         """Listens on an address; raises OSError."""
         self._main = _open(listen, shares_port=False)
         self._advertised: socket.socket | None = None
+        self._awaited: str | None = None
+        """The advertised host while it needs a socket. It can arrive at any time, and behind NAT it never does."""
+        self._next_bind = 0.0
+        self._selector: selectors.BaseSelector | None = None
         self._other: str | None = None
         """The source of the last datagram, if it was sent to another address of this host."""
 
@@ -42,11 +48,19 @@ class Sockets:
         return port
 
     def advertise(self, address: str) -> None:
-        """Sends from this address from now on, if this host has it and the node listens on all."""
-        host = socket_address(address)[0]
-        if self._main.getsockname()[0] not in _ALL_ADDRESSES or _is_loopback(host):
+        """Sends from this address as soon as this host has it, if the node listens on all addresses."""
+        if self._main.getsockname()[0] in _ALL_ADDRESSES:
+            self._awaited = socket_address(address)[0]
+            self._bind_advertised()
+
+    def _bind_advertised(self) -> None:
+        """Tries to open the second socket, at most once a second."""
+        host = self._awaited
+        if host is None or time.monotonic() < self._next_bind:
             return
-        # Behind NAT, it is not an address of this host.
+        self._next_bind = time.monotonic() + _BIND_INTERVAL_SECONDS
+        if not _is_own(host):
+            return
         with contextlib.suppress(OSError):
             self._share_port(self._main, True)
             try:
@@ -54,7 +68,9 @@ class Sockets:
             finally:
                 self._share_port(self._main, False)
             self._share_port(second, False)
-            self._advertised = second
+            self._advertised, self._awaited = second, None
+            if self._selector is not None:
+                self._selector.register(second, selectors.EVENT_READ)
 
     @staticmethod
     def _share_port(udp: socket.socket, is_shared: bool) -> None:
@@ -64,6 +80,7 @@ class Sockets:
 
     def register(self, selector: selectors.BaseSelector) -> None:
         """Lets a selector wait for datagrams."""
+        self._selector = selector
         for udp in filter(None, (self._main, self._advertised)):
             selector.register(udp, selectors.EVENT_READ)
 
@@ -74,9 +91,14 @@ class Sockets:
             with contextlib.suppress(BlockingIOError):
                 datagram, source = self._advertised.recvfrom(_LARGEST)
                 return datagram, address_of(source[0], source[1])
+        # Only a second socket tells which datagrams were sent to the advertised address.
+        is_for_other = self._advertised is not None
+        # Here, because only the receiving thread may change its selector.
+        self._bind_advertised()
         datagram, source = self._main.recvfrom(_LARGEST)
-        self._other = address_of(source[0], source[1])
-        return datagram, self._other
+        sender = address_of(source[0], source[1])
+        self._other = sender if is_for_other else None
+        return datagram, sender
 
     def answered(self) -> None:
         """The last datagram is answered."""
@@ -87,10 +109,16 @@ class Sockets:
         host, port = socket_address(to)
         second = self._advertised if to != self._other else None
         if second is not None and (second.family == socket.AF_INET6) == (":" in host):
-            second.sendto(datagram, (host, port))
-        else:
-            is_mapped = self._main.family == socket.AF_INET6 and ":" not in host
-            self._main.sendto(datagram, (f"::ffff:{host}" if is_mapped else host, port))
+            try:
+                second.sendto(datagram, (host, port))
+                return
+            except BlockingIOError:
+                raise
+            except OSError:
+                # If the advertised address has left the host or has no route, any source beats silence.
+                pass
+        is_mapped = self._main.family == socket.AF_INET6 and ":" not in host
+        self._main.sendto(datagram, (f"::ffff:{host}" if is_mapped else host, port))
 
     def remedy(self, to: str) -> str:
         """What to do if it cannot send to an address."""
@@ -107,6 +135,23 @@ class Sockets:
 
 def _is_loopback(host: str) -> bool:
     return host == "::1" or host.startswith("127.")
+
+
+def _is_own(host: str) -> bool:
+    """Whether this host has the address. Connecting a UDP socket sends nothing.
+
+    Binding alone does not show that, because `ip_nonlocal_bind` lets a socket bind to any address.
+    """
+    # IPv4 refuses to connect from a foreign source. IPv6 allows that, but chooses the destination as the source exactly
+    # if the host has it (RFC 6724).
+    family, source = (socket.AF_INET6, "::") if ":" in host else (socket.AF_INET, host)
+    try:
+        with socket.socket(family, socket.SOCK_DGRAM) as probe:
+            probe.bind((source, 0))
+            probe.connect((host, probe.getsockname()[1]))
+            return socket.inet_pton(family, probe.getsockname()[0]) == socket.inet_pton(family, host)
+    except OSError:
+        return False
 
 
 def _open(address: str, *, shares_port: bool) -> socket.socket:

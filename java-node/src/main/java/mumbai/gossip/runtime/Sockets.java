@@ -20,6 +20,7 @@ import mumbai.gossip.wire.Address;
  */
 final class Sockets implements Closeable {
     private static final int RECEIVE_BUFFER = 1 << 20;
+    private static final long BIND_INTERVAL_NANOS = 1_000_000_000;
     private static final boolean IS_WINDOWS = System.getProperty("os.name", "").startsWith("Windows");
 
     private final Selector selector;
@@ -27,6 +28,13 @@ final class Sockets implements Closeable {
     private final InetSocketAddress local;
     /** The second socket, or null. */
     private DatagramChannel advertised;
+    /**
+     * The advertised address, or null unless the node listens on all addresses. The host can get the
+     * address at any time, and behind NAT it never does.
+     */
+    private InetAddress source;
+
+    private long nextBind = System.nanoTime();
     /** The source of the last datagram, if it was sent to another address of this host. */
     private InetSocketAddress other;
 
@@ -60,28 +68,55 @@ final class Sockets implements Closeable {
         return local;
     }
 
-    /** Sends from this address, if this host has it and the node listens on all addresses. */
+    /** Sends from this address as soon as this host has it, if the node listens on all addresses. */
     void advertise(InetAddress address) throws IOException {
-        if (!local.getAddress().isAnyLocalAddress() || address.isLoopbackAddress()) {
+        source = local.getAddress().isAnyLocalAddress() ? address : null;
+        bindAdvertised();
+    }
+
+    /** Tries to open the second socket, at most once a second. */
+    private void bindAdvertised() throws IOException {
+        if (source == null || advertised != null || System.nanoTime() - nextBind < 0) {
+            return;
+        }
+        nextBind = System.nanoTime() + BIND_INTERVAL_NANOS;
+        if (!isOwn(source)) {
             return;
         }
         DatagramChannel second = null;
         try {
-            second = open(address);
+            second = open(source);
             // Windows would let others share the port for ever.
             share(main, true);
             share(second, true);
-            second.bind(new InetSocketAddress(address, local.getPort()));
+            second.bind(new InetSocketAddress(source, local.getPort()));
             share(second, false);
             second.register(selector, SelectionKey.OP_READ);
             advertised = second;
+            // Until now, the main socket also received what was sent to the advertised address.
+            other = null;
         } catch (IOException | UnsupportedOperationException e) {
-            // Behind NAT, the address is not one of this host.
             if (second != null) {
                 second.close();
             }
         } finally {
             share(main, false);
+        }
+    }
+
+    /**
+     * Whether this host has the address. Binding alone does not show that, because {@code
+     * ip_nonlocal_bind} lets a socket bind to any address. Connecting a UDP socket sends nothing.
+     */
+    private static boolean isOwn(InetAddress address) {
+        // IPv4 refuses to connect from a foreign source. IPv6 allows that, but chooses the destination as
+        // the source exactly if the host has it (RFC 6724).
+        try (DatagramChannel probe = open(address)) {
+            probe.bind(address instanceof Inet4Address ? new InetSocketAddress(address, 0) : null);
+            probe.connect(new InetSocketAddress(address, probe.socket().getLocalPort()));
+            return ((InetSocketAddress) probe.getLocalAddress()).getAddress().equals(address);
+        } catch (IOException | UnsupportedOperationException e) {
+            return false;
         }
     }
 
@@ -109,13 +144,17 @@ final class Sockets implements Closeable {
 
     /** Sends a datagram; returns the number of its bytes, or 0 if there was no room. */
     int send(byte[] datagram, InetSocketAddress to) throws IOException {
-        boolean fits = advertised != null
+        bindAdvertised();
+        if (advertised != null
                 && !to.equals(other)
-                && ((InetSocketAddress) advertised.getLocalAddress())
-                                .getAddress()
-                                .getClass()
-                        == to.getAddress().getClass();
-        return (fits ? advertised : main).send(ByteBuffer.wrap(datagram), to);
+                && source.getClass() == to.getAddress().getClass()) {
+            try {
+                return advertised.send(ByteBuffer.wrap(datagram), to);
+            } catch (IOException e) {
+                // If the advertised address has left the host or has no route, any source beats silence.
+            }
+        }
+        return main.send(ByteBuffer.wrap(datagram), to);
     }
 
     @Override
