@@ -32,12 +32,11 @@ func main() {
 
 // run runs a node until ctx ends. One thread waits for datagrams until something else is due.
 func run(ctx context.Context, c *Config, log func(string, ...any)) error {
-	conn, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.MustParseAddrPort(c.address)))
+	conn, err := listen(ctx, netip.MustParseAddrPort(c.address))
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
-	conn.SetReadBuffer(1 << 20)
+	defer func() { conn.Close() }()
 	c.address = addressText(conn.LocalAddr().(*net.UDPAddr)) // with the port that port 0 became
 	listening := c.address
 	if c.advertise != "" {
@@ -67,11 +66,26 @@ func run(ctx context.Context, c *Config, log func(string, ...any)) error {
 	}
 	log("%s listens on %s", c.id, listening)
 
-	defer context.AfterFunc(ctx, func() { conn.SetReadDeadline(started) })()
+	// On all addresses, the system chooses the source of each datagram. The node must send from the
+	// address that it advertises (MGP1-ENV-002), so it moves there as soon as the host has it.
+	local, advertised := netip.MustParseAddrPort(listening), netip.MustParseAddrPort(c.address)
+	mustMove := local.Addr().IsUnspecified() && local.Port() == advertised.Port()
+	var nextMove int64
 	buffer := make([]byte, 65_535)
 	var blocked time.Duration // until then, other hosts than members have had a quarter of the time
 	for {
 		n.now, n.wall = time.Since(started).Milliseconds(), time.Now().UnixMilli()
+		if mustMove && n.now >= nextMove {
+			nextMove = n.now + 1_000
+			if isOwn(advertised) {
+				conn.Close()
+				moved, err := listen(ctx, advertised)
+				if err != nil {
+					return err
+				}
+				conn, mustMove = moved, false
+			}
+		}
 		n.tick()
 		conn.SetReadDeadline(started.Add(time.Duration(n.wake()) * time.Millisecond))
 		if ctx.Err() != nil {
@@ -94,6 +108,32 @@ func run(ctx context.Context, c *Config, log func(string, ...any)) error {
 			blocked = max(blocked, now-time.Second) + 4*(time.Since(started)-now)
 		}
 	}
+}
+
+// listen opens a socket that stops waiting for datagrams when ctx ends.
+func listen(ctx context.Context, address netip.AddrPort) (*net.UDPConn, error) {
+	conn, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(address))
+	if err == nil {
+		conn.SetReadBuffer(1 << 20)
+		context.AfterFunc(ctx, func() { conn.SetReadDeadline(time.Now()) })
+	}
+	return conn, err
+}
+
+// isOwn reports whether this host has the address. Binding alone does not show that, because
+// ip_nonlocal_bind lets a socket bind to any address. IPv4 refuses to connect from a foreign source, and
+// IPv6 chooses the destination as the source exactly if the host has it. Connecting sends nothing.
+func isOwn(address netip.AddrPort) bool {
+	target, source := net.UDPAddrFromAddrPort(address), &net.UDPAddr{}
+	if address.Addr().Is4() {
+		source.IP = target.IP
+	}
+	probe, err := net.DialUDP("udp", source, target)
+	if err != nil {
+		return false
+	}
+	defer probe.Close()
+	return probe.LocalAddr().(*net.UDPAddr).IP.Equal(target.IP)
 }
 
 // A Config holds the command line. Times are in milliseconds.
