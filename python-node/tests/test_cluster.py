@@ -295,6 +295,17 @@ class Stores(unittest.TestCase):
         self.assertLess(time.process_time() - begin, 10)
         self.assertEqual(new_node.store.digest(""), cluster[0].store.digest(""))
 
+    def test_a_slow_initial_sync_that_makes_progress_does_not_blame_the_network(self) -> None:
+        cluster = Cluster(1)
+        for number in range(3_000):
+            cluster.write(0, f"k{number}", cluster.random.randbytes(240).hex())
+        cluster.run(10_000)
+        cluster.parameters = Parameters(gossip_interval=20)
+        new_node = cluster.add(1)
+        took = cluster.run(60_000, lambda: new_node.is_synchronized)
+        self.assertGreater(took, 40 * 20, "the sync must outlast the patience of 30 intervals")
+        self.assertEqual((new_node.is_synchronized, new_node.take_warnings()), (True, []))
+
     def test_full_stores_become_equal(self) -> None:
         cluster = Cluster(4, max_entries=100, sync_interval=1_000)
         cluster.run(5_000)

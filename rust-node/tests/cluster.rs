@@ -327,6 +327,23 @@ fn full_stores_become_equal() {
 }
 
 #[test]
+fn a_slow_initial_sync_that_makes_progress_does_not_blame_the_network() {
+    let mut net = Network::cluster(1, 1, plain);
+    for k in 0..3_000 {
+        let value: String = (0..30).map(|_| format!("{:x}", net.random.random::<u64>())).collect();
+        net.set(host(0), &format!("key-{k}"), value);
+    }
+    net.run(10_000);
+    let mut config = Config::new("new", host(1));
+    config.seeds = vec![host(0)];
+    config.parameters.gossip_interval = 20;
+    net.start(config, 0);
+    let took = net.until(60_000, |net| net.machine(host(1)).is_loaded());
+    assert!(took > 40 * 20, "the sync must outlast the patience of 30 intervals");
+    assert_eq!(net.call(host(1), |machine, _| machine.take_warnings()), [""; 0]);
+}
+
+#[test]
 fn a_registration_goes_and_comes_with_its_writer() {
     let mut net = Network::cluster(4, 13, plain);
     let config = || {

@@ -6,7 +6,7 @@ from .._time import Millis, Mono
 from ..parameters import Parameters
 from .warnings import WarningKind
 
-# How long a node waits for peers to accept it, and for its initial sync, before it warns.
+# How long a node waits for peers to accept it, and for its initial sync to progress, before it warns.
 _PATIENCE_INTERVALS = 30
 _SEED_REPORT_PAUSE_MS = 60_000
 # Silent seeds matter less once the node is in a cluster.
@@ -18,8 +18,8 @@ class Reachability:
 
     def __init__(self, limits: Parameters, mono: Mono) -> None:
         self._patience = _PATIENCE_INTERVALS * limits.gossip_interval
-        # When this node last had no live member.
-        self._last_alone = mono
+        # When a SYNC message last brought new entries. Reset while the node is alone.
+        self._last_progress = mono
         # When a peer last treated this node as a member. Reset while the node is alone.
         self._last_accepted = mono
         self._next_seed_report = mono + limits.failure_timeout
@@ -28,18 +28,25 @@ class Reachability:
         """Records that a peer has treated this node as a member."""
         self._last_accepted = mono
 
+    def progressed(self, mono: Mono) -> None:
+        """Records that a SYNC message has brought new entries.
+
+        A broadcast does not count, because it is often small enough for a network that drops large datagrams.
+        """
+        self._last_progress = mono
+
     def postpone(self, pause: Millis) -> None:
         """Discounts the time for which this node was paused."""
-        self._last_alone += pause
+        self._last_progress += pause
         self._last_accepted += pause
 
     def check(self, mono: Mono, *, is_alone: bool, is_synchronized: bool) -> WarningKind | None:
         """Returns the problem that has lasted too long, if there is one."""
         if is_alone:
-            self._last_alone = self._last_accepted = mono
+            self._last_progress = self._last_accepted = mono
         if mono - self._last_accepted >= self._patience:
             return WarningKind.UNREACHABLE
-        if not is_synchronized and mono - self._last_alone >= self._patience:
+        if not is_synchronized and mono - self._last_progress >= self._patience:
             return WarningKind.SYNC_STALLED
         return None
 

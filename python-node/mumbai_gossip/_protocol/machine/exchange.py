@@ -63,6 +63,8 @@ def on_sync(node: State, m: Message, skipped: list[Skip], *, has_changes: bool) 
     if m.digests is not None:
         _on_sync_request(node, m.address, m.prefix, m.digests)
         return
+    if has_changes:
+        node.reachability.progressed(node.now.mono)
     skipped_future = any(skip.reason == "entry.future" for skip in skipped)
     done = node.sync.receive(m, node.now.mono, has_changes=has_changes, skipped_future=skipped_future)
     if done is not None:

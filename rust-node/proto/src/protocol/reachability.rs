@@ -7,7 +7,7 @@ use super::lifecycle::{Bootstrap, Join};
 use super::time::{Millis, Mono};
 use super::warnings::Warning;
 
-/// How many `gossipInterval`s a node waits to be accepted, and to finish its initial sync.
+/// How many `gossipInterval`s a node waits to be accepted, and for its initial sync to progress.
 const PATIENCE_INTERVALS: u64 = 30;
 /// The time from the start to the first report of silent seeds.
 const FIRST_SEED_REPORT: Millis = Millis::from_secs(10);
@@ -16,8 +16,8 @@ const FIRST_SEED_REPORT: Millis = Millis::from_secs(10);
 pub(super) struct Reachability {
     address: SocketAddr,
     patience: Millis,
-    /// When this node last had no live member.
-    alone_at: Mono,
+    /// When a SYNC message last brought new entries. It is reset while this node is alone.
+    progressed_at: Mono,
     /// When a peer last treated this node as a member. It is reset while this node is alone.
     accepted_at: Mono,
     next_seed_report: Mono,
@@ -28,7 +28,7 @@ impl Reachability {
         Self {
             address: config.address,
             patience: config.parameters.gossip_interval() * PATIENCE_INTERVALS,
-            alone_at: now,
+            progressed_at: now,
             accepted_at: now,
             next_seed_report: now + FIRST_SEED_REPORT,
         }
@@ -39,9 +39,15 @@ impl Reachability {
         self.accepted_at = now;
     }
 
+    /// Records that a SYNC message has brought new entries. A broadcast does not count, because it is
+    /// often small enough for a network that drops large datagrams.
+    pub(super) fn progressed(&mut self, now: Mono) {
+        self.progressed_at = now;
+    }
+
     /// Discounts the time for which this node was paused.
     pub(super) fn postpone(&mut self, pause: Millis) {
-        self.alone_at += pause;
+        self.progressed_at += pause;
         self.accepted_at += pause;
     }
 
@@ -53,12 +59,12 @@ impl Reachability {
         now: Mono,
     ) -> Option<Warning<'static>> {
         if !has_members {
-            self.alone_at = now;
+            self.progressed_at = now;
             self.accepted_at = now;
         }
         if now.since(self.accepted_at) >= self.patience {
             Some(Warning::Unreachable { address: self.address })
-        } else if !bootstrap.is_synchronized() && now.since(self.alone_at) >= self.patience {
+        } else if !bootstrap.is_synchronized() && now.since(self.progressed_at) >= self.patience {
             Some(Warning::SyncStalled)
         } else {
             None

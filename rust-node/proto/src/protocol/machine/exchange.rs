@@ -19,6 +19,9 @@ impl Machine {
             self.on_sync_request(m.address, prefix, digests);
             return;
         }
+        if found_new {
+            self.reachability.progressed(self.now.mono);
+        }
         let more = m.data.more.as_deref().unwrap_or_default();
         let skipped_future = skipped.iter().any(|item| item.reason == Reason::EntryFuture);
         let response = Response { from: m.address, prefix, more, found_new, skipped_future };

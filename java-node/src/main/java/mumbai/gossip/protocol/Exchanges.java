@@ -58,6 +58,9 @@ final class Exchanges {
             onSyncRequest(message.address(), message.body());
             return;
         }
+        if (hasChanges) {
+            node.reachability.progressed(node.mono());
+        }
         boolean skippedFuture = skipped.stream().anyMatch(skip -> skip.reason() == Reason.ENTRY_FUTURE);
         if (node.sync.receive(message, hasChanges, skippedFuture, node.mono()) instanceof Progress.Done done) {
             onExchangeDone(message, done);

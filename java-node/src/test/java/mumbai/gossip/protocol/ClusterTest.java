@@ -272,6 +272,20 @@ class ClusterTest {
     }
 
     @Test
+    void aSlowInitialSyncThatMakesProgressDoesNotBlameTheNetwork() {
+        Node first = joined(1).get(0);
+        for (int i = 0; i < 40_000; i++) {
+            first.write("key-" + network.random.nextLong(), i);
+        }
+        network.run(MINUTE);
+        network.parameters.put(Parameter.GOSSIP_INTERVAL, 20L);
+        Node added = network.start("new", Simulation.address(1), first.address);
+        long took = network.until(added.machine::isLoaded, MINUTE);
+        assertTrue(took > 40 * 20, "the sync must outlast the patience of 30 intervals");
+        assertFalse(reported(added, Event.NetworkWarning.class));
+    }
+
+    @Test
     void storesThatFillUpAtTheSameTimeBecomeEqual() {
         network.parameters.put(Parameter.MAX_ENTRIES, 100L);
         List<Node> nodes = joined(4);
