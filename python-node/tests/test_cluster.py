@@ -306,7 +306,7 @@ class Stores(unittest.TestCase):
         self.assertGreater(took, 40 * 20, "the sync must outlast the patience of 30 intervals")
         self.assertEqual((new_node.is_synchronized, new_node.take_warnings()), (True, []))
 
-    def test_full_stores_become_equal(self) -> None:
+    def test_full_stores_become_equal_and_quiet(self) -> None:
         cluster = Cluster(4, max_entries=100, sync_interval=1_000)
         cluster.run(5_000)
         cluster.is_cut = lambda _source, _to: True
@@ -316,6 +316,11 @@ class Stores(unittest.TestCase):
         cluster.is_cut = lambda _source, _to: False
         cluster.run(60_000, lambda: all(cluster.contents(number) == cluster.contents(0) for number in range(4)))
         self.assertEqual([len(cluster.contents(number)) for number in range(4)], [200] * 4)
+        # A node that relayed the entries which it drops on arrival would send them forever.
+        cluster.run(10_000)
+        cluster.sent.clear()
+        cluster.run(10_000)
+        self.assertLess(len(cluster.sent) / 4 / 10, 10, "datagrams per node and second")
         with self.assertRaises(Refused) as refused:
             cluster.write(1, "one more")
         self.assertEqual(refused.exception.reason, "entry.capacity")

@@ -311,7 +311,7 @@ fn deletions_leave_room_and_deleted_keys_stay_away() {
 }
 
 #[test]
-fn full_stores_become_equal() {
+fn full_stores_become_equal_and_quiet() {
     let mut net = Network::cluster(4, 12, |config| config.parameters.max_entries = 300);
     net.cut = |_, _| true;
     for n in 0..4 {
@@ -324,6 +324,12 @@ fn full_stores_become_equal() {
     net.cut = |_, _| false;
     net.until(60_000, |net| net.stores() == 1);
     assert_eq!(net.machine(host(0)).status().entries.len(), 600);
+    // A node that relayed the entries which it drops on arrival would send them forever.
+    net.run(10_000);
+    let before = net.bytes;
+    net.run(10_000);
+    let rate = (net.bytes - before) / 4 / 10;
+    assert!(rate < 2_000, "{rate} bytes per node and second");
 }
 
 #[test]

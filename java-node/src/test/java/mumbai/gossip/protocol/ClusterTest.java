@@ -286,7 +286,7 @@ class ClusterTest {
     }
 
     @Test
-    void storesThatFillUpAtTheSameTimeBecomeEqual() {
+    void storesThatFillUpAtTheSameTimeBecomeEqualAndQuiet() {
         network.parameters.put(Parameter.MAX_ENTRIES, 100L);
         List<Node> nodes = joined(4);
         network.cut = (from, to) -> true;
@@ -307,6 +307,12 @@ class ClusterTest {
                                 == 1,
                         2 * MINUTE));
         assertEquals(200, nodes.get(0).machine.allEntries().size());
+        // A node that relayed the entries which it drops on arrival would send them forever.
+        network.run(10_000);
+        network.bytes = 0;
+        network.run(10_000);
+        long rate = network.bytes / 4 / 10;
+        assertTrue(rate < 2_000, () -> rate + " bytes per node and second");
     }
 
     @Test
