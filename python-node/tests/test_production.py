@@ -365,6 +365,16 @@ class HostNames(unittest.TestCase):
             self.names["late.test"] = [a]
             eventually(lambda: state(c, "a") == "alive", "a is a member")
 
+    def test_a_node_with_other_members_soon_finds_the_replacement_of_a_dead_seed(self) -> None:
+        with node("old") as old, node("new") as new:
+            self.names["seed.test"] = [old]
+            a = ProductionGossipProtocol("a", "127.0.0.1", 0, [("seed.test", 1)], parameters=FAST)
+            with a, node("b", a):
+                eventually(lambda: state(a, "old") == state(a, "b") == "alive", "both are members")
+                self.names["seed.test"] = [new]
+                old.stop()
+                eventually(lambda: state(a, "new") == "alive", "the replacement is a member", 30)
+
     def test_a_name_with_only_the_own_address_begins_a_cluster(self) -> None:
         c = ProductionGossipProtocol("c", "127.0.0.1", 0, [("own.test", 1)], parameters=FAST)
         self.names["own.test"] = [c]

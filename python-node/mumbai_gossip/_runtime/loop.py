@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, TypeVar
 
 from .._protocol.machine import Machine
+from .._protocol.members import DEAD
 from .._time import Now
 from ..errors import NodeStopped
 from ..events import Event, Synchronized
@@ -31,7 +32,8 @@ _NON_MEMBER_BURST_SECONDS = 1.0
 # How long a stop waits by default for a peer to acknowledge the last writes.
 SECONDS_FOR_LAST_ENTRIES = 5.0
 _LOOKUP_INTERVAL_SECONDS = 60.0
-_LOOKUP_INTERVAL_ALONE_SECONDS = 2.0
+# While the node has no live member, or a seed is DEAD and may have been replaced at another address.
+_SHORT_LOOKUP_INTERVAL_SECONDS = 2.0
 # The longest valid intervals would overflow the timeout of `select`.
 _MAX_SLEEP_SECONDS = 3600.0
 
@@ -223,11 +225,13 @@ class Runtime:
 
     def _follow_seeds(self) -> None:
         next_lookup = 0.0
+        addresses: list[str] = []
         while self.is_running:
             try:
                 with self._lock:
-                    is_due = self.machine.members.is_alone() or time.monotonic() >= next_lookup
-                if is_due or self._look_up.is_set():
+                    members = self.machine.members
+                    is_urgent = members.is_alone() or DEAD in map(members.state, addresses)
+                if is_urgent or time.monotonic() >= next_lookup or self._look_up.is_set():
                     self._look_up.clear()
                     for addresses, is_complete in self._seeds.look_up():
                         self._use_seeds(addresses, is_complete)
@@ -236,7 +240,7 @@ class Runtime:
                 self._event_log.failed()
             # The `clear` above may have erased the signal from `stop`.
             if self.is_running:
-                self._look_up.wait(_LOOKUP_INTERVAL_ALONE_SECONDS)
+                self._look_up.wait(_SHORT_LOOKUP_INTERVAL_SECONDS)
 
     def _use_seeds(self, addresses: list[str], is_complete: bool) -> None:
         with contextlib.suppress(NodeStopped):

@@ -13,10 +13,11 @@ use super::rate_limit::Interval;
 use super::workers::Worker;
 use crate::protocol::{ConfigError, State};
 
-/// The time between two look-ups while the node has a live member.
+/// The time between two look-ups while nothing suggests that a name has changed.
 const INTERVAL: Duration = Duration::from_secs(60);
-/// The time between two look-ups while the node has no live member.
-const INTERVAL_ALONE: Duration = Duration::from_secs(2);
+/// The time between two look-ups while the node has no live member, or a seed is DEAD and may have
+/// been replaced at another address.
+const SHORT_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The address of a seed, or its host name and port.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -121,16 +122,18 @@ pub(super) fn follow(mut seeds: Seeds, worker: &Worker) {
         }
         let looked_up = Instant::now();
         loop {
-            // Each pause is short, because the node can lose its last member.
-            if !worker.sleep(INTERVAL_ALONE) {
+            // Each pause is short, because a member can die at any time.
+            if !worker.sleep(SHORT_INTERVAL) {
                 return;
             }
-            let is_alone = worker.call(|machine, _| {
+            let (known, _) = seeds.known();
+            let is_urgent = worker.call(move |machine, _| {
                 machine.member_count(State::Alive) + machine.member_count(State::Suspect) == 0
+                    || known.iter().any(|seed| machine.member_state(*seed) == Some(State::Dead))
             });
-            match is_alone {
+            match is_urgent {
                 None => return,
-                Some(is_alone) if is_alone || looked_up.elapsed() >= INTERVAL => break,
+                Some(is_urgent) if is_urgent || looked_up.elapsed() >= INTERVAL => break,
                 Some(_) => {}
             }
         }
@@ -194,6 +197,32 @@ mod tests {
         SEED.store(a.local_addr().port(), Ordering::Relaxed);
         let joined = tokio::time::timeout(Duration::from_secs(30), members.next()).await;
         assert_eq!(joined.unwrap().unwrap().unwrap().id, "a");
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_node_with_other_members_soon_finds_the_replacement_of_a_dead_seed() {
+        static SEED: AtomicU16 = AtomicU16::new(0);
+        let config = |id| Config::new(id, "127.0.0.1:0".parse().unwrap());
+        let old = Node::start(config("old")).await.unwrap();
+        SEED.store(old.local_addr().port(), Ordering::Relaxed);
+        let mut a = Node::builder(config("a")).seed("gossip:9100");
+        a.resolver = |_, _| Ok(vec![([127, 0, 0, 1], SEED.load(Ordering::Relaxed)).into()]);
+        let a = a.start().await.unwrap();
+        let b = Node::builder(config("b")).seed(a.local_addr().to_string()).start().await.unwrap();
+        let becomes_member = async |node: &Node| {
+            while !a.members().await.unwrap().contains_key(&node.local_addr()) {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        let replacement = async {
+            becomes_member(&old).await;
+            becomes_member(&b).await;
+            let new = Node::start(config("new")).await.unwrap();
+            SEED.store(new.local_addr().port(), Ordering::Relaxed);
+            old.stop().await;
+            becomes_member(&new).await;
+        };
+        tokio::time::timeout(INTERVAL / 2, replacement).await.unwrap();
     }
 
     async fn start_with(resolver: Resolver) -> Node {

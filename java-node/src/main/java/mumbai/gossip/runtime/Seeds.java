@@ -70,6 +70,11 @@ public final class Seeds {
         }
     }
 
+    /** Whether an address is that of a seed. */
+    boolean contains(String address) {
+        return addresses.values().stream().anyMatch(found -> found.contains(address));
+    }
+
     private static boolean isIpAddress(String host) {
         return host.indexOf(':') >= 0 || !host.isEmpty() && Character.isDigit(host.charAt(host.length() - 1));
     }

@@ -40,10 +40,11 @@ public final class UdpNode {
     private static final long PAUSE_AFTER_ERROR = 20;
     /** How often a node that has failed tries to close its port and to report this. */
     private static final int LAST_TRIES = 50;
-    /** Seconds between two looks at the name service, without and with live members. */
-    private static final int RESOLVE_ALONE = 5;
-
+    /** Seconds between two look-ups while the node has no live member, or a seed is DEAD. */
+    private static final int RESOLVE_SOON = 5;
+    /** Seconds between two look-ups while nothing suggests that a name has changed. */
     private static final int RESOLVE = 60;
+
     private static final long SECOND = 1_000;
     /** A state that takes long to write is written less often, in milliseconds. */
     private static final long LONGEST_STATE_PAUSE = 10_000;
@@ -528,9 +529,12 @@ public final class UdpNode {
     /** Like the two below, it waits before it works, so that an error that repeats costs little. */
     private void followSeeds() throws InterruptedException {
         for (int second = 1; ended.getCount() > 0; second++) {
-            boolean isAlone = status.members().stream().noneMatch(member -> member.state() != State.DEAD);
+            // A DEAD seed may have been replaced at another address.
+            boolean isUrgent = status.members().stream().allMatch(member -> member.state() == State.DEAD)
+                    || status.members().stream()
+                            .anyMatch(member -> member.state() == State.DEAD && seeds.contains(member.address()));
             boolean isDue =
-                    newSeeds.tryAcquire(1, TimeUnit.SECONDS) || second % (isAlone ? RESOLVE_ALONE : RESOLVE) == 0;
+                    newSeeds.tryAcquire(1, TimeUnit.SECONDS) || second % (isUrgent ? RESOLVE_SOON : RESOLVE) == 0;
             if (isDue && ended.getCount() > 0) {
                 seeds.resolve((addresses, isComplete) -> call((node, now) -> {
                     node.setSeeds(now, addresses, isComplete);

@@ -21,6 +21,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
@@ -185,6 +186,32 @@ class UdpNodeTest {
         }
         second.stop(false);
         first.stop(false);
+    }
+
+    private static Seeds seedAt(UdpNode node, Seeds.Resolver resolver) {
+        Seeds seeds = new Seeds(LOOPBACK, resolver);
+        seeds.add(InetSocketAddress.createUnresolved(
+                "seed.example", node.localAddress().getPort()));
+        return seeds;
+    }
+
+    @Test
+    void aNodeWithOtherMembersSoonLooksUpADeadSeedAgain() throws Exception {
+        UdpNode seed = start(0, event -> {});
+        Semaphore lookUps = new Semaphore(0);
+        UdpNode node = start(0, event -> {}, seedAt(seed, host -> {
+            lookUps.release();
+            return new InetAddress[] {LOOPBACK};
+        }));
+        UdpNode other = start(0, event -> {}, seedAt(node, host -> new InetAddress[] {LOOPBACK}));
+        while (node.status().members().size() < 2) {
+            Thread.sleep(5);
+        }
+        lookUps.drainPermits();
+        seed.stop(true);
+        assertTrue(lookUps.tryAcquire(30, TimeUnit.SECONDS));
+        other.stop(false);
+        node.stop(false);
     }
 
     @Test
