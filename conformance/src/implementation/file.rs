@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use toml::Spanned;
 
-use super::{Implementation, KnownFailure, Transport, check_profiles};
+use super::{Implementation, KnownFailure, Transport, check_profiles, misplaced};
 use crate::implementation::command::{CommandLine, PROGRAM, quote};
 use crate::implementation::node::placeholders;
 use crate::spec::requirements;
@@ -81,6 +81,7 @@ pub fn read(path: &Path) -> Result<Implementation, Mistake> {
             _ => error.to_string(),
         },
     })?;
+    misplaced::warn::<Fields>(&shown, &text, &["environment"]);
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
     let folder = parent.unwrap_or(Path::new("."));
     let folder = folder.canonicalize().unwrap_or_else(|_| folder.to_owned());
@@ -346,6 +347,7 @@ pub fn template(name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use super::misplaced::field_names;
     use super::*;
 
     fn parsed(text: &str) -> Result<Implementation, String> {
@@ -422,28 +424,17 @@ mod tests {
         assert_eq!(implementation.name, "their-node");
     }
 
+    #[test]
+    fn a_field_that_is_appended_to_the_file_of_init_gets_a_warning() {
+        let folder = tempfile::tempdir().unwrap();
+        let (path, text) = (folder.path().join("appended.toml"), template("n") + "adapter = 'a'");
+        std::fs::write(&path, &text).unwrap();
+        assert!(read(&path).unwrap().adapter_command.is_none());
+        let line = text.lines().count();
+        assert!(misplaced::has_warned(&format!("appended.toml:{line}: `adapter` is below")));
+    }
+
     const REFERENCE: &str = include_str!("../../../docs/implementation-file.md");
-
-    /// An error that keeps the field names which serde offers instead of an unknown field.
-    #[derive(Debug, thiserror::Error)]
-    #[error("expected one of {0:?}")]
-    struct ExpectedFields(&'static [&'static str]);
-
-    impl serde::de::Error for ExpectedFields {
-        fn custom<T: fmt::Display>(_: T) -> Self {
-            Self(&[])
-        }
-
-        fn unknown_field(_: &str, expected: &'static [&'static str]) -> Self {
-            Self(expected)
-        }
-    }
-
-    fn field_names<T: serde::de::DeserializeOwned + fmt::Debug>() -> &'static [&'static str] {
-        let unknown = serde::de::value::MapDeserializer::new([("?", "")].into_iter());
-        let ExpectedFields(names) = T::deserialize(unknown).unwrap_err();
-        names
-    }
 
     #[test]
     fn the_manual_documents_every_field_of_an_implementation_file() {

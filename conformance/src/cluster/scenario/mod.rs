@@ -13,6 +13,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
 use simulation::time::Micros;
 
+use crate::implementation::misplaced;
+
 /// Writes a time as scenario files have it.
 fn as_text<S: Serializer>(time: &Micros, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_str(time)
@@ -178,6 +180,7 @@ impl Scenario {
         let scenario: Self = if is_json {
             serde_json::from_str(&text).map_err(|error| in_file(&error))?
         } else {
+            misplaced::warn::<Self>(&file.display().to_string(), &text, &["parameters", "value"]);
             let scenario: Self = toml::from_str(&text).map_err(|error| {
                 let before = error.span().and_then(|at| text.get(..at.start)).unwrap_or_default();
                 in_file(&format!("line {}: {}", before.matches('\n').count() + 1, error.message()))
@@ -227,6 +230,12 @@ mod tests {
         ] {
             assert_eq!(read(name, bytes).map(|scenario| scenario.nodes), Ok(3), "{name}");
         }
+    }
+
+    #[test]
+    fn a_field_below_the_parameters_gets_a_warning() {
+        assert!(!read("below.toml", b"[parameters]\nencrypted = true").unwrap().encrypted);
+        assert!(misplaced::has_warned("below.toml:2: `encrypted` is below"));
     }
 
     #[test]

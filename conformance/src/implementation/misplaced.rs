@@ -1,0 +1,94 @@
+//! Finds fields of a TOML file that stand below a `[section]`, where TOML takes them for its data.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::Mutex;
+
+use serde::de::DeserializeOwned;
+use toml::de::DeTable;
+
+use crate::lock;
+
+/// The warnings so far. A command can read a file more than once.
+static WARNED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+
+/// Warns about each field of `T` that stands in or below a table with one of the `free_form` names.
+pub(crate) fn warn<T: DeserializeOwned>(file: &str, text: &str, free_form: &[&str]) {
+    for (line, key) in find(text, field_names::<T>(), free_form) {
+        let warning = format!(
+            "warning: {file}:{line}: `{key}` is below a [section], so it is data and not a setting; \
+             move it above the first [section], or write the table inline if it is data"
+        );
+        if lock(&WARNED).insert(warning.clone()) {
+            eprintln!("{warning}");
+        }
+    }
+}
+
+#[cfg(test)]
+pub(crate) fn has_warned(about: &str) -> bool {
+    lock(&WARNED).iter().any(|warning| warning.contains(about))
+}
+
+/// Returns the misplaced keys by line number. A key counts only if it starts its line, because
+/// appending a line cannot put a key into an inline table.
+fn find(text: &str, fields: &[&str], free_form: &[&str]) -> BTreeMap<usize, String> {
+    let mut found = BTreeMap::new();
+    let Ok(file) = DeTable::parse(text) else { return found };
+    let mut tables = vec![(file.get_ref(), false)];
+    while let Some((table, is_free_form)) = tables.pop() {
+        for (key, value) in table {
+            let (name, value) = (key.get_ref().as_ref(), value.get_ref());
+            let before = text[..key.span().start].trim_end_matches([' ', '\t']);
+            if is_free_form && before.ends_with('\n') && fields.contains(&name) {
+                found.insert(before.lines().count() + 1, name.to_owned());
+            }
+            let items = value.as_array().into_iter().flat_map(|items| items.iter());
+            let inner = items.filter_map(|item| item.get_ref().as_table()).chain(value.as_table());
+            tables.extend(inner.map(|inner| (inner, is_free_form || free_form.contains(&name))));
+        }
+    }
+    found
+}
+
+/// An error that keeps the field names which serde offers instead of an unknown field.
+#[derive(Debug, thiserror::Error)]
+#[error("expected one of {0:?}")]
+struct ExpectedFields(&'static [&'static str]);
+
+impl serde::de::Error for ExpectedFields {
+    fn custom<T: fmt::Display>(_: T) -> Self {
+        Self(&[])
+    }
+
+    fn unknown_field(_: &str, expected: &'static [&'static str]) -> Self {
+        Self(expected)
+    }
+}
+
+/// Returns the field names of a struct that denies unknown fields.
+pub(super) fn field_names<T: DeserializeOwned>() -> &'static [&'static str] {
+    let unknown = serde::de::value::MapDeserializer::new([("?", "")].into_iter());
+    T::deserialize(unknown).map_or_else(|ExpectedFields(names)| names, |_| &[])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lines(text: &str) -> Vec<usize> {
+        find(text, &["loss"], &["value"]).into_keys().collect()
+    }
+
+    #[test]
+    fn a_field_in_or_below_a_free_form_section_is_found_with_its_line() {
+        assert_eq!(lines("loss = 1\n[value]\na = 1\r\n loss = 1\n[value.b]\n'loss' = 1"), [4, 6]);
+        assert_eq!(lines("[[events]]\n[events.write.value]\nloss = 1"), [3]);
+    }
+
+    #[test]
+    fn other_tables_inline_tables_and_strings_may_have_the_name_of_a_field() {
+        assert!(lines("value = { loss = 1 }\n[[events]]\nloss = 1").is_empty());
+        assert!(lines("[value]\ntext = '''\nloss = 1\n'''\n# loss = 1").is_empty());
+    }
+}
