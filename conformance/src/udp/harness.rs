@@ -20,7 +20,7 @@ use crate::verdict::{CaseError, LoggedDatagram, Violation};
 const RETRY: Duration = Duration::from_millis(50);
 
 /// Whether datagrams can have this source address. macOS and Wine have only one loopback address.
-fn can_send_from(host: IpAddr) -> io::Result<bool> {
+pub(crate) fn can_send_from(host: IpAddr) -> io::Result<bool> {
     let (sender, receiver) = (UdpSocket::bind((host, 0))?, UdpSocket::bind((LOCALHOST, 0))?);
     receiver.set_read_timeout(Some(Duration::from_secs(1)))?;
     sender.send_to(&[0], receiver.local_addr()?)?;

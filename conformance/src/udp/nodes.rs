@@ -187,12 +187,12 @@ impl Nodes {
         let checker =
             TrafficChecker::new(sender, settings.seeds.clone(), interval, settings.legacy)
                 .with_broadcast_interval(parameters::default("broadcastInterval"));
-        self.checkers.add(settings.listen, checker);
+        self.checkers.add(settings.address(), checker);
         let process = Mutex::new(self.launch(&settings)?);
         Ok(Arc::new(Node {
             process,
             exclusive: Mutex::default(),
-            address: settings.listen,
+            address: settings.address(),
             timing,
             key_file: settings.key_file,
         }))

@@ -1,18 +1,20 @@
 //! Chapters 4 and 10: whose messages count, and errors of sockets.
 
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use serde_json::json;
 
 use super::{Case, declare};
 use crate::checks::expect;
-use crate::implementation::NodeSettings;
+use crate::implementation::node::process::free_port;
+use crate::implementation::{NodeSettings, NotLaunched};
 use crate::spec::message::wall_ms;
-use crate::udp::{Behaviour, UdpPeer};
+use crate::udp::{Behaviour, UdpPeer, can_send_from};
 use crate::verdict::CaseError;
 
 pub(super) fn cases() -> Vec<Case> {
-    vec![clusters(), own_address(), closed_ports()]
+    vec![clusters(), wildcard(), own_address(), closed_ports()]
 }
 
 /// Whether the node answers a PING of a peer with another behaviour.
@@ -57,6 +59,39 @@ fn clusters() -> Case {
             expect("MGP1-ENV-004", expected).that(!is_accepted, "a PONG")?;
         }
         Ok(())
+    })
+}
+
+/// No requirement says that a node can listen on all addresses, so the case is skipped for a node that
+/// does not answer there.
+fn wildcard() -> Case {
+    let case = declare(
+        "MGP1-ENV-002/wildcard",
+        "listens on all addresses, and lets the system choose another source than the advertised address",
+    );
+    case.conditional().over_udp(|harness| {
+        // To a peer on 127.0.0.1, the system sends from 127.0.0.1 unless the node chooses the source.
+        let host = Ipv4Addr::new(127, 0, 0, 2);
+        if !can_send_from(host.into()).unwrap_or(false) {
+            return Err(CaseError::Skipped(format!("this system does not send from {host}")));
+        }
+        let mut listen = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
+        listen.set_port(free_port(listen).map_err(CaseError::Suite)?);
+        let advertise = Some((host, listen.port()).into());
+        let started =
+            harness.try_to_start(NodeSettings { listen, advertise, ..NodeSettings::patient() });
+        let node = started.map_err(|error| match error {
+            NotLaunched::Ended(_) | NotLaunched::Crashed(_) | NotLaunched::Silent(_) => {
+                CaseError::Skipped("the node does not listen on 0.0.0.0 in {host}".to_owned())
+            }
+            NotLaunched::NotOffered(reason) => CaseError::Skipped(reason),
+            NotLaunched::Failed(why) => CaseError::Suite(why),
+        })?;
+        // The peer checks the source of each datagram. A node may choose it only for its answers, so
+        // the case also waits for a datagram that the node sends on its own.
+        let peer = harness.member("peer", &node)?;
+        let gossip = peer.wait_since(0, |received| received.kind() == "GOSSIP");
+        expect("MGP1-DIS-001", "a GOSSIP to the only member").some(gossip, "none").map(drop)
     })
 }
 

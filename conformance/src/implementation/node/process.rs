@@ -93,7 +93,7 @@ impl ProcessLauncher {
             .fill(&values(settings, timing))
             .map_err(|error| NotLaunched::Failed(error.to_string()))?;
         let began = Instant::now();
-        let probe = ReadinessProbe::new(settings.listen).map_err(NotLaunched::Failed)?;
+        let probe = ReadinessProbe::new(settings.address()).map_err(NotLaunched::Failed)?;
         let mut child = self.command.spawn(&words, Stdio::null()).map_err(NotLaunched::Failed)?;
         let (output, errors) = (Tail::default(), Tail::default());
         output.follow(child.stdout.take());
@@ -276,7 +276,7 @@ impl Process {
 
 impl NodeProcess for Process {
     fn address(&self) -> SocketAddr {
-        self.settings.listen
+        self.settings.address()
     }
 
     fn is_running(&mut self) -> bool {

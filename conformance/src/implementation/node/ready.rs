@@ -173,7 +173,7 @@ pub(crate) fn still_answers(address: SocketAddr) -> bool {
 /// Returns whether the node with these settings answers a single PING.
 pub(super) fn answers_now(settings: &NodeSettings) -> bool {
     const TIMEOUT: Duration = Duration::from_millis(500);
-    ask(settings.listen, settings, TIMEOUT).is_ok()
+    ask(settings.address(), settings, TIMEOUT).is_ok()
 }
 
 /// Sends a PING and waits for any datagram.
