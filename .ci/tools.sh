@@ -105,11 +105,17 @@ use_rust_targets() {
   PATH=$TARGET/cross/bin:$PATH
 }
 
-# Provides Traefik, CoreDNS and a recent nginx, which Debian 12 lacks. Without micromamba, their tests are skipped.
+# Provides Traefik, CoreDNS and a recent nginx from conda-forge, because Debian 12 and Ubuntu 24.04 lack them. GitHub's
+# runners have conda. Without conda or micromamba their tests are skipped, which is an error on GitHub.
 use_consumers() {
-  command -v micromamba >/dev/null || return 0
+  local installer
+  if ! installer=$(command -v micromamba || command -v conda); then
+    [[ -z ${GITHUB_ACTIONS:-} ]] || fail "the recipe tests need conda or micromamba; install one in .github/set-up"
+    return 0
+  fi
   [[ -x $TARGET/consumers/bin/traefik ]] ||
-    micromamba create --quiet --yes --prefix "$TARGET/consumers" --channel conda-forge traefik coredns 'nginx>=1.27.3'
+    "$installer" create --quiet --yes --prefix "$TARGET/consumers" --override-channels --channel conda-forge \
+      traefik coredns 'nginx>=1.27.3'
   PATH=$TARGET/consumers/bin:$PATH
 }
 
