@@ -3,8 +3,10 @@ http:
   routers:
     api: {rule: "PathPrefix(`/`)", service: api, middlewares: [api-retry]}
   middlewares:
-    # A host that has just died stays in the list for a while.
-    api-retry: {retry: {attempts: 3}}
+    # A host that has just died stays in the list for a while, and a retry can go to the same server again. With one
+    # of two hosts dead, each attempt fails half of the time. Traefik retries only requests that it has not sent yet.
+    # Avoid `passiveHealthCheck`: it also counts 5xx responses, so a few bad requests can take out every server.
+    api-retry: {retry: {attempts: 20}}
   serversTransports:
     api: {forwardingTimeouts: {dialTimeout: 1s}}
   services:

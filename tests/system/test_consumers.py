@@ -1,63 +1,146 @@
-"""Runs the shipped recipes for Traefik, nginx's `resolve` and CoreDNS against the real programs."""
+"""Runs the shipped recipes for proxies and resolvers against the real programs."""
 
 from __future__ import annotations
 
+import ctypes
 import re
-import sys
+import signal
+import socket
+import struct
+import threading
+import time
 import urllib.error
-from collections.abc import Callable
+import urllib.request
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from random import Random
 
 import pytest
 
-from support import ROOT, free_port, get, require, run, wait_until
-from support.site import Site
+from support import PATIENCE, ROOT, free_port, require, run, wait_until
+from support.callers import RATE
+from support.site import HAPROXY, Site
 
-# A consumer starts its program, and returns a function that gives the hosts that the program currently uses.
-Hosts = Callable[[], set[str]]
+# A consumer starts its program, and returns a function that sends one request and gives the hosts in the response.
+Request = Callable[[], set[str]]
+Consumer = Callable[[Site], Request]
+
+FIRST, SECOND = "127.20.0.1", "127.20.0.2"
+SO_ATTACH_FILTER = 26
+
+
+class Instance(ThreadingHTTPServer):
+    """A service that responds with its host."""
+
+    request_queue_size = 128
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            self.send_response(500 if self.path == "/error" else 200)
+            self.end_headers()
+            self.wfile.write(self.connection.getsockname()[0].encode())
+
+        def log_message(self, *_: object) -> None:
+            pass
+
+    def __init__(self, host: str) -> None:
+        port = free_port()
+        super().__init__((host, port), self.Handler)
+        self.address = f"{host}:{port}"
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def lose_power(self) -> None:
+        """Leaves new connections unanswered, as a dead host does. A closed port would refuse them at once."""
+        drop_all = ctypes.create_string_buffer(struct.pack("HBBI", 0x06, 0, 0, 0))  # The BPF program `ret #0`.
+        self.socket.setsockopt(socket.SOL_SOCKET, SO_ATTACH_FILTER, struct.pack("HP", 1, ctypes.addressof(drop_all)))
+
+
+@pytest.fixture
+def instances(site: Site) -> Iterator[list[Instance]]:
+    """Two instances, each registered on an agent of its own. The consumers use a third agent."""
+    started = [Instance(FIRST), Instance(SECOND)]
+    site.proxy_agents = [0]
+    site.start_agent(0)
+    for number, instance in enumerate(started, 1):
+        site.start_agent(number, f"--register=api/{number}={instance.address}")
+    wait_until("both instances are registered", lambda: len(site.keys(0)) == len(started))
+    yield started
+    for instance in started:
+        instance.shutdown()
+        instance.server_close()
 
 
 def recipe(site: Site, name: str) -> str:
     return (ROOT / "deploy/follow" / name).read_text().replace(":5300", f":{site.dns[0]}")
 
 
-def hosts_behind(port: int) -> Hosts:
-    def hosts() -> set[str]:
-        try:
-            return {get(f"http://127.0.0.1:{port}/host") for _ in range(8)}
-        except urllib.error.HTTPError:
-            return set()
+def through(url: str) -> Request:
+    def request() -> set[str]:
+        with urllib.request.urlopen(url, timeout=PATIENCE) as response:
+            return {response.read().decode()}
 
-    return hosts
+    return request
 
 
-def traefik(site: Site) -> Hosts:
+def start_traefik(site: Site) -> str:
     require("traefik")
     port = free_port()
     (site.directory / "dynamic").mkdir()
-    site.proxy_agents = [0]
     site.follow("follow", "traefik.yml", "dynamic/api.yml", "true")
     offline = ["--global.checknewversion=false", "--global.sendanonymoususage=false"]
     flags = [f"--entrypoints.web.address=127.0.0.1:{port}", "--providers.file.directory=dynamic"]
     site.start("traefik", "traefik", *offline, *flags)
-    return hosts_behind(port)
+    return f"http://127.0.0.1:{port}/"
 
 
-def nginx(site: Site) -> Hosts:
-    require("nginx")
-    if [int(number) for number in re.findall(r"\d+", run("nginx", "-v").stderr)[:3]] < [1, 27, 3]:
-        pytest.skip("needs nginx 1.27.3")
+def traefik(site: Site) -> Request:
+    return through(start_traefik(site))
+
+
+NGINX = ["nginx", "-p", ".", "-e", "nginx-errors.log", "-c", "nginx.conf"]
+
+
+def start_nginx(site: Site, upstream: str) -> Request:
     port = free_port()
     temporary = "".join(f"{kind}_temp_path tmp; " for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
     (site.directory / "nginx.conf").write_text(
         f"daemon off; user nobody nogroup; pid nginx.pid; events {{}}\n"
-        f"http {{ access_log off; {temporary}\n{recipe(site, 'nginx-dns.conf')}"
-        f"  server {{ listen 127.0.0.1:{port}; location / {{ proxy_pass http://api; }} }} }}\n"
+        f"http {{ access_log off; {temporary}\n{upstream}"
+        f"  server {{ listen 127.0.0.1:{port}; location / {{ proxy_pass http://api; proxy_connect_timeout 1s; }} }} }}"
     )
-    site.start("nginx", "nginx", "-p", str(site.directory), "-e", "nginx-errors.log", "-c", "nginx.conf")
-    return hosts_behind(port)
+    site.start("nginx", *NGINX)
+    return through(f"http://127.0.0.1:{port}/")
 
 
-def coredns(site: Site) -> Hosts:
+def nginx(site: Site) -> Request:
+    require("nginx")
+    site.follow("follow", "nginx.conf", "api.conf", f"test ! -s nginx.pid || {' '.join(NGINX)} -s reload")
+    return start_nginx(site, "include api.conf;")
+
+
+def nginx_dns(site: Site) -> Request:
+    require("nginx")
+    if [int(number) for number in re.findall(r"\d+", run("nginx", "-v").stderr)[:3]] < [1, 27, 3]:
+        pytest.skip("needs nginx 1.27.3")
+    return start_nginx(site, recipe(site, "nginx-dns.conf"))
+
+
+def haproxy(site: Site) -> Request:
+    require("haproxy")
+    port = free_port()
+    (site.directory / "haproxy.cfg").write_text(HAPROXY.format(port=port))
+    site.follow("follow", "haproxy.cfg", "api.cfg", "test ! -s haproxy.pid || kill -USR2 $(head -n 1 haproxy.pid)")
+    site.start("haproxy", "haproxy", "-W", "-p", "haproxy.pid", "-f", "haproxy.cfg", "-f", "api.cfg")
+    return through(f"http://127.0.0.1:{port}/")
+
+
+def haproxy_dns(site: Site) -> Request:
+    require("haproxy")
+    return through(site.start_haproxy_with_dns())
+
+
+def coredns(site: Site) -> Request:
     require("coredns", "dig")
     port = free_port()
     (site.directory / "Corefile").write_text(recipe(site, "Corefile").replace("{", "{\n    bind 127.0.0.1"))
@@ -65,26 +148,67 @@ def coredns(site: Site) -> Hosts:
     return lambda: set(run("dig", "@127.0.0.1", "-p", port, "+short", "api.gossip", status=None).stdout.split())
 
 
-@pytest.mark.parametrize("consumer", [traefik, nginx, coredns])
-def test_a_consumer_follows_instances_down_to_zero(site: Site, consumer: Callable[[Site], Hosts]) -> None:
-    def start_instance(host: str) -> None:
-        port = str(free_port())
-        (site.directory / host).mkdir()
-        (site.directory / host / "host").write_text(host)
-        flags = [f"--http={site.agents[1][1]}", f"--check=http://{host}:{port}/host", "--drain=0"]
-        service = [sys.executable, "-m", "http.server", port, f"--bind={host}", f"--directory={host}"]
-        site.start(host, site.node, "register", f"api/{host[-1]}", f"{host}:{port}", *flags, "--", *service)
+def hosts(request: Request) -> set[str]:
+    """The hosts that a consumer currently uses."""
+    try:
+        return {host for _ in range(8) for host in request()}
+    except urllib.error.HTTPError:
+        return set()
 
-    first, second = "127.20.0.1", "127.20.0.2"
-    for agent in (0, 1):
-        site.start_agent(agent)
-    hosts = consumer(site)
-    start_instance(first)
-    wait_until("it uses the first instance", lambda: hosts() == {first})
-    start_instance(second)
-    wait_until("it uses both", lambda: hosts() == {first, second})
+
+@pytest.mark.parametrize("consumer", [traefik, nginx_dns, coredns])
+def test_a_consumer_follows_instances_down_to_zero(site: Site, instances: list[Instance], consumer: Consumer) -> None:
+    def write(key: str, value: str) -> None:
+        run(site.node, "set", key, value, f"--http={site.agents[1][1]}")
+
+    request = consumer(site)
+    wait_until("it uses both instances", lambda: hosts(request) == {FIRST, SECOND})
     # The instances keep running, so only the list can take them out of rotation.
-    run(site.node, "set", "api/1", "maintenance", f"--http={site.agents[1][1]}")
-    wait_until("it drops the first", lambda: hosts() == {second})
-    run(site.node, "set", "api/2", "maintenance", f"--http={site.agents[1][1]}")
-    wait_until("it drops the last", lambda: hosts() == set())
+    write("api/1", "maintenance")
+    wait_until("it drops the first", lambda: hosts(request) == {SECOND})
+    write("api/2", "maintenance")
+    wait_until("it drops the last", lambda: hosts(request) == set())
+    write("api/3", instances[0].address)
+    wait_until("it uses a new instance", lambda: hosts(request) == {FIRST})
+
+
+@pytest.mark.parametrize("consumer", [traefik, nginx, nginx_dns, haproxy, haproxy_dns, coredns])
+def test_no_request_fails_while_a_dead_host_is_listed(
+    site: Site, instances: list[Instance], consumer: Consumer
+) -> None:
+    request = consumer(site)
+    wait_until("it uses both instances", lambda: hosts(request) == {FIRST, SECOND})
+    random = Random(1)
+    sent: list[Future[set[str]]] = []
+    with ThreadPoolExecutor(100) as pool:
+
+        def send_for_a_second() -> None:
+            for _ in range(RATE):
+                sent.append(pool.submit(request))
+                # Regular gaps could keep the retries in step with a round robin.
+                time.sleep(random.expovariate(RATE))
+
+        def is_dropped() -> bool:
+            send_for_a_second()
+            return "api/2" not in site.keys(0)
+
+        send_for_a_second()
+        instances[1].lose_power()
+        site.stop("agent-2", signal.SIGKILL)
+        wait_until("the dead host leaves the list", is_dropped, 2 * PATIENCE)
+        for _ in range(3):
+            send_for_a_second()
+    failures = [it.exception() or it.result() for it in sent if it.exception() or not it.result() & {FIRST, SECOND}]
+    print(f"{len(failures)} of {len(sent)} requests failed")
+    assert not failures
+    wait_until("it uses only the remaining host", lambda: hosts(request) == {FIRST})
+
+
+@pytest.mark.usefixtures("instances")
+def test_error_responses_take_no_instance_out_of_traefik(site: Site) -> None:
+    url = start_traefik(site)
+    wait_until("it uses both instances", lambda: hosts(through(url)) == {FIRST, SECOND})
+    for _ in range(20):
+        with pytest.raises(urllib.error.HTTPError, match="500"):
+            through(f"{url}error")()
+    assert hosts(through(url)) == {FIRST, SECOND}
