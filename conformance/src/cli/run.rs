@@ -2,7 +2,7 @@
 
 use super::implementations::ImplementationOptions;
 use super::output::Output;
-use super::{about_this_run, warn};
+use super::about_this_run;
 use crate::cases::glob::matches;
 use crate::cases::{self, Case, Level, Needs};
 use crate::report::console::{self, Focus};
@@ -91,9 +91,7 @@ impl Selection {
         results.is_selection = !cases.is_empty() || !skipped.is_empty() || self.sealed;
         for implementation in &implementations {
             let (known, name) = (&implementation.known_failures, &implementation.name);
-            for advice in run::settle_known_failures(known, name, &mut results.outcomes) {
-                warn(&format!("warning: {advice}"));
-            }
+            results.outdated.extend(run::settle_known_failures(known, name, &mut results.outcomes));
             results.stale.extend(stale_failures(
                 known,
                 name,

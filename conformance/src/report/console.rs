@@ -95,8 +95,8 @@ impl Layout {
         }
         sections.push(screen.fill("", &notes));
         let style = if is_green { Style::new().green() } else { Style::new().red() };
-        let totals = screen.fill("", &totals(results, seed));
-        let totals = style.force_styling(screen.has_colors).apply_to(totals.trim_end());
+        // Scripts read this line, so it is never wrapped.
+        let totals = style.force_styling(screen.has_colors).apply_to(totals(results, seed));
         let verdicts = verdicts(results, screen);
         match self.where_to_start(&problems, seed) {
             Some(start) => sections.extend([verdicts, start, format!("{totals}\n")]),
@@ -182,6 +182,9 @@ fn remarks(results: &Results) -> String {
     if let more @ 1.. = results.stale.len().saturating_sub(MAX_SHOWN) {
         let _ =
             writeln!(notes, "{more} more known failures are out of date; --json FILE lists them");
+    }
+    for warning in &results.outdated {
+        let _ = writeln!(notes, "warning: {warning}");
     }
     for (outcome, retry) in results.retried() {
         let _ = writeln!(notes, "passed after a retry: {}", retried(outcome, retry));

@@ -133,6 +133,8 @@ pub struct Results {
     pub descriptions: BTreeMap<String, String>,
     /// Known failures that must be removed from their implementation files.
     pub stale: Vec<StaleFailure>,
+    /// Warnings about known failures that can hide a regression. They do not change the exit status.
+    pub outdated: Vec<String>,
     /// One timing for each implementation.
     pub timings: Vec<RunTiming>,
     /// The wall-clock time of the run.

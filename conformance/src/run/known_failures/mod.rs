@@ -66,12 +66,17 @@ fn settle(
     outcomes: &mut [Outcome],
     history: &History,
 ) -> Vec<String> {
-    // The known failures of other implementations can cover an outcome of `interop`.
-    let is_own = |it: &Outcome| it.implementation == implementation && it.cluster.is_none();
-    let own = Vec::from_iter(outcomes.iter().filter(|it| is_own(it)));
-    let mut entries = Vec::from_iter(known.iter().map(|it| Entry::new(it, &own, history)));
-    for outcome in outcomes.iter_mut().filter(|it| is_own(it) && it.is_problem()) {
-        apply(outcome, &mut entries);
+    let is_interop = outcomes.iter().any(|it| it.cluster.is_some());
+    let known = known.iter().filter(|it| it.is_for_interop() == is_interop);
+    let own = Vec::from_iter(outcomes.iter().filter(|it| it.involves(implementation)));
+    let mut entries = Vec::from_iter(known.map(|it| Entry::new(it, &own, history)));
+    for outcome in outcomes.iter_mut().filter(|it| it.involves(implementation) && it.is_problem()) {
+        if !is_interop {
+            apply(outcome, &mut entries);
+        } else if outcome.known_failure.is_some() {
+            // An entry of another implementation may be what covers the outcome, so it must stay.
+            apply(&mut outcome.clone(), &mut entries);
+        }
     }
     entries.iter().flat_map(Entry::warnings).collect()
 }
@@ -504,6 +509,12 @@ mod tests {
         );
         assert_eq!(outcomes[0].status(), OutcomeStatus::Known);
         assert!(warnings(Some(1), &mut outcomes).is_empty());
+    }
+
+    #[test]
+    fn run_does_not_warn_about_an_entry_for_interop() {
+        let mut outcomes = [outcome(IDS[0], Verdict::Pass)];
+        assert!(settle(&known("interop/leave"), "n", &mut outcomes, &history()).is_empty());
     }
 
     #[test]
