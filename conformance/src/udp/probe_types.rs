@@ -51,25 +51,22 @@ pub(crate) fn check_probe_types(harness: &UdpHarness<'_>) -> Result<(), CaseErro
     harness.sleep_until(wall_ms() + node.timing.gossip_interval * 3 / 4);
     let since = wall_ms();
     left.send("MEMBERSHIP", json!({}));
-    if let Some(ping) = first_ping(&left, mark, since + node.timing.verify_timeout) {
-        let answer = watcher.heartbeats()?;
-        expect(RULE, expected).showing(&ping).showing(&answer).that(
-            answer.heartbeat(left.address()).is_none(),
-            "a PING to an unverified member that the node still lists as ALIVE",
-        )?;
-    }
+    let ping = first_ping(&left, mark, since + node.timing.verify_timeout);
+    let answer = ping.as_ref().map(|_| watcher.heartbeats()).transpose()?;
+    expect(RULE, expected).showing(&ping).showing(&answer).that(
+        answer.as_ref().is_none_or(|it| it.heartbeat(left.address()).is_none()),
+        "a PING to an unverified member that the node still lists as ALIVE",
+    )?;
 
     let since = wall_ms();
     let silent = harness.member("silent", &node)?;
     let mark = stop_answering(&silent)?;
-    if let Some(ping) = first_ping(&silent, mark, since + node.timing.failure_timeout) {
-        let answer = silent.heartbeats()?;
-        expect(RULE, expected).showing(&ping).showing(&answer).that(
-            answer.get("data/heartbeats").is_null(),
-            "a PING to a silent member that the node still treats as verified",
-        )?;
-    }
-    Ok(())
+    let ping = first_ping(&silent, mark, since + node.timing.failure_timeout);
+    let answer = ping.as_ref().map(|_| silent.heartbeats()).transpose()?;
+    expect(RULE, expected).showing(&ping).showing(&answer).that(
+        answer.as_ref().is_none_or(|it| it.get("data/heartbeats").is_null()),
+        "a PING to a silent member that the node still treats as verified",
+    )
 }
 
 /// Silences a member, and returns a mark after which no answer can bring it back from the DEAD.

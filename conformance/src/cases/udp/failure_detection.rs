@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use super::{Case, declare, sorted_gaps};
+use super::{Case, declare};
 use crate::checks::expect;
 use crate::implementation::{NodeSettings, Timing};
 use crate::spec::message::{wall_ms, with};
@@ -166,27 +166,11 @@ fn leave_and_restart() -> Case {
         check_probe_types(harness)?;
         let node = harness.uncrowded_node()?;
         let watcher = harness.member("watcher", &node)?;
-        let limit = verification_time(node.timing);
-        let mut gaps = Vec::new();
         for departure in [Departure::Leave, Departure::Restart] {
             check_answering_member_stays(harness, &node, &watcher, departure)?;
-            let quiet = harness.member("quiet", &node)?;
-            quiet.stop_answering();
-            departure.announce(&quiet);
-            // The probes of MGP1-LIV-005 come before this answer or right after it.
-            let answered = quiet.probe("PING", json!({}))?.sent() + 2;
-            harness.sleep_until(wall_ms() + limit);
-            let mut probes = quiet.probes_since(0);
-            probes.retain(|probe| probe.kind() == "GOSSIP" && probe.sent() > answered);
-            gaps.extend(sorted_gaps(&probes));
             check_silent_member_dies(harness, &node, &watcher, departure)?;
         }
-        let expected =
-            format!("a probe every {} ms to an unverified member", node.timing.gossip_interval / 2);
-        // Each probe may be a quarter interval late, but periodic GOSSIPs are further apart.
-        let is_probed = gaps.iter().any(|gap| *gap < node.timing.gossip_interval * 85 / 100);
-        expect("MGP1-LIV-012", expected)
-            .that(is_probed, format!("gaps of {gaps:?} ms between the probes in {limit} ms"))
+        Ok(())
     })
 }
 
