@@ -2,7 +2,8 @@
 
 use serde_json::{Map, Value, json};
 
-use super::message::{MAX_INTEGER, TYPES, integer, is_name, keep, optional};
+use super::fields::{MAX_INTEGER, integer, is_name, optional};
+use super::message::{TYPES, keep};
 use super::store::Entry;
 use super::{Decoded, frame, json as text, message};
 

@@ -14,6 +14,7 @@
 mod canonical;
 mod datagram;
 mod extensions;
+mod fields;
 pub mod frame;
 pub mod json;
 mod legacy;
@@ -32,8 +33,9 @@ use serde_json::{Value, json};
 pub use canonical::{REVERSED, canonical, json_equal, utf16_order};
 pub use datagram::{Judged, Sender, beginning, check_datagram};
 pub use extensions::{Extensions, LeaseItem};
+pub use fields::{MAX_INTEGER, integer, is_name};
 pub use legacy::decode as decode_legacy;
-pub use message::{MAX_INTEGER, address, heartbeat, integer, is_name};
+pub use message::{address, heartbeat};
 pub use sealed::{Key, Keyring, Plain};
 pub use traffic::{TrafficChecker, varying_bits};
 

@@ -5,11 +5,9 @@ use std::net::SocketAddr;
 
 use serde_json::{Map, Value, json};
 
+use super::fields::{integer, is_name, optional};
 use super::store::Entry;
 use super::{Decoded, canonical, utf16_order};
-
-/// The largest integer of the protocol (MGP1-JSN-013).
-pub const MAX_INTEGER: u64 = (1 << 53) - 1;
 
 /// The types of chapter 5.
 pub(super) const TYPES: [&str; 5] = ["GOSSIP", "PING", "PONG", "MEMBERSHIP", "SYNC"];
@@ -166,24 +164,8 @@ pub fn address(text: &str) -> Option<SocketAddr> {
         .then_some(address)
 }
 
-/// Whether a text is 1 to `longest` characters of the node id alphabet.
-pub fn is_name(text: &str, longest: usize) -> bool {
-    let in_alphabet = |byte: u8| byte.is_ascii_alphanumeric() || b"._:-".contains(&byte);
-    (1..=longest).contains(&text.len()) && text.bytes().all(in_alphabet)
-}
-
 fn is_hex(text: &str) -> bool {
     text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
-}
-
-/// The member of that name, where `null` counts as absent (MGP1-JSN-012).
-pub(super) fn optional<'a>(members: &'a Map<String, Value>, name: &str) -> Option<&'a Value> {
-    members.get(name).filter(|value| !value.is_null())
-}
-
-/// The value as an integer from 0 to 2^53−1 (MGP1-JSN-013).
-pub fn integer(value: Option<&Value>) -> Option<u64> {
-    value?.as_u64().filter(|integer| *integer <= MAX_INTEGER)
 }
 
 #[cfg(test)]

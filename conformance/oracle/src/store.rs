@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::canonical::{MISTAKES, RFC_8785};
-use super::message::{integer, is_name, optional};
+use super::fields::{integer, is_name, optional};
 
 /// Largest entry in canonical form, in bytes (MGP1-STO-004).
 pub const MAX_ENTRY_SIZE: usize = 640;

@@ -20,7 +20,10 @@ use crate::interop::{
 };
 use crate::lock;
 use crate::report::console::{Focus, Ticker};
-use crate::run::{Mode, NotRun, Outcome, Part, Progress, Results, Scheduler, settle_known_failures, stale_failures};
+use crate::run::{
+    Mode, NotRun, Outcome, Part, Progress, Results, Scheduler, settle_known_failures,
+    stale_failures,
+};
 
 pub(super) const EXIT_STATUS: &str = "\
 Example:
@@ -217,7 +220,11 @@ impl Interop {
         for Implementation { name, known_failures, .. } in
             participants.iter().map(|it| &it.implementation)
         {
-            results.outdated.extend(settle_known_failures(known_failures, name, &mut results.outcomes));
+            results.outdated.extend(settle_known_failures(
+                known_failures,
+                name,
+                &mut results.outcomes,
+            ));
             let ids = ids.iter().map(String::as_str);
             results.stale.extend(stale_failures(known_failures, name, &results.outcomes, ids));
         }

@@ -1,8 +1,8 @@
 //! `run`: selects test cases and implementations, runs them, and reports the verdicts.
 
+use super::about_this_run;
 use super::implementations::ImplementationOptions;
 use super::output::Output;
-use super::about_this_run;
 use crate::cases::glob::matches;
 use crate::cases::{self, Case, Level, Needs};
 use crate::report::console::{self, Focus};

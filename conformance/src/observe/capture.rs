@@ -13,6 +13,7 @@ use pcap_file::pcapng::PcapNgReader;
 use pcap_file::pcapng::blocks::block_common::Block;
 
 use super::content::node_addresses;
+pub use super::datagram::CapturedDatagram;
 use super::packet::{self, Packet, Unread};
 use crate::oracle::sealed::{self, Keyring};
 
@@ -38,25 +39,6 @@ const PACKED: [(&[u8], &str, &str); 5] = [
 const MAX_BYTES: usize = 32 << 20;
 /// A capture on several interfaces records all copies of a datagram within this time.
 const COPY_WINDOW: Duration = Duration::from_secs(1);
-
-/// A UDP datagram.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CapturedDatagram {
-    /// The number of its packet in the capture, from 1. Wireshark shows it as `No.`.
-    pub number: u64,
-    /// Unix time at which it was captured.
-    pub at: Duration,
-    /// Source.
-    pub from: SocketAddr,
-    /// Destination.
-    pub to: SocketAddr,
-    /// The payload, decrypted if it was encrypted.
-    pub payload: Vec<u8>,
-    /// Whether the datagram was encrypted.
-    pub is_sealed: bool,
-    /// How often it was captured again: on another interface, or because the network repeated it.
-    pub copies: u32,
-}
 
 /// Packets of one kind that could not be used.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

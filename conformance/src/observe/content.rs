@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::capture::CapturedDatagram;
+use super::datagram::CapturedDatagram;
 use crate::oracle::{Decoded, decode, decode_legacy, frame, sealed};
 
 /// What a datagram contains.

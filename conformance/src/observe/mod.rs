@@ -1,11 +1,12 @@
 //! Checks recorded traffic of a running cluster.
 //!
-//! A capture begins in the middle of conversations and can lack datagrams. A [`ObservedViolation`] is
+//! A capture begins in the middle of conversations and can lack datagrams. An [`ObservedViolation`] is
 //! therefore a violated MUST that no missing datagram can explain. Anything that the network or a
 //! node's settings could also cause is only a hint.
 
 pub mod capture;
 mod content;
+mod datagram;
 mod entries;
 mod hints;
 mod packet;
