@@ -5,9 +5,9 @@
 //! "the peer answers its last probe", so any part of a sequence is a sequence too. That is why
 //! shrinking needs only deletion, and does not use proptest.
 
-mod driver;
 mod generator;
 mod peers;
+mod player;
 mod replay;
 mod sequence;
 mod shrinking;
@@ -18,9 +18,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
-pub use self::driver::{Detail, Played};
-pub(crate) use self::driver::{End, Trial};
 pub use self::generator::generate;
+pub use self::player::{Detail, Played};
+pub(crate) use self::player::{End, Trial};
 pub(crate) use self::replay::{Replay, replay_under_model};
 pub use self::sequence::Sequence;
 pub(crate) use self::shrinking::MAX_ATTEMPTS;

@@ -13,6 +13,7 @@ mod oracle;
 mod parallel_adapters;
 mod processes;
 mod reports;
+mod samples;
 mod schemas;
 mod search;
 mod sequences;

@@ -129,7 +129,7 @@ fn folder() -> PathBuf {
 fn the_json_report_decodes_datagrams() {
     let report = json::report(&results(), &about(), &[]);
     assert_eq!(report["outcomes"][0]["datagrams"][0]["decoded"]["verdict"], "accepted");
-    std::fs::write(crate::schemas::folder().join("report.json"), report.to_string()).unwrap();
+    std::fs::write(crate::samples::folder().join("report.json"), report.to_string()).unwrap();
 }
 
 #[test]

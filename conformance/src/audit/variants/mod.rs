@@ -12,7 +12,9 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 
-use super::{Base, Copy, Replacement, allow_for_load, locate, read_directory, write_node};
+use super::copies::write_node;
+use super::faults::{locate, read_directory};
+use super::{Base, Copy, Replacement, allow_for_load};
 use crate::cases::seed::Seed;
 use crate::cases::{Case, Needs, declare};
 use crate::checks::expect;

@@ -1,18 +1,21 @@
 //! Plays a sequence on one node, and shows the model every request and response.
 
+mod narration;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use serde_json::{Value, json};
 
+pub use self::narration::Detail;
 use super::Subject;
 use super::generator::NODE_ID;
 use super::peers::{Datagram, Peers};
 use super::sequence::{Action, Body, Sequence};
 use crate::implementation::AdapterError;
 use crate::oracle::model::{Check, Finding, Input, Model, Response, State, Stored, Time};
+use crate::oracle::pattern;
 use crate::oracle::store::Entry;
-use crate::oracle::{beginning, pattern};
 use crate::verdict::CaseError;
 use crate::virtual_time::{AdapterNode, Effects, Now, WALL};
 
@@ -26,19 +29,6 @@ const MAX_CALLS: usize = 100_000;
 const MAX_VALUE: usize = 5_000;
 /// How often replies of peers can cause further replies within one millisecond.
 const MAX_DEPTH: usize = 4;
-/// The longest line of a description.
-const MAX_LINE: usize = 400;
-
-/// How much of a sequence is put into words.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Detail {
-    /// Nothing.
-    None,
-    /// One line for each action.
-    Actions,
-    /// Also every tick and datagram.
-    Datagrams,
-}
 
 /// The result of one sequence.
 #[derive(Debug, Clone)]
@@ -123,7 +113,7 @@ impl From<AdapterError> for End {
 
 type Flow<T = ()> = Result<T, End>;
 
-struct Driver<'a, 'b> {
+struct Player<'a, 'b> {
     subject: &'a mut Subject<'b>,
     node: AdapterNode,
     model: Model,
@@ -158,7 +148,8 @@ impl Subject<'_> {
             calls: 0,
             steps: Vec::new(),
         };
-        let end = self.drive(implemented, sequence, detail, &mut played).err().unwrap_or(End::Done);
+        let end =
+            self.play_into(implemented, sequence, detail, &mut played).err().unwrap_or(End::Done);
         if let End::Violated(finding) = &end {
             played.findings.insert(0, finding.clone());
         }
@@ -166,7 +157,7 @@ impl Subject<'_> {
     }
 
     /// Creates a node, plays the actions and destroys the node. Fills in `played` however that ends.
-    fn drive(
+    fn play_into(
         &mut self,
         implemented: &[String],
         sequence: &Sequence,
@@ -188,7 +179,7 @@ impl Subject<'_> {
             played.steps.push(format!("{:>6} ms  the node starts at {wall} with {config}", 0));
         }
         let (node, effects) = AdapterNode::create_unchecked(self.adapter, &config, now)?;
-        let mut driver = Driver {
+        let mut player = Player {
             model: Model::new(&config, &self.profiles, implemented, (START, wall)),
             peers: Peers::new(&sequence.peers, address, config["cluster"].clone(), wall),
             subject: self,
@@ -205,16 +196,16 @@ impl Subject<'_> {
             steps: std::mem::take(&mut played.steps),
         };
         let mut actions = 0;
-        let end = driver.observe(&Input::Create, effects, 0).and_then(|()| {
+        let end = player.observe(&Input::Create, effects, 0).and_then(|()| {
             sequence.actions.iter().try_for_each(|action| {
                 actions += 1;
-                driver.act(action)
+                player.act(action)
             })
         });
         if matches!(end, Err(End::Violated(_))) {
-            driver.note(Detail::Actions, |_| "the node violates the requirement".to_owned());
+            player.note(Detail::Actions, |_| "the node violates the requirement".to_owned());
         }
-        let Driver { node, model, calls, steps, .. } = driver;
+        let Player { node, model, calls, steps, .. } = player;
         *played =
             Played { findings: model.advice(), reached: model.reached(), actions, calls, steps };
         // After a crash or an error, the adapter may no longer know the node.
@@ -225,16 +216,7 @@ impl Subject<'_> {
     }
 }
 
-impl Driver<'_, '_> {
-    fn note(&mut self, detail: Detail, text: impl FnOnce(&Self) -> String) {
-        if self.detail >= detail {
-            let line = format!("{:>6} ms  {}", self.mono - START, text(self));
-            let limit = if self.detail == Detail::Datagrams { usize::MAX } else { MAX_LINE };
-            let end = if line.chars().count() > limit { "…" } else { "" };
-            self.steps.push(line.chars().take(limit).chain(end.chars()).collect());
-        }
-    }
-
+impl Player<'_, '_> {
     fn set_time(&mut self, mono: Time) {
         self.mono = mono;
         self.peers.time = WALL.cast_signed() + mono - START;
@@ -246,7 +228,7 @@ impl Driver<'_, '_> {
     }
 
     fn act(&mut self, action: &Action) -> Flow {
-        self.note(Detail::Actions, |driver| driver.describe(action));
+        self.note(Detail::Actions, |player| player.describe(action));
         match action {
             Action::Join { peer } => {
                 self.peers.get_mut(*peer).is_up = true;
@@ -332,63 +314,6 @@ impl Driver<'_, '_> {
         keys.iter().try_for_each(|key| self.get(key))
     }
 
-    fn describe(&self, action: &Action) -> String {
-        let name = |peer: &usize| {
-            let peer = &self.peers.get(*peer).peer;
-            format!("{} at {}", peer.id, peer.address)
-        };
-        let verb = |registered: &bool| if *registered { "registers" } else { "writes" };
-        match action {
-            Action::Join { peer } => {
-                format!("{} joins, and answers from now on", self.peers.get(*peer).describe())
-            }
-            Action::Restart { peer, pings: true, .. } => {
-                format!("{} restarts and sends a PING", name(peer))
-            }
-            Action::Restart { peer, .. } => format!("{} restarts", name(peer)),
-            Action::Crash { peer } => format!("{} falls silent", name(peer)),
-            Action::Depart { peer } => format!("{} sends MEMBERSHIP and falls silent", name(peer)),
-            Action::Mute { peer, is_muted: true } => {
-                format!("{} ignores SYNC requests from now on", name(peer))
-            }
-            Action::Mute { peer, .. } => format!("{} responds to SYNC requests again", name(peer)),
-            Action::Send(message) => {
-                self.peers.compose(message, &self.model).describe(message.oddity.as_ref())
-            }
-            Action::Replay { ago } => {
-                format!(
-                    "a duplicate arrives: {}",
-                    self.earlier(*ago).map_or("none".into(), |it| it.describe(None))
-                )
-            }
-            Action::Set { key, value, registered } => {
-                format!("the node {} {key:?} = {value}", verb(registered))
-            }
-            Action::SetSized { key, size, registered } => {
-                format!("the node {} {key:?} as an entry of {size} bytes", verb(registered))
-            }
-            Action::Burst { count } => format!("the node writes {count} new keys"),
-            Action::Delete { key } => format!("the node deletes {key:?}"),
-            Action::Wait { ms } => format!("{ms} ms pass"),
-            Action::AwaitRequest { ms } => {
-                format!("up to {ms} ms pass, until the node sends a SYNC request")
-            }
-            Action::SetPeerClock { peer, ahead } => {
-                format!("the wall clock of {} is set to the node's {ahead:+} ms", name(peer))
-            }
-            Action::Pause { ms, .. } => {
-                format!("the node is paused until {ms} ms after its next tick was due")
-            }
-            Action::StepClock { ms, with_peers } => {
-                let whose =
-                    if *with_peers { "all wall clocks are" } else { "the node's wall clock is" };
-                format!("{whose} stepped by {:+} ms", ms.unwrap_or(-self.clock))
-            }
-            Action::Stop => "the node is stopped".to_owned(),
-            Action::Leave => "the node leaves".to_owned(),
-        }
-    }
-
     fn earlier(&self, ago: usize) -> Option<&Datagram> {
         self.delivered.iter().rev().nth(ago)
     }
@@ -470,22 +395,8 @@ impl Driver<'_, '_> {
     }
 
     fn response(&mut self, input: &str, effects: Effects) -> Response {
+        self.note(Detail::Datagrams, |player| player.describe_effects(input, &effects));
         let Effects { sent, events, outcome, refused } = effects;
-        self.note(Detail::Datagrams, |driver| {
-            let reason = outcome
-                .as_ref()
-                .and_then(|outcome| outcome["reason"].as_str())
-                .or(refused.as_deref());
-            let mut text =
-                format!("  {input}; next tick at {} ms", driver.wake().unwrap_or(START) - START);
-            text.extend(reason.map(|reason| format!("\n               {reason}")));
-            text.extend(events.iter().map(|event| format!("\n               {event}")));
-            text.extend(
-                sent.iter()
-                    .map(|it| format!("\n               to {}: {}", it.to, beginning(&it.bytes))),
-            );
-            text
-        });
         Response {
             sent: sent.into_iter().map(|sent| (sent.to.to_string(), sent.bytes)).collect(),
             events,
