@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::sync::hold;
 use super::{Case, declare};
-use crate::cases::networks::{SAFE_SIZE, check_sizes};
+use crate::cases::adapter::{SAFE_SIZE, check_sizes};
 use crate::cases::noise;
 use crate::cases::seed::Seed;
 use crate::checks::expect;

@@ -3,7 +3,7 @@
 use simulation::random::Probability;
 use simulation::time::Micros;
 
-use super::{Case, Needs, declare};
+use crate::cases::{Case, Needs, declare};
 use crate::checks::expect;
 use crate::cluster::{Cluster, Setup, send_forgeries};
 use crate::implementation::Adapter;

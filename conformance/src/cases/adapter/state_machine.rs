@@ -3,8 +3,8 @@
 use rand::seq::SliceRandom;
 use serde_json::{Map, Value, json};
 
-use super::seed::Seed;
-use super::{Case, Level, Needs, declare};
+use crate::cases::seed::Seed;
+use crate::cases::{Case, Level, Needs, declare};
 use crate::checks::{expect, record};
 use crate::implementation::{Adapter, AdapterError};
 use crate::oracle::varying_bits;

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Case, Needs};
+use crate::cases::{Case, Needs};
 use crate::checks::{expect, expect_no_mismatch};
 use crate::implementation::{Adapter, AdapterError};
 use crate::oracle::pattern::{difference, short};
@@ -64,7 +64,7 @@ fn case<D: Kind + Send + Sync + 'static>(
     vector: Vector<D>,
     check: fn(&str, &D, &mut dyn Adapter) -> CodecResult,
 ) -> Case {
-    super::core::case(Needs::Codec, vector, check)
+    super::state_machine::case(Needs::Codec, vector, check)
 }
 
 pub(super) fn ask(adapter: &mut dyn Adapter, request: Value) -> Result<Value, CaseError> {

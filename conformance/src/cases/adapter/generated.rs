@@ -12,10 +12,10 @@ use proptest::test_runner::{Config, TestCaseError, TestError, TestRunner};
 use serde_json::{Map, Value, json};
 
 use super::codec::{CodecResult, Decoder, ask};
-use super::core::tell;
-use super::seed::Seed;
-use super::values::{names, objects, seeded, values};
-use super::{Case, Needs, declare};
+use super::state_machine::tell;
+use crate::cases::seed::Seed;
+use crate::cases::values::{names, objects, seeded, values};
+use crate::cases::{Case, Needs, declare};
 use crate::checks::{expect, expect_no_mismatch};
 use crate::implementation::Adapter;
 use crate::oracle::pattern::{difference, short};

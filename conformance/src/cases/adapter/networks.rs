@@ -6,8 +6,8 @@ use std::net::{Ipv6Addr, SocketAddr};
 use rand::RngExt;
 use serde_json::{Map, Value, json};
 
-use super::seed::Seed;
-use super::{Case, Declaration, Needs, declare, noise};
+use crate::cases::seed::Seed;
+use crate::cases::{Case, Declaration, Needs, declare, noise};
 use crate::checks::{Evidence, expect};
 use crate::implementation::Adapter;
 use crate::oracle::{sealed, varying_bits};
@@ -17,7 +17,7 @@ use crate::verdict::CaseError;
 use crate::virtual_time::{SentDatagram, WALL, config, run_timeline};
 
 /// The largest datagram that fits into 1,280 bytes with its IPv6 and UDP headers.
-pub(super) const SAFE_SIZE: usize = 1_232;
+pub(in crate::cases) const SAFE_SIZE: usize = 1_232;
 
 pub(super) fn cases(seed: Seed) -> Vec<Case> {
     let mut cases = vec![same_run_everywhere(), random_runs(seed)];
@@ -209,7 +209,7 @@ fn check_sent(sent: &[SentDatagram], limit: usize) -> Result<(), CaseError> {
 }
 
 /// Checks the largest of the datagrams that a node with many entries or members has sent.
-pub(super) fn check_sizes<D: Evidence>(
+pub(in crate::cases) fn check_sizes<D: Evidence>(
     sent: &[D],
     size: fn(&D) -> usize,
     limit: usize,

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Case, Needs, declare};
+use crate::cases::{Case, Needs, declare};
 use crate::checks::expect;
 use crate::implementation::Adapter;
 use crate::spec::fixtures::numbered_peers;

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use serde_json::{Map, Value, json};
 use simulation::time::Micros;
 
-use super::{Case, Needs, declare};
+use crate::cases::{Case, Needs, declare};
 use crate::cluster::{Cluster, FORGERIES, Setup, send_forgeries};
 use crate::oracle::store::path;
 use crate::spec::fixtures::numbered_peers;

@@ -1,6 +1,6 @@
 //! Generated sequences with fixed random seeds, checked by the model.
 
-use super::{Case, Needs, declare};
+use crate::cases::{Case, Needs, declare};
 use crate::checks::{self, ModelFinding, ModelReport, Shortfall, expect};
 use crate::implementation::adapter::prefetch::StatePrefetcher;
 use crate::implementation::{Adapter, AdapterError};

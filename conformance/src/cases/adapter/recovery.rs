@@ -3,8 +3,8 @@
 use serde_json::{Map, json};
 use simulation::time::Micros;
 
-use super::core::check_alone;
-use super::{Case, Needs, declare};
+use super::state_machine::check_alone;
+use crate::cases::{Case, Needs, declare};
 use crate::checks::expect;
 use crate::cluster::{Cluster, Invariant, Scenario, Setup};
 use crate::implementation::Adapter;
@@ -24,7 +24,7 @@ macro_rules! scenarios {
         // Writes survive their writer only through the optional operation `stop`.
         let case = if $invariant == Invariant::Survival { case.conditional() } else { case };
         case.through_adapter(Needs::Cluster, |adapter| {
-            let files = [$(include_str!(concat!("../../scenarios/recovery/", $file, ".toml"))),+];
+            let files = [$(include_str!(concat!("../../../scenarios/recovery/", $file, ".toml"))),+];
             files.into_iter().try_for_each(|file| replay(adapter, $id, $invariant, file))
         })
     }};

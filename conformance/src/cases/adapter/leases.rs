@@ -2,8 +2,8 @@
 
 use serde_json::{Map, Value, json};
 
-use super::seed::Seed;
-use super::{Case, Needs, declare, noise};
+use crate::cases::seed::Seed;
+use crate::cases::{Case, Needs, declare, noise};
 
 use crate::implementation::Adapter;
 use crate::oracle::store::path;

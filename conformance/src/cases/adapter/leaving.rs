@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
 
-use super::{Case, Needs, declare};
+use crate::cases::{Case, Needs, declare};
 
 use crate::implementation::Adapter;
 use crate::spec::fixtures::numbered_peers;
