@@ -81,7 +81,7 @@ fn a_default_that_differs_from_chapter_11_is_a_warning() {
 }
 
 #[test]
-fn a_node_that_answers_only_without_keys_is_started_with_keys_only_twice() {
+fn after_two_silent_starts_with_a_key_file_the_remaining_sealed_cases_fail_without_another_start() {
     let directory = tempfile::tempdir().unwrap();
     let starts = directory.path().join("starts");
     let script = format!(

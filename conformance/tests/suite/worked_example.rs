@@ -34,7 +34,7 @@ fn the_messages_of_the_worked_example_are_valid_and_canonical() {
 }
 
 #[test]
-fn its_datagram_is_the_zlib_stream_of_a_message() {
+fn the_hex_dump_inflates_to_one_of_the_example_messages() {
     let is_dump = |line: &&str| line.get(4..6) == Some("  ") && !line.starts_with(' ');
     let dump: String = PAGE.lines().filter(is_dump).flat_map(|line| line[6..].split(' ')).collect();
     let stream = hex::decode(dump).expect("a dump in hexadecimal");

@@ -1,4 +1,4 @@
-//! Every point at which the model accepts more than the pseudocode of chapter 19 does.
+//! The choices for which the model accepts more than the pseudocode of chapter 19 does.
 //!
 //! The state and the checks wrap each such value or condition in [`Freedom::allows`], so a search
 //! for a name finds where the model is lenient because of it, and an unused name does not compile

@@ -6,7 +6,7 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `state` | the state of chapter 19, as small types whose methods are that chapter's procedures |
+//! | `state` | the state of chapter 19, and what is uncertain about it |
 //! | `checks` | the requirements, one file for each chapter; they only read the state |
 //! | `freedoms` | each choice that the model leaves to the node, with the sentence that grants it |
 //! | `steps` | the order in which one request is applied to the state and checked |

@@ -342,13 +342,13 @@ pub struct Expect {
     pub synchronized: Option<bool>,
     /// Whether the node would wait before it leaves.
     pub unsent: Option<bool>,
-    /// Each matches an event since the last `expect`.
+    /// Patterns that must each match an event since the last `expect`.
     pub events: Vec<Value>,
-    /// None matches any.
+    /// Patterns that must not match any event since the last `expect`.
     pub not_events: Vec<Value>,
-    /// Each matches a datagram sent since the last `expect`.
+    /// Patterns that must each match a datagram sent since the last `expect`.
     pub sent: Vec<Value>,
-    /// None matches any.
+    /// Patterns that must not match any datagram sent since the last `expect`.
     pub not_sent: Vec<Value>,
 }
 

@@ -13,7 +13,8 @@ use crate::model::freedoms::{
 use crate::model::observation::Message;
 use crate::model::time::{NEVER, Time};
 
-/// The checks that demand the probe of an unverified sender, a new candidate, and a DEAD member.
+/// The names of the checks that fail if the node does not probe an unverified sender, a new
+/// candidate, or a DEAD member.
 pub const PROBE_OF_SENDER: Name = "LIV-005/at-once";
 pub const PROBE_OF_CANDIDATE: Name = "LIV-015/at-once";
 pub const PROBE_OF_DEAD: Name = "LIV-024/probes";
@@ -37,7 +38,8 @@ struct Wanted {
     since: Time,
     /// The check that demands the probe, unless the probe is optional.
     demand: Option<Name>,
-    /// Whether the node has sent a probe since that may have been the periodic GOSSIP.
+    /// Whether the node has since sent a probe that may have been the periodic GOSSIP, in which
+    /// case the wanted probe can still follow.
     was_overtaken: bool,
 }
 

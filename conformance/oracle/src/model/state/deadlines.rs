@@ -41,8 +41,8 @@ impl Deadlines {
         now - self.since(due, now).max(due.not_before)
     }
 
-    /// Keeps these duties, and forgets all others. A duty that is held back now cannot have been due
-    /// earlier, even if a later step lifts that limit.
+    /// Keeps these duties, and forgets all others. If a rate limit holds a duty back now, the wait
+    /// so far is not counted against the node, even if a later step lifts the limit.
     pub fn keep(&mut self, duties: Vec<Due>, now: Time) {
         let with_time = |due: Due| {
             let since = self.since(&due, now).max(due.not_before.min(now));

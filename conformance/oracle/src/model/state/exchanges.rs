@@ -232,7 +232,7 @@ pub struct Hypothesis {
     started: Time,
     /// Whether the last exchange brought new entries.
     has_brought: bool,
-    /// The last partner, if the next one has to differ, and the check that says so.
+    /// The last partner, if the next partner has to differ, and the check that fails otherwise.
     avoid: Option<(String, Name)>,
     /// The check that explains why the last exchange did not make the node synchronized.
     incomplete: Option<Name>,

@@ -46,7 +46,8 @@ enum Origin {
 }
 
 impl Origin {
-    /// The checks that readers see, and do not see, a registration under such a lease.
+    /// Returns the names of two checks for a lease of this origin. The first fails if readers miss
+    /// a registration that the lease covers, and the second if they see one that it does not cover.
     fn checks(self) -> (Name, Name) {
         match self {
             Self::Death => ("LEA-001/shown", "LEA-001/hidden"),
@@ -93,7 +94,8 @@ impl Leases {
         self.running.get(id).filter(|lease| me.now() <= lease.until.max + margin)
     }
 
-    /// Whether readers see a registration of another writer, and the check that says so.
+    /// Returns whether readers must see a registration of another writer, and the check that fails
+    /// if the node decides otherwise.
     pub fn visibility(&self, me: &Me, members: &Members, entry: &Stored) -> (Duty, Name) {
         let (writer, timestamp) = (&entry.source_node, entry.time());
         let members = || named(members.list(), writer);
@@ -126,7 +128,7 @@ impl Leases {
         }
     }
 
-    /// Notes a lease that the node may start, instead of keeping whatever the id has.
+    /// Notes that the node may either start this lease or keep the id's current lease.
     fn allow(&mut self, me: &Me, id: &str, mut lease: Lease) {
         match self.running(me, id) {
             Some(old) => {

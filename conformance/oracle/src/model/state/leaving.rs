@@ -22,17 +22,19 @@ const FEW_WRITES: usize = 10;
 
 #[derive(Clone, Default)]
 pub struct Leaving {
-    /// The writes that need rounds.
+    /// The writes that the node has to broadcast again before it leaves.
     writes: BTreeMap<String, Stored>,
     /// The last write and its time, until a member answers a probe that was sent at that time or
     /// later.
     unacknowledged: Option<(Stored, Time)>,
-    /// The number of all writes that the node may have made, and the time of the last one.
+    /// An upper bound on the number of the node's writes, which decides how many rounds it needs.
     count: usize,
+    /// The time of the last write that `count` includes.
     last_write: Time,
     stopped: Option<Time>,
-    /// The times of the broadcasts since `stop`, and of those whose round may have been answered.
+    /// The time of each round. A round is a broadcast of the writes after `stop`, with probes.
     rounds: BTreeSet<Time>,
+    /// The times of the rounds that a member may have answered.
     answered: BTreeSet<Time>,
     /// The times of the rounds that had every write, each with its probes that are still
     /// unanswered.
@@ -102,7 +104,7 @@ impl Leaving {
         }
     }
 
-    /// Notes a write that the node may count or not.
+    /// Notes a write that the node may or may not count when it decides on the number of rounds.
     pub fn allow_write(&mut self, me: &Me) {
         (self.count, self.last_write) = (self.count + 1, me.now());
     }
@@ -140,7 +142,7 @@ impl Leaving {
         let probes = Vec::from_iter(later.filter(is_probe));
         let has_probe = match probes[..] {
             [] => false,
-            // If MGP1-DIS-005 holds back the round's probe, this one is the periodic GOSSIP.
+            // A single probe can be the periodic GOSSIP, if MGP1-DIS-005 delays the round's probe.
             [only] => !POSTPONE_ROUND.allows(rates.latest_probes(me, &only.to).0 > 1),
             _ => true,
         };

@@ -23,7 +23,7 @@ pub struct Me {
     set_back: Time,
     wake: Time,
     last_tick: Time,
-    /// The greatest length of a pause after which the node has had no tick yet; otherwise 0.
+    /// The greatest possible length of the latest pause, or 0 once the node has had a tick since.
     pause: Time,
     /// The earliest start and the end of each pause.
     pauses: Vec<(Time, Time)>,
@@ -108,7 +108,8 @@ impl Me {
         entry.source_node == self.config.id
     }
 
-    /// The entry that WRITE makes of the value and the flags of `like`, given the held entry.
+    /// Returns the entry that the node creates (WRITE) if it writes the value and flags of `like`
+    /// to a key for which it holds `held`.
     pub fn write(&self, key: &str, held: Option<&Stored>, like: &Entry) -> Stored {
         let held = held.map(Stored::time).filter(|time| !self.is_future(*time));
         let time = self.wall.max(held.map_or(NEVER, |time| time + 1));
@@ -133,7 +134,8 @@ impl Me {
         if self.is_paused() || lateness <= 0 {
             return None;
         }
-        // `wake` can be the time of another timer, up to a tick before the node's next tick.
+        // The node may have asked to be woken for another timer, up to one tick before the timer by
+        // which it measures pauses. It would then see a pause that is shorter by that much.
         let margin = PAUSE_LENGTH.allows(self.config.tick());
         let is_certain = lateness - margin > SHORT_PAUSE.allows(self.config.gossip_interval);
         let min = if is_certain { lateness - margin } else { 0 };
@@ -165,7 +167,8 @@ impl Me {
         self.last_long_pause
     }
 
-    /// The latest time to which the node can have moved a sign of life because of its pauses.
+    /// A node does not count its own pauses as a member's silence, so it moves each sign of life
+    /// forward. Returns the latest time to which the node can have moved this sign.
     pub fn with_pauses(&self, sign: Time) -> Time {
         let paused: Time =
             self.pauses.iter().map(|(start, end)| (end - sign.max(*start)).max(0)).sum();

@@ -29,17 +29,19 @@ pub struct Member {
     pub status: Status,
     /// Since when the member has had its status.
     pub since: Time,
-    /// Its last sign of life with the node's pauses added, and when the node learned of that sign.
+    /// The time of its last sign of life, moved forward by the node's pauses since then.
     pub heard: Span,
+    /// When the node learned of that sign, which is later if the sign came in a heartbeat.
     pub learned: Time,
     /// The true time of that sign, without the pauses.
     last_sign: Time,
     /// Since when it has been unverified.
     pub unverified: Option<Span>,
-    /// Whether only relocated messages have made it unverified, so that it is verified for version
-    /// 1.0.
+    /// Whether it is unverified only because of messages from another source address (chapter 17).
+    /// A node without the profile `networks` ignores such messages, and still trusts the member.
     is_unverified_by_proof: bool,
-    /// The time of the last answered probe minus the `timestamp` of the answer.
+    /// The offset from the member's wall clock to the node's monotonic time: the time of the last
+    /// answered probe minus the `timestamp` of the answer.
     clock: Time,
     /// When its last answer arrived.
     pub answered: Time,
@@ -295,7 +297,8 @@ impl Members {
         }
     }
 
-    /// Takes back what relocated messages have said about restarts and departures.
+    /// Restores the view of a node without the profile `networks`, for which a message from another
+    /// source address cannot make a member unverified.
     pub fn ignore_proofs(&mut self) {
         let members = self.list.values_mut().chain(self.before.values_mut());
         members.filter(|it| it.is_unverified_by_proof).for_each(|member| member.unverified = None);

@@ -5,6 +5,15 @@
 //! procedure of that chapter. The state never decides that the node is wrong. Where a later check
 //! depends on why something happened, the state records the name of that check.
 //!
+//! The model cannot see inside the node, so much of the state records what is uncertain:
+//!
+//! - A *step* is one request to the adapter, together with the node's response.
+//! - A *check* is one rule of `checks`, with a name such as `LIV-009/late`.
+//! - A `Span` is the range of values that a hidden number, such as a deadline, can have.
+//! - A `Duty` says whether the node must, may or must not do something.
+//! - A method named `note_…` records what certainly happened. A method named `allow_…` records what
+//!   may have happened, so that later checks accept both outcomes.
+//!
 //! | module | state in chapter 19 |
 //! |---|---|
 //! | `me` | `me`, the settings, the clocks and pauses |

@@ -96,7 +96,7 @@ impl Node {
         self.rates.last_limiting_probe(&self.me, &self.members, address)
     }
 
-    /// Whether readers see the key, and the check that says so.
+    /// Returns whether readers must see the key, and the check that fails if the node disagrees.
     pub fn visibility(&self, key: &str) -> (Duty, Name) {
         let Some(entry) = self.store.get(key).filter(|entry| !entry.deleted) else {
             return (Duty::MustNot, "STO-009/hidden");

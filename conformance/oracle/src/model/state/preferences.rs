@@ -16,7 +16,8 @@ const QUEUE: usize = 4;
 /// The check that demands an exchange with the new member that has been running longest.
 pub const OLDEST: Name = "REC-014/oldest";
 
-/// The calls of PREFER in the current step. What they lead to depends on the hypothesis.
+/// The reasons for an early exchange (PREFER) that arose in the current step. Each hypothesis about
+/// the node's exchanges applies them to its own queue of partners.
 #[derive(Clone, Default)]
 pub struct Triggers {
     current: Vec<Trigger>,

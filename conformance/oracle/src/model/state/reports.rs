@@ -14,7 +14,8 @@ use crate::model::time::{NEVER, Span, Time};
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Report {
     pub event: &'static str,
-    /// The checks that the node makes the report, and that it does not repeat the report too soon.
+    /// The names of the checks that fail if the node omits the report, and if it repeats the report
+    /// too soon.
     pub reports: Name,
     pub repeats: Name,
 }

@@ -24,7 +24,7 @@ pub struct Store {
 /// What happens to the store in one step.
 #[derive(Clone, Default)]
 struct Changes {
-    /// The check that decides what the node holds for each key of the input.
+    /// For each key of the input, the check that fails if the node holds another entry than expected.
     rules: BTreeMap<String, Name>,
     /// The entries of the input that changed the store.
     merged: Entries,
@@ -78,7 +78,7 @@ impl Store {
         self.entries != self.before
     }
 
-    /// The check that decides what the node holds for each key of this step's input.
+    /// For each key of this step's input, the check that fails if the node holds another entry.
     pub fn rules(&self) -> &BTreeMap<String, Name> {
         &self.changes.rules
     }
@@ -245,7 +245,7 @@ impl Store {
         self.put(entry);
     }
 
-    /// Notes which check decides what the node holds for a key of the input.
+    /// Notes which check fails if the node holds an unexpected entry for a key of the input.
     pub fn note_rule(&mut self, key: &str, rule: Name) {
         self.changes.rules.insert(key.to_owned(), rule);
     }
