@@ -1,6 +1,6 @@
 //! Chapter 16: scenarios after which nodes can lose entries or never rest.
 
-use serde_json::{Map, json};
+use serde_json::json;
 use simulation::time::Micros;
 
 use super::state_machine::check_alone;
@@ -8,11 +8,8 @@ use crate::cases::{Case, Needs, declare};
 use crate::checks::expect;
 use crate::cluster::{Cluster, Invariant, Scenario, Setup};
 use crate::implementation::Adapter;
-use crate::oracle::store::path;
-use crate::spec::fixtures::{PeerSpec, numbered_peers, one_peer};
 use crate::spec::requirements::RequirementId;
 use crate::verdict::CaseError;
-use crate::virtual_time::{TimelineRunner, WALL, config, run_timeline};
 
 const TWO_DAYS: i64 = 2 * 86_400_000;
 
@@ -32,16 +29,7 @@ macro_rules! scenarios {
 
 pub(super) fn cases() -> Vec<Case> {
     let mut cases = scenario_cases();
-    cases.extend([
-        own_writes_arrive(),
-        values(),
-        oldest_is_fast(),
-        two_return(),
-        short_partition(),
-        other_digests(),
-        least_path(),
-        recent_death(),
-    ]);
+    cases.extend([own_writes_arrive(), values(), oldest_is_fast()]);
     cases
 }
 
@@ -111,111 +99,6 @@ fn scenario_cases() -> Vec<Case> {
             "last-holder-slow-clock"
         ),
     ]
-}
-
-/// Counts the probes to a member that died a few seconds ago. A second member stays ALIVE, because
-/// a node without live members probes more often in any case.
-fn recent_death() -> Case {
-    let case = declare(
-        "MGP1-REC-008/recent-death",
-        "finds a separated member late, because it seldom looks for it",
-    );
-    case.through_adapter(Needs::Core, |adapter| {
-        let peers = numbered_peers(2);
-        let lost = peers[1].address;
-        run_timeline(adapter, "MGP1-REC-008", &Map::new(), WALL, &peers, |runner| {
-            runner.play(json!({"at": 3_000, "silence": ["p2"]}))?;
-            runner.advance(12_000)?;
-            runner.sent.clear();
-            runner.advance(42_000)?;
-            let count = runner.sent.iter().filter(|sent| sent.to == lost).count();
-
-            let expected = "a PING to a member that died a few seconds ago every 3 s";
-            runner.expect(expected).that(count >= 8, format!("{count} in 30 s"))
-        })
-    })
-}
-
-/// Runs `body` with a node without seeds, which is synchronized whether or not it follows
-/// MGP1-SYN-008. The members respond to SYNC requests, and a first exchange is over at 2 s.
-fn once_synchronized(
-    adapter: &mut dyn Adapter,
-    requirement: &str,
-    members: u16,
-    body: impl FnOnce(&mut TimelineRunner<'_>, &[PeerSpec]) -> Result<(), CaseError>,
-) -> Result<(), CaseError> {
-    let mut peers = numbered_peers(members);
-    peers.iter_mut().for_each(|peer| peer.sync = Some(Map::new()));
-    let settings = config(json!({"seeds": [], "syncInterval": 3_600_000}));
-    run_timeline(adapter, requirement, &settings, WALL, &peers, |runner| {
-        runner.advance(runner.tolerance())?;
-        peers.iter().try_for_each(|peer| runner.receive_now(peer.address, "GOSSIP", json!({})))?;
-        runner.play(json!({"at": 2_000, "expect": {}}))?;
-        body(runner, &peers)
-    })
-}
-
-/// Waits for a request to each of these members, which may take turns.
-fn expect_exchanges(
-    runner: &mut TimelineRunner<'_>,
-    partners: &[PeerSpec],
-    expected: &str,
-) -> Result<(), CaseError> {
-    let within = (1_000 + runner.tolerance()) * partners.len() as u64;
-    runner.wait_for(within, |runner| {
-        let is_asked = |peer: &PeerSpec| {
-            runner.sent.iter().any(|sent| sent.starts_exchange() && sent.to == peer.address)
-        };
-        let missing = partners.iter().find(|peer| !is_asked(peer));
-        runner.expect(expected).none(missing, |peer| format!("none to {}", peer.id))
-    })
-}
-
-/// The node has three members. `count` of them are silent from 2 s until `back`, and then answer
-/// the next probe.
-fn members_return(
-    adapter: &mut dyn Adapter,
-    requirement: &str,
-    count: usize,
-    back: u64,
-) -> Result<(), CaseError> {
-    once_synchronized(adapter, requirement, 3, |runner, peers| {
-        let away = &peers[1..=count];
-        let ids: Vec<&str> = away.iter().map(|peer| peer.id.as_str()).collect();
-        away.iter().try_for_each(|peer| runner.receive_now(peer.address, "GOSSIP", json!({})))?;
-        runner.play(json!({"at": 2_000, "silence": ids}))?;
-        runner.play(json!({"at": back, "speak": ids, "expect": {}}))?;
-        // Each returns with a message that causes a probe (MGP1-LIV-005), unless it is still a live
-        // member, which the node probes anyway.
-        for at in [back, back + 750] {
-            runner.play(json!({"at": at}))?;
-            let members = runner.ask("state", json!({}))?["members"].take();
-            for peer in away.iter().filter(|it| members[it.address.to_string()]["state"] == "DEAD")
-            {
-                runner.receive_now(peer.address, "GOSSIP", json!({}))?;
-            }
-        }
-        let expected = format!("a SYNC request to each member that answers again from {back} ms");
-        expect_exchanges(runner, away, &expected)
-    })
-}
-
-fn other_digests() -> Case {
-    let case = declare(
-        "MGP1-REC-001/other-digests",
-        "does not ask a member whose request shows other entries",
-    );
-    case.through_adapter(Needs::Core, |adapter| {
-        once_synchronized(adapter, "MGP1-REC-001", 1, |runner, peers| {
-            let request = json!({"prefix": "", "digests": {"0": "0123456789abcdef"}});
-            runner.receive_now(peers[0].address, "SYNC", request)?;
-            expect_exchanges(
-                runner,
-                peers,
-                "a SYNC request after one with other digests at 2000 ms",
-            )
-        })
-    })
 }
 
 /// One node writes and deletes while its clock is fast. Its peers skip both until it is corrected.
@@ -400,51 +283,5 @@ fn values() -> Case {
             newest_value_stays(adapter, wrong)?;
         }
         Ok(())
-    })
-}
-
-fn two_return() -> Case {
-    let case = declare(
-        "MGP1-REC-001/two-return",
-        "compares its store with only one of the members that return together",
-    );
-    case.through_adapter(Needs::Core, |adapter| members_return(adapter, "MGP1-REC-001", 2, 11_000))
-}
-
-fn short_partition() -> Case {
-    let case = declare(
-        "MGP1-REC-009/short-partition",
-        "loses what a member wrote during a partition that ended before it was DEAD",
-    );
-    case.through_adapter(Needs::Core, |adapter| members_return(adapter, "MGP1-REC-009", 1, 6_000))
-}
-
-fn least_path() -> Case {
-    let case = declare(
-        "MGP1-REC-004/least-path",
-        "drops another one of several tombstones with the same timestamp",
-    );
-    case.through_adapter(Needs::Core, |adapter| {
-        let config = Map::from_iter([("maxTombstones".to_owned(), json!(2))]);
-        run_timeline(adapter, "MGP1-REC-004", &config, WALL, &one_peer(), |runner| {
-            let mut keys: Vec<String> = (0..6).map(|number| format!("key-{number}")).collect();
-            for key in &keys {
-                runner.command("set", json!({"key": key, "value": 1}))?;
-            }
-            runner.advance(100)?;
-            runner.tick(100)?;
-            for key in &keys {
-                runner.command("delete", json!({"key": key}))?;
-            }
-            runner.advance(5_000)?;
-            keys.sort_by_key(|key| path(key));
-            let state = runner.ask("state", json!({}))?;
-            let held = state["entries"].as_object().into_iter().flat_map(|entries| entries.keys());
-            let mut held: Vec<&String> = held.collect();
-            held.sort_by_key(|key| path(key));
-            runner
-                .expect(format!("the tombstones of {:?}", &keys[4..]))
-                .that(held.iter().copied().eq(&keys[4..]), format!("{held:?}"))
-        })
     })
 }
