@@ -31,14 +31,20 @@ def revision_of(release):
     return revisions(release)[-1]["revision"] if (release.source / HISTORY).exists() else RELEASES.index(release) + 1
 
 
+def case_kinds(version):
+    return dict(re.findall(r"^(MGP1-\S+) +(\w+)", run(version.suite, "list").stdout, re.MULTILINE))
+
+
 def case_ids(version):
-    return set(re.findall(r"^MGP1-\S+", run(version.suite, "list").stdout, re.MULTILINE))
+    return set(case_kinds(version))
 
 
-def listed_since(release, kind):
-    """Returns a test for whether the history lists a case or its requirement after a release."""
+def listed_since(release, field):
+    """Returns a test for whether the history lists a case, its requirement or its kind after a release."""
     later = [it for it in revisions(CHECKOUT) if it["revision"] > revision_of(release)]
-    ids = {id for revision in later for id in revision.get(kind, ())}
+    ids = {id for revision in later for id in revision.get(field, ())}
+    kinds = {kind for revision in later for kind in revision.get(f"{field}_kinds", ())}
+    ids |= {case for case, kind in case_kinds(CHECKOUT).items() if kind in kinds}
     return lambda case: bool({case, case.partition("/")[0]} & ids)
 
 

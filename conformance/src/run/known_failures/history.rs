@@ -3,10 +3,13 @@
 //! A known failure describes what one revision of the suite reported. It says nothing about a test
 //! case that a later revision added or changed.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use serde::Deserialize;
+
+use crate::cases;
 
 /// A revision of the test cases. The file does not list the cases of the first revision.
 pub(super) type Revision = u32;
@@ -32,6 +35,9 @@ struct Changes {
     added: Vec<String>,
     #[serde(default)]
     changed: Vec<String>,
+    /// Names of [`Needs`](crate::cases::Needs), each of which stands for all cases of that kind.
+    #[serde(default)]
+    changed_kinds: Vec<String>,
 }
 
 /// The revisions in which test cases were added, and in which they last changed.
@@ -45,7 +51,19 @@ pub(super) struct History {
 impl History {
     pub(super) fn parse(text: &str) -> Result<Self, toml::de::Error> {
         let mut history = Self { current: FIRST, ..Self::default() };
-        for Changes { revision, added, changed } in toml::from_str::<File>(text)?.revisions {
+        let cases = LazyCell::new(|| cases::quick(1));
+        for changes in toml::from_str::<File>(text)?.revisions {
+            let Changes { revision, added, mut changed, changed_kinds } = changes;
+            for kind in changed_kinds {
+                let before = changed.len();
+                let of_kind = cases.iter().filter(|case| case.needs.name() == kind);
+                changed.extend(of_kind.map(|case| case.id.clone()));
+                if changed.len() == before {
+                    return Err(serde::de::Error::custom(format!(
+                        "no case is of the kind `{kind}`"
+                    )));
+                }
+            }
             history.current = revision;
             history.added.extend(added.into_iter().map(|id| (id, revision)));
             history.changed.extend(changed.into_iter().map(|id| (id, revision)));
@@ -79,7 +97,19 @@ fn latest(revisions: &BTreeMap<String, Revision>, case: &str) -> Revision {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cases::{self, glob::matches};
+    use crate::cases::glob::matches;
+
+    #[test]
+    fn a_kind_stands_for_all_its_test_cases_and_no_others() {
+        let parse = |kind| {
+            History::parse(&format!("[[revisions]]\nrevision = 2\nchanged_kinds = [{kind:?}]"))
+        };
+        let history = parse("cluster").unwrap();
+        for case in cases::quick(1) {
+            assert_eq!(history.is_newer(&case.id, 1), case.needs == cases::Needs::Cluster);
+        }
+        assert!(parse("clusters").is_err());
+    }
 
     #[test]
     fn the_history_names_only_test_cases_that_exist() {
