@@ -1,5 +1,5 @@
-//! Generates the tables of `docs/suite-commands.md` and `docs/placeholders.md`, and tests that the
-//! committed pages are current.
+//! Generates the manual's tables of commands and placeholders and its totals of the audit, and tests
+//! that the committed pages are current.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -8,8 +8,11 @@ use clap::{Arg, Args, Command, CommandFactory};
 use serde_json::json;
 
 use super::Cli;
+use super::audit::table::summary;
 use super::implementations::{ImplementationOptions, NodeOptions};
 use super::output::Output;
+use crate::audit::{self, detection, variants};
+use crate::implementation::build::checkout;
 use crate::implementation::command::CommandLine;
 use crate::implementation::node::key_file::KeyFile;
 use crate::implementation::node::placeholders::{self, PLACEHOLDERS};
@@ -29,6 +32,20 @@ fn the_placeholder_reference_is_current() {
         "docs/placeholders.md",
         &[("placeholders", placeholder_table()), ("expansions", expansion_table())],
     );
+}
+
+#[test]
+fn the_totals_of_the_audit_are_current() {
+    let repository = checkout().unwrap();
+    let (faults, variants) =
+        (audit::read(&repository).unwrap(), variants::read(&repository).unwrap());
+    let nodes = format!(
+        "**The suite must find {} faults, and accept {} variants.**",
+        faults.len(),
+        variants.len()
+    );
+    let model = summary(&faults, &detection::read(&repository).unwrap());
+    check_page("docs/how-testing-works.md", &[("audit", nodes), ("model", model)]);
 }
 
 /// Compares each named part of a page with its generated text, or rewrites the page if

@@ -2,7 +2,7 @@
 //! The detection table, mechanical mutants and permitted variants have their own modules.
 
 mod mutants;
-mod table;
+pub(super) mod table;
 mod variants;
 
 use std::collections::BTreeMap;

@@ -60,14 +60,14 @@ pub(super) fn try_faults(audit: &Audit, repository: &Path) -> Result<Report, Str
 }
 
 /// Says how well the model does in the whole table.
-fn summary(faults: &[Fault], rows: &[Row]) -> String {
+pub(in crate::cli) fn summary(faults: &[Fault], rows: &[Row]) -> String {
     let checks_of = |fault| Some((fault, rows.iter().find(|row| row.is_about(fault))?.checks()?));
     let tried: Vec<(&Fault, &[String])> = faults.iter().filter_map(checks_of).collect();
     let first = |(fault, checks): &(_, &[String])| Some((*fault, requirement_of(checks.first()?)));
     let found: Vec<(&Fault, String)> = tried.iter().filter_map(first).collect();
     format!(
-        "whole table: the model fails {} of the {} faults that it is tried on\n\
-         its first failure names a broken requirement for {}, and the planted one for {}\n",
+        "In the whole table, the model fails {} of the {} faults that it is tried on.\n\
+         Its first failure names a violated requirement for {} of them, and the planted one for {}.\n",
         found.len(),
         tried.len(),
         found.iter().filter(|(fault, named)| fault.breaks(named)).count(),
