@@ -1,5 +1,6 @@
-//! Tests of the suite itself: the judge, its cases, its reports and its command line.
+//! Tests of the suite itself: its oracle, its cases, its reports and its command line.
 
+mod aliases;
 mod audit;
 mod command_line;
 mod credit;

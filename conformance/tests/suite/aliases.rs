@@ -1,0 +1,24 @@
+//! Imports every name of an earlier release that is now an alias, so that none is dropped unnoticed.
+
+#[allow(unused_imports, reason = "the test is that these imports compile")]
+use conformance::{
+    audit::{FILE as _, Finding as _, Node as _, in_parallel as _},
+    cases::Rung as _,
+    cluster::{Broken as _, Departure as _, Node as _, Promise as _},
+    driver::{Machine as _, Sent as _, Stage as _, Stop as _, verdict_of as _},
+    implementation::adapter::envelope::excerpt as _,
+    implementation::adapter::qualify::{Qualified as _, qualify as _},
+    implementation::{Setup as _, steps::Step as _},
+    interop::{Cell as _, Evidence as _, Finding as _, Log as _, Matrix as _},
+    interop::{Scenario as _, Status as _, clusters as _},
+    observe::{Finding as _, Node as _, capture::Datagram as _},
+    oracle::{Breach as _, Watch as _, judge as _},
+    report::details as _,
+    run::{CaseRun as _, Counts as _, Status as _, Timing as _},
+    run::{judge as _, udp_verdict as _, verdict_of as _},
+    search::{Counterexample as _, Finding as _, Found as _},
+    spec::fixtures::{KeyFile as _, Step as _, Write as _},
+    spec::pattern as _,
+    udp::{KEPT as _, Peer as _, Received as _, Testbed as _, Trial as _, Watches as _, push as _},
+    verdict::Failure as _,
+};
