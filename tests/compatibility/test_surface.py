@@ -206,12 +206,15 @@ def test_the_action_keeps_its_inputs_and_outputs(release):
     assert_kept(names, release)
 
 
-def test_every_requirement_keeps_its_id_profile_and_keyword(release):
-    """The requirements of version 1.0 also keep their wording. tests/docs guards the wording of version 1.1."""
+def test_every_requirement_keeps_its_wording(release):
+    """Nodes are written from these sentences. To change a rule, add a requirement in a new profile.
+
+    a2bc8c2 has a draft of version 1.1, so only its ids, profiles and keywords are compared.
+    """
 
     def requirements(version):
         lines = [line for chapter in version.source.glob("spec/v1/*.md") for line in chapter.read_text().splitlines()]
         matches = [REQUIREMENT.match(line) for line in lines if line.startswith("- **MGP1-")]
-        return [match[0] if release == FIRST else match.groups() for match in matches]
+        return [match.groups() if release.name == "a2bc8c2" else match[0] for match in matches]
 
     assert_kept(requirements, release)
