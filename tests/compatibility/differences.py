@@ -5,7 +5,7 @@ Only the exceptions in CONTRIBUTING.md are reasons. A program that stops working
 
 FIRST, SECOND, THIRD, FOURTH = "217b640", "a2bc8c2", "a638fad", "eda15fc"
 
-# Removing these overloads would break the programs of the third release. docs/upgrading.md has the workaround.
+# Removing these overloads would break the programs of a638fad. docs/upgrading.md has the workaround.
 OVERLOADED_JAVA_METHODS = {"MumbaiGossipProtocol.stop", "MumbaiGossipProtocol.getAll", "MumbaiGossipProtocol.watchKeys"}
 
 # The message ends with the age of the deletion, which depends on timing.
@@ -149,7 +149,7 @@ OUTDATED = [
         "program/http.rs",
         {"assert_eq!(seen, documented);": "assert!(seen.is_subset(&documented));"},
     ),
-    # Refusing a registration without `ttl` broke programs of the third release.
+    # Refusing a registration without `ttl` broke programs of a638fad.
     ([FOURTH], "program/http.rs", {'"/keys/c?register", "1", 409': '"/keys/c?register&ttl=9", "1", 409'}),
     # The node wrongly took the state file of a later version for a damaged file. It now refuses to start.
     ([FIRST], "program/restart.rs", {"cut, &newer]": "cut]"}),
@@ -182,7 +182,7 @@ DIFFERENCES = [
         {"java": ["CommandLineTest#wrongUsageIsOneLineAndStatus2"]},
     ),
     (
-        "The test expects a refusal that broke programs of the second release, and that is now a warning.",
+        "The test expects a refusal that broke programs of a2bc8c2, and that is now a warning.",
         [THIRD],
         {
             "python": [

@@ -15,7 +15,7 @@ import yaml
 from differences import OVERLOADED_JAVA_METHODS
 from rust_programs import compile_items
 from support import JAR, LANGUAGES, run
-from support.releases import CHECKOUT, FIRST, java
+from support.releases import CHECKOUT, java
 
 # python-node/README.md calls all other modules internal.
 PUBLIC_PYTHON_MODULES = ("aio", "events")

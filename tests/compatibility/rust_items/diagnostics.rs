@@ -1,4 +1,4 @@
-//! What the fourth release added: diagnostics, and entries that readers do not see.
+//! What eda15fc added: diagnostics, and entries that readers do not see.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What the second release added: leases, loading, and the steps of a clean shutdown.
+//! What a2bc8c2 added: leases, loading, and the steps of a clean shutdown.
 
 use std::time::Duration;
 
