@@ -20,22 +20,34 @@ use crate::virtual_time::{SentDatagram, WALL, config, run_timeline};
 pub(in crate::cases) const SAFE_SIZE: usize = 1_232;
 
 pub(super) fn cases(seed: Seed) -> Vec<Case> {
-    let mut cases = vec![same_run_everywhere(), random_runs(seed)];
+    let mut cases = Vec::from(runs_in_messages());
+    cases.push(random_runs(seed));
     cases.extend(large_stores(seed));
     cases.push(many_members(seed));
     cases
 }
 
-/// Makes the node send every type of message, before and after its wall clock is stepped.
-fn same_run_everywhere() -> Case {
-    let case = declare(
+fn runs_in_messages() -> [Case; 2] {
+    let plain = declare(
         "MGP1-NET-001/run",
         "leaves the `run` out of some type of message, or changes it while it runs",
     );
-    case.through_adapter(Needs::Core, |adapter| {
+    let with_keys = declare("MGP1-NET-001/sealed", "leaves the `run` out of sealed messages");
+    [
+        same_run_everywhere(plain, Map::new()),
+        same_run_everywhere(
+            with_keys.needs_profile("sealed"),
+            config(json!({"keys": sealed::key_line(0)})),
+        ),
+    ]
+}
+
+/// Makes the node send every type of message, before and after its wall clock is stepped.
+fn same_run_everywhere(case: Declaration, settings: Map<String, Value>) -> Case {
+    case.through_adapter(Needs::Core, move |adapter| {
         let peers = one_peer();
         let (member, stranger) = (peers[0].address, SocketAddr::from(([127, 0, 0, 1], 9050)));
-        run_timeline(adapter, "MGP1-NET-001", &Map::new(), WALL, &peers, |runner| {
+        run_timeline(adapter, "MGP1-NET-001", &settings, WALL, &peers, |runner| {
             for at in [1_000, 12_000] {
                 runner.play(
                     json!({"at": at, "stepWall": 60_000, "set": {"key": "k", "value": at}}),
