@@ -41,7 +41,7 @@ fn the_totals_of_the_audit_are_current() {
         (audit::read(&repository).unwrap(), variants::read(&repository).unwrap());
     let nodes = format!(
         "**The suite must find {} faults, and accept {} variants.**",
-        faults.len(),
+        faults.iter().filter(|fault| fault.survives.is_none()).count(),
         variants.len()
     );
     let model = summary(&faults, &detection::read(&repository).unwrap());
