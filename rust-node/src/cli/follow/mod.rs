@@ -4,6 +4,8 @@
 //! renders that view, so a slow reload command never holds up the event stream.
 
 mod feed;
+#[cfg(unix)]
+mod hangups;
 mod injection;
 mod output;
 mod template;
@@ -88,7 +90,7 @@ pub(super) async fn run(client: Client, options: Options) -> Result<(), CliError
 fn watch_signals(reloads: &Notify) -> std::io::Result<impl Future<Output = Signal>> {
     let mut fatal = Signals::fatal()?;
     #[cfg(unix)]
-    let hangup = super::tty::Hangups::catch()?.until_terminal_closes(|| reloads.notify_one());
+    let hangup = hangups::Hangups::catch()?.until_terminal_closes(|| reloads.notify_one());
     #[cfg(not(unix))]
     let (hangup, _) = (std::future::pending(), reloads);
     Ok(async move {
