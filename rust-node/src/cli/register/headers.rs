@@ -18,31 +18,40 @@ impl HeaderFlag {
     /// Parses `Name: value`, or `@FILE` with one header on each line.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let Some(path) = text.strip_prefix('@') else {
-            return Ok(Self { file: None, headers: parse_lines(text)? });
+            return Ok(Self { file: None, headers: parse_lines(text, |_| true)? });
         };
         let file = Path::new(path).is_file().then(|| path.to_owned());
-        Ok(Self { file, headers: parse_lines(&crate::text::read(path)?)? })
+        Ok(Self { file, headers: parse_file(&crate::text::read(path)?)? })
     }
 
     fn reload(&mut self) -> Result<(), String> {
         let Some(path) = &self.file else { return Ok(()) };
-        let headers = parse_lines(&crate::text::read(path)?);
-        let headers = headers.map_err(|error| format!("{path}: {error}"))?;
+        let text = crate::text::read(path)?;
         // An empty file is probably being rewritten.
-        if !headers.is_empty() {
-            self.headers = headers;
+        if !text.trim().is_empty() {
+            self.headers = parse_file(&text).map_err(|error| format!("{path}: {error}"))?;
         }
         Ok(())
     }
 }
 
-fn parse_lines(text: &str) -> Result<Vec<(HeaderName, HeaderValue)>, String> {
+/// `#` may begin the name of a header, but in a file it is far more likely to begin a comment.
+fn parse_file(text: &str) -> Result<Vec<(HeaderName, HeaderValue)>, String> {
+    parse_lines(text, |line| !line.starts_with('#'))
+}
+
+fn parse_lines(
+    text: &str,
+    is_header: fn(&str) -> bool,
+) -> Result<Vec<(HeaderName, HeaderValue)>, String> {
     let header = |line: &str| {
         let (name, value) = line.split_once(':')?;
-        Some((name.parse().ok()?, value.trim().parse().ok()?))
+        Some((name.parse().ok()?, HeaderValue::from_bytes(value.trim().as_bytes()).ok()?))
     };
-    let headers = text.lines().filter(|line| !line.trim().is_empty()).map(header);
-    headers.collect::<Option<_>>().ok_or_else(|| "write each header as `Name: value`".to_owned())
+    let error = |number| format!("line {number}: write each header as `Name: value`");
+    let lines = (1..).zip(text.lines().map(str::trim));
+    let lines = lines.filter(|(_, line)| !line.is_empty() && is_header(line));
+    lines.map(|(number, line)| header(line).ok_or_else(|| error(number))).collect()
 }
 
 /// The headers of all flags.
@@ -94,6 +103,13 @@ mod tests {
     }
 
     #[test]
+    fn a_file_may_have_comments_and_indentation_and_an_error_names_its_line() {
+        let parsed = parse_file("#Authorization: old\n # why\n  X-Site: Zürich\n").unwrap();
+        assert_eq!((parsed.len(), parsed[0].1.as_bytes()), (1, "Zürich".as_bytes()));
+        assert!(parse_file("# why\n\nX-Site").unwrap_err().starts_with("line 3: "));
+    }
+
+    #[test]
     fn a_file_is_read_again_and_its_last_valid_contents_are_kept() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("headers");
@@ -106,5 +122,7 @@ mod tests {
         }
         fs::remove_file(&path).unwrap();
         assert_eq!(values(&mut headers, "x-token"), "new");
+        fs::write(&path, "#X-Token: new").unwrap();
+        assert_eq!(values(&mut headers, "x-token"), "");
     }
 }
