@@ -53,6 +53,25 @@ async fn a_key_belongs_to_the_later_program_while_that_has_it() {
 }
 
 #[tokio::test]
+async fn a_recovered_instance_takes_the_key_from_another_instance_but_not_from_maintenance() {
+    let (agent, files) = (Agent::new(), List::new());
+    let _node = agent.start(&[]);
+    let sick = files.path("sick");
+    let check = format!("--check-command=test ! -e {}", sick.display());
+    let flags = [&check, "--check-interval=0.2", "--check-timeout=60"];
+    let register = agent.register_with("a:1", &flags, "exec cat");
+    register.told("registered api/1");
+    for (value, outcome) in [("b:1", "registered api/1"), ("maintenance", "not registering")] {
+        fs::write(&sick, "").unwrap();
+        until("it is deregistered", async || agent.value().is_empty()).await;
+        agent.says("set", &["api/1", value]);
+        fs::remove_file(&sick).unwrap();
+        register.told(outcome);
+    }
+    assert_eq!(agent.value(), "maintenance");
+}
+
+#[tokio::test]
 async fn a_service_gets_signals_and_ctrl_c_only_after_its_key_is_gone() {
     let agent = Agent::new();
     let _node = agent.start(&[]);

@@ -36,23 +36,36 @@ pub(super) enum Claim {
     /// The service has not been registered yet. It takes the key from an earlier instance.
     Waiting,
     Registered,
-    /// The service has given up the key, and takes it back only if it is free.
+    /// The service has given up the key. Once it is healthy, it takes the key from any other
+    /// instance, which may have crashed.
     Withdrawn,
-    /// Another process has set the key. The result of a check cannot change that.
+    /// Another instance has taken the key while this one was healthy.
     Yielded,
+    /// The key is in maintenance. The result of a check cannot change that.
+    Paused,
 }
 
 impl Claim {
     pub(super) fn after(self, holder: Holder) -> Self {
         match (self, holder) {
             (Self::New, Holder::Operator) => Self::New,
-            (Self::New | Self::Waiting, Holder::Nobody | Holder::This | Holder::Other) => {
-                Self::Waiting
-            }
-            (_, Holder::Other | Holder::Operator) => Self::Yielded,
-            (Self::Yielded, Holder::Nobody | Holder::This) => Self::Withdrawn,
-            (Self::Registered | Self::Withdrawn, Holder::Nobody | Holder::This) => self,
+            (_, Holder::Operator) => Self::Paused,
+            (Self::New | Self::Waiting, _) => Self::Waiting,
+            (Self::Withdrawn, _) => Self::Withdrawn,
+            (Self::Registered | Self::Yielded | Self::Paused, Holder::Other) => Self::Yielded,
+            (Self::Yielded | Self::Paused, Holder::Nobody | Holder::This) => Self::Withdrawn,
+            (Self::Registered, Holder::Nobody | Holder::This) => Self::Registered,
         }
+    }
+
+    /// The claim of a service that has failed or is stopping.
+    pub(super) fn withdrawn(self) -> Self {
+        if matches!(self, Self::Registered | Self::Yielded) { Self::Withdrawn } else { self }
+    }
+
+    /// Whether the key must be left to another process.
+    pub(super) fn is_suspended(self) -> bool {
+        matches!(self, Self::Yielded | Self::Paused)
     }
 }
 
@@ -64,11 +77,20 @@ mod tests {
     #[test]
     fn maintenance_stops_every_claim_unless_it_began_before_the_process() {
         for claim in [Claim::Waiting, Claim::Registered, Claim::Withdrawn, Claim::Yielded] {
-            let paused = claim.after(Holder::Operator);
-            assert_eq!([paused, paused.after(Holder::Nobody)], [Claim::Yielded, Claim::Withdrawn]);
+            let paused = claim.after(Holder::Operator).withdrawn();
+            assert_eq!([paused, paused.after(Holder::Nobody)], [Claim::Paused, Claim::Withdrawn]);
         }
         assert_eq!(Claim::New.after(Holder::Operator), Claim::New);
-        assert_eq!(Claim::New.after(Holder::Nobody).after(Holder::Operator), Claim::Yielded);
+        assert_eq!(Claim::New.after(Holder::Nobody).after(Holder::Operator), Claim::Paused);
+    }
+
+    #[test]
+    fn a_replaced_instance_takes_the_key_back_only_after_it_has_failed_and_recovered() {
+        let replaced = Claim::Registered.after(Holder::Other);
+        assert!(replaced.after(Holder::Other).is_suspended());
+        for claim in [Claim::Registered, replaced] {
+            assert!(!claim.withdrawn().after(Holder::Other).is_suspended());
+        }
     }
 
     #[test]

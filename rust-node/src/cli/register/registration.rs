@@ -132,6 +132,7 @@ impl Registration {
                 }
             };
             let _ = timeout(SIDE_REQUEST, tell).await;
+            self.claim = self.claim.withdrawn();
             return had_callers;
         }
         let deadline = Instant::now() + AGENT_RESTART;
@@ -145,8 +146,8 @@ impl Registration {
         if self.claim == Claim::Registered {
             // If this fails, the key expires there after its `ttl`.
             let _ = timeout(SIDE_REQUEST, self.tell_left_behind(Method::DELETE, &path, "")).await;
-            self.claim = Claim::Withdrawn;
         }
+        self.claim = self.claim.withdrawn();
         had_callers
     }
 
@@ -163,7 +164,7 @@ impl Registration {
     }
 
     fn has_callers(&self) -> bool {
-        matches!(self.claim, Claim::Registered | Claim::Yielded)
+        self.claim == Claim::Registered || self.claim.is_suspended()
     }
 
     fn has_never_registered(&self) -> bool {
@@ -214,20 +215,22 @@ impl Registration {
         let mut unready = self.why_unready().await?;
         // An agent that has just started delays the read until it has synced, for a few seconds at
         // most. If it is still not ready then, it may not know who has the key.
-        let can_read = unready.is_none() || !matches!(self.claim, Claim::New | Claim::Yielded);
+        let can_read =
+            unready.is_none() || !(self.claim == Claim::New || self.claim.is_suspended());
         let holder = if can_read { Some(self.read().await?) } else { None };
         if unready.is_some() {
             unready = self.why_unready().await?;
         }
-        if self.claim == Claim::Yielded {
+        if self.claim.is_suspended() {
             return Ok(());
         }
         if let Some(reason) = unready.as_ref().filter(|_| self.keeps_maintenance) {
             return Err(ClientError::Failed(format!("the node is not ready ({reason})")));
         }
         // The agent would take a permanent copy of a value without an address for maintenance.
-        let is_own = holder == Some(Holder::This) && Address::of(&self.value).is_some();
-        self.write(is_own || holder == Some(Holder::Nobody)).await?;
+        let has_instance = matches!(holder, Some(Holder::This | Holder::Other))
+            && Address::of(&self.value).is_some();
+        self.write(has_instance || holder == Some(Holder::Nobody)).await?;
         if self.claim != Claim::Registered {
             self.report_registration();
             self.claim = Claim::Registered;
@@ -243,10 +246,10 @@ impl Registration {
         Ok(())
     }
 
-    /// Writes the key. If it `was_free`, the agent makes sure that no maintenance has begun since.
-    async fn write(&mut self, was_free: bool) -> Result<(), ClientError> {
+    /// Writes the key. If it `is_guarded`, the agent makes sure that no maintenance has begun.
+    async fn write(&mut self, is_guarded: bool) -> Result<(), ClientError> {
         let (path, value) = (self.renewal_path(), self.value.to_string());
-        if was_free {
+        if is_guarded {
             match self
                 .client
                 .request(Method::PUT, &format!("{path}&keep-maintenance"), &value)
@@ -292,8 +295,7 @@ impl Registration {
         let holder = Holder::of(found.as_ref(), &self.value);
         let before = self.claim;
         self.claim = before.after(holder);
-        if let Some(other) = found.filter(|_| self.claim == Claim::Yielded && before != self.claim)
-        {
+        if let Some(other) = found.filter(|_| self.claim.is_suspended() && before != self.claim) {
             report(&format!(
                 "another process has set {} to {other}; not registering until the key is deleted",
                 self.key
