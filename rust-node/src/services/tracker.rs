@@ -1,0 +1,262 @@
+//! Keeps the catalog in step with the node.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use futures_util::FutureExt;
+
+use super::catalog::Catalog;
+use super::notes::Note;
+use super::partition::{Connectivity, Peer, Timeouts};
+use super::remains::Remains;
+use crate::terminal::one_line;
+use mumbai_gossip::{Event, Node, NodeError, State, Subscription};
+
+/// The longest time between two surveys. Timeouts and changes to hidden keys cause no event.
+const SURVEY: Duration = Duration::from_secs(1);
+/// The time between two searches for instances to forget.
+const CLEANUP: Duration = Duration::from_secs(10);
+/// How often a survey is repeated if the node changes while it runs.
+const MAX_SURVEYS: usize = 3;
+/// Events that can queue up between two updates. A full store can be hidden all at once.
+const MAX_EVENTS: usize = 1 << 18;
+/// The number of changed instances that are logged in one `CLEANUP` interval.
+const MAX_LOG_LINES: usize = 100;
+
+/// The agent's own condition.
+#[derive(Debug, Default, Clone, Copy)]
+pub(crate) struct Condition {
+    /// The agent has lost most of its peers at once, or they do not hear it.
+    pub(crate) is_partitioned: bool,
+    /// The agent is partitioned, and hears no peer at all.
+    pub(crate) is_isolated: bool,
+    /// A live peer has this agent's id.
+    pub(crate) has_id_conflict: bool,
+    /// That peer started first, so it deletes this agent's registrations.
+    pub(crate) has_lost_id: bool,
+    pub(crate) one_way_peers: usize,
+    pub(crate) failed_saves: u64,
+}
+
+/// What the tracker must ask the node for, because events do not tell.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Need {
+    Nothing,
+    /// The peers, and what the store has about keys that are not visible.
+    Survey,
+    /// The visible entries as well.
+    Reload,
+}
+
+#[derive(Debug)]
+pub(super) struct Tracker {
+    node: Arc<Node>,
+    pub(super) id: String,
+    events: Subscription<Event>,
+    timeouts: Timeouts,
+    pub(super) catalog: Catalog,
+    connectivity: Connectivity,
+    pub(super) condition: Condition,
+    need: Need,
+    is_loaded: bool,
+    next_survey: Instant,
+    next_cleanup: Instant,
+    /// The number of instances that have changed since the last cleanup.
+    changes: usize,
+}
+
+impl Tracker {
+    pub(super) fn new(node: Arc<Node>, id: &str, timeouts: Timeouts) -> Self {
+        Self {
+            events: node.subscribe().limit(MAX_EVENTS),
+            node,
+            id: id.to_owned(),
+            timeouts,
+            catalog: Catalog::new(id),
+            connectivity: Connectivity::Connected,
+            condition: Condition::default(),
+            need: Need::Reload,
+            is_loaded: false,
+            next_survey: Instant::now(),
+            next_cleanup: Instant::now() + CLEANUP,
+            changes: 0,
+        }
+    }
+
+    pub(super) fn require(&mut self, need: Need) {
+        self.need = self.need.max(need);
+    }
+
+    /// A caller may drop this future at any point, so `need` is lowered only after it has been met.
+    pub(super) async fn update(&mut self) -> Result<(), NodeError> {
+        let (now, was_loaded) = (Instant::now(), self.is_loaded);
+        // The first query after the initial sync must see all that the sync has brought.
+        if self.next_survey <= now || !was_loaded {
+            self.require(Need::Survey);
+        }
+        self.take_events();
+        for _ in 0..MAX_SURVEYS {
+            if self.need == Need::Nothing {
+                break;
+            }
+            if self.need == Need::Reload {
+                self.catalog.reload(&self.node.visible_entries("").await?);
+            }
+            self.survey().await?;
+            (self.need, self.next_survey) = (Need::Nothing, now + SURVEY);
+            self.take_events();
+        }
+        for key in self.catalog.evaluate(unix_seconds(), was_loaded) {
+            self.log_instance(&key);
+        }
+        if self.next_cleanup <= now {
+            self.next_cleanup = now + CLEANUP;
+            self.catalog.forget(unix_seconds());
+            if let Some(more @ 1..) = mem::take(&mut self.changes).checked_sub(MAX_LOG_LINES) {
+                tracing::info!("{more} more instances changed; see `mumbai-gossip services`");
+            }
+        }
+        Ok(())
+    }
+
+    fn take_events(&mut self) {
+        // Without `unconstrained`, Tokio could end the loop before the queue is empty.
+        while let Some(Some(event)) = tokio::task::unconstrained(self.events.next()).now_or_never()
+        {
+            let needs_survey = match &event {
+                Ok(Event::Entry { after: Some(entry), .. }) => self.catalog.show(entry),
+                Ok(Event::Entry { key, .. }) => self.catalog.remove(key),
+                _ => true,
+            };
+            if event.is_err() {
+                self.require(Need::Reload);
+            } else if needs_survey {
+                self.require(Need::Survey);
+            }
+        }
+    }
+
+    async fn survey(&mut self) -> Result<(), NodeError> {
+        let is_loaded = self.node.is_loaded().await?;
+        let members = self.node.members().await?;
+        let departed = self.node.departed_members().await?;
+        let diagnostics = self.node.diagnostics().await?;
+        let keys = self.catalog.absent_keys();
+        let read = self
+            .node
+            .call(|machine, _| (Remains::read(machine, keys), machine.unreached_members()));
+        let (remains, unreached) = read.await?;
+        self.is_loaded = is_loaded;
+        // An agent that is cut off cannot tell on which side of a link the fault is.
+        let one_way: &[_] =
+            if self.connectivity.is_cut_off() { &[] } else { &diagnostics.one_way_members };
+        let peers = members.into_iter().map(|(address, member)| Peer {
+            id: member.id,
+            state: member.state,
+            silence: member.silence,
+            started: member.updated,
+            has_departed: departed.contains(&address),
+            is_one_way: one_way.contains(&address),
+            is_unreached: unreached.contains(&address),
+        });
+        let peers: Vec<_> = peers.collect();
+        let kind = mem::discriminant(&self.connectivity);
+        self.follow_connectivity(&peers, &remains);
+        let is_partitioned = self.connectivity.is_cut_off();
+        let condition = Condition {
+            is_partitioned,
+            is_isolated: is_partitioned && peers.iter().all(|peer| peer.state != State::Alive),
+            has_id_conflict: peers.iter().any(|it| it.id == self.id && it.state != State::Dead),
+            has_lost_id: !diagnostics.holds_id,
+            one_way_peers: one_way.len(),
+            failed_saves: diagnostics.failed_saves,
+        };
+        let before = mem::replace(&mut self.condition, condition);
+        let has_become_isolated = condition.is_isolated && !before.is_isolated;
+        if kind != mem::discriminant(&self.connectivity) || has_become_isolated {
+            self.log_connectivity(before.is_partitioned, !unreached.is_empty());
+        }
+        self.catalog.set_peers(&peers, self.connectivity.outage(), unix_seconds());
+        self.catalog.explain_absences(&remains);
+        Ok(())
+    }
+
+    /// Updates the connectivity, and notes its changes for agents that start during a partition.
+    fn follow_connectivity(&mut self, peers: &[Peer], remains: &Remains) {
+        let (now, timeouts) = (Instant::now(), self.timeouts);
+        let age = |at: &u64| Duration::from_secs(unix_seconds().saturating_sub(*at));
+        let noted = remains.lost_hosts.iter().map(|(id, at)| (id.as_str(), age(at)));
+        let noted: BTreeMap<_, _> =
+            noted.filter(|(id, age)| *id != self.id && *age < timeouts.retention).collect();
+        let (before, was_connected) = (self.lost_peers(), self.is_connected());
+        self.connectivity.adopt(&noted, peers, now, timeouts);
+        self.connectivity = mem::take(&mut self.connectivity).next(peers, now, timeouts);
+        let mut lost = &self.lost_peers() - &before;
+        lost.retain(|id| !noted.contains_key(id.as_str()));
+        let has_healed = !was_connected && self.is_connected();
+        if has_healed || !lost.is_empty() {
+            // The write has its own task, because a caller may drop the survey.
+            let node = Arc::clone(&self.node);
+            tokio::spawn(async move {
+                let write = node.call(move |machine, now| {
+                    let lost = lost.iter().map(|id| Note::Lost(id));
+                    for note in lost.chain(has_healed.then_some(Note::Healed)) {
+                        note.write(machine, now);
+                    }
+                });
+                write.await
+            });
+        }
+    }
+
+    fn is_connected(&self) -> bool {
+        matches!(self.connectivity, Connectivity::Connected)
+    }
+
+    fn lost_peers(&self) -> BTreeSet<String> {
+        self.connectivity.outage().iter().flat_map(|outage| outage.peers.keys()).cloned().collect()
+    }
+
+    fn log_instance(&mut self, key: &str) {
+        let instance = self.catalog.instance(key, unix_seconds());
+        // Registrations without an address can be short-lived data, such as sessions.
+        if let Some(instance) = instance.filter(|instance| instance.address.is_some()) {
+            self.changes += 1;
+            if self.changes <= MAX_LOG_LINES {
+                tracing::info!(served = instance.served, "{}", one_line(&instance.summary()));
+            }
+        }
+    }
+
+    fn log_connectivity(&self, was_partitioned: bool, is_mute: bool) {
+        let seconds = self.timeouts.retention.as_secs();
+        match &self.connectivity {
+            Connectivity::Partitioned(_) if is_mute => tracing::warn!(
+                "this node is partitioned: most peers receive nothing from it; keeping their \
+                 services for up to {seconds} s; check the firewall rules for outgoing gossip"
+            ),
+            Connectivity::Partitioned(outage) if self.condition.is_isolated => tracing::warn!(
+                "this node is isolated: it lost all {} peers at once; keeping their services in \
+                 DNS, /targets and follow for up to {seconds} s; check this host's network",
+                outage.peers.len(),
+            ),
+            Connectivity::Partitioned(outage) => tracing::warn!(
+                "this node is partitioned: it lost {} peers at once; keeping the services that \
+                 only they have for up to {seconds} s; check the network",
+                outage.peers.len(),
+            ),
+            Connectivity::Expired => tracing::warn!(
+                "this node is cut off and --isolation-timeout has passed: dropping the services \
+                 of its lost peers; check the network"
+            ),
+            _ if was_partitioned => tracing::info!("this node is no longer cut off"),
+            _ => {}
+        }
+    }
+}
+
+pub(super) fn unix_seconds() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
+}
