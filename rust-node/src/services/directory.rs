@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{Mutex, MutexGuard};
+use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use super::catalog::Overrides;
 use super::instance::Instance;
@@ -39,10 +39,11 @@ impl Directory {
         directory
     }
 
-    async fn current(&self) -> Result<MutexGuard<'_, Tracker>, NodeError> {
-        let mut tracker = self.tracker.lock().await;
-        tracker.update().await?;
-        Ok(tracker)
+    async fn current(&self) -> Result<OwnedMutexGuard<Tracker>, NodeError> {
+        let mut tracker = Arc::clone(&self.tracker).lock_owned().await;
+        // The update has its own task, because it must finish even if the caller is canceled.
+        let update = tokio::spawn(async move { tracker.update().await.map(|()| tracker) });
+        update.await.map_err(|_| NodeError::Stopped)?
     }
 
     /// Whether the node is ready. The node responds only after it has published the events of

@@ -4,6 +4,7 @@ mod address;
 mod catalog;
 mod directory;
 mod instance;
+mod note_index;
 mod notes;
 mod partition;
 mod remains;

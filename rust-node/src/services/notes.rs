@@ -9,7 +9,7 @@ use super::Address;
 use mumbai_gossip::protocol::{Machine, Now};
 use mumbai_gossip::wire::Entry;
 
-pub(super) const NOTE_PREFIX: &str = ".note/";
+const NOTE_PREFIX: &str = ".note/";
 
 /// Why an instance is down although nobody stopped it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -67,7 +67,7 @@ pub(super) enum Note<'a> {
 impl<'a> Note<'a> {
     /// Returns `None` for a note that this version does not know.
     pub(super) fn parse(tombstone: &'a Entry) -> Option<Self> {
-        let text = tombstone.key.strip_prefix(NOTE_PREFIX)?;
+        let text = tombstone.key.strip_prefix(NOTE_PREFIX).filter(|_| tombstone.deleted)?;
         match text.split_once('/') {
             Some(("failed", rest)) => {
                 let (cause, rest) = rest.split_once('/')?;
@@ -123,6 +123,7 @@ pub(super) fn record_failure(machine: &mut Machine, now: Now, key: &str, failure
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::services::note_index::NoteIndex;
     use crate::services::remains::Remains;
     use mumbai_gossip::Config;
 
@@ -138,10 +139,17 @@ mod tests {
             machine.register(at(registered_at), "api/1", &"a:1".into()).unwrap();
             let failure = Failure { cause: Cause::Exit, address: Address::parse("a:1").unwrap() };
             record_failure(&mut machine, at(2_000), "api/1", failure);
-            let failures = |machine: &mut Machine| Remains::read(machine, [].into()).failures.len();
+            let mut index = NoteIndex::default();
+            let mut failures = |machine: &mut Machine| {
+                for (entry, is_stored) in machine.take_journal() {
+                    index.apply(&entry, is_stored);
+                }
+                Remains::read(machine, index.questions(["api/1".to_owned()].into())).failures.len()
+            };
             assert_eq!((failures(&mut machine), machine.entries("").count()), (1, 0));
             machine.force_delete(at(3_000), "api/1").unwrap();
             assert_eq!(failures(&mut machine), 0);
+            assert_eq!(machine.take_journal(), [], "nothing is read twice");
         }
     }
 }

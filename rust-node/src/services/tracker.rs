@@ -8,6 +8,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use futures_util::FutureExt;
 
 use super::catalog::Catalog;
+use super::note_index::NoteIndex;
 use super::notes::Note;
 use super::partition::{Connectivity, Peer, Timeouts};
 use super::remains::Remains;
@@ -57,6 +58,7 @@ pub(super) struct Tracker {
     events: Subscription<Event>,
     timeouts: Timeouts,
     pub(super) catalog: Catalog,
+    notes: NoteIndex,
     connectivity: Connectivity,
     pub(super) condition: Condition,
     need: Need,
@@ -75,6 +77,7 @@ impl Tracker {
             id: id.to_owned(),
             timeouts,
             catalog: Catalog::new(id),
+            notes: NoteIndex::default(),
             connectivity: Connectivity::Connected,
             condition: Condition::default(),
             need: Need::Reload,
@@ -89,7 +92,7 @@ impl Tracker {
         self.need = self.need.max(need);
     }
 
-    /// A caller may drop this future at any point, so `need` is lowered only after it has been met.
+    /// Dropping this future would lose changes, because the node reports each only once.
     pub(super) async fn update(&mut self) -> Result<(), NodeError> {
         let (now, was_loaded) = (Instant::now(), self.is_loaded);
         // The first query after the initial sync must see all that the sync has brought.
@@ -143,11 +146,15 @@ impl Tracker {
         let members = self.node.members().await?;
         let departed = self.node.departed_members().await?;
         let diagnostics = self.node.diagnostics().await?;
-        let keys = self.catalog.absent_keys();
-        let read = self
-            .node
-            .call(|machine, _| (Remains::read(machine, keys), machine.unreached_members()));
-        let (remains, unreached) = read.await?;
+        let read =
+            self.node.call(|machine, _| (machine.take_journal(), machine.unreached_members()));
+        let (journal, unreached) = read.await?;
+        for (entry, is_stored) in journal {
+            match self.notes.apply(&entry, is_stored) {
+                Some(key) => self.catalog.question(key),
+                None => self.catalog.notice(&entry),
+            }
+        }
         self.is_loaded = is_loaded;
         // An agent that is cut off cannot tell on which side of a link the fault is.
         let one_way: &[_] =
@@ -163,7 +170,7 @@ impl Tracker {
         });
         let peers: Vec<_> = peers.collect();
         let kind = mem::discriminant(&self.connectivity);
-        self.follow_connectivity(&peers, &remains);
+        self.follow_connectivity(&peers).await?;
         let is_partitioned = self.connectivity.is_cut_off();
         let condition = Condition {
             is_partitioned,
@@ -179,15 +186,17 @@ impl Tracker {
             self.log_connectivity(before.is_partitioned, !unreached.is_empty());
         }
         self.catalog.set_peers(&peers, self.connectivity.outage(), unix_seconds());
+        let questions = self.notes.questions(self.catalog.take_questions());
+        let remains = self.node.call(|machine, _| Remains::read(machine, questions)).await?;
         self.catalog.explain_absences(&remains);
         Ok(())
     }
 
     /// Updates the connectivity, and notes its changes for agents that start during a partition.
-    fn follow_connectivity(&mut self, peers: &[Peer], remains: &Remains) {
+    async fn follow_connectivity(&mut self, peers: &[Peer]) -> Result<(), NodeError> {
         let (now, timeouts) = (Instant::now(), self.timeouts);
-        let age = |at: &u64| Duration::from_secs(unix_seconds().saturating_sub(*at));
-        let noted = remains.lost_hosts.iter().map(|(id, at)| (id.as_str(), age(at)));
+        let age = |at: u64| Duration::from_secs(unix_seconds().saturating_sub(at / 1_000));
+        let noted = self.notes.lost_hosts().map(|(id, at)| (id, age(at)));
         let noted: BTreeMap<_, _> =
             noted.filter(|(id, age)| *id != self.id && *age < timeouts.retention).collect();
         let (before, was_connected) = (self.lost_peers(), self.is_connected());
@@ -197,18 +206,15 @@ impl Tracker {
         lost.retain(|id| !noted.contains_key(id.as_str()));
         let has_healed = !was_connected && self.is_connected();
         if has_healed || !lost.is_empty() {
-            // The write has its own task, because a caller may drop the survey.
-            let node = Arc::clone(&self.node);
-            tokio::spawn(async move {
-                let write = node.call(move |machine, now| {
-                    let lost = lost.iter().map(|id| Note::Lost(id));
-                    for note in lost.chain(has_healed.then_some(Note::Healed)) {
-                        note.write(machine, now);
-                    }
-                });
-                write.await
+            let write = self.node.call(move |machine, now| {
+                let lost = lost.iter().map(|id| Note::Lost(id));
+                for note in lost.chain(has_healed.then_some(Note::Healed)) {
+                    note.write(machine, now);
+                }
             });
+            write.await?;
         }
+        Ok(())
     }
 
     fn is_connected(&self) -> bool {

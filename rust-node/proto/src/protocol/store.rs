@@ -60,9 +60,8 @@ pub(super) struct Store {
     /// Tombstones and registrations by timestamp: the oldest go first.
     tombstones: BTreeSet<(Wall, Path)>,
     registrations: BTreeSet<(Wall, Path)>,
-    /// The tombstones whose keys start with `indexed_prefix`.
-    pub(super) indexed: BTreeMap<String, Arc<Entry>>,
-    indexed_prefix: Option<&'static str>,
+    /// Each tombstone or registration that has come (`true`) or gone, once a reader has asked.
+    journal: Option<Vec<(Arc<Entry>, bool)>>,
     max_entries: usize,
     max_tombstones: usize,
     max_future_skew: Millis,
@@ -79,8 +78,7 @@ impl Store {
             blocks: vec![Block::default(); 256],
             tombstones: BTreeSet::new(),
             registrations: BTreeSet::new(),
-            indexed: BTreeMap::new(),
-            indexed_prefix: None,
+            journal: None,
             max_entries: count(p.max_entries),
             max_tombstones: count(p.max_tombstones),
             max_future_skew: p.max_future_skew(),
@@ -92,11 +90,11 @@ impl Store {
         self.held.values().map(|held| &held.entry)
     }
 
-    pub(super) fn index_tombstones(&mut self, prefix: &'static str) {
-        if self.indexed_prefix.replace(prefix) != Some(prefix) {
-            let matching = self.iter().filter(|it| it.deleted && it.key.starts_with(prefix));
-            self.indexed = matching.map(|entry| (entry.key.clone(), Arc::clone(entry))).collect();
-        }
+    pub(super) fn take_journal(&mut self) -> Vec<(Arc<Entry>, bool)> {
+        self.journal.replace(Vec::new()).unwrap_or_else(|| {
+            let held = self.iter().filter(|entry| entry.deleted || entry.registered);
+            held.map(|entry| (Arc::clone(entry), true)).collect()
+        })
     }
 
     pub(super) fn holds(&self, entry: &Arc<Entry>) -> bool {
@@ -257,9 +255,7 @@ impl Store {
         self.revision += u64::from(!entry.registered);
         if entry.deleted || entry.registered {
             self.by_age(entry.deleted).insert((Wall(entry.timestamp), path));
-        }
-        if entry.deleted && self.indexed_prefix.is_some_and(|it| entry.key.starts_with(it)) {
-            self.indexed.insert(entry.key.clone(), Arc::clone(&entry));
+            self.journal.iter_mut().for_each(|journal| journal.push((Arc::clone(&entry), true)));
         }
         self.latest = self.latest.max(Wall(entry.timestamp));
         let (digest, size) = entry.digest_and_size();
@@ -284,9 +280,7 @@ impl Store {
         let Held { entry, digest, .. } = self.held.remove(&path)?;
         if entry.deleted || entry.registered {
             self.by_age(entry.deleted).remove(&(Wall(entry.timestamp), path));
-        }
-        if entry.deleted {
-            self.indexed.remove(&entry.key);
+            self.journal.iter_mut().for_each(|journal| journal.push((Arc::clone(&entry), false)));
         }
         let block = &mut self.blocks[usize::from(path[0])];
         block.entries -= 1;

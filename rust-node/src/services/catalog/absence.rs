@@ -1,6 +1,7 @@
 //! Works out why an instance has no visible key.
 
 use std::collections::BTreeSet;
+use std::mem;
 use std::sync::Arc;
 
 use super::lifecycle::{Event, Phase};
@@ -10,26 +11,44 @@ use crate::services::{Address, Cause, CheckStatus};
 use mumbai_gossip::wire::Entry;
 
 impl Catalog {
-    /// The keys that [`explain_absences`](Self::explain_absences) needs to know about.
-    pub(in crate::services) fn absent_keys(&self) -> BTreeSet<String> {
-        let missing = self.records.iter().filter(|(_, record)| record.phase.is_missing());
-        let keys = missing.map(|(key, _)| key).chain(&self.vanished).chain(self.statuses.keys());
-        keys.cloned().collect()
+    /// Records that the store has gained or dropped a tombstone or a registration.
+    pub(in crate::services) fn notice(&mut self, entry: &Entry) {
+        let key = CheckStatus::instance_key(&entry.key).unwrap_or(&entry.key);
+        if entry.registered || self.is_absent(key) {
+            self.question(key);
+        }
     }
 
-    /// Applies what the store has left. Call [`set_peers`](Self::set_peers) first.
+    /// Makes the next survey look at an instance.
+    pub(in crate::services) fn question(&mut self, key: &str) {
+        self.questions.insert(key.to_owned());
+    }
+
+    /// The keys that [`explain_absences`](Self::explain_absences) needs to know about. Call
+    /// [`set_peers`](Self::set_peers) first.
+    pub(in crate::services) fn take_questions(&mut self) -> BTreeSet<String> {
+        let mut keys = mem::take(&mut self.questions);
+        keys.extend(self.vanished.iter().cloned());
+        keys
+    }
+
+    fn is_absent(&self, key: &str) -> bool {
+        self.is_missing(key) || self.vanished.contains(key) || self.statuses.contains_key(key)
+    }
+
+    /// Applies what the store has left.
     pub(in crate::services) fn explain_absences(&mut self, remains: &Remains) {
-        let mut keys = self.absent_keys();
-        let hidden = remains.entries.values().filter(|entry| !entry.deleted);
-        let instance = |key| CheckStatus::instance_key(key).unwrap_or(key).to_owned();
-        keys.extend(hidden.map(|entry| instance(&entry.key)));
-        keys.extend(remains.failures.keys().cloned());
-        for key in keys {
-            let has_value = self.records.get(&key).is_some_and(Record::has_value);
-            // Otherwise the key is visible, or the event that hides or shows it is still to come.
-            if !remains.visible.contains(&key) && (!has_value || self.vanished.contains(&key)) {
-                let (event, description) = self.explain_absence(&key, remains);
-                self.apply(&key, event, description);
+        let is_hidden = |key: &str| remains.entries.get(key).is_some_and(|entry| !entry.deleted);
+        for key in &remains.keys {
+            let is_instance = self.is_absent(key)
+                || remains.failures.contains_key(key)
+                || is_hidden(key)
+                || is_hidden(&CheckStatus::key(key));
+            let has_value = self.records.get(key).is_some_and(Record::has_value);
+            // Otherwise the event that hides the key is still to come.
+            if is_instance && (!has_value || self.vanished.contains(key)) {
+                let (event, description) = self.explain_absence(key, remains);
+                self.apply(key, event, description);
             }
         }
     }

@@ -98,6 +98,8 @@ pub(super) struct Catalog {
     records: BTreeMap<String, Record>,
     /// The instances whose keys have just disappeared, for a reason that is not known yet.
     vanished: BTreeSet<String>,
+    /// The other instances about which the store may have something new to tell.
+    questions: BTreeSet<String>,
     /// The visible status of each instance that has one.
     statuses: BTreeMap<String, Arc<Entry>>,
     hosts: BTreeMap<String, Host>,
@@ -115,6 +117,7 @@ impl Catalog {
             own_id: own_id.to_owned(),
             records: BTreeMap::new(),
             vanished: BTreeSet::new(),
+            questions: BTreeSet::new(),
             statuses: BTreeMap::new(),
             hosts: BTreeMap::new(),
             starts: BTreeMap::new(),
@@ -130,7 +133,7 @@ impl Catalog {
         for key in self.records.keys().filter(is_missing).cloned().collect::<Vec<_>>() {
             self.remove(&key);
         }
-        self.statuses.clear();
+        self.questions.extend(mem::take(&mut self.statuses).into_keys());
         for entry in visible {
             self.show(entry);
         }
@@ -144,6 +147,7 @@ impl Catalog {
             && CheckStatus::of(entry).is_some()
         {
             self.statuses.insert(key.to_owned(), Arc::clone(entry));
+            self.question(key);
             return true;
         }
         let (key, about) = (&entry.key, Description::of(entry));
@@ -161,12 +165,14 @@ impl Catalog {
     /// Records that a key is no longer visible. Returns true in the same case as
     /// [`show`](Self::show).
     pub(super) fn remove(&mut self, key: &str) -> bool {
-        let was_status = CheckStatus::instance_key(key).and_then(|key| self.statuses.remove(key));
+        let status = CheckStatus::instance_key(key).and_then(|it| self.statuses.remove_entry(it));
+        let was_status = status.is_some();
+        self.questions.extend(status.map(|(instance, _)| instance));
         let was_instance = self.records.get(key).is_some_and(Record::has_value);
         if was_instance {
             self.vanished.insert(key.to_owned());
         }
-        was_instance || was_status.is_some()
+        was_instance || was_status
     }
 
     /// Applies an event to the instance at `key`. An unknown instance is added if it is described.
@@ -216,8 +222,27 @@ impl Catalog {
             }
         }
         let lost = outage.iter().flat_map(|outage| outage.peers.keys().cloned()).collect();
-        if hosts != self.hosts || lost != self.lost {
-            (self.hosts, self.lost, self.outdated) = (hosts, lost, Outdated::All);
+        let (old_hosts, old_lost) =
+            (mem::replace(&mut self.hosts, hosts), mem::replace(&mut self.lost, lost));
+        let ids = old_hosts.keys().chain(self.hosts.keys());
+        let mut changed = &old_lost ^ &self.lost;
+        changed.extend(ids.filter(|id| old_hosts.get(*id) != self.hosts.get(*id)).cloned());
+        self.reconsider(&changed);
+    }
+
+    /// Takes another look at the instances of these hosts.
+    fn reconsider(&mut self, hosts: &BTreeSet<String>) {
+        if hosts.is_empty() {
+            return;
+        }
+        for (key, record) in &self.records {
+            let host = &record.about.entry.source_node;
+            if hosts.contains(host) {
+                self.outdated.add(key);
+                if self.lost.contains(host) && record.phase.is_missing() {
+                    self.questions.insert(key.clone());
+                }
+            }
         }
     }
 
@@ -238,8 +263,9 @@ impl Catalog {
             let is_old = is_settled && record.since <= now.saturating_sub(REMEMBER);
             !(record.is_memory && (is_old || Some(record.since) <= overflow))
         });
-        let writers = self.records.values().map(|record| &record.about.entry.source_node);
-        let writers: BTreeSet<_> = writers.collect();
+        // Unlike `collect`, `extend` does not sort all the duplicates.
+        let mut writers = BTreeSet::new();
+        writers.extend(self.records.values().map(|record| &record.about.entry.source_node));
         self.hosts.retain(|id, host| *host <= Host::OneWay || writers.contains(id));
     }
 

@@ -35,12 +35,13 @@ struct Agent {
     catalog: Catalog,
     connectivity: Connectivity,
     start: Instant,
+    store: BTreeMap<String, Arc<Entry>>,
 }
 
 impl Agent {
     fn with(keys: &str) -> Self {
         let (connectivity, start) = (Connectivity::Connected, Instant::now());
-        let mut agent = Self { catalog: Catalog::new("z"), connectivity, start };
+        let mut agent = Self { catalog: Catalog::new("z"), connectivity, start, store: [].into() };
         for key in keys.split_whitespace() {
             agent.catalog.show(&service(key));
         }
@@ -66,8 +67,14 @@ impl Agent {
 
     /// Applies the hidden registrations and tombstones in the store.
     fn finds(&mut self, entries: &[Arc<Entry>]) {
-        let entries = entries.iter().map(|entry| (entry.key.clone(), Arc::clone(entry))).collect();
-        self.catalog.explain_absences(&Remains { entries, ..Remains::default() });
+        let entries: BTreeMap<_, _> =
+            entries.iter().map(|entry| (entry.key.clone(), Arc::clone(entry))).collect();
+        let before = mem::replace(&mut self.store, entries.clone());
+        for entry in before.values().chain(entries.values()) {
+            self.catalog.notice(entry);
+        }
+        let keys = self.catalog.take_questions();
+        self.catalog.explain_absences(&Remains { keys, entries, ..Remains::default() });
     }
 
     fn explains(&mut self, key: &str) -> String {
@@ -144,6 +151,16 @@ fn an_instance_is_explained_through_failure_maintenance_and_deletion() {
     assert_eq!(agent.explains("api/a"), "api/a on a is deregistered: the key was deleted");
     agent.catalog.forget(1_100 + REMEMBER);
     assert!(agent.catalog.instances("", 0).is_empty());
+}
+
+#[test]
+fn an_explained_instance_causes_no_work_while_other_instances_and_hosts_change() {
+    let mut agent = Agent::with("api/a api/b");
+    agent.sees(30, "a30 b0 c0 d0", "api/a");
+    agent.catalog.remove("api/b");
+    agent.catalog.set_peers(&peers("a31 b0 c0 e0"), None, 1_031);
+    assert_eq!(agent.catalog.take_questions(), ["api/b".to_owned()].into());
+    assert!(matches!(&agent.catalog.outdated, Outdated::Keys(keys) if keys.is_empty()));
 }
 
 #[test]
@@ -225,7 +242,8 @@ fn a_crash_outlives_its_note_even_if_the_tombstone_of_its_status_lasts_longer() 
     let failure = Failure { cause: Cause::Exit, address: Address::parse("10.0.0.1:80").unwrap() };
     let failures = [("api/a".to_owned(), (failure, tombstone(&service(".note/a"), 50)))].into();
     agent.catalog.remove("api/a");
-    agent.catalog.explain_absences(&Remains { failures, ..Remains::default() });
+    let keys = agent.catalog.take_questions();
+    agent.catalog.explain_absences(&Remains { keys, failures, ..Remains::default() });
     agent.finds(&[tombstone(&service(".status/api/a"), 3_600_000)]);
     assert_eq!(agent.explains("api/a"), "api/a on a is failing: the service exited with an error");
 }

@@ -54,14 +54,11 @@ impl Machine {
         Ok(tombstone)
     }
 
-    /// Keeps an index of the tombstones whose keys start with `prefix`, in place of any other index.
-    pub fn index_tombstones(&mut self, prefix: &'static str) {
-        self.store.index_tombstones(prefix);
-    }
-
-    /// The tombstones in that index, ordered by key.
-    pub fn indexed_tombstones(&self) -> impl Iterator<Item = &Arc<Entry>> {
-        self.store.indexed.values()
+    /// The tombstones and registrations that the store has gained (`true`) or dropped (`false`)
+    /// since the last call, oldest first. The first call returns all that the store holds, and
+    /// starts the journal, which then grows until the next call.
+    pub fn take_journal(&mut self) -> Vec<(Arc<Entry>, bool)> {
+        self.store.take_journal()
     }
 
     /// When this run started, in Unix milliseconds.

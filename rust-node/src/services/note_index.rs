@@ -1,0 +1,67 @@
+//! The notes that the store holds. Each is parsed when it arrives and when it goes, so old notes
+//! cause no work. This module does no I/O.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::notes::Note;
+use super::remains::Questions;
+use mumbai_gossip::wire::Entry;
+
+#[derive(Debug, Default)]
+pub(super) struct NoteIndex {
+    /// The latest note about each instance.
+    failures: BTreeMap<String, Arc<Entry>>,
+    /// When each host was last lost. All times in this module are Unix milliseconds.
+    lost: BTreeMap<String, u64>,
+    healed: u64,
+}
+
+impl NoteIndex {
+    /// Records that the store has gained or dropped a tombstone, which may be a note. Returns the
+    /// key of the instance that the note is about.
+    pub(super) fn apply<'a>(&mut self, note: &'a Arc<Entry>, is_stored: bool) -> Option<&'a str> {
+        let time = is_stored.then_some(note.timestamp);
+        match Note::parse(note)? {
+            Note::Failed { key, .. } => {
+                self.apply_failure(key, note, is_stored);
+                return Some(key);
+            }
+            Note::Lost(host) => set(&mut self.lost, host, time),
+            Note::Healed => self.healed = time.unwrap_or(0),
+        }
+        None
+    }
+
+    /// The store drops the oldest tombstones first, so no earlier note outlives the latest.
+    fn apply_failure(&mut self, key: &str, note: &Arc<Entry>, is_stored: bool) {
+        let latest = self.failures.get(key);
+        if is_stored
+            && latest.is_none_or(|it| (it.timestamp, &it.key) < (note.timestamp, &note.key))
+        {
+            self.failures.insert(key.to_owned(), Arc::clone(note));
+        } else if !is_stored && latest == Some(note) {
+            self.failures.remove(key);
+        }
+    }
+
+    pub(super) fn questions(&self, keys: BTreeSet<String>) -> Questions {
+        let question = |key: String| {
+            let note = self.failures.get(&key).cloned();
+            (key, note)
+        };
+        keys.into_iter().map(question).collect()
+    }
+
+    /// The hosts that an agent lost in a partition that has not healed, and when.
+    pub(super) fn lost_hosts(&self) -> impl Iterator<Item = (&str, u64)> {
+        self.lost.iter().filter(|(_, at)| **at > self.healed).map(|(id, at)| (id.as_str(), *at))
+    }
+}
+
+fn set(times: &mut BTreeMap<String, u64>, host: &str, time: Option<u64>) {
+    match time {
+        Some(time) => times.insert(host.to_owned(), time),
+        None => times.remove(host),
+    };
+}
