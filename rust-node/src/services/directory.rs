@@ -114,8 +114,9 @@ impl Directory {
     /// Deletes a key, if it exists, and tells all agents that its instance has failed. A failure
     /// does not end maintenance.
     pub(crate) async fn fail(&self, key: String, failure: Failure) -> Result<(), NodeError> {
-        let fail = self.unless_in_maintenance(key, |machine, now, key| {
-            notes::record_failure(machine, now, key, failure);
+        let has_room = self.tracker.lock().await.has_room_for_note(&key);
+        let fail = self.unless_in_maintenance(key, move |machine, now, key| {
+            notes::record_failure(machine, now, key, failure, has_room);
             Ok(())
         });
         fail.await.map(drop)
@@ -123,13 +124,15 @@ impl Directory {
 
     /// Deletes a registration that was not renewed, unless somebody has replaced it.
     pub(crate) async fn expire(&self, key: String, own_id: String) -> Result<(), NodeError> {
+        let has_room = self.tracker.lock().await.has_room_for_note(&key);
         let expire = self.node.write(move |machine, now| {
             let own = machine.get(&key).filter(|it| it.registered && it.source_node == own_id);
             let Some(address) = Address::of(&own.ok_or(Reason::EntryUnknown)?.value.to_value())
             else {
                 return machine.delete(now, &key);
             };
-            notes::record_failure(machine, now, &key, Failure { cause: Cause::Expiry, address });
+            let failure = Failure { cause: Cause::Expiry, address };
+            notes::record_failure(machine, now, &key, failure, has_room);
             Ok(())
         });
         expire.await

@@ -12,6 +12,8 @@ use mumbai_gossip::wire::Entry;
 pub(super) struct NoteIndex {
     /// The latest note about each instance.
     failures: BTreeMap<String, Arc<Entry>>,
+    /// The number of all notes about instances, including the superseded ones.
+    pub(super) failure_count: usize,
     /// When each host was last lost. All times in this module are Unix milliseconds.
     lost: BTreeMap<String, u64>,
     healed: u64,
@@ -35,6 +37,8 @@ impl NoteIndex {
 
     /// The store drops the oldest tombstones first, so no earlier note outlives the latest.
     fn apply_failure(&mut self, key: &str, note: &Arc<Entry>, is_stored: bool) {
+        self.failure_count =
+            self.failure_count.saturating_add_signed(if is_stored { 1 } else { -1 });
         let latest = self.failures.get(key);
         if is_stored
             && latest.is_none_or(|it| (it.timestamp, &it.key) < (note.timestamp, &note.key))

@@ -10,6 +10,16 @@ use mumbai_gossip::protocol::{Machine, Now};
 use mumbai_gossip::wire::Entry;
 
 const NOTE_PREFIX: &str = ".note/";
+/// The number of notes about failures at which an agent adds no more.
+pub(super) const MAX_FAILURES: usize = 10_000;
+/// The second half of that room is for services with fewer failed instances than this, so that
+/// one service with short-lived workers cannot hide the outages of all others.
+pub(super) const FEW_FAILURES: usize = 100;
+
+/// Whether a store with `count` notes about failures has room for one more.
+pub(super) fn has_room(count: usize, service_has_few_failures: impl FnOnce() -> bool) -> bool {
+    count < MAX_FAILURES / 2 || (count < MAX_FAILURES && service_has_few_failures())
+}
 
 /// Why an instance is down although nobody stopped it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -109,13 +119,20 @@ pub(super) fn is_current(machine: &Machine, note: &Entry, key: &str, ahead: Opti
         && machine.stored_entry(key).is_none_or(|entry| entry.timestamp <= covered)
 }
 
-/// Deletes the key, if it exists, and notes the failure. Repeating the call writes nothing.
-pub(super) fn record_failure(machine: &mut Machine, now: Now, key: &str, failure: Failure) {
+/// Deletes the key, if it exists, and notes the failure. Repeating the call writes nothing. Unless
+/// the store [`has_room`], this only renews a note that it already holds.
+pub(super) fn record_failure(
+    machine: &mut Machine,
+    now: Now,
+    key: &str,
+    failure: Failure,
+    has_room: bool,
+) {
     let was_visible = machine.get(key).is_some() && machine.delete(now, key).is_ok();
     let ahead = machine.stored_entry(key).map(|it| it.timestamp).filter(|at| *at > now.wall);
     let note = Note::Failed { key, failure, ahead };
     let stored = machine.stored_entry(&note.key());
-    if was_visible || !stored.is_some_and(|stored| is_current(machine, stored, key, ahead)) {
+    if stored.map_or(has_room, |stored| was_visible || !is_current(machine, stored, key, ahead)) {
         note.write(machine, now);
     }
 }
@@ -132,13 +149,33 @@ mod tests {
     }
 
     #[test]
+    fn notes_are_bounded_and_one_service_cannot_use_up_their_room() {
+        let room = |count| [true, false].map(|has_few| has_room(count, || has_few));
+        assert_eq!([4_999, 5_000, 10_000].map(room), [[true; 2], [true, false], [false; 2]]);
+    }
+
+    #[test]
+    fn without_room_a_failure_deletes_its_key_and_is_noted_only_if_it_was_before() {
+        let config = Config::new("a", "127.0.0.1:1".parse().unwrap());
+        let mut machine = Machine::new(config, at(1_000), 1).unwrap();
+        let noted_at = [(2_000, false), (3_000, true), (4_000, false)].map(|(time, has_room)| {
+            machine.register(at(time), "api/1", &"a:1".into()).unwrap();
+            let failure = Failure { cause: Cause::Exit, address: Address::parse("a:1").unwrap() };
+            record_failure(&mut machine, at(time + 10), "api/1", failure, has_room);
+            assert_eq!(machine.get("api/1"), None);
+            machine.stored_entry(".note/failed/exit/a:1/api/1").map(|note| note.timestamp / 1_000)
+        });
+        assert_eq!(noted_at, [None, Some(3), Some(4)]);
+    }
+
+    #[test]
     fn a_failure_lasts_until_the_next_write_even_if_the_key_is_dated_ahead_of_the_clock() {
         for registered_at in [1_000, 60_000] {
             let config = Config::new("a", "127.0.0.1:1".parse().unwrap());
             let mut machine = Machine::new(config, at(1_000), 1).unwrap();
             machine.register(at(registered_at), "api/1", &"a:1".into()).unwrap();
             let failure = Failure { cause: Cause::Exit, address: Address::parse("a:1").unwrap() };
-            record_failure(&mut machine, at(2_000), "api/1", failure);
+            record_failure(&mut machine, at(2_000), "api/1", failure, true);
             let mut index = NoteIndex::default();
             let mut failures = |machine: &mut Machine| {
                 for (entry, is_stored) in machine.take_journal() {

@@ -9,10 +9,11 @@ use futures_util::FutureExt;
 
 use super::catalog::Catalog;
 use super::note_index::NoteIndex;
-use super::notes::Note;
+use super::notes::{self, FEW_FAILURES, MAX_FAILURES, Note};
 use super::partition::{Connectivity, Peer, Timeouts};
 use super::remains::Remains;
 use crate::terminal::one_line;
+use mumbai_gossip::wire::Entry;
 use mumbai_gossip::{Event, Node, NodeError, State, Subscription};
 
 /// The longest time between two surveys. Timeouts and changes to hidden keys cause no event.
@@ -124,6 +125,28 @@ impl Tracker {
         Ok(())
     }
 
+    /// Whether a failure of the instance at `key` may get a new note.
+    pub(super) fn has_room_for_note(&self, key: &str) -> bool {
+        let has_few = || self.catalog.has_fewer_missing(key, FEW_FAILURES);
+        notes::has_room(self.notes.failure_count, has_few)
+    }
+
+    fn apply_journal(&mut self, journal: Vec<(Arc<Entry>, bool)>) {
+        let had_room = self.notes.failure_count < MAX_FAILURES;
+        for (entry, is_stored) in journal {
+            match self.notes.apply(&entry, is_stored) {
+                Some(key) => self.catalog.question(key),
+                None => self.catalog.notice(&entry),
+            }
+        }
+        if had_room && self.notes.failure_count >= MAX_FAILURES {
+            tracing::warn!(
+                "{MAX_FAILURES} failures were noted within a day, so further failed instances show \
+                 as deregistered; delete the keys of short-lived instances before they expire"
+            );
+        }
+    }
+
     fn take_events(&mut self) {
         // Without `unconstrained`, Tokio could end the loop before the queue is empty.
         while let Some(Some(event)) = tokio::task::unconstrained(self.events.next()).now_or_never()
@@ -149,12 +172,7 @@ impl Tracker {
         let read =
             self.node.call(|machine, _| (machine.take_journal(), machine.unreached_members()));
         let (journal, unreached) = read.await?;
-        for (entry, is_stored) in journal {
-            match self.notes.apply(&entry, is_stored) {
-                Some(key) => self.catalog.question(key),
-                None => self.catalog.notice(&entry),
-            }
-        }
+        self.apply_journal(journal);
         self.is_loaded = is_loaded;
         // An agent that is cut off cannot tell on which side of a link the fault is.
         let one_way: &[_] =
