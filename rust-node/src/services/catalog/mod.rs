@@ -83,6 +83,18 @@ impl Record {
     fn is_served(&self) -> bool {
         self.verdict.is_some_and(|verdict| verdict.is_served)
     }
+
+    /// Returns whether this agent has seen the verdict change.
+    fn set_verdict(&mut self, verdict: Verdict, now: u64, is_loaded: bool) -> bool {
+        let before = self.verdict.replace(verdict);
+        let is_change = is_loaded && before.is_some_and(|before| before != verdict);
+        if before.is_none_or(|before| before.state != verdict.state) {
+            // No entry says when a host was lost, and its registration may be hours older.
+            let is_undated = is_change || self.phase.state() == InstanceState::Unreachable;
+            self.since = if is_undated { now } else { self.about.entry.timestamp / 1_000 };
+        }
+        is_change
+    }
 }
 
 /// The records whose verdicts may be out of date.
@@ -346,12 +358,7 @@ impl Catalog {
                 (false, true) => self.overrides.insert(key.clone(), None),
                 _ => self.overrides.remove(&key),
             };
-            if let Some(before) =
-                record.verdict.replace(verdict).filter(|it| is_loaded && *it != verdict)
-            {
-                if before.state != verdict.state {
-                    record.since = now;
-                }
+            if record.set_verdict(verdict, now, is_loaded) {
                 changed.push(key);
             }
         }

@@ -164,6 +164,14 @@ fn an_explained_instance_causes_no_work_while_other_instances_and_hosts_change()
 }
 
 #[test]
+fn an_agent_that_finds_a_host_already_lost_does_not_count_from_the_registration() {
+    let mut agent = Agent::with("api/a");
+    agent.sees(30, "a0 b0", "api/e");
+    let ages = agent.catalog.instances("", 1_040).into_iter().map(|instance| instance.age);
+    assert_eq!(ages.collect::<Vec<_>>(), [1_039, 10]);
+}
+
+#[test]
 fn a_setting_is_not_an_instance() {
     let mut agent = Agent::with("api/a");
     let setting =
