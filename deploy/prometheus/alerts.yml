@@ -22,7 +22,7 @@ groups:
         for: 1m
         annotations:
           summary: "{{ $labels.instance }} lost most of its peers at once, so its list of services may be stale"
-          action: Check the network between the hosts before --isolation-timeout passes.
+          action: Check the network between the hosts before --isolation-timeout passes. If the hosts are gone for good, run `mumbai-gossip retire HOST`.
       - alert: GossipServiceDown
         # A service whose instances were all stopped on purpose does not count.
         expr: |
@@ -31,7 +31,7 @@ groups:
         for: 1m
         annotations:
           summary: "{{ $labels.instance }} sees no passing instance of {{ $labels.service }}"
-          action: Run `mumbai-gossip services` on that host. Remove a retired instance with `mumbai-gossip delete --force KEY`.
+          action: Run `mumbai-gossip services` on that host. Remove what is gone for good with `mumbai-gossip retire HOST` or `mumbai-gossip delete --force KEY`.
       - alert: GossipOneWayPeer
         expr: mumbai_gossip_one_way_peers > 0
         for: 1m

@@ -30,6 +30,10 @@ pub mod internal {
     pub use crate::wire::address::{canonical_address, is_usable, read_address};
     pub use crate::wire::constants::MAX_DATAGRAM;
     pub use crate::wire::json::{Json, parse_value, parts};
+
+    pub fn is_node_id(text: &str) -> bool {
+        crate::wire::is_node_id(text)
+    }
 }
 
 /// The part of the standard prelude that a `no_std` crate lacks.

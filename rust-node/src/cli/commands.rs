@@ -10,6 +10,7 @@ use super::arguments::host_and_port;
 use super::error::CliError;
 use super::{follow, register, table};
 use crate::client::{Client, ClientError, encoded, path};
+use crate::services::Retirement;
 use crate::terminal::printable;
 use crate::text::json_or_text;
 use crate::token::Token;
@@ -63,12 +64,18 @@ enum Action {
     Delete {
         /// Key to delete
         key: String,
-        /// Also remove an instance that is failing or unreachable, such as one on a retired host
+        /// Also remove an instance that is failing or unreachable
         #[arg(long)]
         force: bool,
         /// Exit silently with this status if the key does not exist
         #[arg(long, value_name = "STATUS")]
         missing_status: Option<u8>,
+    },
+    /// Remove the instances of a host that is gone for good, and stop waiting for the host
+    Retire {
+        /// Node id of the host, as in the HOST column of `services`
+        #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        host: String,
     },
     /// Print the members and entries, and then every change, as JSON lines
     Watch {
@@ -155,11 +162,20 @@ async fn execute(
             or_missing(client.request(Method::DELETE, &path, "").await, missing_status)?;
             return Ok(Ok(()));
         }
+        Action::Retire { host } => retire(&mut client, &host).await?,
         Action::Watch { prefix } => return watch(client, &prefix, output).await,
         Action::Register(options) => return register::run(client, options).await.map(Ok),
         Action::Follow(options) => return follow::run(client, options).await.map(Ok),
     };
     Ok(writeln!(output, "{}", printable(&text)).and_then(|()| output.flush()))
+}
+
+async fn retire(client: &mut Client, host: &str) -> Result<String, CliError> {
+    let body = client.request(Method::DELETE, &format!("/hosts/{}", encoded(host)), "").await?;
+    let Retirement { instances, live } =
+        serde_json::from_slice(&body).map_err(CliError::failure)?;
+    let effect = if live { "instances to remove once it stops" } else { "instances removed" };
+    Ok(format!("retired {host}; {effect}: {instances}"))
 }
 
 /// Applies `--missing-status`.

@@ -11,7 +11,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header};
 use axum::middleware::{from_fn_with_state, map_response_with_state};
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
+use axum::routing::{self, get};
 use axum::{Extension, Router};
 use futures_util::stream;
 use percent_encoding::percent_decode_str;
@@ -30,6 +30,7 @@ use crate::services::{self, Address, Cause};
 use mumbai_gossip::protocol::Machine;
 use mumbai_gossip::wire::Reason;
 use mumbai_gossip::{Node, NodeError};
+use mumbai_gossip_proto::internal::is_node_id;
 
 /// Time in which the node answers a health check. Kubernetes gives up after a second.
 const HEALTH_TIMEOUT: Duration = Duration::from_millis(800);
@@ -56,6 +57,7 @@ pub(super) fn router(shared: Arc<Shared>, access: Access) -> Router {
         .route("/keys/{*key}", get(read).put(write).delete(delete))
         .route("/events", get(follow))
         .route("/services", get(list_services))
+        .route("/hosts/{id}", routing::delete(retire))
         .route("/targets", get(list_targets))
         .route("/metrics", get(export_metrics))
         .route("/openapi.json", get(description))
@@ -255,6 +257,15 @@ async fn delete(State(shared): State<Arc<Shared>>, uri: Uri) -> Result<StatusCod
     Ok(StatusCode::NO_CONTENT)
 }
 
+async fn retire(State(shared): State<Arc<Shared>>, uri: Uri) -> Result<Response, Failure> {
+    let host = decoded(&uri, "/hosts/").filter(|id| is_node_id(id)).ok_or_else(|| {
+        let error = "a host is named by its node id, as in the HOST column of `services`";
+        Failure::new(StatusCode::BAD_REQUEST, error)
+    })?;
+    shared.loaded().await?;
+    Ok(json(&shared.directory.retire(&host).await?))
+}
+
 /// The failure that a deletion reports with `failed` and `address`.
 fn instance_failure(uri: &Uri) -> Result<Option<services::Failure>, Failure> {
     let Some(cause) = parameter(uri, "failed") else { return Ok(None) };
@@ -335,10 +346,13 @@ async fn value(body: Body) -> Result<Value, Failure> {
 
 /// The key in the path.
 fn key(uri: &Uri) -> Result<String, Failure> {
-    let path = uri.path().strip_prefix("/keys/").unwrap_or_default();
-    let key = percent_decode_str(path).decode_utf8();
     let error = "the key in the path must be percent-encoded UTF-8";
-    key.map(Into::into).map_err(|_| Failure::new(StatusCode::BAD_REQUEST, error))
+    decoded(uri, "/keys/").ok_or_else(|| Failure::new(StatusCode::BAD_REQUEST, error))
+}
+
+/// The rest of the path after `prefix`.
+fn decoded(uri: &Uri, prefix: &str) -> Option<String> {
+    percent_decode_str(uri.path().strip_prefix(prefix)?).decode_utf8().ok().map(Into::into)
 }
 
 /// The value of one parameter, for a route that ignores unknown parameters.

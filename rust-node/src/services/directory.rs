@@ -6,8 +6,8 @@ use std::time::Duration;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use super::catalog::Overrides;
-use super::instance::Instance;
-use super::notes::{self, Cause, Failure};
+use super::instance::{Instance, Retirement};
+use super::notes::{self, Cause, Failure, Note};
 use super::partition::Timeouts;
 use super::tracker::{Condition, Need, Tracker, unix_seconds};
 use super::{Address, CheckStatus};
@@ -138,15 +138,29 @@ impl Directory {
         expire.await
     }
 
+    /// The catalog after a survey. Notes and hidden keys cause no events, so the catalog could
+    /// otherwise lack their latest changes.
+    async fn surveyed(&self) -> Result<OwnedMutexGuard<Tracker>, NodeError> {
+        self.tracker.lock().await.require(Need::Survey);
+        self.current().await
+    }
+
+    /// Tells all agents that a host is gone for good.
+    pub(crate) async fn retire(&self, host: &str) -> Result<Retirement, NodeError> {
+        let retirement = self.surveyed().await?.catalog.retirement(host);
+        let note = Note::Retired(host).key();
+        self.node.write(move |machine, now| machine.write_tombstone(now, &note)).await?;
+        self.tracker.lock().await.require(Need::Survey);
+        Ok(retirement)
+    }
+
     /// Deletes a key and its status, even if the instance is failing or unreachable.
     pub(crate) async fn force_delete(
         &self,
         key: String,
         keeps_maintenance: bool,
     ) -> Result<(), NodeError> {
-        // Notes cause no events, so only a survey tells whether the instance is missing, or still is.
-        self.tracker.lock().await.require(Need::Survey);
-        let is_missing = self.current().await?.catalog.is_missing(&key);
+        let is_missing = self.surveyed().await?.catalog.is_missing(&key);
         let delete = self.node.write(move |machine, now| {
             if keeps_maintenance && is_in_maintenance(machine, &key) {
                 return Ok(());
@@ -163,7 +177,11 @@ impl Directory {
             Ok(())
         });
         delete.await?;
-        self.tracker.lock().await.require(Need::Survey);
+        let emptied = self.surveyed().await?.catalog.emptied_hosts();
+        for host in emptied.iter().filter(|_| is_missing) {
+            // The deletion has succeeded, even if a full store has no room for this note.
+            let _ = self.retire(host).await;
+        }
         Ok(())
     }
 }

@@ -58,6 +58,15 @@ impl Instance {
     }
 }
 
+/// The response to `DELETE /hosts/ID`.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Retirement {
+    /// The number of instances that the host has, unless it was retired before.
+    pub(crate) instances: usize,
+    /// The host is still a live member, so its instances stay until it is lost.
+    pub(crate) live: bool,
+}
+
 /// Whether a value marks its key as being in maintenance, whatever the key held before.
 pub(crate) fn is_maintenance(value: &serde_json::Value) -> bool {
     value == "maintenance"

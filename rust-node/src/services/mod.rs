@@ -8,13 +8,16 @@ mod note_index;
 mod notes;
 mod partition;
 mod remains;
+mod retirement;
 mod status;
 mod tracker;
 
 pub(crate) use address::Address;
 pub(crate) use catalog::Overrides;
 pub(crate) use directory::Directory;
-pub(crate) use instance::{Instance, InstanceState, dns_problem, duration_text, is_maintenance};
+pub(crate) use instance::{
+    Instance, InstanceState, Retirement, dns_problem, duration_text, is_maintenance,
+};
 pub(crate) use notes::{Cause, Failure};
 pub(crate) use partition::Timeouts;
 pub(crate) use status::CheckStatus;

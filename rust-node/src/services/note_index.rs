@@ -17,6 +17,9 @@ pub(super) struct NoteIndex {
     /// When each host was last lost. All times in this module are Unix milliseconds.
     lost: BTreeMap<String, u64>,
     healed: u64,
+    retired: BTreeMap<String, u64>,
+    /// The time and the host of each retirement that was canceled.
+    returned: BTreeSet<(u64, String)>,
 }
 
 impl NoteIndex {
@@ -31,6 +34,13 @@ impl NoteIndex {
             }
             Note::Lost(host) => set(&mut self.lost, host, time),
             Note::Healed => self.healed = time.unwrap_or(0),
+            Note::Retired(host) => set(&mut self.retired, host, time),
+            Note::Returned { host, retired_at } if is_stored => {
+                self.returned.insert((retired_at, host.to_owned()));
+            }
+            Note::Returned { host, retired_at } => {
+                self.returned.remove(&(retired_at, host.to_owned()));
+            }
         }
         None
     }
@@ -55,6 +65,17 @@ impl NoteIndex {
             (key, note)
         };
         keys.into_iter().map(question).collect()
+    }
+
+    /// The hosts that are retired, and since when.
+    pub(super) fn retired_hosts(&self) -> BTreeMap<String, u64> {
+        let mut retired = self.retired.clone();
+        for (_, host) in
+            self.returned.iter().filter(|(at, host)| self.retired.get(host) == Some(at))
+        {
+            retired.remove(host);
+        }
+        retired
     }
 
     /// The hosts that an agent lost in a partition that has not healed, and when.

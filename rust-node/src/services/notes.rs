@@ -72,6 +72,11 @@ pub(super) enum Note<'a> {
     Lost(&'a str),
     /// The writer's partition has healed, which cancels all earlier `Lost` notes.
     Healed,
+    /// The host with this id is gone for good.
+    Retired(&'a str),
+    /// The host is not gone, which cancels the `Retired` note with this timestamp. Comparing the
+    /// timestamps of the two notes instead would depend on their writers' clocks.
+    Returned { host: &'a str, retired_at: u64 },
 }
 
 impl<'a> Note<'a> {
@@ -90,11 +95,16 @@ impl<'a> Note<'a> {
                 Some(Self::Failed { key, failure: Failure { cause, address }, ahead })
             }
             Some(("lost", host)) => Some(Self::Lost(host)),
+            Some(("retired", host)) => Some(Self::Retired(host)),
+            Some(("returned", rest)) => {
+                let (retired_at, host) = rest.split_once('/')?;
+                Some(Self::Returned { host, retired_at: retired_at.parse().ok()? })
+            }
             _ => (text == "healed").then_some(Self::Healed),
         }
     }
 
-    fn key(&self) -> String {
+    pub(super) fn key(&self) -> String {
         match self {
             Self::Failed { key, failure: Failure { cause, address }, ahead } => {
                 let ahead = ahead.map(|timestamp| format!("@{timestamp}")).unwrap_or_default();
@@ -102,6 +112,10 @@ impl<'a> Note<'a> {
             }
             Self::Lost(host) => format!("{NOTE_PREFIX}lost/{host}"),
             Self::Healed => format!("{NOTE_PREFIX}healed"),
+            Self::Retired(host) => format!("{NOTE_PREFIX}retired/{host}"),
+            Self::Returned { host, retired_at } => {
+                format!("{NOTE_PREFIX}returned/{retired_at}/{host}")
+            }
         }
     }
 

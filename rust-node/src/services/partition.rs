@@ -30,7 +30,7 @@ impl Timeouts {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Peer {
     pub(super) id: String,
     pub(super) state: State,
@@ -75,8 +75,8 @@ pub(super) enum Connectivity {
         outage: Outage,
         until: Instant,
     },
-    /// Still cut off, but the retention time has run out.
-    Expired,
+    /// Still cut off from the peers of the outage, but the retention time has run out.
+    Expired(Outage),
 }
 
 impl Connectivity {
@@ -85,13 +85,14 @@ impl Connectivity {
             ids(peers.iter().filter(|peer| peer.state == State::Alive && !peer.is_unreached));
         let lost = &lost_together(peers, timeouts.together) | &unreached(peers, timeouts.together);
         let (mut outage, until) = match self {
-            Self::Connected | Self::Expired if lost.is_empty() && !alive.is_empty() => {
+            Self::Connected | Self::Expired(_) if lost.is_empty() && !alive.is_empty() => {
                 return Self::Connected;
             }
             Self::Connected if !lost.is_empty() => {
                 (Outage { peers: BTreeMap::new(), deadline: now + timeouts.retention }, None)
             }
-            Self::Connected | Self::Expired => return self,
+            Self::Expired(outage) if outage.peers.is_empty() => return Self::Connected,
+            Self::Connected | Self::Expired(_) => return self,
             Self::Partitioned(outage) => (outage, None),
             Self::Recovering { outage, until } => (outage, Some(until)),
         };
@@ -99,7 +100,7 @@ impl Connectivity {
         let until = until.unwrap_or(now + timeouts.recovery);
         match outage.update(&alive, now, timeouts.recovery) {
             true if now < outage.deadline => Self::Partitioned(outage),
-            true => Self::Expired,
+            true => Self::Expired(outage),
             false if now < until => Self::Recovering { outage, until },
             false => Self::Connected,
         }
@@ -128,15 +129,25 @@ impl Connectivity {
         }
     }
 
+    /// Stops waiting for the hosts that are gone for good.
+    pub(super) fn forget(&mut self, is_gone: impl Fn(&str) -> bool) {
+        match self {
+            Self::Partitioned(outage) | Self::Recovering { outage, .. } | Self::Expired(outage) => {
+                outage.peers.retain(|id, _| !is_gone(id));
+            }
+            Self::Connected => {}
+        }
+    }
+
     pub(super) fn is_cut_off(&self) -> bool {
-        matches!(self, Self::Partitioned(_) | Self::Expired)
+        matches!(self, Self::Partitioned(_) | Self::Expired(_))
     }
 
     /// The outage whose services are retained.
     pub(super) fn outage(&self) -> Option<&Outage> {
         match self {
             Self::Partitioned(outage) | Self::Recovering { outage, .. } => Some(outage),
-            Self::Connected | Self::Expired => None,
+            Self::Connected | Self::Expired(_) => None,
         }
     }
 }
@@ -241,7 +252,10 @@ pub(super) mod tests {
     fn retention_is_bounded_and_does_not_start_again() {
         for lost in ["a7 b7", "a7 b7 c0"] {
             assert_eq!(retained(&after(&[(0, lost), (99, "c0")])), "ab");
-            assert!(matches!(after(&[(0, lost), (100, lost), (101, lost)]), Connectivity::Expired));
+            assert!(matches!(
+                after(&[(0, lost), (100, lost), (101, lost)]),
+                Connectivity::Expired(_)
+            ));
         }
     }
 
@@ -276,6 +290,17 @@ pub(super) mod tests {
         assert!(state.is_cut_off());
         let state = state.next(&peers("a30 b7 c0"), now + Duration::from_secs(70), timeouts);
         assert_eq!((state.is_cut_off(), retained(&state).as_str()), (true, "abd"));
+    }
+
+    #[test]
+    fn a_partition_ends_when_the_lost_hosts_are_retired_even_if_no_peer_is_left() {
+        let timeouts = Timeouts::new(Duration::from_secs(100), &Parameters::default());
+        for second in [1, 100] {
+            let mut state = after(&[(0, "a7 b7"), (second, "")]);
+            assert!(state.is_cut_off());
+            state.forget(|_| true);
+            assert!(!state.next(&[], Instant::now(), timeouts).is_cut_off(), "{second}");
+        }
     }
 
     #[test]

@@ -12,7 +12,9 @@ use super::note_index::NoteIndex;
 use super::notes::{self, FEW_FAILURES, MAX_FAILURES, Note};
 use super::partition::{Connectivity, Peer, Timeouts};
 use super::remains::Remains;
+use super::retirement::Returns;
 use crate::terminal::one_line;
+use mumbai_gossip::protocol::Machine;
 use mumbai_gossip::wire::Entry;
 use mumbai_gossip::{Event, Node, NodeError, State, Subscription};
 
@@ -60,6 +62,7 @@ pub(super) struct Tracker {
     timeouts: Timeouts,
     pub(super) catalog: Catalog,
     notes: NoteIndex,
+    returns: Returns,
     connectivity: Connectivity,
     pub(super) condition: Condition,
     need: Need,
@@ -79,6 +82,7 @@ impl Tracker {
             timeouts,
             catalog: Catalog::new(id),
             notes: NoteIndex::default(),
+            returns: Returns::default(),
             connectivity: Connectivity::Connected,
             condition: Condition::default(),
             need: Need::Reload,
@@ -188,7 +192,8 @@ impl Tracker {
         });
         let peers: Vec<_> = peers.collect();
         let kind = mem::discriminant(&self.connectivity);
-        self.follow_connectivity(&peers).await?;
+        let retired = self.follow_retirements(&peers).await?;
+        self.follow_connectivity(&peers, &retired).await?;
         let is_partitioned = self.connectivity.is_cut_off();
         let condition = Condition {
             is_partitioned,
@@ -204,17 +209,44 @@ impl Tracker {
             self.log_connectivity(before.is_partitioned, !unreached.is_empty());
         }
         self.catalog.set_peers(&peers, self.connectivity.outage(), unix_seconds());
+        self.catalog.set_retired(retired);
         let questions = self.notes.questions(self.catalog.take_questions());
         let remains = self.node.call(|machine, _| Remains::read(machine, questions)).await?;
         self.catalog.explain_absences(&remains);
         Ok(())
     }
 
+    /// Cancels the retirement of each host that is not gone, and returns the other retired hosts.
+    async fn follow_retirements(&mut self, peers: &[Peer]) -> Result<BTreeSet<String>, NodeError> {
+        let mut retired = self.notes.retired_hosts();
+        // A host that a starting agent has yet to meet is not absent.
+        if self.is_loaded {
+            for (host, retired_at) in self.returns.find(&retired, peers, unix_seconds() * 1_000) {
+                tracing::info!("{host} is a live member, so it is no longer retired");
+                retired.remove(&host);
+                let write = move |machine: &mut Machine, now| {
+                    Note::Returned { host: &host, retired_at }.write(machine, now);
+                };
+                self.node.call(write).await?;
+            }
+        }
+        Ok(retired.into_keys().collect())
+    }
+
     /// Updates the connectivity, and notes its changes for agents that start during a partition.
-    async fn follow_connectivity(&mut self, peers: &[Peer]) -> Result<(), NodeError> {
+    async fn follow_connectivity(
+        &mut self,
+        peers: &[Peer],
+        retired: &BTreeSet<String>,
+    ) -> Result<(), NodeError> {
+        let counts = |peer: &&Peer| peer.state == State::Alive || !retired.contains(&peer.id);
+        let peers = &peers.iter().filter(counts).cloned().collect::<Vec<_>>();
+        let is_gone = |id: &str| retired.contains(id) && peers.iter().all(|peer| peer.id != id);
+        self.connectivity.forget(is_gone);
         let (now, timeouts) = (Instant::now(), self.timeouts);
         let age = |at: u64| Duration::from_secs(unix_seconds().saturating_sub(at / 1_000));
-        let noted = self.notes.lost_hosts().map(|(id, at)| (id, age(at)));
+        let noted = self.notes.lost_hosts().filter(|(id, _)| !retired.contains(*id));
+        let noted = noted.map(|(id, at)| (id, age(at)));
         let noted: BTreeMap<_, _> =
             noted.filter(|(id, age)| *id != self.id && *age < timeouts.retention).collect();
         let (before, was_connected) = (self.lost_peers(), self.is_connected());
@@ -271,7 +303,7 @@ impl Tracker {
                  only they have for up to {seconds} s; check the network",
                 outage.peers.len(),
             ),
-            Connectivity::Expired => tracing::warn!(
+            Connectivity::Expired(_) => tracing::warn!(
                 "this node is cut off and --isolation-timeout has passed: dropping the services \
                  of its lost peers; check the network"
             ),

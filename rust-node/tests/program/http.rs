@@ -248,7 +248,11 @@ fn the_description_is_complete() {
             assert_eq!(response.status, status, "{request}");
             assert!(response.body.contains(error), "{request}");
             let path = path.split('?').next().unwrap();
-            let template = if path.starts_with("/keys/") { "/keys/{key}" } else { path };
+            let template = match path.get(1..).and_then(|path| path.split_once('/')) {
+                Some(("keys", _)) => "/keys/{key}",
+                Some(("hosts", _)) => "/hosts/{id}",
+                _ => path,
+            };
             let mut documented = &description["paths"][template][method.to_lowercase()]["responses"]
                 [status.to_string()];
             if let Some(reference) = documented["$ref"].as_str() {
@@ -278,6 +282,10 @@ fn the_description_is_complete() {
         check(&free, method, "/keys/a", "1", 403, "Host header");
         check(&free, method, "/keys/%ff", "1", 400, "percent-encoded UTF-8");
     }
+    check(&closed, "DELETE", "/hosts/h", "", 401, "Authorization: Bearer");
+    check(&free, "DELETE", "/hosts/h", "", 403, "Host header");
+    check(&free, "DELETE", "/hosts/api%2F1", "", 400, "node id");
+    check(&free, "DELETE", "/hosts/h", "", 200, r#"{"instances":0,"live":false}"#);
     check(&free, "DELETE", "/keys/a?failed=often", "", 400, "check, exit or expiry");
     check(&free, "GET", "/keys/%ff", "", 400, "percent-encoded UTF-8");
     for path in ["/keys?prefx=a", "/events?prefx=a", "/services?prefx=a", "/targets?prefx=a"] {
@@ -294,6 +302,7 @@ fn the_description_is_complete() {
     check(&free, "DELETE", "/keys/a", "", 404, r#""reason":"entry.unknown""#);
     check(&free, "PUT", "/keys/a", &largest, 204, "");
     check(&free, "PUT", "/keys/b", "1", 507, r#""reason":"entry.capacity""#);
+    check(&free, "DELETE", "/hosts/h", "", 507, r#""reason":"entry.capacity""#);
     for path in ["/members", "/keys", "/keys/a", "/services", "/targets", "/metrics"] {
         check(&free, "GET", path, "", 200, "");
     }

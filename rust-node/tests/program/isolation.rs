@@ -48,6 +48,50 @@ async fn an_isolated_agent_keeps_its_services_for_a_bounded_time() {
 }
 
 #[tokio::test]
+async fn retiring_the_lost_hosts_ends_a_partition_and_they_come_back_whole() {
+    let (agent, _node, peers) = cluster(&[]).await;
+    let list = List::new();
+    let _follow = list.follow(&agent, &[]);
+    list.becomes("[a:1 b:1]").await;
+    let is_connected = || agent.get("/ready?connected").contains(" 200 ");
+    // The second round shows that a host that has returned counts again.
+    for _ in 0..2 {
+        peers.iter().for_each(|peer| peer.signal("STOP"));
+        until_hidden(&agent).await;
+        assert_eq!((targets(&agent), is_connected()), (2, false));
+        for id in ["a", "b"] {
+            assert_eq!(
+                agent.says("retire", &[id]),
+                format!("retired {id}; instances removed: 1\n")
+            );
+        }
+        assert_eq!((targets(&agent), is_connected()), (0, true));
+        assert_eq!(agent.says("services", &[]).matches("its host was retired").count(), 2);
+        list.becomes("[]").await;
+        peers.iter().for_each(|peer| peer.signal("CONT"));
+        list.becomes("[a:1 b:1]").await;
+    }
+}
+
+#[tokio::test]
+async fn hosts_that_are_retired_before_they_stop_cause_no_partition_and_no_outage() {
+    let (agent, _node, peers) = cluster(&[]).await;
+    for id in ["a", "b"] {
+        assert!(agent.says("retire", &[id]).ends_with("once it stops: 1\n"));
+    }
+    assert_eq!(targets(&agent), 2);
+    drop(peers);
+    until_hidden(&agent).await;
+    let late = Agent::new();
+    let _late = late.start(&["--seed", &agent.address()]);
+    for agent in [&agent, &late] {
+        let removed = async || agent.says("services", &[]).matches("deregistered").count() == 2;
+        until("both are removed", removed).await;
+        assert!(targets(agent) == 0 && agent.get("/metrics").contains("_partitioned 0\n"));
+    }
+}
+
+#[tokio::test]
 async fn retention_can_be_turned_off() {
     let (agent, _node, peers) = cluster(&["--isolation-timeout=0"]).await;
     drop(peers);
@@ -125,4 +169,8 @@ async fn an_agent_that_restarts_during_a_partition_keeps_serving_what_its_partne
         assert_eq!(agent.says("delete", &[key, "--force"]), "");
     }
     list.becomes("[]").await;
+    until("nothing is left to wait for", async || {
+        partner.get("/ready?connected").contains(" 200 ")
+    })
+    .await;
 }

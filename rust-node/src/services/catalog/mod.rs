@@ -9,7 +9,7 @@ use std::mem;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use super::instance::{Instance, InstanceState, duration_text, is_maintenance, names};
+use super::instance::{Instance, InstanceState, Retirement, duration_text, is_maintenance, names};
 use super::partition::{Outage, Peer};
 use super::{Address, Cause, CheckStatus};
 use lifecycle::{Event, Phase};
@@ -33,6 +33,7 @@ enum Host {
     Left,
     Dead { last_heard: u64 },
     Unknown,
+    Retired,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -80,6 +81,16 @@ impl Record {
         self.phase.is_visible() || self.phase == Phase::Maintenance
     }
 
+    fn is_in(&self, state: InstanceState) -> bool {
+        self.verdict.is_some_and(|verdict| verdict.state == state)
+    }
+
+    /// The id of the node on which the instance depends. A permanent entry has none.
+    fn host_id(&self) -> Option<&String> {
+        let Entry { source_node, registered, deleted: is_note, .. } = &*self.about.entry;
+        (*registered || *is_note).then_some(source_node)
+    }
+
     fn is_served(&self) -> bool {
         self.verdict.is_some_and(|verdict| verdict.is_served)
     }
@@ -119,6 +130,7 @@ pub(super) struct Catalog {
     starts: BTreeMap<String, u64>,
     /// The hosts of the current outage.
     lost: BTreeSet<String>,
+    retired: BTreeSet<String>,
     overrides: Overrides,
     outdated: Outdated,
 }
@@ -134,6 +146,7 @@ impl Catalog {
             hosts: BTreeMap::new(),
             starts: BTreeMap::new(),
             lost: BTreeSet::new(),
+            retired: BTreeSet::new(),
             overrides: Overrides::new(),
             outdated: Outdated::All,
         }
@@ -229,7 +242,7 @@ impl Catalog {
         }
         // The member list forgets a host after a minute, but its instances still need explaining.
         for (id, host) in &self.hosts {
-            if !hosts.contains_key(id) && matches!(host, Host::Left | Host::Dead { .. }) {
+            if !hosts.contains_key(id) && *host > Host::OneWay {
                 hosts.insert(id.clone(), *host);
             }
         }
@@ -240,6 +253,48 @@ impl Catalog {
         let mut changed = &old_lost ^ &self.lost;
         changed.extend(ids.filter(|id| old_hosts.get(*id) != self.hosts.get(*id)).cloned());
         self.reconsider(&changed);
+    }
+
+    /// Call [`set_peers`](Self::set_peers) first.
+    pub(super) fn set_retired(&mut self, retired: BTreeSet<String>) {
+        // The note of a retirement expires after a day, but that does not bring the host back.
+        for id in self.retired.difference(&retired) {
+            if !self.is_live(id) {
+                self.hosts.insert(id.clone(), Host::Retired);
+            }
+        }
+        let before = mem::replace(&mut self.retired, retired);
+        self.reconsider(&(&before ^ &self.retired));
+    }
+
+    /// What retiring a host affects.
+    pub(super) fn retirement(&self, id: &str) -> Retirement {
+        let own = self.records.values().filter(|it| it.host_id().is_some_and(|host| host == id));
+        let is_left_alone = |record: &Record| {
+            record.is_in(InstanceState::Deregistered) || record.is_in(InstanceState::Maintenance)
+        };
+        Retirement {
+            instances: own.filter(|it| !is_left_alone(it)).count(),
+            live: self.is_live(id),
+        }
+    }
+
+    /// The hosts of the outage whose instances were deleted, once the outage has no instance left.
+    /// Retiring them earlier could end the partition, and drop the instances that remain.
+    pub(super) fn emptied_hosts(&self) -> BTreeSet<String> {
+        if self.lost.is_empty() {
+            return BTreeSet::new();
+        }
+        let is_lost = |id: &String| self.lost.contains(id) && !self.is_live(id);
+        let lost = || self.records.values().filter(|it| it.host_id().is_some_and(is_lost));
+        if lost().any(|record| record.is_in(InstanceState::Unreachable)) {
+            return BTreeSet::new();
+        }
+        lost()
+            .filter(|it| it.phase == Phase::Stopped)
+            .filter_map(Record::host_id)
+            .cloned()
+            .collect()
     }
 
     /// Takes another look at the instances of these hosts.
@@ -269,7 +324,7 @@ impl Catalog {
         times.sort_unstable();
         let overflow = times.iter().rev().nth(MAX_DELETED).copied();
         self.records.retain(|key, record| {
-            let is_settled = record.phase == Phase::Stopped
+            let is_settled = record.is_in(InstanceState::Deregistered)
                 || record.about.address.is_none()
                 || running.contains(names(key).0);
             let is_old = is_settled && record.since <= now.saturating_sub(REMEMBER);
@@ -282,12 +337,15 @@ impl Catalog {
     }
 
     fn host(&self, record: &Record) -> Host {
-        let Entry { source_node: id, registered, deleted: is_note, .. } = &*record.about.entry;
-        // A permanent entry does not depend on its writer.
-        if !(*registered || *is_note) || *id == self.own_id {
-            return Host::Live;
+        match record.host_id().filter(|id| **id != self.own_id) {
+            None => Host::Live,
+            Some(id) if self.retired.contains(id) && !self.is_live(id) => Host::Retired,
+            Some(id) => self.hosts.get(id).copied().unwrap_or(Host::Unknown),
         }
-        self.hosts.get(id).copied().unwrap_or(Host::Unknown)
+    }
+
+    fn is_live(&self, id: &str) -> bool {
+        id == self.own_id || self.hosts.get(id).is_some_and(|host| *host <= Host::OneWay)
     }
 
     fn host_event(&self, record: &Record) -> Event {
@@ -303,8 +361,12 @@ impl Catalog {
 
     /// The rule. An instance is served while it is passing, and for its lease after its host is
     /// lost. If the host was lost in a partition, the instance stays served unless its service is
-    /// `covered`.
+    /// `covered`. The instances of a retired host keep their phases, in case the host returns.
     fn verdict(&self, key: &str, record: &Record, covered: &BTreeSet<&str>) -> Verdict {
+        if record.phase.state() == InstanceState::Unreachable && self.host(record) == Host::Retired
+        {
+            return Verdict { state: InstanceState::Deregistered, is_served: false };
+        }
         let is_served = match record.phase {
             Phase::Passing => true,
             Phase::Leased => self.host(record) != Host::OneWay,
@@ -377,7 +439,11 @@ impl Catalog {
 
     /// The instances whose keys start with `prefix`, ordered by key.
     pub(super) fn instances(&self, prefix: &str, now: u64) -> Vec<Instance> {
-        with_prefix(&self.records, prefix).filter_map(|(key, _)| self.instance(key, now)).collect()
+        // The store has the instances of a retired host for a day, so `forget` cannot drop them.
+        let is_old =
+            |it: &Record| it.is_in(InstanceState::Deregistered) && it.since + REMEMBER <= now;
+        let listed = with_prefix(&self.records, prefix).filter(|(_, record)| !is_old(record));
+        listed.filter_map(|(key, _)| self.instance(key, now)).collect()
     }
 
     /// Whether the instance at `key` has lost its key although nobody stopped it.
@@ -430,6 +496,7 @@ impl Catalog {
                 status.map_or_else(|| cause.to_owned(), |status| status.failure)
             }
             (.., Host::OneWay) => "its agent sends gossip but receives none".to_owned(),
+            (.., Host::Retired) => "its host was retired".to_owned(),
             (.., Host::Left) => "its agent left the cluster".to_owned(),
             (.., Host::Dead { last_heard }) => {
                 let silence = duration_text(now.saturating_sub(last_heard));

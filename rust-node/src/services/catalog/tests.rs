@@ -172,6 +172,43 @@ fn an_agent_that_finds_a_host_already_lost_does_not_count_from_the_registration(
 }
 
 #[test]
+fn a_retired_host_loses_its_instances_and_its_lease_while_it_is_not_live() {
+    let mut agent = Agent::with("api/a api/b");
+    agent.catalog.set_retired(["a".to_owned()].into());
+    assert_eq!(agent.sees(1, "a0 b0 c0", ""), "api/a api/b");
+    assert_eq!(agent.sees(7, "a7 b0 c0", ""), "api/b");
+    assert_eq!(agent.explains("api/a"), "api/a on a is deregistered: its host was retired");
+    assert_eq!(agent.sees(9, "a0 b0 c0", ""), "api/a api/b");
+}
+
+#[test]
+fn the_instances_of_a_retired_host_do_not_come_back_when_the_note_expires() {
+    let (mut agent, next_day) = (Agent::with("api/a"), 24 * 3_600);
+    agent.sees(30, "a30 b0 c0", "api/a");
+    agent.catalog.set_retired(["a".to_owned()].into());
+    agent.sees(100, "b0 c0", "api/a");
+    agent.catalog.set_retired([].into());
+    agent.sees(next_day, "b0 c0", "api/a");
+    assert!(agent.catalog.instances("", next_day).is_empty());
+    agent.sees(next_day, "b0 c0", "");
+    agent.catalog.forget(next_day);
+    assert!(agent.catalog.records.is_empty());
+}
+
+#[test]
+fn deleting_instances_empties_their_hosts_only_once_the_outage_has_no_other_instance() {
+    let mut agent = Agent::with("api/a api/b");
+    agent.sees(7, "a7 b7 c7", "api/a api/b");
+    let [a, b] = ["api/a", "api/b"].map(|key| tombstone(&service(key), 50));
+    let emptied = [[Arc::clone(&a), service("api/b")], [a, b]].map(|store| {
+        agent.finds(&store);
+        agent.catalog.evaluate(1_010, true);
+        agent.catalog.emptied_hosts().into_iter().collect::<String>()
+    });
+    assert_eq!(emptied, ["", "ab"]);
+}
+
+#[test]
 fn a_setting_is_not_an_instance() {
     let mut agent = Agent::with("api/a");
     let setting =
