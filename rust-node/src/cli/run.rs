@@ -69,8 +69,11 @@ async fn run_node(settings: &Settings, listen: SocketAddr, config: Config) -> Re
     }
     systemd::report_stop();
     if let Some(server) = &server {
+        if settings.http_drain().is_none() {
+            server.await_deregistrations().await;
+        }
         server.drain();
-        drain(&node, settings.http_drain()).await;
+        drain(&node, settings.http_drain().unwrap_or_default()).await;
     }
     // Peers learn of the shutdown before any client does.
     node.stop().await;

@@ -76,7 +76,7 @@ pub(super) struct Settings {
     #[arg(long, value_name = "FILE")]
     http_token_file: Option<String>,
     /// Seconds to keep serving HTTP after SIGTERM, while `/ready` turns load balancers away
-    /// [default: 0]
+    /// [default: wait up to 1 second for services to deregister]
     #[arg(long, value_name = "SECONDS")]
     http_drain: Option<u16>,
     /// Milliseconds for which peers keep this node's registrations visible after losing it. A clean
@@ -289,8 +289,8 @@ impl Settings {
         Ok(Some((address, Access::new(token.as_ref()))))
     }
 
-    pub(super) fn http_drain(&self) -> Duration {
-        Duration::from_secs(self.http_drain.unwrap_or(0).into())
+    pub(super) fn http_drain(&self) -> Option<Duration> {
+        self.http_drain.map(|seconds| Duration::from_secs(seconds.into()))
     }
 
     pub(super) fn isolation_timeout(&self) -> Duration {

@@ -24,7 +24,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use axum::Router;
 use http_body_util::BodyExt;
@@ -56,6 +56,10 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
 const ERROR_PAUSE: Duration = Duration::from_millis(100);
 /// Time for responses that are under way when the server stops.
 const STOP_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The time that services get to deregister when the node stops. It delays each restart of an agent.
+const DEREGISTRATION: Duration = Duration::from_secs(1);
+const DEREGISTRATION_CHECK: Duration = Duration::from_millis(10);
 
 /// A running server. It serves until [`stop`](Self::stop).
 #[derive(Debug)]
@@ -105,6 +109,15 @@ impl Server {
     /// its connection. All else works as before.
     pub(crate) fn drain(&self) {
         self.shared.is_draining.store(true, Ordering::Relaxed);
+    }
+
+    /// Waits briefly until no registration with a `ttl` is left. The containers of a pod get SIGTERM
+    /// together, and a service that finds its agent gone would look like an outage.
+    pub(crate) async fn await_deregistrations(&self) {
+        let deadline = Instant::now() + DEREGISTRATION;
+        while !self.shared.renewals.is_empty() && Instant::now() < deadline {
+            tokio::time::sleep(DEREGISTRATION_CHECK).await;
+        }
     }
 
     /// Ends all connections, and returns when the port is free.

@@ -29,6 +29,23 @@ impl Renewals {
         }
     }
 
+    pub(super) fn get(&self, key: &str) -> Option<Instant> {
+        self.lock().get(key).copied()
+    }
+
+    /// Like [`set`](Self::set), unless the key was renewed since [`get`](Self::get) returned `old`.
+    /// All requests share one thread, so none can come between the two steps.
+    pub(super) fn replace(&self, key: &str, old: Option<Instant>, new: Option<Instant>) {
+        if self.get(key) == old {
+            self.set(key, new);
+        }
+    }
+
+    /// Whether no client is expected to repeat a request.
+    pub(super) fn is_empty(&self) -> bool {
+        self.lock().is_empty()
+    }
+
     /// Deletes the registrations that were not renewed in time.
     pub(super) async fn expire(&self, directory: &Directory, own_id: &str) {
         loop {

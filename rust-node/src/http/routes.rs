@@ -42,6 +42,9 @@ const MAX_BODY: usize = 1 << 16;
 /// The longest time between two renewals of a registration, in seconds.
 const MAX_TTL: u64 = 86_400;
 
+/// The time in which `register` repeats its report of a failing check.
+const REPORT_TTL: Duration = Duration::from_secs(3);
+
 const KEEP_MAINTENANCE: &str = "keep-maintenance";
 
 const NOT_SYNCED: &str = "the node has not finished its initial sync";
@@ -243,11 +246,19 @@ async fn delete(State(shared): State<Arc<Shared>>, uri: Uri) -> Result<StatusCod
     let keeps_maintenance = flag(KEEP_MAINTENANCE, parameter(&uri, KEEP_MAINTENANCE).as_deref())?;
     let failure = instance_failure(&uri)?;
     shared.loaded().await?;
+    let is_running = failure.as_ref().is_some_and(|failure| failure.cause == Cause::Check);
+    let end = shared.renewals.get(&key);
     let deleted = match failure {
         Some(failure) => shared.directory.fail(key.clone(), failure).await,
         None if force => shared.directory.force_delete(key.clone(), keeps_maintenance).await,
         None => shared.node.delete(key.as_str()).await,
     };
+    if is_running && deleted.is_ok() {
+        // The instance has no key, but it must still be able to deregister when this node stops.
+        shared.renewals.replace(&key, end, Some(Instant::now() + REPORT_TTL));
+    } else if matches!(deleted, Ok(()) | Err(NodeError::Refused(Reason::EntryUnknown))) {
+        shared.renewals.replace(&key, end, None);
+    }
     if deleted == Err(NodeError::Refused(Reason::EntryUnknown)) {
         let outage = shared.directory.explain_outage(&key).await?;
         let advice = "to remove the instance, use `delete --force` or add `?force`";

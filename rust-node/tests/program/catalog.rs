@@ -4,6 +4,8 @@ use std::fs;
 use std::io::Write;
 use std::net::TcpStream;
 
+use rustix::process::{Pid, Signal, kill_process};
+
 use crate::agent::{Agent, List};
 use crate::isolation::FAST;
 use crate::process::{Process, program};
@@ -95,6 +97,20 @@ async fn the_instance_of_a_retired_host_is_removed_everywhere_only_by_force() {
     assert!(agent.says("services", &[]).contains("deregistered"));
     list.becomes("[]").await;
     assert_eq!(agent.says("delete", &["api/1", "--force"]), "mumbai-gossip: no such key\n");
+}
+
+#[tokio::test]
+async fn a_service_that_stops_together_with_its_agent_is_deregistered_even_if_it_was_failing() {
+    for (check, state) in [("true", "passing"), ("false", "failing")] {
+        let (observer, host) = (Agent::new(), Agent::new());
+        let (_observer, node) = (observer.start(&[]), host.start(&["--seed", &observer.address()]));
+        let register = host.register_with("a:1", &["--check-command", check], "exec cat");
+        until_listed(&observer, state).await;
+        for process in [&node, &register.process] {
+            kill_process(Pid::from_child(&process.0), Signal::TERM).unwrap();
+        }
+        until_listed(&observer, "deregistered").await;
+    }
 }
 
 #[test]
