@@ -41,6 +41,10 @@ spec:
             - name: MUMBAI_GOSSIP_HTTP_TOKEN
               valueFrom:
                 secretKeyRef: {name: mumbai-gossip, key: http-token}
+            # For Prometheus and other clients that only read.
+            - name: MUMBAI_GOSSIP_HTTP_READ_TOKEN
+              valueFrom:
+                secretKeyRef: {name: mumbai-gossip, key: http-read-token, optional: true}
           ports:
             - {name: gossip, containerPort: 9100, protocol: UDP}
             - {name: http, containerPort: 7100}

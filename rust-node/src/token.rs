@@ -3,6 +3,7 @@
 use std::fmt;
 
 const VARIABLE: &str = "MUMBAI_GOSSIP_HTTP_TOKEN";
+const READ_VARIABLE: &str = "MUMBAI_GOSSIP_HTTP_READ_TOKEN";
 /// Shortest token, in characters.
 const MIN_TOKEN: usize = 16;
 
@@ -13,10 +14,19 @@ pub(crate) struct Token(String);
 impl Token {
     /// The token in a file, otherwise that of the environment, if there is one.
     pub(crate) fn find(file: Option<&str>) -> Result<Option<Self>, String> {
+        Self::read(file, VARIABLE)
+    }
+
+    /// The same for an agent's read-only token.
+    pub(crate) fn find_read_only(file: Option<&str>) -> Result<Option<Self>, String> {
+        Self::read(file, READ_VARIABLE)
+    }
+
+    fn read(file: Option<&str>, variable: &str) -> Result<Option<Self>, String> {
         let (text, source) = match file {
             Some(path) => (crate::text::read(path)?, path),
-            None => match std::env::var(VARIABLE) {
-                Ok(text) if !text.trim().is_empty() => (text, VARIABLE),
+            None => match std::env::var(variable) {
+                Ok(text) if !text.trim().is_empty() => (text, variable),
                 _ => return Ok(None),
             },
         };

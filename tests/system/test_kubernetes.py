@@ -257,6 +257,8 @@ def manifest():
     (directory / "cluster.key").write_text(subprocess.run([*commands["rust"], "keygen"], check=True, capture_output=True, text=True).stdout)
     token = secrets.token_hex()
     (directory / "http-token").write_text(token)
+    read_token = secrets.token_hex()
+    (directory / "http-read-token").write_text(read_token)
     service, pods = Service(specification["serviceName"], GATEWAY), {}
 
     def start(number):
@@ -273,7 +275,7 @@ def manifest():
     assert pods[0].request("GET", "/keys/city")[0] == 401, "a client needs the token"
     members = pods[0].execute("members").splitlines()[1:]
     assert len(members) == len(pods), f"the program lists other members in a container: {members}"
-    metrics = pods[0].request("GET", "/metrics", token=token)[1]
+    metrics = pods[0].request("GET", "/metrics", token=read_token)[1]
     for name in re.findall(r"mumbai_gossip_\w+", (ROOT / "deploy/prometheus/alerts.yml").read_text()):
         assert name in metrics, f"an alert uses {name}, which is not a metric"
     for pod in pods.values():

@@ -29,7 +29,7 @@ def configuration(site: Site) -> str:
 global: {{scrape_interval: 200ms, scrape_timeout: 200ms}}
 scrape_configs:
   - job_name: asked
-    http_sd_configs{asked.replace("localhost:7100", f"127.0.0.1:{site.agents[0][1]}")}
+    http_sd_configs{asked.replace("localhost:7100", f"127.0.0.1:{site.agents[2][1]}")}
   - job_name: written
     file_sd_configs: [{{files: [targets.json]}}]
 """
@@ -44,6 +44,9 @@ def test_prometheus_discovers_agents_and_forgets_a_deleted_one(site: Site) -> No
     require("prometheus")
     for agent in (0, 1):
         site.start_agent(agent)
+    (site.directory / "http.token").write_text("w" * 16)
+    (site.directory / "read.token").write_text("r" * 16)
+    site.start_agent(2, "--http-token-file=http.token", "--http-read-token-file=read.token")
     wait_until("agents are ready", lambda: all(site.keys(agent) == {} for agent in (0, 1)))
     for agent in (0, 1):
         write(site, agent, "PUT")

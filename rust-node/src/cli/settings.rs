@@ -75,6 +75,10 @@ pub(super) struct Settings {
     /// loopback address [default: the value of MUMBAI_GOSSIP_HTTP_TOKEN]
     #[arg(long, value_name = "FILE")]
     http_token_file: Option<String>,
+    /// File with a second token that can only read, for monitoring and `follow`
+    /// [default: the value of MUMBAI_GOSSIP_HTTP_READ_TOKEN]
+    #[arg(long, value_name = "FILE")]
+    http_read_token_file: Option<String>,
     /// Seconds to keep serving HTTP after SIGTERM, while `/ready` turns load balancers away
     /// [default: wait up to 1 second for services to deregister]
     #[arg(long, value_name = "SECONDS")]
@@ -253,6 +257,7 @@ impl Settings {
             plain: self.plain.or(file.plain),
             http: self.http.or(file.http),
             http_token_file: self.http_token_file.or(file.http_token_file),
+            http_read_token_file: self.http_read_token_file.or(file.http_read_token_file),
             http_drain: self.http_drain.or(file.http_drain),
             lease_ms: self.lease_ms.or(file.lease_ms),
             dns: self.dns.or(file.dns),
@@ -286,7 +291,10 @@ impl Settings {
                 "other hosts can connect to {address}; set a token with --http-token-file"
             )));
         }
-        Ok(Some((address, Access::new(token.as_ref()))))
+        let read_only = Token::find_read_only(self.http_read_token_file.as_deref());
+        let access =
+            read_only.and_then(|read_only| Access::new(token.as_ref(), read_only.as_ref()));
+        Ok(Some((address, access.map_err(CliError::usage)?)))
     }
 
     pub(super) fn http_drain(&self) -> Option<Duration> {

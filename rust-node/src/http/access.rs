@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use axum::extract::{Request, State};
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use sha2::{Digest, Sha256};
@@ -20,30 +20,59 @@ const PUBLIC: [&str; 4] = ["/health", "/ready", "/", "/openapi.json"];
 /// Which requests are answered.
 #[derive(Debug, Clone)]
 pub(crate) enum Access {
-    /// Those that have the token. This is its SHA-256, so that a comparison does not depend on its
-    /// length.
-    Token([u8; 32]),
+    /// Those that have a token.
+    Tokens { full: Secret, read_only: Option<Secret> },
     /// Those of this host. A web page of a stranger can send requests to this host too: once its
     /// name resolves to 127.0.0.1, the browser also shows it the answers. Only the Host header
     /// tells them apart.
     Local,
 }
 
-impl Access {
-    pub(crate) fn new(token: Option<&Token>) -> Self {
-        token.map_or(Self::Local, |token| Self::Token(Sha256::digest(token.as_str()).into()))
+/// The SHA-256 of a token, so that a comparison does not depend on the token's length.
+#[derive(Debug, Clone)]
+pub(crate) struct Secret([u8; 32]);
+
+impl Secret {
+    fn of(token: &str) -> Self {
+        Self(Sha256::digest(token).into())
     }
 
-    fn check(&self, headers: &HeaderMap) -> Result<(), Failure> {
+    fn matches(&self, other: &Self) -> bool {
+        self.0.ct_eq(&other.0).into()
+    }
+}
+
+impl Access {
+    pub(crate) fn new(full: Option<&Token>, read_only: Option<&Token>) -> Result<Self, String> {
+        match (full.map(Token::as_str), read_only.map(Token::as_str)) {
+            (None, None) => Ok(Self::Local),
+            (Some(full), read_only) if read_only != Some(full) => {
+                Ok(Self::Tokens { full: Secret::of(full), read_only: read_only.map(Secret::of) })
+            }
+            _ => Err("a read-only token needs a different token for writing; generate one with \
+                      `mumbai-gossip token`, and pass it with --http-token-file"
+                .to_owned()),
+        }
+    }
+
+    fn check(&self, method: &Method, headers: &HeaderMap) -> Result<(), Failure> {
         let text = |name| headers.get(name).and_then(|value| str::from_utf8(value.as_bytes()).ok());
         match self {
-            Self::Token(expected) => {
+            Self::Tokens { full, read_only } => {
                 let (scheme, given) = text(header::AUTHORIZATION)
                     .and_then(|value| value.split_once(' '))
                     .unwrap_or_default();
-                let given: [u8; 32] = Sha256::digest(without_comment(given)).into();
-                if scheme.eq_ignore_ascii_case("bearer") && bool::from(given.ct_eq(expected)) {
+                let given = Secret::of(without_comment(given));
+                let has = |it: &Secret| scheme.eq_ignore_ascii_case("bearer") && it.matches(&given);
+                let may_read = read_only.as_ref().is_some_and(has);
+                // The method decides, so that a new route is closed to the read-only token too.
+                if has(full) || (may_read && matches!(*method, Method::GET | Method::HEAD)) {
                     return Ok(());
+                }
+                if may_read {
+                    let error =
+                        "this token is read-only; use the one from the node's --http-token-file";
+                    return Err(Failure::new(StatusCode::FORBIDDEN, error));
                 }
                 let error = "missing or wrong token; send the node's token as `Authorization: Bearer TOKEN`";
                 Err(Failure::new(StatusCode::UNAUTHORIZED, error))
@@ -76,7 +105,7 @@ pub(super) async fn require(
     next: Next,
 ) -> Response {
     if !PUBLIC.contains(&request.uri().path())
-        && let Err(failure) = access.check(request.headers())
+        && let Err(failure) = access.check(request.method(), request.headers())
     {
         return failure.into_response();
     }

@@ -11,7 +11,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header};
 use axum::middleware::{from_fn_with_state, map_response_with_state};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{self, get};
+use axum::routing::{self, MethodRouter, get};
 use axum::{Extension, Router};
 use futures_util::stream;
 use percent_encoding::percent_decode_str;
@@ -51,20 +51,28 @@ const NOT_SYNCED: &str = "the node has not finished its initial sync";
 const LOST_ID: &str =
     "another node has this node's id and would delete its registrations; give each a unique --id";
 
+/// Every path. A `Router` does not reveal its paths, and the test of the read-only token needs them.
+fn routes() -> Vec<(&'static str, MethodRouter<Arc<Shared>>)> {
+    vec![
+        ("/health", get(health)),
+        ("/ready", get(ready)),
+        ("/members", get(list_members)),
+        ("/keys", get(entries)),
+        ("/keys/{*key}", get(read).put(write).delete(delete)),
+        ("/events", get(follow)),
+        ("/services", get(list_services)),
+        ("/hosts/{id}", routing::delete(retire)),
+        ("/targets", get(list_targets)),
+        ("/metrics", get(export_metrics)),
+        ("/openapi.json", get(description)),
+        ("/", get(page)),
+    ]
+}
+
 pub(super) fn router(shared: Arc<Shared>, access: Access) -> Router {
-    Router::new()
-        .route("/health", get(health))
-        .route("/ready", get(ready))
-        .route("/members", get(list_members))
-        .route("/keys", get(entries))
-        .route("/keys/{*key}", get(read).put(write).delete(delete))
-        .route("/events", get(follow))
-        .route("/services", get(list_services))
-        .route("/hosts/{id}", routing::delete(retire))
-        .route("/targets", get(list_targets))
-        .route("/metrics", get(export_metrics))
-        .route("/openapi.json", get(description))
-        .route("/", get(page))
+    routes()
+        .into_iter()
+        .fold(Router::new(), |router, (path, methods)| router.route(path, methods))
         .fallback(unknown_path)
         .method_not_allowed_fallback(unknown_method)
         .layer(from_fn_with_state(Arc::new(access), access::require))
@@ -383,4 +391,59 @@ fn parameters<const N: usize>(uri: &Uri, names: [&str; N]) -> Result<[Option<Str
         values[at] = Some(value.into_owned());
     }
     Ok(values)
+}
+
+#[cfg(test)]
+mod tests {
+    use hyper::service::Service;
+    use hyper_util::service::TowerToHyperService;
+
+    use super::*;
+    use crate::services::{Directory, Timeouts};
+    use crate::token::Token;
+    use mumbai_gossip::Config;
+
+    fn token(text: &str) -> Token {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        Token::find(file.path().to_str()).unwrap().unwrap()
+    }
+
+    #[tokio::test]
+    async fn the_read_only_token_reads_every_route_and_changes_nothing() {
+        let node = Node::start(Config::new("a", "127.0.0.1:0".parse().unwrap())).await.unwrap();
+        let (node, timeouts) = (Arc::new(node), Timeouts::new(Duration::ZERO, &Default::default()));
+        node.set("x", 1.into()).await.unwrap();
+        let directory = Directory::start(Arc::clone(&node), "a", timeouts);
+        let shared = Shared::new(Arc::clone(&node), directory, Duration::ZERO).await.unwrap();
+        let [full, read_only] = ["f", "r"].map(|letter| token(&letter.repeat(16)));
+        let access = Access::new(Some(&full), Some(&read_only)).unwrap();
+        let router = TowerToHyperService::new(router(Arc::new(shared), access));
+        let status = async |method: &str, route: &str, token: &Token| {
+            let path = route.split_once('{').map_or(route.into(), |(start, _)| format!("{start}x"));
+            let request = hyper::Request::builder().method(method).uri(path);
+            let request = request.header("authorization", format!("Bearer {}", token.as_str()));
+            let request = request.extension(IpAddr::from([127, 0, 0, 1])).body(Body::from("2"));
+            router.call(request.unwrap()).await.unwrap().status().as_u16()
+        };
+        let digest = async || node.call(|machine, _| machine.digest("")).await.unwrap();
+
+        let (before, mut refused) = (digest().await, Vec::new());
+        for (route, _) in routes() {
+            for method in ["GET", "HEAD", "PUT", "DELETE", "POST", "PATCH", "OPTIONS", "TRACE"] {
+                match (method, status(method, route, &read_only).await) {
+                    (_, 405) | ("GET" | "HEAD", 200) => {}
+                    ("GET" | "HEAD", status) => panic!("{method} {route}: {status}"),
+                    (_, status) => refused.push((method, route, status)),
+                }
+            }
+        }
+        assert_eq!(digest().await, before);
+        assert!(refused.contains(&("PUT", "/keys/{*key}", 403)));
+        for (method, route, refusal) in refused {
+            assert_eq!(refusal, 403, "{method} {route}");
+            let status = status(method, route, &full).await;
+            assert!(matches!(status, 200 | 204 | 405), "{method} {route}: {status}");
+        }
+    }
 }

@@ -100,6 +100,28 @@ async fn a_list_follows_the_next_node_when_one_hangs() {
 }
 
 #[tokio::test]
+async fn the_read_only_token_is_enough_to_follow_but_not_to_write() {
+    let (agent, list) = (Agent::new(), List::new());
+    let [full, read_only] = ["f", "r"].map(|name| {
+        fs::write(list.path(name), name.repeat(16)).unwrap();
+        list.path(name).display().to_string()
+    });
+    let flags = ["--http-read-token-file", &read_only, "--set=api/1=a:1"];
+    for other in [&[][..], &["--http-token-file", &read_only]] {
+        let error = agent.says("run", &[&["--id=a"], &flags[..], other].concat());
+        assert!(error.contains("needs a different token for writing"), "{error}");
+    }
+    let _node = agent.start(&[&flags[..], &["--http-token-file", &full]].concat());
+    let _follow = list.follow(&agent, &["--http-token-file", &read_only]);
+    list.becomes("[a:1]").await;
+    assert!(
+        agent.says("delete", &["api/1", "--http-token-file", &read_only]).contains("read-only")
+    );
+    assert_eq!(agent.says("delete", &["api/1", "--http-token-file", &full]), "");
+    list.becomes("[]").await;
+}
+
+#[tokio::test]
 async fn a_link_to_a_list_stays_a_link() {
     let (agent, list) = (Agent::new(), List::new());
     std::os::unix::fs::symlink("real", list.path("list")).unwrap();
