@@ -170,27 +170,20 @@ impl Tracker {
 
     async fn survey(&mut self) -> Result<(), NodeError> {
         let is_loaded = self.node.is_loaded().await?;
-        let members = self.node.members().await?;
-        let departed = self.node.departed_members().await?;
         let diagnostics = self.node.diagnostics().await?;
-        let read =
-            self.node.call(|machine, _| (machine.take_journal(), machine.unreached_members()));
-        let (journal, unreached) = read.await?;
+        let timeouts = self.timeouts;
+        let read = self.node.call(move |machine, now| {
+            // Advance the clock first, so that the silences are current.
+            machine.tick(now);
+            (Peer::list(machine, timeouts), machine.take_journal())
+        });
+        let (mut peers, journal) = read.await?;
         self.apply_journal(journal);
         self.is_loaded = is_loaded;
         // An agent that is cut off cannot tell on which side of a link the fault is.
-        let one_way: &[_] =
-            if self.connectivity.is_cut_off() { &[] } else { &diagnostics.one_way_members };
-        let peers = members.into_iter().map(|(address, member)| Peer {
-            id: member.id,
-            state: member.state,
-            silence: member.silence,
-            started: member.updated,
-            has_departed: departed.contains(&address),
-            is_one_way: one_way.contains(&address),
-            is_unreached: unreached.contains(&address),
-        });
-        let peers: Vec<_> = peers.collect();
+        if self.connectivity.is_cut_off() {
+            peers.iter_mut().for_each(|peer| peer.is_one_way = false);
+        }
         let kind = mem::discriminant(&self.connectivity);
         let retired = self.follow_retirements(&peers).await?;
         self.follow_connectivity(&peers, &retired).await?;
@@ -200,13 +193,13 @@ impl Tracker {
             is_isolated: is_partitioned && peers.iter().all(|peer| peer.state != State::Alive),
             has_id_conflict: peers.iter().any(|it| it.id == self.id && it.state != State::Dead),
             has_lost_id: !diagnostics.holds_id,
-            one_way_peers: one_way.len(),
+            one_way_peers: peers.iter().filter(|peer| peer.is_one_way).count(),
             failed_saves: diagnostics.failed_saves,
         };
         let before = mem::replace(&mut self.condition, condition);
         let has_become_isolated = condition.is_isolated && !before.is_isolated;
         if kind != mem::discriminant(&self.connectivity) || has_become_isolated {
-            self.log_connectivity(before.is_partitioned, !unreached.is_empty());
+            self.log_connectivity(before.is_partitioned, peers.iter().any(|it| it.is_unreached));
         }
         self.catalog.set_peers(&peers, self.connectivity.outage(), unix_seconds());
         self.catalog.set_retired(retired);

@@ -13,8 +13,10 @@ use crate::wire::Type;
 
 /// Fewer PINGs in a row than this can be ordinary packet loss.
 const MIN_PINGS: u32 = 6;
+/// One unanswered probe can be lost, and the latest can be under way.
+const MIN_PROBES: u32 = 3;
 
-/// The PINGs that a member has sent since its last other message.
+/// A run of PINGs from a member, or of probes to a member.
 #[derive(Debug)]
 struct Streak {
     first: Mono,
@@ -23,6 +25,12 @@ struct Streak {
 }
 
 impl Streak {
+    fn extend(streaks: &mut BTreeMap<SocketAddr, Self>, member: SocketAddr, now: Mono) {
+        let streak = streaks.entry(member).or_insert(Self { first: now, last: now, count: 0 });
+        streak.last = now;
+        streak.count = streak.count.saturating_add(1);
+    }
+
     fn outlasts(&self, timeout: Millis) -> bool {
         self.last.since(self.first) > timeout
     }
@@ -30,7 +38,10 @@ impl Streak {
 
 #[derive(Debug, Default)]
 pub(super) struct OneWayLinks {
+    /// The PINGs that each member has sent since its last other message.
     streaks: BTreeMap<SocketAddr, Streak>,
+    /// The probes to each member since its last answer.
+    unanswered: BTreeMap<SocketAddr, Streak>,
     mute: Option<Mute>,
 }
 
@@ -46,13 +57,27 @@ impl OneWayLinks {
     /// Records a message from a live member.
     pub(super) fn record(&mut self, member: SocketAddr, kind: Type, now: Mono) {
         if kind == Type::Ping {
-            let new = Streak { first: now, last: now, count: 0 };
-            let streak = self.streaks.entry(member).or_insert(new);
-            streak.last = now;
-            streak.count = streak.count.saturating_add(1);
+            Streak::extend(&mut self.streaks, member, now);
         } else {
             self.streaks.remove(&member);
         }
+        if kind == Type::Pong {
+            self.unanswered.remove(&member);
+        }
+    }
+
+    /// Records a probe to a live member.
+    pub(super) fn probed(&mut self, member: SocketAddr, now: Mono) {
+        Streak::extend(&mut self.unanswered, member, now);
+    }
+
+    /// When a member stopped answering, if it has missed several probes.
+    pub(super) fn unanswered_since(&self, member: SocketAddr) -> Option<Mono> {
+        self.unanswered.get(&member).filter(|it| it.count >= MIN_PROBES).map(|it| it.first)
+    }
+
+    pub(super) fn only_probing(&self) -> usize {
+        self.streaks.keys().filter(|member| self.unanswered_since(**member).is_some()).count()
     }
 
     /// Follows the member list, which has `live_count` live members.
@@ -63,6 +88,7 @@ impl OneWayLinks {
         timeout: Millis,
     ) {
         self.streaks.retain(|member, _| is_live(*member));
+        self.unanswered.retain(|member, _| is_live(*member));
         let reached = live_count.saturating_sub(self.streaks.len());
         // Packet loss does not affect most members for this long, so few PINGs are enough here.
         let missing = self.streaks.values().filter(|streak| streak.outlasts(timeout)).count();
@@ -70,7 +96,8 @@ impl OneWayLinks {
             None if missing >= 2 && 2 * missing > live_count => self.mute = Some(Mute { reached }),
             // The remaining streaks were our fault too, so their members must not be blamed.
             Some(mute) if reached > mute.reached || self.streaks.is_empty() => {
-                *self = Self::default()
+                self.streaks.clear();
+                self.mute = None;
             }
             _ => {}
         }

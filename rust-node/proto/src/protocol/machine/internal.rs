@@ -3,6 +3,7 @@
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use core::net::SocketAddr;
+use core::time::Duration;
 
 use super::Machine;
 use crate::prelude::*;
@@ -64,6 +65,17 @@ impl Machine {
     /// When this run started, in Unix milliseconds.
     pub fn started(&self) -> u64 {
         self.run.updated.0
+    }
+
+    /// Whether a member with this `silence` has been heard of since it stopped answering probes.
+    pub fn is_unanswering(&self, member: SocketAddr, silence: Duration) -> bool {
+        let since = self.one_way_links.unanswered_since(member);
+        since.is_some_and(|since| silence < Duration::from_millis(self.now.mono.since(since).0))
+    }
+
+    /// The number of members that do not answer probes, and whose last message was a PING.
+    pub fn members_that_only_probe(&self) -> usize {
+        self.one_way_links.only_probing()
     }
 
     /// The members that send to this node but receive nothing from it, if they are the majority.

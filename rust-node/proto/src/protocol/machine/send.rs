@@ -34,6 +34,7 @@ impl Machine {
         let mut kind = Type::Ping;
         if self.members.is_live(address) {
             kind = Type::Gossip;
+            self.one_way_links.probed(address, self.now.mono);
             data.heartbeats = Some(self.members.heartbeats(self.now.mono, None));
             data.local_data = self.broadcasts.recent(&self.store, self.now.wall);
         }

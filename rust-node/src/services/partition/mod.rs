@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use mumbai_gossip::State;
-use mumbai_gossip::protocol::Parameters;
+use mumbai_gossip::protocol::{Machine, Parameters};
+use mumbai_gossip::{MemberStatus, State};
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Timeouts {
@@ -43,6 +43,37 @@ pub(super) struct Peer {
     pub(super) is_one_way: bool,
     /// The peer is among a majority that receives nothing from this agent.
     pub(super) is_unreached: bool,
+    /// The peer is still heard of, but does not answer this agent's probes.
+    pub(super) is_unanswering: bool,
+}
+
+impl Peer {
+    pub(super) fn list(machine: &Machine, timeouts: Timeouts) -> Vec<Self> {
+        let (one_way, unreached) = (machine.one_way_members(), machine.unreached_members());
+        let peer = |(address, member): (_, MemberStatus)| Self {
+            is_unanswering: machine.is_unanswering(address, member.silence),
+            id: member.id,
+            state: member.state,
+            silence: member.silence,
+            started: member.updated,
+            has_departed: machine.has_departed(address),
+            is_one_way: one_way.contains(&address),
+            is_unreached: unreached.contains(&address),
+        };
+        let mut peers: Vec<_> = machine.members().map(peer).collect();
+        // In a large rack, each agent gets so few PINGs that it would wait too long for a majority.
+        let count = |is: &dyn Fn(&Self) -> bool| peers.iter().filter(|peer| is(peer)).count();
+        let failing = count(&|it| it.is_unanswering || it.has_just_died(timeouts.together));
+        let answering = count(&|it| it.state != State::Dead && !it.is_unanswering);
+        if failing > answering && machine.members_that_only_probe() >= 2 {
+            peers.iter_mut().for_each(|peer| peer.is_unreached |= peer.is_unanswering);
+        }
+        peers
+    }
+
+    fn has_just_died(&self, together: Duration) -> bool {
+        self.state == State::Dead && !self.has_departed && self.silence <= 3 * together
+    }
 }
 
 /// The peers that were lost together, and when their services stop being retained.
@@ -81,9 +112,12 @@ pub(super) enum Connectivity {
 
 impl Connectivity {
     pub(super) fn next(self, peers: &[Peer], now: Instant, timeouts: Timeouts) -> Self {
-        let alive =
-            ids(peers.iter().filter(|peer| peer.state == State::Alive && !peer.is_unreached));
-        let lost = &lost_together(peers, timeouts.together) | &unreached(peers, timeouts.together);
+        // Outside an outage, a peer that does not answer is more likely behind one broken link.
+        let is_unreached =
+            |peer: &Peer| peer.is_unreached || (peer.is_unanswering && self.is_cut_off());
+        let alive = ids(peers.iter().filter(|it| it.state == State::Alive && !is_unreached(it)));
+        let unreached = unreached(peers, is_unreached, timeouts.together);
+        let lost = &lost_together(peers, timeouts.together) | &unreached;
         let (mut outage, until) = match self {
             Self::Connected | Self::Expired(_) if lost.is_empty() && !alive.is_empty() => {
                 return Self::Connected;
@@ -159,12 +193,13 @@ fn ids<'a>(peers: impl Iterator<Item = &'a Peer>) -> BTreeSet<&'a str> {
 
 /// The ids of the peers that do not hear this agent, if it is mute. They fall silent one by one, and
 /// the first may do so before the agent knows that it is mute.
-fn unreached(peers: &[Peer], together: Duration) -> BTreeSet<&str> {
-    let is_mute = peers.iter().any(|peer| peer.is_unreached);
-    let has_just_died = |peer: &Peer| {
-        peer.state == State::Dead && !peer.has_departed && peer.silence <= 3 * together
-    };
-    ids(peers.iter().filter(|peer| peer.is_unreached || (is_mute && has_just_died(peer))))
+fn unreached(
+    peers: &[Peer],
+    is_unreached: impl Fn(&Peer) -> bool,
+    together: Duration,
+) -> BTreeSet<&str> {
+    let is_mute = peers.iter().any(&is_unreached);
+    ids(peers.iter().filter(|peer| is_unreached(peer) || (is_mute && peer.has_just_died(together))))
 }
 
 /// The ids of the peers that fell silent last, if they are at least two and were the majority.
@@ -180,6 +215,9 @@ fn lost_together(peers: &[Peer], together: Duration) -> BTreeSet<&str> {
     let lost = &ids(silent) - &staying;
     if lost.len() >= 2 && 2 * lost.len() > ids(present()).len() { lost } else { BTreeSet::new() }
 }
+
+#[cfg(test)]
+mod simulation;
 
 #[cfg(test)]
 pub(super) mod tests {
@@ -205,6 +243,7 @@ pub(super) mod tests {
                 has_departed,
                 is_one_way: false,
                 is_unreached: false,
+                is_unanswering: false,
             }
         };
         text.split_whitespace().map(peer).collect()
