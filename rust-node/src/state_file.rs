@@ -71,6 +71,14 @@ pub(crate) struct StateFile {
     last_run: Option<SystemTime>,
 }
 
+impl Drop for StateFile {
+    /// Closing the file does not release the lock while a child process that is just starting has
+    /// a copy of the descriptor.
+    fn drop(&mut self) {
+        let _ = self.lock.as_ref().map(File::unlock);
+    }
+}
+
 impl StateFile {
     /// Creates the directory if it is missing, and keeps other nodes from using it.
     pub(crate) fn open(directory: &Path, cluster: &str) -> Result<Self, StateError> {
@@ -329,5 +337,19 @@ pub(crate) fn follow(
             }
         }
         pause = (begin.elapsed() * PAUSE_FACTOR).clamp(INTERVAL, MAX_INTERVAL);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_directory_is_free_again_even_if_a_copy_of_the_lock_is_still_open() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = StateFile::open(directory.path(), "").unwrap();
+        let _copy = file.lock.as_ref().unwrap().try_clone().unwrap();
+        drop(file);
+        StateFile::open(directory.path(), "").unwrap();
     }
 }
