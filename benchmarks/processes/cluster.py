@@ -4,8 +4,10 @@
     watch                                             from now on, reports also changes of entries
     entries                                           answers `entries KEY=VALUE ...`
     collect                                           frees unused memory
+    load                                              reports `loaded TIME` once the node is ready (not memberlist)
 
 It reports `member ID STATE TIME` and `entry KEY TIME`, in microseconds since 1970, and ends with its input.
+Except for memberlist, it uses the key file in BENCHMARK_KEY_FILE and the state directory in BENCHMARK_STATE_DIR.
 """
 
 from __future__ import annotations
@@ -69,6 +71,11 @@ class Node:
         fields = Path(f"/proc/{self.process.pid}/stat").read_text().rpartition(")")[2].split()
         return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
+    def written(self) -> int:
+        """Bytes that it has written to files and pipes since its start. Datagrams do not count."""
+        fields = dict(line.split(": ") for line in Path(f"/proc/{self.process.pid}/io").read_text().splitlines())
+        return int(fields["wchar"])
+
     def memory(self) -> float:
         """Resident memory in MB."""
         # Other files of /proc are up to a quarter MB behind.
@@ -100,12 +107,12 @@ class Cluster:
         for node in self.nodes.copy():
             self.kill(node)
 
-    def start(self, count: int) -> None:
-        """Starts nodes and waits until all nodes list each other."""
+    def start(self, count: int, environment: Sequence[str] = ()) -> None:
+        """Starts nodes and waits until all nodes list each other. `environment` has items such as `NAME=value`."""
         old = self.nodes.copy()
         for number in range(self._started, self._started + count):
             node_id, port = f"{self.kind.name}-{number}", self._first_port + number
-            command = [*self.kind.command, node_id, str(port), str(self._first_port)]
+            command = ["env", *environment, *self.kind.command, node_id, str(port), str(self._first_port)]
             self.nodes.append(Node(command, node_id, self._receive))
         self._started += count
         new = self.nodes[len(old) :]

@@ -17,7 +17,7 @@ PROGRAMS = TARGET / "processes"
 JAR = ROOT / "java-node/target/mumbai-gossip.jar"
 JAVA = Path(os.environ["JAVA_HOME"], "bin") if "JAVA_HOME" in os.environ else Path()
 
-NAMES = ("rust", "java", "java-small", "python", "memberlist")
+NAMES = ("rust", "rust-200ms", "java", "java-small", "python", "memberlist")
 # The options that java-node/README.md recommends to reduce memory use.
 SMALL_JVM = ["-XX:+UseSerialGC", "-Xms16m", "-Xmn8m", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]
 
@@ -36,8 +36,11 @@ class Kind(NamedTuple):
 
 def find(name: str, *, optimised: bool) -> Kind:
     """The kind with this name, which `build` has built."""
+    rust = str(TARGET / ("release" if optimised else "debug") / "benchmark-node")
     commands = {
-        "rust": [str(TARGET / ("release" if optimised else "debug") / "benchmark-node")],
+        "rust": [rust],
+        # memberlist sends new entries at this interval.
+        "rust-200ms": ["env", "BENCHMARK_BROADCAST_INTERVAL=200", rust],
         "java": [str(JAVA / "java"), "-cp", f"{JAR}:{PROGRAMS}", "GossipNode"],
         "java-small": [str(JAVA / "java"), *SMALL_JVM, "-cp", f"{JAR}:{PROGRAMS}", "GossipNode"],
         "python": ["env", f"PYTHONPATH={ROOT / 'python-node'}", sys.executable, str(HERE / "python/node.py")],
@@ -49,7 +52,7 @@ def find(name: str, *, optimised: bool) -> Kind:
 def build(name: str, *, optimised: bool) -> None:
     """Builds the program of a kind, as its users would."""
     PROGRAMS.mkdir(parents=True, exist_ok=True)
-    if name == "rust":
+    if name in ("rust", "rust-200ms"):
         run("cargo", "build", "--quiet", "-p", "benchmark-node", *(["--release"] if optimised else []))
     elif name in ("java", "java-small"):
         sources = (ROOT / "java-node/src/main").rglob("*.java")
@@ -72,7 +75,7 @@ def run(*command: str) -> str:
 
 def version(name: str) -> str:
     """What the program of a kind is built with or runs on."""
-    if name == "rust":
+    if name in ("rust", "rust-200ms"):
         return " ".join(run("rustc", "--version").split()[:2])
     if name in ("java", "java-small"):
         return run(str(JAVA / "java"), "--version").partition("\n")[0]

@@ -25,6 +25,7 @@ from typing import NamedTuple, NoReturn
 
 import kinds
 from cluster import TIME_LIMIT, Cluster
+from full_store import full_store
 from kinds import Failure, Kind
 
 INSIDE = "BENCHMARK_INSIDE_NAMESPACE"
@@ -35,12 +36,14 @@ class Figure(NamedTuple):
     """What one command measures."""
 
     measure: Callable[[list[Cluster], Namespace], list[Row]]
-    """Gets clusters whose nodes have joined; returns a row for each."""
+    """Gets clusters whose nodes have joined, or empty ones if it has no option `nodes`; returns a row for each."""
     columns: Row
     options: dict[str, tuple[int, int]]
     """Defaults, and the values with --quick."""
     at_once: bool = False
     """Whether the clusters of all kinds run at the same time. Otherwise each has the machine for itself."""
+    kinds: tuple[str, ...] = ("rust", "java", "java-small", "python", "memberlist")
+    """The kinds that it measures, unless --kinds names others."""
 
 
 def idle(clusters: list[Cluster], options: Namespace) -> list[Row]:
@@ -243,7 +246,13 @@ FIGURES = {
     ),
     "load": Figure(
         load, ["writes", "last values on all nodes", "after", *USAGE],
-        {"nodes": (5, 3), "rate": (2000, 100), "seconds": (60, 2)},
+        {"nodes": (5, 3), "rate": (2000, 100), "seconds": (60, 2)}, kinds=kinds.NAMES,
+    ),
+    "full-store": Figure(
+        full_store,
+        ["CPU time of the new node", "of its peer", "elapsed", "resident memory of the new node", "state file",
+         "saves", "written per second"],
+        {"entries": (65_536, 500), "size": (640, 640), "seconds": (60, 2)}, kinds=("rust", "java", "python"),
     ),
     "memory": Figure(
         memory, ["after one third", "after two thirds", "at the end"],
@@ -257,6 +266,8 @@ MEANINGS = {
     "writes": "number of writes",
     "kills": "number of nodes to kill, one after the other",
     "pauses": "number of pauses",
+    "entries": "number of entries in the store",
+    "size": "bytes of each entry in canonical form, from 77 to 640",
     "rate": "writes per second, from all nodes of a kind together",
 }
 
@@ -301,7 +312,7 @@ def measure(name: str, measured: list[Kind], options: Namespace) -> list[str]:
             clusters = [stack.enter_context(Cluster(kind, 20_000 + 1000 * at)) for at, kind in enumerate(group)]
             try:
                 for cluster in clusters:
-                    cluster.start(options.nodes)
+                    cluster.start(options.nodes if "nodes" in figure.options else 0)
                 for kind, row in zip(group, figure.measure(clusters, options), strict=True):
                     print(f"| {kind.name} | " + " | ".join(row) + " |", flush=True)
             except Failure as why:
@@ -319,16 +330,18 @@ class Parser(argparse.ArgumentParser):
 def arguments() -> Namespace:
     parser = Parser(description=__doc__)
     shared = Parser(add_help=False)
-    shared.add_argument("--kinds", default=",".join(kinds.NAMES), help="default: %(default)s")
+    shared.add_argument("--kinds", help=f"some of {','.join(kinds.NAMES)}; default: those in docs/performance.md")
     shared.add_argument("--quick", action="store_true", help="few nodes for few seconds, to see that it works")
-    figures = parser.add_subparsers(dest="figure", required=True, metavar="FIGURE")
+    commands = parser.add_subparsers(dest="figure", required=True, metavar="FIGURE")
     for name, figure in FIGURES.items():
-        command = figures.add_parser(name, parents=[shared], help=figure.measure.__doc__)
+        command = commands.add_parser(name, parents=[shared], help=figure.measure.__doc__)
         for option, (default, _) in figure.options.items():
             command.add_argument(f"--{option}", type=int, help=f"{MEANINGS[option]}; default: {default}")
-    figures.add_parser("all", parents=[shared], help="all of these")
+    commands.add_parser("all", parents=[shared], help="all of these")
     options = parser.parse_args()
-    options.kinds = options.kinds.split(",")
+    figures = FIGURES if options.figure == "all" else [options.figure]
+    options.figures = {name: options.kinds.split(",") if options.kinds else FIGURES[name].kinds for name in figures}
+    options.kinds = list(dict.fromkeys(kind for chosen in options.figures.values() for kind in chosen))
     for kind in options.kinds:
         if kind not in kinds.NAMES:
             parser.error(f"there is no kind {kind!r}: use {', '.join(kinds.NAMES)}")
@@ -350,11 +363,12 @@ def main() -> None:
             for name in options.kinds:
                 kinds.build(name, optimised=not options.quick)
             machine = f"{os.cpu_count()} cores of {cpu_model()}, load {os.getloadavg()[0]:.2f}, Linux {platform.release()}"
-            print(", ".join([machine, *map(kinds.version, options.kinds)]), flush=True)
+            print(", ".join([machine, *dict.fromkeys(map(kinds.version, options.kinds))]), flush=True)
             enter_namespace()
-        measured = [kinds.find(name, optimised=not options.quick) for name in options.kinds]
-        figures = FIGURES if options.figure == "all" else [options.figure]
-        failures = [failure for name in figures for failure in measure(name, measured, Namespace(**vars(options)))]
+        failures = []
+        for name, chosen in options.figures.items():
+            measured = [kinds.find(kind, optimised=not options.quick) for kind in chosen]
+            failures += measure(name, measured, Namespace(**vars(options)))
         if failures:
             sys.exit("\n".join(failures))
     except Failure as why:

@@ -1,23 +1,31 @@
 import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
+import java.nio.file.Path;
+import java.time.Duration;
 import java.time.Instant;
 import java.time.temporal.ChronoUnit;
+import java.util.Optional;
 import java.util.logging.LogManager;
 import mumbai.gossip.MumbaiGossipProtocol;
+import mumbai.gossip.MumbaiGossipProtocol.GossipConfig;
 
 /** A node in Java, for the measurements of {@code ../measure.py}. */
 final class GossipNode {
     private GossipNode() {
     }
 
-    public static void main(String[] args) throws IOException {
+    public static void main(String[] args) throws IOException, InterruptedException {
         if (args.length != 3) {
             System.err.println("usage: GossipNode ID PORT PORT-OF-SEED");
             System.exit(2);
         }
         LogManager.getLogManager().reset();
-        MumbaiGossipProtocol node = new MumbaiGossipProtocol(args[0], "127.0.0.1", Integer.parseInt(args[1]));
+        GossipConfig.Builder config = GossipConfig.builder();
+        path("BENCHMARK_KEY_FILE").ifPresent(config::keyFile);
+        path("BENCHMARK_STATE_DIR").ifPresent(config::stateDir);
+        MumbaiGossipProtocol node =
+                new MumbaiGossipProtocol(args[0], "127.0.0.1", Integer.parseInt(args[1]), config.build());
         if (!args[2].equals(args[1])) {
             node.addNode("seed", "127.0.0.1", Integer.parseInt(args[2]));
         }
@@ -42,10 +50,19 @@ final class GossipNode {
                     System.out.println(entries);
                 }
                 case "collect" -> System.gc();
+                case "load" -> {
+                    if (node.awaitLoaded(Duration.ofDays(1))) {
+                        report("loaded");
+                    }
+                }
                 default -> throw new IllegalArgumentException("unknown command " + line);
             }
         }
         node.kill();
+    }
+
+    private static Optional<Path> path(String variable) {
+        return Optional.ofNullable(System.getenv(variable)).map(Path::of);
     }
 
     private static void report(String text) {

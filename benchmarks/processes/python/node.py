@@ -2,6 +2,7 @@
 
 import gc
 import logging
+import os
 import sys
 import threading
 import time
@@ -37,7 +38,10 @@ def main() -> None:
         sys.exit("usage: node.py ID PORT PORT-OF-SEED")
     node_id, port, seed = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
     logging.disable()
-    node = ProductionGossipProtocol(node_id, "127.0.0.1", port, [] if seed == port else [("127.0.0.1", seed)])
+    node = ProductionGossipProtocol(
+        node_id, "127.0.0.1", port, [] if seed == port else [("127.0.0.1", seed)],
+        key_file=os.environ.get("BENCHMARK_KEY_FILE"), state_dir=os.environ.get("BENCHMARK_STATE_DIR"),
+    )
     node.watch_members().call(member)
     node.start()
     for line in sys.stdin:
@@ -55,6 +59,10 @@ def main() -> None:
                 answer("entries" + "".join(found))
             case ["collect"]:
                 gc.collect()
+            case ["load"]:
+                while not node.wait_until_loaded(0):
+                    time.sleep(0.1)
+                report("loaded")
             case _:
                 sys.exit(f"unknown command {line!r}")
     node.kill()

@@ -1,13 +1,15 @@
 //! A node in Rust, for the measurements of `../measure.py`.
 #![forbid(unsafe_code)]
 
+use std::env;
 use std::error::Error;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use mumbai_gossip::sealed::Keyring;
 use mumbai_gossip::{Config, Event, MemberChange, Node, Subscription};
 use serde_json::Value;
 use tokio::sync::mpsc;
@@ -15,7 +17,7 @@ use tokio::sync::mpsc;
 // The README of the Rust node recommends this runtime.
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let arguments: Vec<String> = env::args().skip(1).collect();
     let [id, port, seed] = &arguments[..] else {
         return Err("usage: benchmark-node ID PORT PORT-OF-SEED".into());
     };
@@ -23,7 +25,15 @@ async fn main() -> Result<(), Box<dyn Error>> {
     if seed != port {
         config.seeds.push(format!("127.0.0.1:{seed}").parse()?);
     }
-    let node = Node::start(config).await?;
+    if let Ok(interval) = env::var("BENCHMARK_BROADCAST_INTERVAL") {
+        config.parameters.broadcast_interval = interval.parse()?;
+    }
+    config.keyring = env::var_os("BENCHMARK_KEY_FILE").map(Keyring::from_file).transpose()?;
+    let mut builder = Node::builder(config);
+    if let Some(directory) = env::var_os("BENCHMARK_STATE_DIR") {
+        builder = builder.state_dir(directory);
+    }
+    let node = builder.start().await?;
     let watching = Arc::new(AtomicBool::new(false));
     tokio::spawn(follow(node.subscribe(), Arc::clone(&watching)));
     // It may have found members before it was subscribed to.
@@ -44,6 +54,12 @@ async fn main() -> Result<(), Box<dyn Error>> {
             ["watch"] => watching.store(true, Ordering::Relaxed),
             ["entries"] => println!("entries{}", entries(&node).await?),
             ["collect"] => {}
+            ["load"] => {
+                while !node.is_loaded().await? {
+                    tokio::time::sleep(Duration::from_millis(100)).await;
+                }
+                report("loaded");
+            }
             _ => return Err(format!("unknown command `{line}`").into()),
         }
     }
