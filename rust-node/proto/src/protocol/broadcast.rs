@@ -80,7 +80,8 @@ impl Broadcasts {
     /// Takes the entries of the next message, the oldest first.
     pub(super) fn take(&mut self) -> Vec<Arc<Entry>> {
         let many = self.waiting.len().min(MAX_IN_MESSAGE);
-        let mut entries = newest(self.waiting.drain(..many).rev());
+        let mut entries = newest(self.waiting.range(..many).rev());
+        self.waiting.drain(..many);
         entries.reverse();
         entries
     }
@@ -95,7 +96,7 @@ impl Broadcasts {
     pub(super) fn recent(&self, store: &Store, wall: Wall) -> Option<Vec<Arc<Entry>>> {
         let recent = self.gossiped.iter().rev().chain(self.synced.iter().rev());
         let recent = recent.take(MAX_IN_MESSAGE).filter(|(_, entry)| !store.has_newer(entry, wall));
-        let recent = newest(recent.map(|(_, entry)| Arc::clone(entry)));
+        let recent = newest(recent.map(|(_, entry)| entry));
         (!recent.is_empty()).then_some(recent)
     }
 
@@ -115,11 +116,9 @@ impl Broadcasts {
 }
 
 /// Keeps only the first entry for each key. Callers pass the newest entries first.
-fn newest(entries: impl Iterator<Item = Arc<Entry>>) -> Vec<Arc<Entry>> {
+fn newest<'a>(entries: impl Iterator<Item = &'a Arc<Entry>>) -> Vec<Arc<Entry>> {
     let mut keys = BTreeSet::new();
-    let mut newest: Vec<_> = entries.collect();
-    newest.retain(|entry| keys.insert(entry.key.clone()));
-    newest
+    entries.filter(|entry| keys.insert(entry.key.as_str())).cloned().collect()
 }
 
 #[cfg(test)]

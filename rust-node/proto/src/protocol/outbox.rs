@@ -216,7 +216,7 @@ mod tests {
                 datagram = keyring.open(&datagram, 2, 0).unwrap().0;
             }
             let (decoded, extensions) =
-                wire::decode_extended(&datagram, DecodeOptions::default()).unwrap();
+                wire::decode_extended(&datagram, DecodeOptions::default(), &|_| None).unwrap();
             (decoded.message, extensions)
         };
         outbox.take().into_iter().map(decode).collect()

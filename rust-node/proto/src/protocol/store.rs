@@ -102,7 +102,8 @@ impl Store {
     }
 
     pub(super) fn get(&self, key: &str) -> Option<&Arc<Entry>> {
-        self.held.get(&path(key)).map(|held| &held.entry)
+        // Most keys are visible, and finding them by name is faster than hashing them.
+        self.visible.get(key).or_else(|| self.held.get(&path(key)).map(|held| &held.entry))
     }
 
     /// Whether a newer entry has replaced this one. A tombstone that was dropped from a full list
@@ -141,20 +142,19 @@ impl Store {
         if (entry.deleted || entry.registered) && self.is_expired(Wall(entry.timestamp), wall) {
             return Err(Reason::EntryExpired);
         }
-        let path = path(&entry.key);
-        let held = self.held.get(&path);
-        let held = held.filter(|held| !self.is_future(Wall(held.entry.timestamp), wall));
-        let newer = held.is_none_or(|held| match entry.timestamp.cmp(&held.entry.timestamp) {
+        let held = self.get(&entry.key).filter(|held| !self.is_future(Wall(held.timestamp), wall));
+        let newer = held.is_none_or(|held| match entry.timestamp.cmp(&held.timestamp) {
             Ordering::Less => false,
             Ordering::Greater => true,
             // Most received entries equal the stored one, so skip the digest for them.
-            Ordering::Equal => *entry != held.entry && entry.digest() > held.digest,
+            Ordering::Equal => entry != held && entry.digest() > held.digest(),
         });
         if !newer {
             return Ok(Merged::Old);
         }
+        let path = path(&entry.key);
         self.insert(path, Arc::clone(entry), events);
-        if !self.held.contains_key(&path) {
+        if entry.deleted && !self.held.contains_key(&path) {
             return Ok(Merged::Evicted);
         }
         // MGP1-STO-012

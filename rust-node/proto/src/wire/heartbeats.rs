@@ -162,7 +162,7 @@ mod tests {
         #[test]
         fn the_shortcut_agrees_with_the_general_reader(text in damaged_text(), legacy: bool) {
             let options = DecodeOptions { cluster: None, legacy };
-            let with_shortcut = decode_extended(&text, options).map(|(decoded, _)| decoded);
+            let with_shortcut = decode_extended(&text, options, &|_| None).map(|(decoded, _)| decoded);
             let [found, expected] = [with_shortcut, decode(&text, options)].map(|mut result| {
                 if let Ok(decoded) = &mut result {
                     decoded.message.data.heartbeats.iter_mut().for_each(|list| list.sort());

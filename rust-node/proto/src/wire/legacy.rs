@@ -1,5 +1,6 @@
 //! The two dialects that were published before version 1 (chapter 9).
 
+use alloc::sync::Arc;
 use core::net::SocketAddr;
 
 use super::canonical_json::CanonicalJson;
@@ -22,7 +23,7 @@ pub(super) fn message(top: &Members<'_>) -> Result<Decoded, Reason> {
     let dialect = if member(top, "type").is_some() { Dialect::Java } else { Dialect::Python };
     let mut skipped = Vec::new();
     let message = read(top, dialect, |entries| {
-        local_data(entries, &mut skipped, |key, item| entry(key, item, dialect))
+        local_data(entries, &mut skipped, |key, item| entry(key, item, dialect).map(Arc::new))
     });
     let message = message.ok_or(Reason::LegacyInvalid)?;
     Ok(Decoded { message, skipped })
@@ -31,7 +32,7 @@ pub(super) fn message(top: &Members<'_>) -> Result<Decoded, Reason> {
 fn read(
     top: &Members<'_>,
     dialect: Dialect,
-    entries: impl FnOnce(&Json<'_>) -> Vec<alloc::sync::Arc<Entry>>,
+    entries: impl FnOnce(&Json<'_>) -> Vec<Arc<Entry>>,
 ) -> Option<Message> {
     let [kind, sender_id, local_data, ping_id] = match dialect {
         Dialect::Java => ["type", "senderId", "localData", "pingId"],

@@ -80,7 +80,7 @@ pub struct TooLarge {
 /// Returns the first reason to reject the datagram, in the order of [chapter
 /// 10](crate#specification).
 pub fn decode(datagram: &[u8], accept: DecodeOptions<'_>) -> Result<Decoded, Reason> {
-    frame::with_text(datagram, |text| read::message(&json::parse(text)?, accept))
+    frame::with_text(datagram, |text| read::message(&json::parse(text)?, accept, &|_| None))
 }
 
 /// Decodes a datagram, including the envelope fields of later profiles. Unlike [`decode`], it
@@ -88,10 +88,11 @@ pub fn decode(datagram: &[u8], accept: DecodeOptions<'_>) -> Result<Decoded, Rea
 pub(crate) fn decode_extended(
     datagram: &[u8],
     accept: DecodeOptions<'_>,
+    held: read::Held<'_>,
 ) -> Result<(Decoded, Extensions), Reason> {
     let read = |text: &[u8]| -> Result<_, Reason> {
         let top = json::parse(text)?;
-        Ok((read::message(&top, accept)?, read::extensions(&top)))
+        Ok((read::message(&top, accept, held)?, read::extensions(&top)))
     };
     frame::with_text(datagram, |text| {
         let Some((extracted, rest)) = heartbeats::extract(text) else {

@@ -25,7 +25,14 @@ pub struct DecodeOptions<'a> {
     pub legacy: bool,
 }
 
-pub(super) fn message(top: &Members<'_>, accept: DecodeOptions<'_>) -> Result<Decoded, Reason> {
+/// Finds the entry that the receiver already holds for a key, so that a duplicate can share it.
+pub(crate) type Held<'a> = &'a dyn Fn(&str) -> Option<&'a Arc<Entry>>;
+
+pub(super) fn message(
+    top: &Members<'_>,
+    accept: DecodeOptions<'_>,
+    held: Held<'_>,
+) -> Result<Decoded, Reason> {
     match member(top, "protocolVersion") {
         Some(Json::Natural(1)) => {}
         None if accept.legacy => return legacy::message(top),
@@ -53,7 +60,7 @@ pub(super) fn message(top: &Members<'_>, accept: DecodeOptions<'_>) -> Result<De
         address,
         updated,
         timestamp,
-        data: data(kind, members, &mut skipped)?,
+        data: data(kind, members, held, &mut skipped)?,
     };
     Ok(Decoded { message, skipped })
 }
@@ -73,7 +80,12 @@ pub(super) fn extensions(top: &Members<'_>) -> Extensions {
     Extensions { run, lease, leases: leases.collect() }
 }
 
-fn data(kind: Type, data: &Members<'_>, skipped: &mut Vec<Skipped>) -> Result<Data, Reason> {
+fn data(
+    kind: Type,
+    data: &Members<'_>,
+    held: Held<'_>,
+    skipped: &mut Vec<Skipped>,
+) -> Result<Data, Reason> {
     let mut read = Data::default();
     // A SYNC with digests is a request and has no members of a response.
     let request = kind == Type::Sync && optional(data, "digests").is_some();
@@ -113,7 +125,8 @@ fn data(kind: Type, data: &Members<'_>, skipped: &mut Vec<Skipped>) -> Result<Da
         let more = more.filter(|digits| is_hex(digits)).ok_or(Reason::BodyMore)?;
         read.more = Some(more.to_owned());
     }
-    read.local_data = entries.map(|entries| local_data(entries, skipped, Entry::read));
+    let entry = |key: &str, item: &Json<'_>| Entry::read_or_share(key, item, held(key));
+    read.local_data = entries.map(|entries| local_data(entries, skipped, entry));
     read.heartbeats = beats.map(|beats| heartbeats(beats, skipped));
     // Only in a PONG does it matter whether these are absent or empty.
     if response || kind == Type::Gossip {
@@ -148,12 +161,12 @@ fn object<'m, 'a>(
 pub(super) fn local_data(
     entries: &Json<'_>,
     skipped: &mut Vec<Skipped>,
-    read: impl Fn(&str, &Json<'_>) -> Result<Entry, Reason>,
+    read: impl Fn(&str, &Json<'_>) -> Result<Arc<Entry>, Reason>,
 ) -> Vec<Arc<Entry>> {
-    let mut valid = Vec::new();
+    let mut valid = Vec::with_capacity(entries.as_object().map_or(0, Vec::len));
     for (key, item) in entries.as_object().into_iter().flatten() {
         match read(key, item) {
-            Ok(entry) => valid.push(Arc::new(entry)),
+            Ok(entry) => valid.push(entry),
             Err(reason) => skipped.push(Skipped { name: key.to_string(), reason }),
         }
     }

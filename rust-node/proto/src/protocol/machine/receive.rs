@@ -56,7 +56,7 @@ impl Machine {
             DecodeOptions { cluster: Some(&self.config.cluster), legacy: self.config.legacy };
         let (frame, key) = self.decrypt(datagram)?;
         let (Decoded { message, mut skipped }, extensions) =
-            wire::decode_extended(&frame, options)?;
+            wire::decode_extended(&frame, options, &|key| self.store.visible.get(key))?;
         match message.dialect {
             None => self.accept(&message, extensions, from, &mut skipped)?,
             Some(dialect) => self.accept_legacy(&message, dialect, from, &mut skipped),
