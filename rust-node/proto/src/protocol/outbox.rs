@@ -139,6 +139,15 @@ impl Outbox {
     }
 }
 
+/// An upper bound on the text of a message with entries. With keys, that text is not compressed
+/// (MGP1-SEA-002).
+pub(super) fn max_text(config: &Config) -> usize {
+    match config.keyring {
+        Some(_) => config.parameters.sizes().max_packet_size.min(wire::MAX_TEXT),
+        None => wire::MAX_TEXT,
+    }
+}
+
 /// The datagram of a message, sealed at its `timestamp` if this node has keys.
 fn encode(
     config: &Config,

@@ -10,7 +10,7 @@ use super::Parameters;
 use super::store::Store;
 use super::time::Mono;
 use crate::prelude::*;
-use crate::wire::{Data, Digests, MAX_TEXT, TooLarge};
+use crate::wire::{Data, Digests, TooLarge};
 
 /// The number of requests that can be outstanding at once.
 const MAX_OPEN: usize = 16;
@@ -250,11 +250,13 @@ struct Group {
 }
 
 /// Builds the response to a request. It holds the entries below as many differing digits as fit,
-/// and names the other differing digits in `more` (MGP1-SYN-003, MGP1-SYN-004).
+/// and names the other differing digits in `more` (MGP1-SYN-003, MGP1-SYN-004). Entries of more than
+/// `max_text` bytes are known not to fit, so they are never encoded.
 pub(super) fn response(
     store: &Store,
     prefix: &str,
     theirs: &Digests,
+    max_text: usize,
     encode: impl Fn(Data) -> Result<Vec<u8>, TooLarge>,
 ) -> Option<Vec<u8>> {
     let (mut groups, mut too_large) = (Vec::new(), Vec::new());
@@ -264,13 +266,13 @@ pub(super) fn response(
         if ours.is_none() || ours == theirs {
             continue;
         }
-        match store.size_below(&format!("{prefix}{digit}"), MAX_TEXT) {
+        match store.size_below(&format!("{prefix}{digit}"), max_text) {
             Some(size) => groups.push(Group { size, digit }),
             None => too_large.push(digit),
         }
     }
     groups.sort_unstable();
-    let mut take = count_fitting(&groups, MAX_TEXT);
+    let mut take = count_fitting(&groups, max_text);
     loop {
         let (taken, left) = groups.split_at(take);
         let mut more: Vec<_> = left.iter().map(|it| it.digit).chain(too_large.clone()).collect();
@@ -314,6 +316,7 @@ mod tests {
 
     use super::*;
     use crate::protocol::testing::{address, entry, store_with};
+    use crate::wire::MAX_TEXT;
 
     /// Returns the requests that are due, as pairs of host and prefix. Hosts 1 to 3 are ALIVE.
     fn requests(sync: &mut Sync, now: u64) -> Vec<(SocketAddr, String)> {
@@ -382,10 +385,21 @@ mod tests {
             bytes if bytes > 10 => Err(TooLarge { bytes, limit: 10 }),
             _ => Ok(data.more.unwrap().into_bytes()),
         };
-        let more = response(&store, "", &Digests::default(), encode).unwrap();
+        let more = response(&store, "", &Digests::default(), MAX_TEXT, encode).unwrap();
         let differing = store.digests("").iter().flatten().count();
         assert!((1..differing).contains(&more.len()), "{more:?}");
-        assert_eq!(response(&store, "", &store.digests(""), encode), Some(Vec::new()));
+        assert_eq!(response(&store, "", &store.digests(""), MAX_TEXT, encode), Some(Vec::new()));
+    }
+
+    #[test]
+    fn entries_that_cannot_fit_are_not_encoded() {
+        let store = store_with((10..50).map(|n| entry(&format!("k{n}"), 1, "own")));
+        let size = entry("k10", 1, "own").canonical().len();
+        let encode = |data: Data| {
+            assert_eq!(data.local_data.unwrap().len(), 1);
+            Ok(Vec::new())
+        };
+        assert!(response(&store, "", &Digests::default(), size, encode).is_some());
     }
 
     #[test]

@@ -8,6 +8,7 @@ use super::write::EntryKind;
 use crate::prelude::*;
 use crate::protocol::State;
 use crate::protocol::clock_repair::{self, ClockRepair, Evidence, Repair};
+use crate::protocol::outbox;
 use crate::protocol::sync::{self, Partner, Progress, Response};
 use crate::wire::{Data, Digests, Message, Reason, Skipped, Type};
 
@@ -45,7 +46,8 @@ impl Machine {
             let leases = self.lease_fields(data.local_data.as_deref().unwrap_or_default());
             self.outbox.response(&self.config, self.now.wall, data, leases)
         };
-        if let Some(datagram) = sync::response(&self.store, prefix, theirs, encode) {
+        let max_text = outbox::max_text(&self.config);
+        if let Some(datagram) = sync::response(&self.store, prefix, theirs, max_text, encode) {
             self.outbox.push(from, datagram);
         }
     }
