@@ -1,22 +1,8 @@
 //! The canonical form of RFC 8785 (JCS).
 
-use core::cmp::Ordering;
-
 use super::constants::MAX_ENTRY;
 use super::json::Json;
 use crate::prelude::*;
-
-/// Order of two strings by UTF-16 code units.
-///
-/// UTF-8 bytes give the same order except that supplementary characters (lead byte from F0) sort
-/// before U+E000 to U+FFFF (lead bytes EE and EF).
-pub fn utf16_order(a: &str, b: &str) -> Ordering {
-    match a.bytes().zip(b.bytes()).find(|(x, y)| x != y) {
-        None => a.len().cmp(&b.len()),
-        Some((x, y)) if x >= 0xEE && y >= 0xEE && (x >= 0xF0) != (y >= 0xF0) => y.cmp(&x),
-        Some((x, y)) => x.cmp(&y),
-    }
-}
 
 /// Appends `text` as a JSON string, with the escapes of RFC 8785 only.
 pub fn write_string(out: &mut String, text: &str) {

@@ -4,12 +4,12 @@
 //! equal names and depth.
 
 use alloc::borrow::Cow;
+use core::cmp::Ordering;
 use core::fmt;
 
 use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
 use super::constants::{MAX_DEPTH, MAX_INTEGER, MAX_NUMBER};
-use super::jcs::utf16_order;
 use super::reason::Reason;
 use crate::prelude::*;
 
@@ -60,6 +60,18 @@ impl<'a> Json<'a> {
             Json::Natural(n) if *n <= MAX_INTEGER => Some(*n),
             _ => None,
         }
+    }
+}
+
+/// Order of two strings by UTF-16 code units.
+///
+/// UTF-8 bytes give the same order except that supplementary characters (lead byte from F0) sort
+/// before U+E000 to U+FFFF (lead bytes EE and EF).
+pub fn utf16_order(a: &str, b: &str) -> Ordering {
+    match a.bytes().zip(b.bytes()).find(|(x, y)| x != y) {
+        None => a.len().cmp(&b.len()),
+        Some((x, y)) if x >= 0xEE && y >= 0xEE && (x >= 0xF0) != (y >= 0xF0) => y.cmp(&x),
+        Some((x, y)) => x.cmp(&y),
     }
 }
 

@@ -9,9 +9,9 @@ use super::entry::Entry;
 use super::frame;
 use super::jcs::write_double;
 use super::json::{Json, Members, member, optional};
+use super::local_data::local_data;
 use super::message::{Data, Decoded, Dialect, Message, Type};
 use super::names::{is_node_id, is_ping_id};
-use super::read::local_data;
 use super::reason::Reason;
 use crate::prelude::*;
 

@@ -24,6 +24,7 @@ mod heartbeats;
 mod jcs;
 pub(crate) mod json;
 mod legacy;
+mod local_data;
 mod message;
 mod names;
 mod read;

@@ -8,6 +8,7 @@ use super::constants::{MAX_METADATA, MAX_PREFIX, MIN_RUN};
 use super::entry::Entry;
 use super::json::{Json, Members, member, optional};
 use super::legacy;
+use super::local_data::local_data;
 use super::message::{
     Data, Decoded, Digests, Extensions, Heartbeats, Lease, Message, Skipped, Type,
 };
@@ -155,22 +156,6 @@ fn object<'m, 'a>(
         Some(value) if value.as_object().is_none() => Err(reason),
         value => Ok(value),
     }
-}
-
-/// Reads the entries of an object and skips those that are invalid (MGP1-MSG-002).
-pub(super) fn local_data(
-    entries: &Json<'_>,
-    skipped: &mut Vec<Skipped>,
-    read: impl Fn(&str, &Json<'_>) -> Result<Arc<Entry>, Reason>,
-) -> Vec<Arc<Entry>> {
-    let mut valid = Vec::with_capacity(entries.as_object().map_or(0, Vec::len));
-    for (key, item) in entries.as_object().into_iter().flatten() {
-        match read(key, item) {
-            Ok(entry) => valid.push(entry),
-            Err(reason) => skipped.push(Skipped { name: key.to_string(), reason }),
-        }
-    }
-    valid
 }
 
 fn heartbeats(beats: &Json<'_>, skipped: &mut Vec<Skipped>) -> Heartbeats {

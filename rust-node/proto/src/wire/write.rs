@@ -3,7 +3,8 @@
 use core::fmt::Write;
 
 use super::address::write_address;
-use super::jcs::{utf16_order, write_integer, write_string};
+use super::jcs::{write_integer, write_string};
+use super::json::utf16_order;
 use super::message::{Data, Decoded, Dialect, Extensions, Heartbeats, Lease, Message};
 use super::reason::Reason;
 use crate::prelude::*;
