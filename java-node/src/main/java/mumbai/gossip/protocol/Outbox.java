@@ -54,6 +54,11 @@ final class Outbox {
         return encode(type, body, Map.of(), config.packetSize());
     }
 
+    /** An upper bound on the text of a message with entries, which is not compressed with keys (MGP1-SEA-002). */
+    long maxText() {
+        return config.keyring() == null ? Codec.MAX_TEXT : Math.min(Codec.MAX_TEXT, config.packetSize());
+    }
+
     /** Encodes a SYNC response. A single entry goes without its lease if that is the only way it fits. */
     byte @Nullable [] response(Body body) {
         byte[] datagram = encode(Message.Type.SYNC, body, leases.apply(body.localData()), config.packetSize());

@@ -26,7 +26,7 @@ final class Receiver {
     Receiver(NodeState node, Exchanges exchanges) {
         this.node = node;
         this.exchanges = exchanges;
-        this.codec = new Codec(node.config.cluster(), node.config.legacy());
+        this.codec = new Codec(node.config.cluster(), node.config.legacy(), node.store::get);
     }
 
     /**

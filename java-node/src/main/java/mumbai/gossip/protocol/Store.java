@@ -22,6 +22,7 @@ import org.jspecify.annotations.Nullable;
 /** The entries, ordered by the paths of their keys (chapter 6), with the digests of chapter 8. */
 final class Store {
     private static final HexFormat HEX = HexFormat.of();
+    private static final List<String> EACH_DIGIT = List.of("0123456789abcdef".split(""));
     private static final int PATH_DIGITS = 64;
     /** Digests of prefixes up to this length are kept, the others are computed on demand. */
     private static final int KEPT_DIGITS = 3;
@@ -34,6 +35,9 @@ final class Store {
     private final VisibleEntries visible;
     private final NavigableMap<byte[], Entry> entries = new TreeMap<>(Arrays::compareUnsigned);
     private final NavigableMap<byte[], Entry> tombstones = new TreeMap<>(Arrays::compareUnsigned);
+    /** Entries and tombstones, so that finding one needs no SHA-256. */
+    private final Map<String, Entry> byKey = new HashMap<>();
+
     private final TreeSet<Entry> tombstonesByAge = new TreeSet<>(OLDEST_FIRST);
     private final TreeSet<Entry> registrationsByAge = new TreeSet<>(OLDEST_FIRST);
 
@@ -49,12 +53,17 @@ final class Store {
         DROPPED
     }
 
-    /** How many entries lie below a prefix, and the XOR of their digests. */
-    private record Below(int count, long digest) {
-        private static final Below NOTHING = new Below(0, 0);
+    /** How many entries lie below a prefix, a lower bound on their bytes, and the XOR of their digests. */
+    record Below(int count, long minSize, long digest) {
+        private static final Below NOTHING = new Below(0, 0, 0);
 
-        Below with(int added, long changed) {
-            return new Below(count + added, digest ^ changed);
+        /** Adds an entry for a {@code sign} of 1, and removes it for -1. */
+        private Below with(int sign, Entry entry) {
+            return new Below(count + sign, minSize + (long) sign * entry.minSize(), digest ^ entry.digest());
+        }
+
+        String hexDigest() {
+            return HEX.toHexDigits(digest);
         }
     }
 
@@ -72,12 +81,7 @@ final class Store {
     /** What is held for a key, tombstones included, or null. */
     @Nullable
     Entry get(String key) {
-        return get(Sha256.of(key));
-    }
-
-    private @Nullable Entry get(byte[] path) {
-        Entry entry = entries.get(path);
-        return entry != null ? entry : tombstones.get(path);
+        return byKey.get(key);
     }
 
     /** All entries and tombstones. */
@@ -106,19 +110,19 @@ final class Store {
         if (isExpired(entry, wall)) {
             throw new RefusedException(Reason.ENTRY_EXPIRED);
         }
-        byte[] path = Sha256.of(entry.key());
-        Entry held = get(path);
+        Entry held = get(entry.key());
         if (held != null && !isAhead(held, wall) && !entry.beats(held)) {
             return Merge.LOST;
         }
-        put(path, entry);
-        if (get(path) == null) {
+        put(entry);
+        if (get(entry.key()) == null) {
             return Merge.DROPPED;
         }
         boolean isDropped = false;
         // More than one, if an earlier run had a higher limit.
         while (entries.size() > 2 * config.get(Parameter.MAX_ENTRIES)) {
-            Entry last = remove(entries.lastKey());
+            Entry last = entries.lastEntry().getValue();
+            forget(last.key());
             if (entry.equals(last)) {
                 isDropped = true;
             } else {
@@ -133,7 +137,7 @@ final class Store {
 
     /** Adds an entry of an earlier run. */
     void restore(Entry entry) {
-        put(Sha256.of(entry.key()), entry);
+        put(entry);
     }
 
     /**
@@ -177,13 +181,13 @@ final class Store {
     private Entry stamp(String key, JsonNode value, boolean deleted, boolean registered, Wall timestamp)
             throws RefusedException {
         Entry entry = Entry.of(key, value, timestamp.millis(), config.nodeId(), deleted, registered);
-        put(Sha256.of(key), entry);
+        put(entry);
         return entry;
     }
 
     /** Drops an entry without a tombstone. */
     void forget(String key) {
-        remove(Sha256.of(key));
+        visible.replace(take(key, Sha256.of(key)), null);
     }
 
     /** Drops tombstones and registrations that are too old (MGP1-STO-010). */
@@ -198,40 +202,49 @@ final class Store {
     /** The digest of a prefix (chapter 8), or null where nothing lies below it. */
     @Nullable
     String digest(String prefix) {
-        Below below = below(prefix);
-        return below.count() == 0 ? null : HEX.toHexDigits(below.digest());
+        int last = prefix.length() - 1;
+        Below below = last < 0
+                ? kept.get(prefix)
+                : belowEachDigit(prefix.substring(0, last)).get(prefix.substring(last));
+        return below == null ? null : below.hexDigest();
     }
 
-    /** How many entries and tombstones lie below a prefix. */
-    int count(String prefix) {
-        return below(prefix).count();
+    /** What lies below each digit that follows a prefix, in the order of the digits. Empty digits are left out. */
+    Map<String, Below> belowEachDigit(String prefix) {
+        Map<String, Below> found = new TreeMap<>();
+        int at = prefix.length();
+        if (at < KEPT_DIGITS) {
+            EACH_DIGIT.forEach(digit -> found.computeIfAbsent(digit, absent -> kept.get(prefix + digit)));
+            return found;
+        }
+        for (Map<byte[], Entry> part : partsBelow(prefix)) {
+            part.forEach((path, entry) -> {
+                String digit = EACH_DIGIT.get((path[at / 2] >> (at % 2 == 0 ? 4 : 0)) & 0xF);
+                found.put(digit, found.getOrDefault(digit, Below.NOTHING).with(1, entry));
+            });
+        }
+        return found;
     }
 
     /** The entries and tombstones below a prefix. */
     List<Entry> entriesBelow(String prefix) {
+        List<Entry> below = new ArrayList<>();
+        partsBelow(prefix).forEach(part -> below.addAll(part.values()));
+        return below;
+    }
+
+    private List<Map<byte[], Entry>> partsBelow(String prefix) {
         byte[] first = HEX.parseHex(prefix + "0".repeat(PATH_DIGITS - prefix.length()));
         byte[] last = HEX.parseHex(prefix + "f".repeat(PATH_DIGITS - prefix.length()));
-        List<Entry> below =
-                new ArrayList<>(entries.subMap(first, true, last, true).values());
-        below.addAll(tombstones.subMap(first, true, last, true).values());
-        return below;
+        return List.of(entries.subMap(first, true, last, true), tombstones.subMap(first, true, last, true));
     }
 
-    private Below below(String prefix) {
-        if (prefix.length() <= KEPT_DIGITS) {
-            return kept.getOrDefault(prefix, Below.NOTHING);
-        }
-        Below below = Below.NOTHING;
-        for (Entry entry : entriesBelow(prefix)) {
-            below = below.with(1, entry.digest());
-        }
-        return below;
-    }
-
-    private void put(byte[] path, Entry entry) {
-        visible.replace(take(path), entry);
+    private void put(Entry entry) {
+        byte[] path = Sha256.of(entry.key());
+        visible.replace(take(entry.key(), path), entry);
+        byKey.put(entry.key(), entry);
         (entry.deleted() ? tombstones : entries).put(path, entry);
-        count(path, 1, entry.digest());
+        count(path, 1, entry);
         latest = latest.max(Wall.timestamp(entry));
         if (entry.deleted() || entry.registered()) {
             (entry.deleted() ? tombstonesByAge : registrationsByAge).add(entry);
@@ -241,27 +254,21 @@ final class Store {
         }
     }
 
-    private @Nullable Entry remove(byte[] path) {
-        Entry held = take(path);
-        visible.replace(held, null);
-        return held;
-    }
-
-    private @Nullable Entry take(byte[] path) {
-        Entry held = get(path);
+    private @Nullable Entry take(String key, byte[] path) {
+        Entry held = byKey.remove(key);
         if (held != null) {
             (held.deleted() ? tombstones : entries).remove(path);
             (held.deleted() ? tombstonesByAge : registrationsByAge).remove(held);
-            count(path, -1, held.digest());
+            count(path, -1, held);
         }
         return held;
     }
 
-    private void count(byte[] path, int added, long digest) {
+    private void count(byte[] path, int sign, Entry entry) {
         String digits = HEX.formatHex(path, 0, (KEPT_DIGITS + 1) / 2);
         for (int length = 0; length <= KEPT_DIGITS; length++) {
             kept.compute(digits.substring(0, length), (prefix, below) -> {
-                Below now = (below == null ? Below.NOTHING : below).with(added, digest);
+                Below now = (below == null ? Below.NOTHING : below).with(sign, entry);
                 return now.count() == 0 ? null : now;
             });
         }

@@ -23,14 +23,10 @@ import org.jspecify.annotations.Nullable;
 /** Compares the store with one member's store at a time, and responds to requests (chapter 8). */
 final class Sync {
     private static final String DIGITS = "0123456789abcdef";
-    private static final List<String> EACH_DIGIT =
-            DIGITS.chars().mapToObj(Character::toString).toList();
     private static final int REQUESTS_AT_ONCE = 16;
     private static final int LONGEST_PREFIX = 63;
     /** An exchange is abandoned after this many sync intervals, whatever its partner responds. */
     private static final int MAX_INTERVALS = 10;
-    /** More entries never fit into a response: each takes at least 47 of a message's 16,384 bytes. */
-    private static final int MAX_RESPONSE_ENTRIES = 348;
     /** A short queue is enough, because the members on one side of a partition have the same entries. */
     private static final int MAX_PREFERRED = 4;
 
@@ -55,6 +51,9 @@ final class Sync {
          */
         record Done(boolean skippedFuture) implements Progress {}
     }
+
+    /** The entries below one differing digit. A response has all of them or none. */
+    private record Group(String digit, Store.Below below) {}
 
     /** A running exchange. It goes depth first, which keeps the list of prefixes short. */
     private static final class Exchange {
@@ -240,26 +239,20 @@ final class Sync {
     /** Returns the digest below each digit that follows a prefix. */
     Map<String, String> digests(String prefix) {
         Map<String, String> digests = new TreeMap<>();
-        for (String digit : EACH_DIGIT) {
-            String digest = store.digest(prefix + digit);
-            if (digest != null) {
-                digests.put(digit, digest);
-            }
-        }
+        store.belowEachDigit(prefix).forEach((digit, below) -> digests.put(digit, below.hexDigest()));
         return digests;
     }
 
     /** Returns a response with the entries of as many differing digits as fit (MGP1-SYN-003, -004). */
     byte[] response(Body request) {
         String prefix = request.prefix();
-        List<String> differing = new ArrayList<>();
-        for (String digit : EACH_DIGIT) {
-            String own = store.digest(prefix + digit);
-            if (own != null && !own.equals(request.digests().get(digit))) {
-                differing.add(digit);
+        List<Group> differing = new ArrayList<>();
+        store.belowEachDigit(prefix).forEach((digit, below) -> {
+            if (!below.hexDigest().equals(request.digests().get(digit))) {
+                differing.add(new Group(digit, below));
             }
-        }
-        differing.sort(Comparator.comparingInt(digit -> store.count(prefix + digit)));
+        });
+        differing.sort(Comparator.comparingInt(group -> group.below().count()));
         byte[] response = fit.largest(differing.size(), count -> encode(prefix, differing, differing.subList(0, count)))
                 .datagram();
         // More entries can need fewer bytes, so each of the digits may be the one that fits.
@@ -270,15 +263,20 @@ final class Sync {
     }
 
     /** A response that holds all entries below some of the digits, or null when they do not fit. */
-    private byte @Nullable [] encode(String prefix, List<String> differing, List<String> whole) {
-        int count =
-                whole.stream().mapToInt(digit -> store.count(prefix + digit)).sum();
-        if (count > MAX_RESPONSE_ENTRIES) {
+    private byte @Nullable [] encode(String prefix, List<Group> differing, List<Group> whole) {
+        long minSize = 0;
+        for (Group group : whole) {
+            minSize += group.below().minSize();
+        }
+        if (minSize > outbox.maxText()) {
             return null;
         }
         List<Entry> entries = new ArrayList<>();
-        whole.forEach(digit -> entries.addAll(store.entriesBelow(prefix + digit)));
-        String more = differing.stream().filter(digit -> !whole.contains(digit)).collect(Collectors.joining());
+        whole.forEach(group -> entries.addAll(store.entriesBelow(prefix + group.digit())));
+        String more = differing.stream()
+                .filter(group -> !whole.contains(group))
+                .map(Group::digit)
+                .collect(Collectors.joining());
         return outbox.response(Body.syncResponse(prefix, entries, more));
     }
 }

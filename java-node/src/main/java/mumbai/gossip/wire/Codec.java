@@ -12,6 +12,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
+import java.util.function.Function;
 import mumbai.gossip.wire.Message.Body;
 import mumbai.gossip.wire.Message.Decoded;
 import mumbai.gossip.wire.Message.Skip;
@@ -22,11 +23,15 @@ public final class Codec {
     /** Metadata in canonical form is at most that long, in bytes. */
     public static final int MAX_METADATA = 512;
 
+    /** The longest text of a message that is sent, in bytes (MGP1-FRM-002). */
+    public static final int MAX_TEXT = Frame.MAX_TEXT;
+
     private static final int DEFAULT_PACKET = 1_400;
     private static final int DEFAULT_THRESHOLD = 200;
 
     private final String cluster;
     private final boolean legacy;
+    private final Function<String, Entry> held;
 
     /**
      * A codec.
@@ -35,6 +40,16 @@ public final class Codec {
      * @param legacy whether messages of version 0 are accepted (chapter 9)
      */
     public Codec(String cluster, boolean legacy) {
+        this(cluster, legacy, key -> null);
+    }
+
+    /**
+     * A codec for a node.
+     *
+     * @param held finds the entry that the node holds for a key, or null, so that a duplicate can share it
+     */
+    public Codec(String cluster, boolean legacy, Function<String, Entry> held) {
+        this.held = held;
         this.cluster = cluster;
         this.legacy = legacy;
     }
@@ -224,7 +239,7 @@ public final class Codec {
         return leases;
     }
 
-    private static Body body(Type type, JsonNode data, List<Skip> skipped) throws RefusedException {
+    private Body body(Type type, JsonNode data, List<Skip> skipped) throws RefusedException {
         return switch (type) {
             case MEMBERSHIP -> Body.EMPTY;
             case PING -> Body.ping(pingId(data));
@@ -249,7 +264,7 @@ public final class Codec {
         };
     }
 
-    private static Body sync(JsonNode data, List<Skip> skipped) throws RefusedException {
+    private Body sync(JsonNode data, List<Skip> skipped) throws RefusedException {
         boolean isRequest = optional(data, "digests") != null;
         List<Entry> entries = isRequest ? null : entries(data, skipped);
         String prefix = data.path("prefix").textValue();
@@ -301,14 +316,14 @@ public final class Codec {
     }
 
     /** The entries of a message, or null; invalid ones come first among the skipped items. */
-    private static List<Entry> entries(JsonNode data, List<Skip> skipped) throws RefusedException {
+    private List<Entry> entries(JsonNode data, List<Skip> skipped) throws RefusedException {
         JsonNode section = optional(data, "localData");
         if (section == null) {
             return null;
         }
         check(section.isObject(), Reason.BODY_LOCAL_DATA);
         List<Skip> invalid = new ArrayList<>();
-        List<Entry> entries = entries(section, Entry::read, invalid);
+        List<Entry> entries = entries(section, (key, item) -> Entry.readOrShare(key, item, held.apply(key)), invalid);
         skipped.addAll(0, invalid);
         return entries;
     }

@@ -7,6 +7,7 @@ import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.math.BigDecimal;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
+import java.util.Objects;
 
 /**
  * A key with its value (chapter 6). Immutable; made by {@link #of}.
@@ -28,6 +29,8 @@ public record Entry(
         long digest) {
     private static final int MAX_KEY = 256;
     private static final int MAX_SIZE = 640;
+    /** The canonical form without the key, the writer and the value is never shorter than this. */
+    private static final int FIXED_PART = "\"\":{\"sourceNode\":\"\",\"timestamp\":0,\"value\":}".length();
     /** Objects around a value: message, data, localData and entry. */
     static final int DEPTH_AROUND_VALUE = 4;
 
@@ -97,6 +100,11 @@ public record Entry(
     /** Returns the bytes of the canonical form, which has no braces around it. */
     public int size() {
         return CanonicalJson.bytes(JsonNodeFactory.instance.objectNode().set(key, json(false))).length - 2;
+    }
+
+    /** Returns a lower bound on {@link #size} without writing the canonical form. */
+    public int minSize() {
+        return FIXED_PART + key.length() + sourceNode.length() + valueText.length();
     }
 
     /** Returns the refusal of a value that is nested too deeply. */
@@ -173,21 +181,32 @@ public record Entry(
      * @throws RefusedException with the first reason of chapter 6 that applies
      */
     public static Entry read(String key, JsonNode json) throws RefusedException {
+        return readOrShare(key, json, null);
+    }
+
+    /**
+     * Like {@link #read}, but returns the entry that is {@code held} for the key, if there is one and the two are equal.
+     * Every member relays a new entry, so most received entries are duplicates.
+     */
+    static Entry readOrShare(String key, JsonNode json, Entry held) throws RefusedException {
         checkKey(key);
-        JsonNode value = json.get("value");
-        JsonNode sourceNode = json.path("sourceNode");
         JsonNode deleted = Codec.optional(json, "deleted");
         JsonNode registered = Codec.optional(json, "registered");
         if (deleted != null && !deleted.isBoolean() || registered != null && !registered.isBoolean()) {
             throw new RefusedException(Reason.ENTRY_SHAPE);
         }
-        return of(
-                key,
-                value == null ? NullNode.instance : value,
-                Codec.integer(json.get("timestamp")),
-                sourceNode.textValue(),
-                deleted != null && deleted.booleanValue(),
-                registered != null && registered.booleanValue());
+        JsonNode value = Objects.requireNonNullElse(json.get("value"), NullNode.instance);
+        long timestamp = Codec.integer(json.get("timestamp"));
+        String sourceNode = json.path("sourceNode").textValue();
+        boolean isDeleted = deleted != null && deleted.booleanValue();
+        boolean isRegistered = registered != null && registered.booleanValue();
+        boolean isHeld = held != null
+                && held.timestamp == timestamp
+                && held.sourceNode.equals(sourceNode)
+                && held.deleted == isDeleted
+                && held.registered == isRegistered
+                && held.valueText.equals(CanonicalJson.text(value, MAX_SIZE));
+        return isHeld ? held : of(key, value, timestamp, sourceNode, isDeleted, isRegistered);
     }
 
     private static void checkKey(String key) throws RefusedException {
