@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from .._time import Wall
-from .._wire.message import Message, encode
+from .._wire.message import MAX_TEXT, Message, encode
 from .config import Config
 
 
@@ -18,6 +18,11 @@ class Outbox:
         self._updated = updated
         self._run_token = run_token
         self._queue: list[tuple[str, bytes]] = []
+
+    @property
+    def max_text(self) -> int:
+        """An upper bound on the text of a message with entries, which is not compressed with keys (MGP1-SEA-002)."""
+        return MAX_TEXT if self._config.keyring is None else min(MAX_TEXT, self._config.parameters.packet_size)
 
     def encode(self, wall: Wall, type: str, **data: Any) -> bytes | None:
         """Returns the datagram of a message, or None if the message does not fit into one."""

@@ -23,6 +23,8 @@ _BUCKETS = 16**_DIGITS
 _UNUSED: dict[str, Entry] = {}
 
 
+# An exchange asks for the same few keys many times.
+@lru_cache(maxsize=1024)
 def path(key: str) -> str:
     """The position of a key in the store: the SHA-256 of its bytes."""
     return sha256(key.encode()).hexdigest()
@@ -208,9 +210,8 @@ class Store:
                 if any(self._buckets[below]):
                     found[digit] = reduce(xor, filter(None, self._digests[below]), 0)
         else:
-            for entry in self.below(prefix):
-                digit = path(entry.key)[len(prefix)]
-                found[digit] = found.get(digit, 0) ^ entry.digest
+            for digit, entries in self.below_each_digit(prefix).items():
+                found[digit] = reduce(xor, [entry.digest for entry in entries])
         return {digit: f"{digest:016x}" for digit, digest in found.items()}
 
     def digest(self, prefix: str) -> str | None:
@@ -229,6 +230,13 @@ class Store:
         if len(prefix) <= _DIGITS:
             return found
         return [entry for entry in found if path(entry.key).startswith(prefix)]
+
+    def below_each_digit(self, prefix: str) -> dict[str, list[Entry]]:
+        """The entries below a prefix, by the next digit of their paths."""
+        found: dict[str, list[Entry]] = {}
+        for entry in self.below(prefix):
+            found.setdefault(path(entry.key)[len(prefix)], []).append(entry)
+        return found
 
 
 # Messages repeat recent entries many times.

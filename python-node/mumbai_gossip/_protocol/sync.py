@@ -9,7 +9,7 @@ from random import Random
 
 from .._time import Mono
 from .._wire.entry import Entry
-from .._wire.message import MAX_TEXT, Message
+from .._wire.message import Message
 from ..parameters import Parameters
 from .store import Store
 
@@ -163,24 +163,31 @@ class Sync:
 
 
 def fill_response(
-    store: Store, prefix: str, theirs: dict[str, str], encode: Callable[[list[Entry], str], bytes | None]
+    store: Store, prefix: str, theirs: dict[str, str], max_text: int, encode: Callable[[list[Entry], str], bytes | None]
 ) -> bytes | None:
-    """Returns a response with the entries of as many differing digits as fit (MGP1-SYN-003, -004)."""
+    """Returns a response with the entries of as many differing digits as fit (MGP1-SYN-003, -004).
+
+    Entries of more than `max_text` bytes are known not to fit, so they are never encoded.
+    """
     mine = store.digests(prefix)
     differing = sorted(digit for digit in mine if mine[digit] != theirs.get(digit))
+    # Below a long prefix, all digits share one bucket of the store, so that bucket is searched only once.
+    by_digit = store.below_each_digit(prefix) if len(prefix) > 2 else {}
     groups = []
     for digit in differing:
         if len(prefix) > 2 or store.count(prefix + digit) <= _MAX_RESPONSE_ENTRIES:
-            entries = store.below(prefix + digit)
+            entries = by_digit.get(digit) or store.below(prefix + digit)
             groups.append((sum([len(entry.text) for entry in entries]), digit, entries))
-    groups = sorted((group for group in groups if group[0] < MAX_TEXT), key=lambda group: group[:2])
+    groups = sorted((group for group in groups if group[0] < max_text), key=lambda group: group[:2])
 
     def attempt(chosen: list[tuple[int, str, list[Entry]]]) -> bytes | None:
+        if sum([size for size, _, _ in chosen]) > max_text:
+            return None
         digits = [digit for _, digit, _ in chosen]
         entries = [entry for _, _, entries in chosen for entry in entries]
         return encode(entries, "".join(digit for digit in differing if digit not in digits))
 
-    best, low, high = attempt([]), 0, len(groups)
+    best, low, high = None, 0, len(groups)
     while low < high:
         middle = (low + high + 1) // 2
         datagram = attempt(groups[:middle])
@@ -190,5 +197,5 @@ def fill_response(
             best, low = datagram, middle
     if low == 0:
         # A longer text can be the one that fits, because it compresses better.
-        best = next(filter(None, (attempt([group]) for group in groups[1:])), best)
-    return best
+        best = next(filter(None, (attempt([group]) for group in groups[1:])), None)
+    return best or attempt([])

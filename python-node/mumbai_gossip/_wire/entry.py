@@ -22,7 +22,7 @@ class Entry:
     It keeps its value as text: the objects of `[{},{},…]` take fifty times as much memory.
     """
 
-    __slots__ = ("_value_length", "deleted", "key", "registered", "source_node", "text", "timestamp")
+    __slots__ = ("_digest", "_value_length", "deleted", "key", "registered", "source_node", "text", "timestamp")
 
     def __init__(self, key: str, item: object) -> None:
         """Reads the JSON value that a message holds for a key; raises Refused."""
@@ -57,6 +57,7 @@ class Entry:
         self.text = text
         """The canonical form, which is sent, measured and hashed."""
         self._value_length = len(written)
+        self._digest: int | None = None
 
     @property
     def value_text(self) -> str:
@@ -71,7 +72,10 @@ class Entry:
     @property
     def digest(self) -> int:
         """The digest as a number, so that XOR and comparison are cheap."""
-        return int.from_bytes(sha256(self.text.encode()).digest()[:8], "big")
+        # Duplicates never need it, whereas an exchange needs a stored entry's digest many times.
+        if self._digest is None:
+            self._digest = int.from_bytes(sha256(self.text.encode()).digest()[:8], "big")
+        return self._digest
 
     def beats(self, other: Entry) -> bool:
         """Whether this entry replaces the other one (MGP1-STO-006)."""

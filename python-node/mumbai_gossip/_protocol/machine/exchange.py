@@ -80,7 +80,7 @@ def _on_sync_request(node: State, sender: str, prefix: str, digests: dict[str, s
         node.pending_writes.clear()
         if node.handover is not None:
             node.handover.rounds_needed = 0
-    datagram = fill_response(node.store, prefix, digests, partial(_encode_response, node, prefix))
+    datagram = fill_response(node.store, prefix, digests, node.outbox.max_text, partial(_encode_response, node, prefix))
     if datagram is not None:
         send.push(node, sender, datagram)
 
