@@ -9,7 +9,7 @@ import pytest
 from released_sources import copy_tests
 from rust_programs import compile_all
 from support import JAR, NODE, ROOT, SUITE, built
-from support.peers import Peers, compile_java_driver
+from support.peers import Peers, compile_java_embedder
 from support.releases import FIRST, MIDDLE, RELEASES
 
 
@@ -47,13 +47,13 @@ def release(request):
 
 
 @pytest.fixture(scope="session")
-def java_driver(tmp_path_factory):
-    return compile_java_driver(tmp_path_factory.mktemp("driver"))
+def java_embedder(tmp_path_factory):
+    return compile_java_embedder(tmp_path_factory.mktemp("embedder"))
 
 
 @pytest.fixture
-def peers(java_driver):
-    with Peers(java_driver) as peers:
+def peers(java_embedder):
+    with Peers(java_embedder) as peers:
         yield peers
 
 

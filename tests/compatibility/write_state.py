@@ -9,7 +9,7 @@ import time
 from pathlib import Path
 
 from support import LANGUAGES, wait_until
-from support.peers import Peers, Settings, compile_java_driver
+from support.peers import Peers, Settings, compile_java_embedder
 from support.releases import RELEASES
 
 VALUES = {
@@ -58,5 +58,5 @@ def write(release, directory, peers):
 
 
 # The nodes are killed at the end, because a node that leaves would save a state without its last members.
-with tempfile.TemporaryDirectory() as classes, Peers(compile_java_driver(Path(classes))) as started:
+with tempfile.TemporaryDirectory() as classes, Peers(compile_java_embedder(Path(classes))) as started:
     write({it.name: it for it in RELEASES}[sys.argv[1]], Path(sys.argv[2]).resolve(), started)

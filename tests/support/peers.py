@@ -16,7 +16,7 @@ from urllib.parse import quote
 from support import PATIENCE, ROOT, free_port, wait_until
 from support.releases import FIRST, Version, java
 
-DRIVERS = ROOT / "tests/compatibility/drivers"
+EMBEDDERS = ROOT / "tests/compatibility/embedders"
 # With these timeouts, a member becomes DEAD during a test only if it leaves.
 PATIENT = ["--suspect-timeout-ms=60000", "--failure-timeout-ms=90000"]
 
@@ -78,12 +78,12 @@ class Peer(ABC):
 
 
 class LibraryPeer(Peer):
-    """A Java or Python node inside a driver, which obeys lines on its standard input."""
+    """A Java or Python node inside an embedder, which obeys lines on its standard input."""
 
-    def __init__(self, driver: list[str], node_id: str, settings: Settings) -> None:
+    def __init__(self, embedder: list[str], node_id: str, settings: Settings) -> None:
         port = free_port()
         options = [str(value or "-") for value in vars(settings).values()]
-        super().__init__(node_id, port, [*driver, node_id, str(port), *options])
+        super().__init__(node_id, port, [*embedder, node_id, str(port), *options])
 
     def tell(self, *words: object) -> object:
         cast(IO[bytes], self.process.stdin).write("\t".join(map(str, words)).encode() + b"\n")
@@ -157,9 +157,9 @@ class AgentPeer(Peer):
         self.process.wait(PATIENCE)
 
 
-def compile_java_driver(classes: Path) -> Path:
-    """Compiles the driver against the first release, like a user's program that is never compiled again."""
-    source = DRIVERS / "Driver.java"
+def compile_java_embedder(classes: Path) -> Path:
+    """Compiles the embedder against the first release, like a user's program that is never compiled again."""
+    source = EMBEDDERS / "Embedder.java"
     subprocess.run(["javac", "-proc:none", "-cp", FIRST.jar, "-d", classes, source], check=True)
     return classes
 
@@ -167,9 +167,9 @@ def compile_java_driver(classes: Path) -> Path:
 class Peers(ExitStack):
     """Starts peers, and kills them at the end of a `with` block."""
 
-    def __init__(self, java_driver: Path) -> None:
+    def __init__(self, java_embedder: Path) -> None:
         super().__init__()
-        self.java_driver = java_driver
+        self.java_embedder = java_embedder
 
     def start(self, language: str, version: Version, node_id: str = "", settings: Settings | None = None) -> Peer:
         """Returns a running node. Its default id is the version and the language, such as `checkout-java`."""
@@ -180,10 +180,10 @@ class Peers(ExitStack):
             wait_until(f"{node_id} serves HTTP", lambda: agent.request("GET", "/health"))
             return agent
         if language == "java":
-            driver = [*java(), "-cp", f"{self.java_driver}:{version.jar}", "Driver"]
+            embedder = [*java(), "-cp", f"{self.java_embedder}:{version.jar}", "Embedder"]
         else:
-            driver = [*version.python(), str(DRIVERS / "driver.py")]
-        peer = LibraryPeer(driver, node_id, settings)
+            embedder = [*version.python(), str(EMBEDDERS / "embedder.py")]
+        peer = LibraryPeer(embedder, node_id, settings)
         self.callback(peer.close)
         peer.read_line()
         return peer
