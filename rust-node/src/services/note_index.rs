@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::notes::Note;
+use super::instance::names;
+use super::notes::{self, Note};
 use super::remains::Questions;
 use mumbai_gossip::wire::Entry;
 
@@ -14,6 +15,8 @@ pub(super) struct NoteIndex {
     failures: BTreeMap<String, Arc<Entry>>,
     /// The number of all notes about instances, including the superseded ones.
     pub(super) failure_count: usize,
+    /// That number for each service that has a note.
+    failures_by_service: BTreeMap<String, usize>,
     /// When each host was last lost. All times in this module are Unix milliseconds.
     lost: BTreeMap<String, u64>,
     healed: u64,
@@ -47,8 +50,12 @@ impl NoteIndex {
 
     /// The store drops the oldest tombstones first, so no earlier note outlives the latest.
     fn apply_failure(&mut self, key: &str, note: &Arc<Entry>, is_stored: bool) {
-        self.failure_count =
-            self.failure_count.saturating_add_signed(if is_stored { 1 } else { -1 });
+        let (change, service) = (if is_stored { 1 } else { -1 }, names(key).0);
+        self.failure_count = self.failure_count.saturating_add_signed(change);
+        match self.count_for(service).saturating_add_signed(change) {
+            0 => self.failures_by_service.remove(service),
+            count => self.failures_by_service.insert(service.to_owned(), count),
+        };
         let latest = self.failures.get(key);
         if is_stored
             && latest.is_none_or(|it| (it.timestamp, &it.key) < (note.timestamp, &note.key))
@@ -57,6 +64,15 @@ impl NoteIndex {
         } else if !is_stored && latest == Some(note) {
             self.failures.remove(key);
         }
+    }
+
+    fn count_for(&self, service: &str) -> usize {
+        self.failures_by_service.get(service).copied().unwrap_or(0)
+    }
+
+    /// Whether a failure of the instance at `key` may get a new note.
+    pub(super) fn has_room(&self, key: &str) -> bool {
+        notes::has_room(self.failure_count, self.count_for(names(key).0))
     }
 
     pub(super) fn questions(&self, keys: BTreeSet<String>) -> Questions {

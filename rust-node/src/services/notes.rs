@@ -12,13 +12,14 @@ use mumbai_gossip::wire::Entry;
 const NOTE_PREFIX: &str = ".note/";
 /// The number of notes about failures at which an agent adds no more.
 pub(super) const MAX_FAILURES: usize = 10_000;
-/// The second half of that room is for services with fewer failed instances than this, so that
-/// one service with short-lived workers cannot hide the outages of all others.
+/// The second half of that room is for services with fewer notes than this, so that one service with
+/// short-lived workers or a crash loop cannot hide the outages of all others.
 pub(super) const FEW_FAILURES: usize = 100;
 
-/// Whether a store with `count` notes about failures has room for one more.
-pub(super) fn has_room(count: usize, service_has_few_failures: impl FnOnce() -> bool) -> bool {
-    count < MAX_FAILURES / 2 || (count < MAX_FAILURES && service_has_few_failures())
+/// Whether there is room for another note of a failure, given the number of such notes in the store
+/// and how many of them are about the same service.
+pub(super) fn has_room(in_store: usize, of_service: usize) -> bool {
+    in_store < MAX_FAILURES / 2 || (in_store < MAX_FAILURES && of_service < FEW_FAILURES)
 }
 
 /// Why an instance is down although nobody stopped it.
@@ -164,8 +165,25 @@ mod tests {
 
     #[test]
     fn notes_are_bounded_and_one_service_cannot_use_up_their_room() {
-        let room = |count| [true, false].map(|has_few| has_room(count, || has_few));
+        let room = |count| [99, 100].map(|of_service| has_room(count, of_service));
         assert_eq!([4_999, 5_000, 10_000].map(room), [[true; 2], [true, false], [false; 2]]);
+    }
+
+    #[test]
+    fn an_instance_that_fails_on_ever_new_ports_leaves_room_for_other_services() {
+        let config = Config::new("a", "127.0.0.1:1".parse().unwrap());
+        let mut machine = Machine::new(config, at(1_000), 1).unwrap();
+        let mut index = NoteIndex::default();
+        for port in 1..=5_001 {
+            let address = Address::parse(&format!("a:{port}")).unwrap();
+            let failure = Failure { cause: Cause::Exit, address };
+            record_failure(&mut machine, at(2_000), "loop/1", failure, index.has_room("loop/1"));
+            for (entry, is_stored) in machine.take_journal() {
+                index.apply(&entry, is_stored);
+            }
+        }
+        assert_eq!(index.failure_count, 5_000);
+        assert_eq!(["loop/2", "db/1"].map(|key| index.has_room(key)), [false, true]);
     }
 
     #[test]

@@ -9,7 +9,7 @@ use futures_util::FutureExt;
 
 use super::catalog::Catalog;
 use super::note_index::NoteIndex;
-use super::notes::{self, FEW_FAILURES, MAX_FAILURES, Note};
+use super::notes::{FEW_FAILURES, MAX_FAILURES, Note};
 use super::partition::{Connectivity, Peer, Timeouts};
 use super::remains::Remains;
 use super::retirement::Returns;
@@ -131,22 +131,29 @@ impl Tracker {
 
     /// Whether a failure of the instance at `key` may get a new note.
     pub(super) fn has_room_for_note(&self, key: &str) -> bool {
-        let has_few = || self.catalog.has_fewer_missing(key, FEW_FAILURES);
-        notes::has_room(self.notes.failure_count, has_few)
+        self.notes.has_room(key)
     }
 
     fn apply_journal(&mut self, journal: Vec<(Arc<Entry>, bool)>) {
-        let had_room = self.notes.failure_count < MAX_FAILURES;
+        let before = self.notes.failure_count;
         for (entry, is_stored) in journal {
             match self.notes.apply(&entry, is_stored) {
                 Some(key) => self.catalog.question(key),
                 None => self.catalog.notice(&entry),
             }
         }
-        if had_room && self.notes.failure_count >= MAX_FAILURES {
+        let reached = |limit| before < limit && self.notes.failure_count >= limit;
+        let advice = "delete the keys of short-lived instances before they expire";
+        if reached(MAX_FAILURES) {
             tracing::warn!(
                 "{MAX_FAILURES} failures were noted within a day, so further failed instances show \
-                 as deregistered; delete the keys of short-lived instances before they expire"
+                 as deregistered; {advice}"
+            );
+        } else if reached(MAX_FAILURES / 2) {
+            tracing::warn!(
+                "{} failures were noted within a day, so further failed instances show as \
+                 deregistered if their service has had {FEW_FAILURES} failures; {advice}",
+                MAX_FAILURES / 2
             );
         }
     }

@@ -451,13 +451,6 @@ impl Catalog {
         self.records.get(key).is_some_and(|record| record.phase.is_missing())
     }
 
-    /// Whether fewer than `limit` instances of the service of `key` are missing.
-    pub(super) fn has_fewer_missing(&self, key: &str, limit: usize) -> bool {
-        let prefix = format!("{}/", names(key).0);
-        let missing = with_prefix(&self.records, &prefix).filter(|(_, it)| it.phase.is_missing());
-        missing.take(limit).count() < limit
-    }
-
     pub(super) fn instance(&self, key: &str, now: u64) -> Option<Instance> {
         let record = self.records.get(key)?;
         let (verdict, (service, instance)) = (record.verdict?, names(key));
