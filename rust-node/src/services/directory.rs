@@ -160,7 +160,10 @@ impl Directory {
         key: String,
         keeps_maintenance: bool,
     ) -> Result<(), NodeError> {
-        let is_missing = self.surveyed().await?.catalog.is_missing(&key);
+        let (is_missing, is_in_outage) = {
+            let catalog = &self.surveyed().await?.catalog;
+            (catalog.is_missing(&key), catalog.is_in_outage(&key))
+        };
         let delete = self.node.write(move |machine, now| {
             if keeps_maintenance && is_in_maintenance(machine, &key) {
                 return Ok(());
@@ -178,7 +181,7 @@ impl Directory {
         });
         delete.await?;
         let emptied = self.surveyed().await?.catalog.emptied_hosts();
-        for host in emptied.iter().filter(|_| is_missing) {
+        for host in emptied.iter().filter(|_| is_missing && is_in_outage) {
             // The deletion has succeeded, even if a full store has no room for this note.
             let _ = self.retire(host).await;
         }

@@ -451,6 +451,11 @@ impl Catalog {
         self.records.get(key).is_some_and(|record| record.phase.is_missing())
     }
 
+    /// Whether the instance at `key` belongs to a host of the current outage.
+    pub(super) fn is_in_outage(&self, key: &str) -> bool {
+        self.records.get(key).and_then(Record::host_id).is_some_and(|id| self.lost.contains(id))
+    }
+
     pub(super) fn instance(&self, key: &str, now: u64) -> Option<Instance> {
         let record = self.records.get(key)?;
         let (verdict, (service, instance)) = (record.verdict?, names(key));

@@ -199,6 +199,7 @@ fn the_instances_of_a_retired_host_do_not_come_back_when_the_note_expires() {
 fn deleting_instances_empties_their_hosts_only_once_the_outage_has_no_other_instance() {
     let mut agent = Agent::with("api/a api/b");
     agent.sees(7, "a7 b7 c7", "api/a api/b");
+    assert_eq!(["api/a", "api/local"].map(|key| agent.catalog.is_in_outage(key)), [true, false]);
     let [a, b] = ["api/a", "api/b"].map(|key| tombstone(&service(key), 50));
     let emptied = [[Arc::clone(&a), service("api/b")], [a, b]].map(|store| {
         agent.finds(&store);
