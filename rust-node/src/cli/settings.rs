@@ -325,16 +325,18 @@ impl Settings {
         self.log_format.as_deref().unwrap_or("text").parse().map_err(CliError::usage)
     }
 
+    /// The error for a setting that is missing, which names the line if the setting is only misplaced.
+    fn explain_missing(&self, key: &str, otherwise: &str) -> CliError {
+        match self.misplaced.iter().find(|it| it.key == key) {
+            Some(misplaced) => CliError::usage(misplaced.describe(self.key_file.is_some())),
+            None => CliError::usage(otherwise),
+        }
+    }
+
     /// The address to listen on, and the configuration of the node.
     pub(super) fn node(&self) -> Result<(SocketAddr, Config), CliError> {
-        let id = self.id.clone().ok_or_else(|| {
-            match self.misplaced.iter().find(|it| it.key == "id") {
-                Some(id) => CliError::usage(id.describe(self.key_file.is_some())),
-                None => {
-                    CliError::usage("--id is missing, and MUMBAI_GOSSIP_ID is not set; see --help")
-                }
-            }
-        })?;
+        let missing = "--id is missing, and MUMBAI_GOSSIP_ID is not set; see --help";
+        let id = self.id.clone().ok_or_else(|| self.explain_missing("id", missing))?;
         // `a,b:9100` passes for a host name, so it gets only a warning.
         let is_list = |seed: &&String| seed.contains(',') && seed.matches(':').count() != 1;
         if let Some(list) = self.seed.iter().find(is_list) {
@@ -363,7 +365,8 @@ impl Settings {
         }
         if let Some(plain) = &self.plain {
             if self.key_file.is_none() {
-                return Err(CliError::usage("--plain requires encryption keys; add --key-file"));
+                let missing = "--plain requires encryption keys; add --key-file";
+                return Err(self.explain_missing("key_file", missing));
             }
             config.plain = plain.parse().map_err(CliError::usage)?;
         }
