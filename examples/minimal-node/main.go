@@ -67,23 +67,25 @@ func run(ctx context.Context, c *Config, log func(string, ...any)) error {
 	log("%s listens on %s", c.id, listening)
 
 	// On all addresses, the system chooses the source of each datagram. The node must send from the
-	// address that it advertises (MGP1-ENV-002), so it moves there as soon as the host has it.
+	// address that it advertises (MGP1-ENV-002), so it moves there while the host has that address.
 	local, advertised := netip.MustParseAddrPort(listening), netip.MustParseAddrPort(c.address)
-	mustMove := local.Addr().IsUnspecified() && local.Port() == advertised.Port()
+	mayMove, hasMoved := local.Addr().IsUnspecified() && local.Port() == advertised.Port(), false
 	var nextMove int64
 	buffer := make([]byte, 65_535)
 	var blocked time.Duration // until then, other hosts than members have had a quarter of the time
 	for {
 		n.now, n.wall = time.Since(started).Milliseconds(), time.Now().UnixMilli()
-		if mustMove && n.now >= nextMove {
+		if mayMove && n.now >= nextMove {
 			nextMove = n.now + 1_000
-			if isOwn(advertised) {
+			if isOwn(advertised) != hasMoved {
+				hasMoved = !hasMoved
 				conn.Close()
-				moved, err := listen(ctx, advertised)
+				moved, err := listen(ctx, map[bool]netip.AddrPort{true: advertised, false: local}[hasMoved])
 				if err != nil {
 					return err
 				}
-				conn, mustMove = moved, false
+				conn = moved
+				log("%s has moved to %s", c.id, conn.LocalAddr())
 			}
 		}
 		n.tick()

@@ -189,8 +189,21 @@ def answers_from(expected: str, to: str, own: str) -> list[str]:
     return wait_for(wrong_source)
 
 
+def sources_other_than(expected: str, own: str) -> list[str]:
+    """Waits until the node's seed, which is on port 9200 of the test's own namespace, gets a probe from the source."""
+    with socket.socket(socket.AF_INET6 if ":" in own else socket.AF_INET, socket.SOCK_DGRAM) as seed:
+        seed.bind((own, 9200))
+        seed.settimeout(10)
+
+        def wrong_source() -> list[str]:
+            source = seed.recvfrom(2000)[1][0]
+            return [] if source == expected else [f"the probe comes from {source}, not from {expected}"]
+
+        return wait_for(wrong_source)
+
+
 def late_address(cluster: Cluster, languages: list[str]) -> list[str]:
-    """--host :: with a floating address that arrives after the start"""
+    """--host :: with a floating address that arrives after the start, and leaves again"""
     host = Host("a")
     run("ip", "link", "add", "peer", "type", "veth", "peer", "name", "eth0", "netns", host.space)
     run("ip", "link", "set", "peer", "up")
@@ -199,12 +212,16 @@ def late_address(cluster: Cluster, languages: list[str]) -> list[str]:
         run("ip", "address", "add", own, "dev", "peer", "nodad")
         host.ip("address", "add", primary, "dev", "eth0", "nodad")
     for own, primary, floating in (("10.0.0.1", "10.0.0.2", "10.0.0.99"), ("fd00::1", "fd00::2", "fd00::99")):
-        cluster.start("a", host, languages[0], "--host", "::", "--advertise", floating)
+        seed = f"[{own}]:9200" if ":" in own else f"{own}:9200"
+        cluster.start("a", host, languages[0], "--host", "::", "--advertise", floating, "--seed", seed)
         if silent := answers_from(primary, primary, own):
             return silent
         # A deprecated address is never the source that the system chooses.
         host.ip("address", "add", floating, "dev", "eth0", "nodad", "preferred_lft", "0")
         if wrong := answers_from(floating, floating, own):
+            return wrong
+        host.ip("address", "del", floating, "dev", "eth0")
+        if wrong := sources_other_than(primary, own):
             return wrong
         cluster.stop()
     return []

@@ -15,7 +15,7 @@ _RECEIVE_BUFFER = 1024 * 1024
 _LARGEST = 65_536
 _ALL_ADDRESSES = ("0.0.0.0", "::")
 _IS_WINDOWS = sys.platform == "win32"
-_BIND_INTERVAL_SECONDS = 1.0
+_CHECK_INTERVAL_SECONDS = 1.0
 
 
 class Sockets:
@@ -29,9 +29,11 @@ class Sockets:
         """Listens on an address; raises OSError."""
         self._main = _open(listen, shares_port=False)
         self._advertised: socket.socket | None = None
-        self._awaited: str | None = None
-        """The advertised host while it needs a socket. It can arrive at any time, and behind NAT it never does."""
-        self._next_bind = 0.0
+        self._source: str | None = None
+        """The advertised host, if the node listens on all addresses. This machine can get or lose it at any time."""
+        self._has_source = False
+        """Sending does not show this, because IPv6 keeps using an address that has left the machine."""
+        self._next_check = 0.0
         self._selector: selectors.BaseSelector | None = None
         self._other: str | None = None
         """The source of the last datagram, if it was sent to another address of this host."""
@@ -50,16 +52,17 @@ class Sockets:
     def advertise(self, address: str) -> None:
         """Sends from this address as soon as this host has it, if the node listens on all addresses."""
         if self._main.getsockname()[0] in _ALL_ADDRESSES:
-            self._awaited = socket_address(address)[0]
-            self._bind_advertised()
+            self._source = socket_address(address)[0]
+            self._check_source()
 
-    def _bind_advertised(self) -> None:
-        """Tries to open the second socket, at most once a second."""
-        host = self._awaited
-        if host is None or time.monotonic() < self._next_bind:
+    def _check_source(self) -> None:
+        """Checks at most once a second whether this host has the advertised address, and opens its socket if so."""
+        host = self._source
+        if host is None or time.monotonic() < self._next_check:
             return
-        self._next_bind = time.monotonic() + _BIND_INTERVAL_SECONDS
-        if not _is_own(host):
+        self._next_check = time.monotonic() + _CHECK_INTERVAL_SECONDS
+        self._has_source = _is_own(host)
+        if not self._has_source or self._advertised is not None:
             return
         with contextlib.suppress(OSError):
             self._share_port(self._main, True)
@@ -68,7 +71,7 @@ class Sockets:
             finally:
                 self._share_port(self._main, False)
             self._share_port(second, False)
-            self._advertised, self._awaited = second, None
+            self._advertised = second
             if self._selector is not None:
                 self._selector.register(second, selectors.EVENT_READ)
 
@@ -94,7 +97,7 @@ class Sockets:
         # Only a second socket tells which datagrams were sent to the advertised address.
         is_for_other = self._advertised is not None
         # Here, because only the receiving thread may change its selector.
-        self._bind_advertised()
+        self._check_source()
         datagram, source = self._main.recvfrom(_LARGEST)
         sender = address_of(source[0], source[1])
         self._other = sender if is_for_other else None
@@ -107,7 +110,7 @@ class Sockets:
     def send(self, datagram: bytes, to: str) -> None:
         """Sends a datagram; raises OSError."""
         host, port = socket_address(to)
-        second = self._advertised if to != self._other else None
+        second = self._advertised if self._has_source and to != self._other else None
         if second is not None and (second.family == socket.AF_INET6) == (":" in host):
             try:
                 second.sendto(datagram, (host, port))

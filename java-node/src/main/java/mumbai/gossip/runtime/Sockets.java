@@ -20,7 +20,7 @@ import mumbai.gossip.wire.Address;
  */
 final class Sockets implements Closeable {
     private static final int RECEIVE_BUFFER = 1 << 20;
-    private static final long BIND_INTERVAL_NANOS = 1_000_000_000;
+    private static final long CHECK_INTERVAL_NANOS = 1_000_000_000;
     private static final boolean IS_WINDOWS = System.getProperty("os.name", "").startsWith("Windows");
 
     private final Selector selector;
@@ -29,12 +29,14 @@ final class Sockets implements Closeable {
     /** The second socket, or null. */
     private DatagramChannel advertised;
     /**
-     * The advertised address, or null unless the node listens on all addresses. The host can get the
-     * address at any time, and behind NAT it never does.
+     * The advertised address, or null unless the node listens on all addresses. The host can get or
+     * lose the address at any time, and behind NAT it never has it.
      */
     private InetAddress source;
+    /** Sending does not show this, because IPv6 keeps using an address that has left the host. */
+    private boolean hasSource;
 
-    private long nextBind = System.nanoTime();
+    private long nextCheck = System.nanoTime();
     /** The source of the last datagram, if it was sent to another address of this host. */
     private InetSocketAddress other;
 
@@ -71,16 +73,17 @@ final class Sockets implements Closeable {
     /** Sends from this address as soon as this host has it, if the node listens on all addresses. */
     void advertise(InetAddress address) throws IOException {
         source = local.getAddress().isAnyLocalAddress() ? address : null;
-        bindAdvertised();
+        checkSource();
     }
 
-    /** Tries to open the second socket, at most once a second. */
-    private void bindAdvertised() throws IOException {
-        if (source == null || advertised != null || System.nanoTime() - nextBind < 0) {
+    /** Checks at most once a second whether the host has the advertised address, and opens the second socket if so. */
+    private void checkSource() throws IOException {
+        if (source == null || System.nanoTime() - nextCheck < 0) {
             return;
         }
-        nextBind = System.nanoTime() + BIND_INTERVAL_NANOS;
-        if (!isOwn(source)) {
+        nextCheck = System.nanoTime() + CHECK_INTERVAL_NANOS;
+        hasSource = isOwn(source);
+        if (!hasSource || advertised != null) {
             return;
         }
         DatagramChannel second = null;
@@ -144,8 +147,9 @@ final class Sockets implements Closeable {
 
     /** Sends a datagram; returns the number of its bytes, or 0 if there was no room. */
     int send(byte[] datagram, InetSocketAddress to) throws IOException {
-        bindAdvertised();
+        checkSource();
         if (advertised != null
+                && hasSource
                 && !to.equals(other)
                 && source.getClass() == to.getAddress().getClass()) {
             try {
