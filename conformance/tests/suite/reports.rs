@@ -228,11 +228,12 @@ fn the_console_begins_with_the_cause_and_shows_what_proves_each_failure() {
 
 const TERMINAL: Screen = Screen { width: Some(100), has_colors: false };
 
-/// Renders the report for a terminal, in which only a command may be wider than the screen.
+/// Renders the report for a terminal, in which only a command and the summary line may be wider
+/// than the screen. Scripts read the summary line, which comes last, so it is never wrapped.
 fn in_terminal(results: &Results) -> String {
     let text = Layout { screen: TERMINAL, ..Layout::default() }.render(results, 1);
     let is_too_wide = |line: &&str| line.chars().count() > 100 && !line.starts_with("  replay ");
-    assert_eq!(text.lines().find(is_too_wide), None, "{text}");
+    assert_eq!(text.lines().rev().skip(1).find(is_too_wide), None, "{text}");
     text
 }
 
