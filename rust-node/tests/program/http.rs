@@ -629,8 +629,9 @@ fn a_node_leaves_before_it_ends_its_connections() {
     let a = Node::start("a", &[]);
     let mut b = Node::join("b", &a);
     b.until("/ready", &json!("ready"));
-    let mut events = b.events("/events");
     let mut late = b.send("PUT /keys/a", &["content-length: 1"], "");
+    // The server accepts connections in order, so this response shows that it has accepted `late`.
+    let mut events = b.events("/events");
     let mut others = a.events("/events");
     let start = Instant::now();
     b.signal("-TERM");
