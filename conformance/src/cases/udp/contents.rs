@@ -1,6 +1,6 @@
 //! Chapter 7: which heartbeats and recent entries a node puts into its probes and answers.
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use rand::RngExt;
 use serde_json::{Value, json};
@@ -40,37 +40,46 @@ fn newest_heartbeats(seed: Seed) -> Case {
             ..refreshed + times.suspect_timeout - times.gossip_interval;
         harness.sleep_until(window.start);
 
-        // Most periodic GOSSIPs go to closed ports, but an unverified member gets the same GOSSIP.
+        // Most periodic GOSSIPs go to closed ports. Most nodes send the same GOSSIP to an unverified
+        // member, but that probe may also have no heartbeats at all.
         let mut gossips = Vec::new();
+        let has_heartbeats = |(_, gossip): &(SocketAddr, ReceivedDatagram)| {
+            gossip.get("data/heartbeats").as_object().is_some_and(|ages| !ages.is_empty())
+        };
         watcher.change(|behaviour| behaviour.updated += 1);
         harness.wait_until(|| {
             watcher.send("GOSSIP", json!({}));
             harness.sleep_until(wall_ms() + times.gossip_interval / 2);
+            gossips.clear();
             for member in active.iter().chain([&watcher]) {
                 let probes = member.probes_since(0).into_iter();
                 let probes =
                     probes.filter(|it| it.kind() == "GOSSIP" && window.contains(&it.sent()));
                 gossips.extend(probes.map(|gossip| (member.address(), gossip)));
             }
-            Ok(!gossips.is_empty() || wall_ms() > window.end)
+            Ok(gossips.iter().any(has_heartbeats) || wall_ms() > window.end)
         })?;
         if gossips.is_empty() {
             return Err(CaseError::disturbed("a GOSSIP while the members are still ALIVE"));
+        }
+        gossips.retain(has_heartbeats);
+        if gossips.is_empty() {
+            let why = "no periodic GOSSIP arrived, and the node's other probes have no heartbeats";
+            return Err(CaseError::Skipped(why.to_owned()));
         }
         gossips.iter().try_for_each(|(recipient, gossip)| {
             let mut others = active.iter().map(UdpPeer::address).filter(|it| it != recipient);
             let missing = others.find(|address| gossip.heartbeat(*address).is_none());
             let ages = gossip.get("data/heartbeats").as_object().into_iter().flatten();
-            let oldest = ages.filter_map(|(_, age)| age.as_u64()).max();
+            let oldest = ages.filter_map(|(_, age)| age.as_u64()).max().unwrap_or_default();
             let newest_missing = (gossip.sent() - refreshed) / 100 + 1;
-            let is_wrong = oldest.is_none_or(|oldest| oldest > newest_missing + 1);
+            let is_wrong = oldest > newest_missing + 1;
             expect("MGP1-DIS-002", "the newest heartbeats in a GOSSIP that has no room for all")
                 .showing(gossip)
                 .none(missing.filter(|_| is_wrong), |missing| {
                     format!(
                         "none of {missing}, which would be at most {newest_missing}, but \
-                         heartbeats of up to {}",
-                        oldest.unwrap_or_default()
+                         heartbeats of up to {oldest}"
                     )
                 })
         })

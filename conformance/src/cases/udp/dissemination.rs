@@ -158,10 +158,17 @@ fn six_members() -> Case {
         let started = wall_ms();
         let recent = entry(json!(1), started, "second");
         peers[1].send_entries(json!({"recent-1": recent, "recent-2": recent}));
-        harness.sleep_until(started + 20 * node.timing.gossip_interval);
-        check_members_are_probed(&peers, started, node.timing)?;
+        // Only a periodic GOSSIP must have content, and members that are not silent get no other
+        // probes.
+        for half_intervals in 1..=24 {
+            peers.iter().for_each(|peer| peer.send("GOSSIP", json!({})));
+            harness.sleep_until(started + half_intervals * node.timing.gossip_interval / 2);
+        }
         check_heartbeats_are_complete(&peers, started, node.timing)?;
-        check_recent_entries(&peers, started, node.timing)
+        check_recent_entries(&peers, started, node.timing)?;
+        let silent_since = wall_ms();
+        harness.sleep_until(silent_since + 20 * node.timing.gossip_interval);
+        check_members_are_probed(&peers, silent_since, node.timing)
     }))
 }
 
