@@ -38,8 +38,8 @@ struct Wanted {
     since: Time,
     /// The check that demands the probe, unless the probe is optional.
     demand: Option<Name>,
-    /// Whether the node has since sent a probe that may have been the periodic GOSSIP, in which
-    /// case the wanted probe can still follow.
+    /// Whether the node has since sent a probe that a timer may have caused, in which case the
+    /// wanted probe can still follow.
     was_overtaken: bool,
 }
 
@@ -201,14 +201,17 @@ impl Contacts {
     }
 
     /// Notes a probe that the node sent. Returns the check that demanded the probe, if any.
-    pub fn note_probe(&mut self, me: &Me, to: &str, may_be_periodic: bool) -> Option<Name> {
+    pub fn note_probe(&mut self, me: &Me, members: &Members, to: &str) -> Option<Name> {
+        // A timer's probe can precede the datagram of the same step, and postpone the wanted probe.
+        let is_on_a_timer = me.config().is_seed(to)
+            || members.was_live(to)
+            || members.is_live(to)
+            || self.candidates.get(to).is_some_and(|it| it.was_probed);
         if let Some(candidate) = self.candidates.get_mut(to).filter(|it| !it.was_probed) {
             (candidate.may_until, candidate.was_probed) = (latest_timeout(me), true);
         }
         let wanted = self.wanted.get_mut(to)?;
-        // A postponed probe can still follow the periodic GOSSIP.
-        let is_postponed = wanted.since < me.now() && !wanted.was_overtaken;
-        if POSTPONED_PROBE.allows(is_postponed && may_be_periodic) {
+        if POSTPONED_PROBE.allows(is_on_a_timer && !wanted.was_overtaken) {
             wanted.was_overtaken = true;
             return wanted.demand.take();
         }
