@@ -3,7 +3,7 @@
 Only the exceptions in CONTRIBUTING.md are reasons. A program that stops working is a bug, and does not belong here.
 """
 
-FIRST, SECOND, THIRD, FOURTH = "217b640", "a2bc8c2", "a638fad", "eda15fc"
+FIRST, SECOND, THIRD, FOURTH, FIFTH = "217b640", "a2bc8c2", "a638fad", "eda15fc", "90cd4bb"
 
 # Removing these overloads would break the programs of a638fad. docs/upgrading.md has the workaround.
 OVERLOADED_JAVA_METHODS = {"MumbaiGossipProtocol.stop", "MumbaiGossipProtocol.getAll", "MumbaiGossipProtocol.watchKeys"}
@@ -145,7 +145,7 @@ REWORDED = [
 OUTDATED = [
     # The test expects exactly the released routes and statuses, and the API has gained more.
     (
-        [FIRST, SECOND, THIRD, FOURTH],
+        [FIRST, SECOND, THIRD, FOURTH, FIFTH],
         "program/http.rs",
         {"assert_eq!(seen, documented);": "assert!(seen.is_subset(&documented));"},
     ),

@@ -103,7 +103,9 @@ decoder = subprocess.Popen({[sys.executable, str(ROOT / "python-node/adapter.py"
 @since_the_second_release
 def test_the_go_example_passes_with_its_implementation_file(release, upgraded):
     require("go")
-    run(SUITE, "run", "--impl", upgraded / "examples/minimal-node/minimal-node.toml", GOFLAGS="-buildvcs=false")
+    implementation = upgraded / "examples/minimal-node/minimal-node.toml"
+    # The released examples violate MGP1-ENV-002 when they listen on 0.0.0.0, which their suites did not check.
+    run(SUITE, "run", "--impl", implementation, "--skip", "MGP1-ENV-002/wildcard", GOFLAGS="-buildvcs=false")
 
 
 @since_the_second_release
