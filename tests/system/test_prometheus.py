@@ -24,7 +24,7 @@ def configuration(site: Site) -> str:
     page = (ROOT / "docs/services.md").read_text()
     asked = page.split("```yaml\nhttp_sd_configs")[1].split("```")[0].replace("\n", "\n    ")
     # By default, it asks once a minute.
-    asked = asked.replace("[{url", "[{refresh_interval: 1s, url")
+    asked = asked.replace("- url", "- refresh_interval: 1s\n        url")
     return f"""
 global: {{scrape_interval: 200ms, scrape_timeout: 200ms}}
 scrape_configs:
