@@ -353,7 +353,7 @@ def address_gone(cluster: Cluster, languages: list[str]) -> list[str]:
     """the host loses the address of its node: one warning"""
     host = outside(Switch(), 1, "10.0.0.11/24")
     cluster.start("c", host, languages[0], "--host", "10.0.0.11", *SEED)
-    wait_for(lambda: [] if cluster.log("c") else ["c has not started"])
+    wait_for(lambda: [] if "listening on" in cluster.log("c") else ["c has not started"])
     host.ip("address", "del", "10.0.0.11/24", "dev", "eth0")
     return warns(cluster, "c", "addresses, routes and firewall")
 
