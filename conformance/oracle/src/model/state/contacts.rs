@@ -38,8 +38,10 @@ struct Wanted {
     since: Time,
     /// The check that demands the probe, unless the probe is optional.
     demand: Option<Name>,
-    /// Whether the node has since sent a probe that a timer may have caused, in which case the
-    /// wanted probe can still follow.
+    /// Whether an earlier wanted probe was still unsent.
+    follows_another: bool,
+    /// Whether the node has since sent a probe that may have been the periodic GOSSIP, in which
+    /// case the wanted probe can still follow.
     was_overtaken: bool,
 }
 
@@ -156,8 +158,13 @@ impl Contacts {
 
     /// Notes a reason to probe the address. Without a `demand`, the probe is optional.
     pub fn want_probe(&mut self, me: &Me, address: &str, demand: Option<Name>) {
-        let earlier = self.wanted.get(address).and_then(|wanted| wanted.demand);
-        let wanted = Wanted { since: me.now(), demand: demand.or(earlier), was_overtaken: false };
+        let earlier = self.wanted.get(address);
+        let wanted = Wanted {
+            since: me.now(),
+            demand: demand.or(earlier.and_then(|it| it.demand)),
+            follows_another: earlier.is_some(),
+            was_overtaken: false,
+        };
         self.wanted.insert(address.to_owned(), wanted);
     }
 
@@ -201,18 +208,30 @@ impl Contacts {
     }
 
     /// Notes a probe that the node sent. Returns the check that demanded the probe, if any.
-    pub fn note_probe(&mut self, me: &Me, members: &Members, to: &str) -> Option<Name> {
-        // A timer's probe can precede the datagram of the same step, and postpone the wanted probe.
-        let is_on_a_timer = me.config().is_seed(to)
-            || members.was_live(to)
-            || members.is_live(to)
+    pub fn note_probe(
+        &mut self,
+        me: &Me,
+        members: &Members,
+        to: &str,
+        may_be_periodic: bool,
+    ) -> Option<Name> {
+        let has_timer = me.config().is_seed(to)
+            || members.get(to).is_some()
+            || self.remembered.contains_key(to)
             || self.candidates.get(to).is_some_and(|it| it.was_probed);
         if let Some(candidate) = self.candidates.get_mut(to).filter(|it| !it.was_probed) {
             (candidate.may_until, candidate.was_probed) = (latest_timeout(me), true);
         }
         let wanted = self.wanted.get_mut(to)?;
-        if POSTPONED_PROBE.allows(is_on_a_timer && !wanted.was_overtaken) {
-            wanted.was_overtaken = true;
+        // A postponed probe can follow a probe that a timer sent just before the datagram arrived,
+        // and it can follow the periodic GOSSIP.
+        let is_later = wanted.since < me.now();
+        let can_follow = match is_later {
+            false => has_timer || wanted.follows_another,
+            true => may_be_periodic && !wanted.was_overtaken,
+        };
+        if POSTPONED_PROBE.allows(can_follow) {
+            wanted.was_overtaken = is_later;
             return wanted.demand.take();
         }
         self.wanted.remove(to)?.demand

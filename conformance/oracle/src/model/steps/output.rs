@@ -95,7 +95,9 @@ fn probe(node: &mut Node, ledger: &Ledger, Sent { to, message }: &Sent) -> Check
         }
         _ => {}
     }
-    if let Some(demand) = node.contacts.note_probe(&node.me, &node.members, to) {
+    let may_be_periodic =
+        message.kind == MessageType::Gossip && node.rates.may_be_periodic(&node.me, node.now());
+    if let Some(demand) = node.contacts.note_probe(&node.me, &node.members, to, may_be_periodic) {
         ledger.reach(demand);
     }
     node.probes.open(&node.me, &message.ping_id, to, |address| node.members.is_live(address));
