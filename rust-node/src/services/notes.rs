@@ -12,8 +12,8 @@ use mumbai_gossip::wire::Entry;
 const NOTE_PREFIX: &str = ".note/";
 /// The number of notes about failures at which an agent adds no more.
 pub(super) const MAX_FAILURES: usize = 10_000;
-/// The second half of that room is for services with fewer notes than this, so that one service with
-/// short-lived workers or a crash loop cannot hide the outages of all others.
+/// Half of `MAX_FAILURES` is reserved for services with fewer notes than this, so that a service
+/// with short-lived workers or a crash loop cannot hide the outages of other services.
 pub(super) const FEW_FAILURES: usize = 100;
 
 /// Whether there is room for another note of a failure, given the number of such notes in the store

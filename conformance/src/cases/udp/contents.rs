@@ -40,8 +40,8 @@ fn newest_heartbeats(seed: Seed) -> Case {
             ..refreshed + times.suspect_timeout - times.gossip_interval;
         harness.sleep_until(window.start);
 
-        // Most periodic GOSSIPs go to closed ports. Most nodes send the same GOSSIP to an unverified
-        // member, but that probe may also have no heartbeats at all.
+        // Most periodic GOSSIPs go to closed ports. Most nodes send the same GOSSIP to an
+        // unverified member, but that probe may also have no heartbeats at all.
         let mut gossips = Vec::new();
         let has_heartbeats = |(_, gossip): &(SocketAddr, ReceivedDatagram)| {
             gossip.get("data/heartbeats").as_object().is_some_and(|ages| !ages.is_empty())
