@@ -1,0 +1,208 @@
+//! Parses a settings file, and says where its mistakes are.
+
+use std::collections::BTreeMap;
+
+use clap::{Arg, Command};
+use toml::de::DeTable;
+
+use super::Settings;
+use crate::text::check_integers;
+use mumbai_gossip::protocol::Parameters;
+
+impl Settings {
+    pub(super) fn from_toml(text: &str) -> Result<Self, String> {
+        check_keys(text)?;
+        toml::from_str(text).map_err(|why| {
+            let before = why.span().and_then(|at| text.get(..at.start)).unwrap_or_default();
+            let at = before.matches('\n').count();
+            let remedy = match text.lines().nth(at) {
+                Some(line) if line.contains('\\') => r"; write a path with \ in single quotes",
+                _ => "",
+            };
+            format!("line {}: {}{remedy}", at + 1, why.message())
+        })
+    }
+}
+
+/// A key that has the name of a setting, but that TOML assigns to the `[section]` above it.
+#[derive(Debug)]
+pub(super) struct Misplaced {
+    /// The file and the line.
+    place: String,
+    pub(super) key: String,
+}
+
+impl Misplaced {
+    pub(super) fn describe(&self, is_encrypted: bool) -> String {
+        let Self { place, key } = self;
+        let effect = match key.as_str() {
+            "key_file" | "key-file" if !is_encrypted => ", and this node is unencrypted",
+            _ => "",
+        };
+        format!(
+            "{place}: `{key}` is below a [section], so it is data and not a setting{effect}; \
+             move it above the first [section], or write the table inline if it is data"
+        )
+    }
+}
+
+/// The keys of a file that look like settings but are in a table. A key counts only if it starts
+/// its line, because appending a line cannot put a key into an inline table.
+pub(super) fn find_misplaced(path: &str, text: &str) -> Vec<Misplaced> {
+    let Ok(file) = DeTable::parse(text) else { return Vec::new() };
+    let command = Settings::arguments(Command::new(""));
+    let is_setting = |key: &str| {
+        let flag = key.replace('_', "-");
+        key != "config" && command.get_arguments().any(|it| it.get_long() == Some(&flag))
+    };
+    let mut found = BTreeMap::new();
+    let mut values: Vec<_> = file.get_ref().values().collect();
+    while let Some(value) = values.pop() {
+        values.extend(value.get_ref().as_array().into_iter().flat_map(|items| items.iter()));
+        for (key, value) in value.get_ref().as_table().into_iter().flatten() {
+            let before = text[..key.span().start].trim_end_matches([' ', '\t']);
+            if before.ends_with('\n') && is_setting(key.get_ref()) {
+                found.insert(before.lines().count() + 1, key.get_ref().to_string());
+            }
+            values.push(value);
+        }
+    }
+    let place = |line| format!("{path}: line {line}");
+    found.into_iter().map(|(line, key)| Misplaced { place: place(line), key }).collect()
+}
+
+/// Names the first key of a file that no flag has, or whose value does not fit.
+fn check_keys(text: &str) -> Result<(), String> {
+    // `from_str` reports what is no TOML.
+    let Ok(table) = text.parse::<toml::Table>() else { return Ok(()) };
+    let line = |key: &str| {
+        let is_at = |line: &str| {
+            let line = line.trim_start_matches([' ', '\t', '"', '[']).strip_prefix(key);
+            line.is_some_and(|rest| rest.starts_with([' ', '\t', '"', ']', '=', '.']))
+        };
+        text.lines().position(is_at).map_or(1, |at| at + 1)
+    };
+    let command = Settings::arguments(Command::new(""));
+    let flags: Vec<_> = command.get_arguments().filter_map(Arg::get_long).collect();
+    for (key, value) in &table {
+        let is_known = |key: &str| flags.contains(&key.replace('_', "-").as_str());
+        if !is_known(key) || key.contains('-') || key == "config" {
+            let remedy = match (is_known(key), value.is_table()) {
+                (true, _) if key != "config" => format!("; write `{}`", key.replace('-', "_")),
+                (_, true) => "; settings need no section".to_owned(),
+                _ => String::new(),
+            };
+            return Err(format!("line {}: unknown key `{key}`{remedy}", line(key)));
+        }
+        for (name, value) in value.as_table().into_iter().flatten() {
+            if has_no_json(value) {
+                return Err(format!(
+                    "line {}: write `{name}` in quotes: JSON has no {value}",
+                    line(name)
+                ));
+            }
+            let json = serde_json::to_string(value).unwrap_or_default();
+            check_integers(&json).map_err(|why| format!("line {}: `{name}`: {why}", line(name)))?;
+        }
+        let is_parameter =
+            Parameters::TABLE.iter().any(|(parameter, ..)| super::key(parameter) == *key);
+        if is_parameter && value.as_integer().is_none_or(i64::is_negative) {
+            let expected = "a number of 0 or more";
+            return Err(format!("line {}: `{key}` must be {expected}, not {value}", line(key)));
+        }
+        if let Some(expected) = other_kind(key, value) {
+            return Err(format!("line {}: `{key}` must be {expected}, not {value}", line(key)));
+        }
+    }
+    Ok(())
+}
+
+/// What a key takes, if not this value. It tries each kind, so no second list of keys is needed.
+fn other_kind(key: &str, value: &toml::Value) -> Option<&'static str> {
+    let takes = |value: &toml::Value| {
+        toml::Table::from_iter([(key.to_owned(), value.clone())]).try_into::<Settings>().is_ok()
+    };
+    if takes(value) {
+        return None;
+    }
+    let kinds = [
+        ("".into(), "a quoted string"),
+        (0.into(), "a number from 0 to 65535"),
+        (true.into(), "true or false"),
+        (toml::Table::new().into(), "a table such as {key = 1}"),
+        (toml::Value::Array(Vec::new()), r#"a list such as ["HOST:PORT"]"#),
+    ];
+    kinds.into_iter().find(|(sample, _)| takes(sample)).map(|(_, kind)| kind)
+}
+
+fn has_no_json(value: &toml::Value) -> bool {
+    match value {
+        toml::Value::Datetime(_) => true,
+        toml::Value::Float(number) => !number.is_finite(),
+        toml::Value::Array(items) => items.iter().any(has_no_json),
+        toml::Value::Table(members) => members.values().any(has_no_json),
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_in_a_file_says_where_and_what_to_write() {
+        for (line, said) in [
+            ("http = 7100", "`http` must be a quoted string, not 7100"),
+            ("seed = 'x:1'", r#"`seed` must be a list such as ["HOST:PORT"]"#),
+            ("port = '1'", "`port` must be a number from 0 to 65535"),
+            ("legacy = 1", "`legacy` must be true or false"),
+            ("set = ['a=1']", "`set` must be a table"),
+            ("[set]\na = 1234567890123456789", "`a`: 1234567890123456789 has more digits"),
+            ("[metadata]\na = [1234567890123456789]", "write it as a string"),
+            (r#"key_file = "C:\Users\a""#, "in single quotes"),
+        ] {
+            let error = Settings::from_toml(&format!("id = 'a'\n{line}")).unwrap_err();
+            let place = format!("line {}: ", 1 + line.lines().count());
+            assert!(error.starts_with(&place) && error.contains(said), "{error}");
+        }
+    }
+
+    fn with_file(flags: Settings, text: &str) -> Settings {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        let config = file.path().to_str().map(str::to_owned);
+        Settings { config, ..flags }.with_file().unwrap()
+    }
+
+    #[test]
+    fn a_setting_below_a_section_gets_a_warning_with_its_line() {
+        for section in ["[metadata]", "[set]", "[register.'api/1']", "[[set.list]]"] {
+            let text =
+                format!("port = 1\n{section}\nzone = 'a'\n\n key_file = 'k'\r\n'fanout' = 2");
+            let warnings: Vec<_> = with_file(Settings::default(), &text).warnings().collect();
+            let [key_file, fanout] = &warnings[..] else { panic!("{warnings:?}") };
+            assert!(key_file.contains("line 5: `key_file`") && key_file.contains("unencrypted"));
+            assert!(fanout.contains("line 6: `fanout`") && !fanout.contains("unencrypted"));
+        }
+    }
+
+    #[test]
+    fn a_node_with_another_key_file_is_not_called_unencrypted() {
+        let flags = Settings { key_file: Some("k".into()), ..Settings::default() };
+        let warning = with_file(flags, "[set]\nkey_file = 'k'").warnings().next().unwrap();
+        assert!(!warning.contains("unencrypted"), "{warning}");
+    }
+
+    #[test]
+    fn data_that_cannot_be_a_misplaced_setting_gets_no_warning() {
+        let text = "metadata.port = 1\nregister = {port = 1}\n[set]\napi = {port = 1}\n\
+                    # port = 1\ntext = '''\nport = 1\n'''\n[set.seed]";
+        assert_eq!(with_file(Settings::default(), text).warnings().next(), None);
+    }
+
+    #[test]
+    fn an_id_below_a_section_is_named_instead_of_reported_missing() {
+        let error = with_file(Settings::default(), "[set]\nid = 'a'").node().unwrap_err().line;
+        assert!(error.contains("line 2: `id` is below a [section]"), "{error}");
+    }
+}
