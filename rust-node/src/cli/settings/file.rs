@@ -71,9 +71,9 @@ pub(super) fn find_misplaced(path: &str, text: &str) -> Vec<Misplaced> {
     found.into_iter().map(|(line, key)| Misplaced { place: place(line), key }).collect()
 }
 
-/// Names the first key of a file that no flag has, or whose value does not fit.
+/// Reports the first key that is unknown or has an invalid value.
 fn check_keys(text: &str) -> Result<(), String> {
-    // `from_str` reports what is no TOML.
+    // The caller reports syntax errors.
     let Ok(table) = text.parse::<toml::Table>() else { return Ok(()) };
     let line = |key: &str| {
         let is_at = |line: &str| {
@@ -117,7 +117,8 @@ fn check_keys(text: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// What a key takes, if not this value. It tries each kind, so no second list of keys is needed.
+/// Describes the type that a key expects, if the value is not valid for the key. Trying a sample of
+/// each type avoids a second list of keys.
 fn other_kind(key: &str, value: &toml::Value) -> Option<&'static str> {
     let takes = |value: &toml::Value| {
         toml::Table::from_iter([(key.to_owned(), value.clone())]).try_into::<Settings>().is_ok()

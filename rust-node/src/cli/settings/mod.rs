@@ -182,7 +182,7 @@ impl Settings {
 
     /// Adds the settings of the file that no flag gives.
     pub(super) fn with_file(mut self) -> Result<Self, CliError> {
-        // Variables of the environment are often set, but empty.
+        // Environment variables are often set but empty.
         self.id.take_if(|id| id.is_empty());
         self.advertise.take_if(|address| address.is_empty());
         let Some(path) = self.config.take() else {
@@ -309,7 +309,7 @@ impl Settings {
         if let Some(list) = self.seed.iter().find(is_list) {
             return Err(CliError::usage(several_seeds(list)));
         }
-        // Cloned hosts get their names late, when the files of services are read already.
+        // A cloned host may get its name only after its service files have been read.
         let id = match id.as_str() {
             "@hostname" => gethostname::gethostname().to_string_lossy().into_owned(),
             _ => id,
