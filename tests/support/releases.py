@@ -26,6 +26,7 @@ COMMITS = (
     "a638fadb82ac8918290b327d59ad6a5fe3db65b5",
     "eda15fc403eb61758deb896ef8bda3f3f435ba08",
     "90cd4bb42add9f7801554c7027ba68c6e4c24a9e",
+    "1af734e1945bb21c2c49197f9d94e8405204a358",
 )
 
 _USER_CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
