@@ -245,7 +245,10 @@ impl TrafficChecker {
             probe["data"]["pingId"] == id && (*from == to || is_home())
         };
         let is_through_nat = self.through_nat.contains(&(id.to_owned(), to.to_string()));
-        let Some(place) = self.unanswered.iter().position(answers) else {
+        // Probes with the same `pingId` can be answered in any order.
+        let fits = |it: &(SocketAddr, Value)| answers(it) && (it.1["type"] == "GOSSIP") == is_long;
+        let place = self.unanswered.iter().position(fits);
+        let Some(place) = place.or_else(|| self.unanswered.iter().position(answers)) else {
             let (requirement, expected) = match self.rejected.get(&(to, id.to_owned())) {
                 Some(requirement) => (*requirement, "no answer to a message that must be rejected"),
                 // A capture can lack the probe, or the second copy of a duplicated probe.

@@ -12,12 +12,16 @@ use crate::oracle::store::Entry;
 use crate::spec::parameters;
 use crate::verdict::Violation;
 
+/// A concurrent node can read an entry for one message, and finish that message this much later than
+/// another message with a newer entry.
+const OVERLAP_MS: u64 = 100;
+
 /// What the nodes of one cluster sent.
 #[derive(Default)]
 pub(super) struct ObservedEntries {
     /// By key: the newest entry that its own writer sent, and other versions of the same write.
     versions: HashMap<String, Vec<Entry>>,
-    /// By sender and key: the newest entry that it sent, and the time of that message by its clock.
+    /// By sender and key: the newest entry that it sent, and when it first did, by its clock.
     sent: HashMap<SocketAddr, HashMap<String, (Entry, u64)>>,
 }
 
@@ -76,7 +80,7 @@ impl ObservedEntries {
                     let is_old = before.timestamp + retention < timestamp;
                     let can_go =
                         before.deleted || before.registered || is_old || before.timestamp > *at;
-                    if !can_go && timestamp > *at {
+                    if !can_go && timestamp > at + OVERLAP_MS {
                         let expected =
                             format!("{key:?} not older than before: {}", short(&before.to_value()));
                         violation.get_or_insert(Violation::new(
@@ -86,6 +90,7 @@ impl ObservedEntries {
                         ));
                     }
                 }
+                Some((before, _)) if entry.order(before, key) == Ordering::Equal => {}
                 _ => drop(sent.insert(key.clone(), (entry, timestamp))),
             }
         }

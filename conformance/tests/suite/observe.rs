@@ -333,7 +333,7 @@ fn a_broken_node_is_named() {
         (
             vec![
                 sent(0, 2, 1, "GOSSIP", entry(json!(2), START)),
-                sent(5, 2, 1, "GOSSIP", entry(json!(1), START - 9)),
+                sent(500, 2, 1, "GOSSIP", entry(json!(1), START - 9)),
             ],
             "MGP1-STO-006",
         ),
@@ -341,6 +341,15 @@ fn a_broken_node_is_named() {
         assert_eq!(broken(&messages), [("p2 127.0.0.1:2".to_owned(), requirement)], "{messages:?}");
     }
     assert_eq!(broken(&[elsewhere]), [("p2 127.0.0.1:3".to_owned(), "MGP1-ENV-002")]);
+}
+
+#[test]
+fn an_older_entry_in_a_message_of_the_same_moment_is_no_violation() {
+    let gossip = |at, timestamp| {
+        let entry = json!({"value": 1, "timestamp": timestamp, "sourceNode": "p1"});
+        sent(at, 2, 1, "GOSSIP", json!({"localData": {"k": entry}}))
+    };
+    assert_eq!(broken(&[gossip(0, START), gossip(5, START - 9)]), []);
 }
 
 #[test]
