@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use toml::Spanned;
 
+use super::command::shell_syntax;
 use super::{Implementation, KnownFailure, Transport, check_profiles, misplaced};
 use crate::implementation::command::{CommandLine, PROGRAM, quote};
 use crate::implementation::node::placeholders;
@@ -163,6 +164,9 @@ impl Source<'_> {
         let command = |field: &str, text: &Spanned<String>| {
             let command = CommandLine::parse(text.get_ref())
                 .map_err(|why| self.mistake(text.span(), format!("`{field}`: {why}")))?;
+            if field == "build" {
+                shell_syntax::warn_about_second_line(text.get_ref());
+            }
             if !is_own && command.starts_with(PROGRAM) {
                 return Err(self.mistake(
                     text.span(),

@@ -2,6 +2,7 @@
 
 mod diagnosis;
 pub mod process_group;
+pub(crate) mod shell_syntax;
 pub mod tail;
 pub mod template;
 #[cfg(unix)]
@@ -24,11 +25,12 @@ pub struct CommandLine {
 }
 
 impl CommandLine {
-    /// Splits a command line into words.
+    /// Splits a command line into words, and warns if it looks as if it needed a shell.
     ///
     /// # Errors
     /// The text is empty or has an unclosed quote; see [`template::split`].
     pub fn parse(text: &str) -> Result<Self, TemplateError> {
+        shell_syntax::warn_about_operator(text);
         Ok(Self { words: template::split(text)?, directory: None, environment: BTreeMap::new() })
     }
 

@@ -63,7 +63,7 @@ fn split_with(command: &str, has_escapes: bool) -> Result<Vec<String>, TemplateE
 
 /// Removes each backslash that continues a line, together with the line break. `shlex` would turn
 /// the pair into an empty word. Outside of single quotes, CRLF counts as a line break.
-fn join_lines(command: &str, has_escapes: bool) -> String {
+pub(super) fn join_lines(command: &str, has_escapes: bool) -> String {
     let (mut joined, mut quote, mut rest) = (String::new(), None, command);
     while let Some(character) = rest.chars().next() {
         let mut length = character.len_utf8();
