@@ -1,6 +1,6 @@
 //! `interop`: runs real nodes of different implementations in one cluster.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use clap::builder::{PossibleValue, PossibleValuesParser};
@@ -9,6 +9,7 @@ use clap::{Args, value_parser};
 use super::about_this_run;
 use super::implementations::{ImplementationOptions, NodeOptions};
 use super::output::Output;
+use super::recorder::Recorder;
 use crate::cases::glob::matches;
 use crate::cases::seed;
 use crate::implementation::build::checkout;
@@ -18,11 +19,9 @@ use crate::implementation::{Implementation, built_in};
 use crate::interop::{
     ID_PREFIX, InteropScenario, Lineup, Participant, SCENARIOS, combinations, initial_slowdown,
 };
-use crate::lock;
-use crate::report::console::{Focus, Ticker};
+use crate::report::console::Focus;
 use crate::run::{
-    Mode, NotRun, Outcome, Part, Progress, Results, Scheduler, settle_known_failures,
-    stale_failures,
+    Mode, NotRun, Part, Progress, Results, Scheduler, settle_known_failures, stale_failures,
 };
 
 pub(super) const EXIT_STATUS: &str = "\
@@ -104,50 +103,18 @@ pub(super) fn main(options: &Interop) -> Result<u8, String> {
     options.output.check(&own)?;
     let about = about_this_run(options.seed);
     let focus = if options.scenarios.is_empty() { Focus::WholeRun } else { Focus::NamedCases };
-    let recorder = Arc::new(Recorder::default());
+    let recorder = Arc::new(Recorder::new());
     let report_finished = {
         let (recorder, output, about, own) =
             (Arc::clone(&recorder), options.output.clone(), about.clone(), own.clone());
-        let began = Instant::now();
         move || {
-            if let Some(results) = recorder.interrupted(about.seed, began.elapsed()) {
+            if let Some(results) = recorder.interrupted(Mode::Interop, about.seed) {
                 output.report(results, focus, &about, &[], &own);
             }
         }
     };
     let results = unless_interrupted(report_finished, || options.run(selected, &*recorder));
     Ok(options.output.report(results, focus, &about, &[], &own))
-}
-
-/// Shows the progress, and keeps the outcomes so that an interrupted run can still report them.
-#[derive(Default)]
-struct Recorder {
-    ticker: Ticker,
-    finished: Mutex<Vec<Outcome>>,
-}
-
-impl Progress for Recorder {
-    fn begin(&self, cluster: &str, transport: &str, scenarios: usize) {
-        self.ticker.begin(cluster, transport, scenarios);
-    }
-
-    fn end(&self, outcome: &Outcome) {
-        lock(&self.finished).push(outcome.clone());
-        self.ticker.end(outcome);
-    }
-}
-
-impl Recorder {
-    /// Returns the results so far, if any scenario has finished.
-    fn interrupted(&self, seed: u64, took: Duration) -> Option<Results> {
-        let mut outcomes = lock(&self.finished).clone();
-        outcomes.sort_by(|a, b| a.implementation.cmp(&b.implementation));
-        let why = "a signal ended the run before all scenarios had finished".to_owned();
-        let not_run = vec![NotRun::failed("interop", Part::Udp, why)];
-        let results =
-            Results { mode: Mode::Interop, seed, outcomes, not_run, took, ..Results::default() };
-        Some(results).filter(|results| !results.outcomes.is_empty())
-    }
 }
 
 impl Interop {

@@ -1,11 +1,15 @@
 //! `run`: selects test cases and implementations, runs them, and reports the verdicts.
 
+use std::sync::Arc;
+
 use super::about_this_run;
 use super::implementations::ImplementationOptions;
 use super::output::Output;
+use super::recorder::Recorder;
 use crate::cases::glob::matches;
 use crate::cases::{self, Case, Level, Needs};
-use crate::report::console::{self, Focus};
+use crate::implementation::command::process_group::unless_interrupted;
+use crate::report::console::Focus;
 use crate::run::{self, NotRun, OutcomeStatus, Part, Results, stale_failures};
 use crate::spec::requirements;
 
@@ -79,8 +83,14 @@ impl Selection {
             implementation.is_sealed = true;
             implementation.arguments.insert_str(0, "--sealed ");
         }
-        let (jobs, ticker) = (self.implementations.jobs(), console::Ticker::default());
-        let mut results = run::run(&implementations, &self.plan(suite), jobs, &ticker);
+        let (jobs, recorder) = (self.implementations.jobs(), Arc::new(Recorder::new()));
+        let print_failures = {
+            let (recorder, seed) = (Arc::clone(&recorder), self.cases.seed);
+            move || recorder.print_failures(seed)
+        };
+        let mut results = unless_interrupted(print_failures, || {
+            run::run(&implementations, &self.plan(suite), jobs, &*recorder)
+        });
         // Drop the basic cases that the plan added, unless they explain a failure.
         results
             .outcomes

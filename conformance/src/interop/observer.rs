@@ -129,7 +129,7 @@ impl Observer {
     }
 
     fn request(&self, prefix: &str, digests: &Value) {
-        self.peer.send("SYNC", json!({"prefix": prefix, "digests": digests}));
+        self.peer.request(prefix, digests);
     }
 
     /// Sends entries to the node, which is expected to store and broadcast them.

@@ -53,6 +53,7 @@ pub fn of(outcome: &Outcome, seed: u64, depth: Depth) -> Vec<Fact> {
         facts.extend(of_cluster(cluster, &outcome.verdict, depth));
     }
     facts.extend(outcome.known_failure.clone().map(|reason| ("known", reason)));
+    facts.extend(outcome.history.explanation().map(|note| ("note", note)));
     facts.extend(outcome.note.clone().map(|note| ("note", note)));
     facts.extend(of_model(outcome, depth));
     for (label, text) in &mut facts {

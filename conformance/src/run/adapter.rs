@@ -9,7 +9,9 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use super::outcome::blame_precondition;
-use super::{NotRun, Outcome, OutcomeStatus, Part, Progress, Results, run_case};
+use super::{
+    CHECKED_REPLAYS, History, NotRun, Outcome, OutcomeStatus, Part, Progress, Results, run_case,
+};
 use crate::cases::{Case, Level, Needs, PREREQUISITE_OF_CLUSTERS, Procedure};
 use crate::checks;
 use crate::implementation::adapter::preflight::{self, AdapterInfo};
@@ -23,6 +25,11 @@ use crate::verdict::Verdict;
 const MAX_CONSECUTIVE_FAILURES: usize = 5;
 /// The total time that an adapter's failures may take. A hanging adapter would take hours.
 const MAX_LOST_TIME: Duration = Duration::from_secs(300);
+
+/// Only cases that took less time than this run again to check a replay command.
+const QUICK_CASE: Duration = Duration::from_secs(1);
+/// How many of the preceding cases are tried as the cause of a failure that does not occur alone.
+const MAX_SUSPECTS: usize = 8;
 
 /// An adapter that has passed the preflight checks.
 pub(super) struct OpenAdapter {
@@ -105,6 +112,11 @@ pub(super) fn run(
         }
         run.work(&mut first, &rest, VecDeque::pop_front);
     });
+    // Some adapters cannot run beside another process of their own.
+    drop(first);
+    if progress.needs_replay_commands() {
+        run.check_replays();
+    }
     let tally = run.tally.get_mut().unwrap_or_else(PoisonError::into_inner);
     let left = cases.len() - tally.outcomes.len();
     results.outcomes.extend(std::mem::take(&mut tally.outcomes).into_values());
@@ -143,6 +155,8 @@ enum Stop {
 struct Tally {
     /// The outcomes by the index of their test case.
     outcomes: BTreeMap<usize, Outcome>,
+    /// For the first failures, the indices of the earlier cases of the same adapter process.
+    earlier: BTreeMap<usize, Vec<usize>>,
     /// The indices of the prerequisites that have failed.
     failed_prerequisites: BTreeSet<usize>,
     failed: usize,
@@ -151,15 +165,18 @@ struct Tally {
     stop: Option<Stop>,
 }
 
-/// One adapter, and the number of consecutive cases in which it has broken down.
+/// One adapter.
 struct Worker {
     open: OpenAdapter,
+    /// The number of consecutive cases in which it has broken down.
     consecutive: usize,
+    /// The indices of the cases that it has run.
+    finished: Vec<usize>,
 }
 
 impl Worker {
     fn new(open: OpenAdapter) -> Self {
-        Self { open, consecutive: 0 }
+        Self { open, consecutive: 0, finished: Vec::new() }
     }
 }
 
@@ -197,6 +214,14 @@ impl AdapterRun<'_> {
             if self.progress.stops_after(&outcome) || limit.is_some_and(|it| tally.failed >= it) {
                 tally.stop.get_or_insert(Stop::Enough);
             }
+            let is_quick = outcome.took < QUICK_CASE;
+            if outcome.status() == OutcomeStatus::Fail
+                && is_quick
+                && tally.earlier.len() < CHECKED_REPLAYS
+            {
+                tally.earlier.insert(index, worker.finished.clone());
+            }
+            worker.finished.extend(is_quick.then_some(index));
             tally.outcomes.insert(index, outcome);
             let Some(last) = breakdown else {
                 worker.consecutive = 0;
@@ -208,6 +233,29 @@ impl AdapterRun<'_> {
             if consecutive >= MAX_CONSECUTIVE_FAILURES || tally.lost >= MAX_LOST_TIME {
                 tally.stop.get_or_insert(Stop::Breakdowns { consecutive, last });
             }
+        }
+    }
+
+    /// Finds out whether the first failures depend on what their adapter had done before.
+    fn check_replays(&self) {
+        let failures = std::mem::take(&mut lock(&self.tally).earlier);
+        for (index, earlier) in failures {
+            let fails_after = |earlier: &[usize]| {
+                let Ok((adapter, info)) = start(self.implementation) else { return true };
+                let mut open = OpenAdapter { adapter, info };
+                earlier.iter().for_each(|earlier| drop(self.run_one(&mut open, *earlier)));
+                self.run_one(&mut open, index).0.verdict != Verdict::Pass
+            };
+            if earlier.is_empty() || fails_after(&[]) {
+                continue;
+            }
+            // A replay runs its cases in the order of the suite.
+            let mut suspects = earlier.iter().rev().take(MAX_SUSPECTS).filter(|it| **it < index);
+            let history = match suspects.find(|suspect| fails_after(&[**suspect])) {
+                Some(cause) => History::Cases(vec![self.cases[*cause].id.clone()]),
+                None => History::WholeRun,
+            };
+            lock(&self.tally).outcomes.entry(index).and_modify(|it| it.history = history);
         }
     }
 

@@ -63,10 +63,35 @@ pub struct Outcome {
     pub cluster: Option<Box<ClusterEvidence>>,
     /// The reason from the implementation file, if the file lists this failure as known.
     pub known_failure: Option<String>,
-    /// Why a known failure that names this test case does not cover this failure.
+    /// What else the reader must know, such as why a known failure does not cover this failure.
     pub note: Option<String>,
+    /// What has to run before the test case to reproduce its failure.
+    pub history: History,
     /// The arguments that select the implementation or the cluster, quoted for a shell.
     pub arguments: String,
+}
+
+/// The earlier test cases on which a failure depends, because they used the same process.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum History {
+    /// The test case also fails alone, as far as the suite knows.
+    None,
+    /// The test case passes alone, but fails after these cases.
+    Cases(Vec<String>),
+    /// The test case passes alone, and the suite has not found the cases that it needs.
+    WholeRun,
+}
+
+impl History {
+    /// Explains the replay command of a failure that depends on other test cases.
+    pub(crate) fn explanation(&self) -> Option<String> {
+        let cause = match self {
+            Self::None => return None,
+            Self::Cases(cases) => format!("it fails after {}", cases.join(", ")),
+            Self::WholeRun => "its failure depends on other cases or on chance".to_owned(),
+        };
+        Some(format!("this case passes alone in a new process; {cause}"))
+    }
 }
 
 impl From<Verdict> for Outcome {
@@ -105,6 +130,7 @@ impl Outcome {
             cluster: None,
             known_failure: None,
             note: None,
+            history: History::None,
             arguments: format!("--impl {implementation}"),
         }
     }
@@ -200,9 +226,15 @@ impl Outcome {
 
     /// Returns the arguments of the suite that repeat the outcome, quoted for a shell.
     pub fn replay_arguments(&self, seed: u64) -> String {
-        let selection = match &self.cluster {
-            Some(cluster) => format!("interop --scenario {}", cluster.scenario),
-            None => format!("run --case {}", quote(&self.case)),
+        let select = |case: &String| format!(" --case {}", quote(case));
+        let selection = match (&self.cluster, &self.history) {
+            (Some(cluster), _) => format!("interop --scenario {}", cluster.scenario),
+            (None, History::None) => format!("run{}", select(&self.case)),
+            (None, History::Cases(earlier)) => {
+                let cases: String = earlier.iter().chain([&self.case]).map(select).collect();
+                format!("run --jobs 1{cases}")
+            }
+            (None, History::WholeRun) => "run".to_owned(),
         };
         format!("{selection} --seed {seed} {}", self.arguments)
     }

@@ -144,6 +144,8 @@ pub struct Results {
     /// The implementations that the suite can reach only in part: a node that is already running,
     /// or an adapter without a state machine. Their untested profiles do not fail the run.
     pub limited: BTreeSet<String>,
+    /// Whether a pass after a retry fails the run.
+    pub fails_on_retry: bool,
     /// Whether the run used the JDK that the suite found.
     pub uses_jdk: bool,
 }
@@ -177,7 +179,8 @@ impl Results {
             || self.outcomes.len() == counts.skipped
             || self.not_run.iter().any(|part| !part.asked)
             || self.profiles.iter().any(|profile| self.misses(profile));
-        if counts.fail > 0 || !self.stale.is_empty() {
+        let is_flaky = self.fails_on_retry && self.retried().next().is_some();
+        if counts.fail > 0 || !self.stale.is_empty() || is_flaky {
             1
         } else if is_incomplete {
             3
@@ -206,6 +209,9 @@ impl Results {
                 counted(counts.pass, selected) + " passed"
             }
             0 => "partial: nothing failed, but some checks could not run".to_owned(),
+            1 if counts.fail == 0 && self.stale.is_empty() => {
+                counted(self.retried().count(), unit) + " passed only after a retry"
+            }
             1 if counts.fail == 0 => "known failures are out of date".to_owned(),
             1 => counted(counts.fail, unit) + " failed",
             4 => "inconclusive".to_owned(),

@@ -42,7 +42,7 @@ pub enum Doubt {
     Load,
     /// The test case says that delay or loss spoiled its measurement.
     Disturbed,
-    /// A shared node crashed, and another test case may have caused the crash.
+    /// A shared node crashed or hung, and another test case may be the cause.
     SharedCrash,
 }
 

@@ -10,14 +10,15 @@ use std::time::{Duration, Instant};
 use super::describe_speed;
 use super::outcome::{attempt_verdict, crash};
 use super::{
-    Doubt, NotRun, Outcome, OutcomeStatus, Part, Phase, Progress, Results, Scheduler, run_case,
+    CHECKED_REPLAYS, Doubt, History, NotRun, Outcome, OutcomeStatus, Part, Phase, Progress,
+    Results, Scheduler, run_case,
 };
 use crate::cases::{Case, Level, Procedure};
 use crate::implementation::Implementation;
 use crate::implementation::node::ready::swallowed_sigterm;
 use crate::lock;
 use crate::udp::{Node, Nodes, Timeout, UdpHarness};
-use crate::verdict::Verdict;
+use crate::verdict::{CaseError, Verdict};
 
 /// After this many failures the remaining cases are skipped, so that a broken node takes seconds.
 const MAX_FAILURES: usize = 20;
@@ -124,6 +125,9 @@ impl<'a> UdpRun<'a> {
             outcome
         });
         runner.blame_shared_crashes(cases, &mut outcomes);
+        if progress.needs_replay_commands() && implementation.target.is_none() {
+            runner.check_replays(cases, &mut outcomes);
+        }
         outcomes
     }
 
@@ -237,6 +241,9 @@ impl UdpRunner<'_> {
         for node in &shared {
             lock(&self.users).entry(node.address).or_default().push(case.id.clone());
         }
+        if !matches!(attempt.result, Ok(()) | Err(CaseError::Skipped(_))) {
+            shared.iter().for_each(|node| node.kill_if_hung(nodes.timeout()));
+        }
         let transcript = std::mem::take(&mut attempt.datagrams);
         let (checked, has_crashed) = (attempt.checked.clone(), attempt.ended.is_some());
         let (is_disturbed, was_machine_busy) = (attempt.is_disturbed(), attempt.was_machine_busy);
@@ -265,6 +272,8 @@ impl UdpRunner<'_> {
             Doubt::SharedCrash
         } else if has_crashed || is_proven || is_about_default {
             Doubt::None
+        } else if shared.iter().any(|node| node.has_hung()) {
+            Doubt::SharedCrash
         } else if is_disturbed {
             Doubt::Disturbed
         } else {
@@ -272,12 +281,27 @@ impl UdpRunner<'_> {
         };
         if matches!(verdict, Verdict::Fail(_)) {
             // Other threads read the nodes' output, and can lag behind the datagram that failed.
-            let pause = Timeout::after(LOG_DELAY);
-            while !pause.is_over() {
-                thread::sleep(LOG_DELAY / 4);
-            }
+            Timeout::after(LOG_DELAY).wait();
         }
         (Outcome { checked, transcript, log: logs(&used), has_crashed, ..verdict.into() }, doubt)
+    }
+
+    /// Runs the first failures on a shared node again alone, unless a retry has done that already.
+    fn check_replays(&self, cases: &[&Case], outcomes: &mut [Outcome]) {
+        let users = lock(&self.users).clone();
+        let has_shared = |id: &String| {
+            users.values().any(|ids| ids.contains(id) && ids.iter().any(|other| other != id))
+        };
+        let unconfirmed = outcomes.iter_mut().filter(|it| {
+            it.status() == OutcomeStatus::Fail && it.first_attempt.is_none() && has_shared(&it.case)
+        });
+        for outcome in unconfirmed.take(CHECKED_REPLAYS) {
+            let Some(case) = cases.iter().find(|case| case.id == outcome.case) else { continue };
+            let (alone, _) = self.attempt(case, &self.nodes.slower(self.nodes.slowdown()));
+            if alone.verdict == Verdict::Pass {
+                outcome.history = History::WholeRun;
+            }
+        }
     }
 
     /// Makes sure that every crash of a shared node fails a test case.

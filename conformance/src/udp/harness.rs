@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::nodes::free_address;
+use super::order::InputOrder;
 use super::{DatagramLog, LOCALHOST, Node, Nodes, Pacer, ReceivedDatagram, Timeout, UdpPeer};
 use crate::checks::{self, CheckedRequirements, expect};
 use crate::implementation::node::ready::host_toward;
@@ -70,6 +71,7 @@ pub struct UdpHarness<'a> {
     case: &'a str,
     nodes: &'a Nodes,
     log: DatagramLog,
+    order: Arc<InputOrder>,
     used: Mutex<Vec<Arc<Node>>>,
     /// The nodes whose orderly exit the case has accepted as a refusal.
     refused: Mutex<Vec<SocketAddr>>,
@@ -86,6 +88,7 @@ impl<'a> UdpHarness<'a> {
             case,
             nodes,
             log,
+            order: Arc::new(InputOrder::new(nodes.slowdown())),
             used: Mutex::default(),
             refused: Mutex::default(),
             crash_at_start: Mutex::default(),
@@ -216,6 +219,12 @@ impl<'a> UdpHarness<'a> {
             std::thread::sleep(RETRY / 10);
         }
         Ok(false)
+    }
+
+    /// Runs `work`, in which the peers send and read without waiting for the earlier inputs. Use it
+    /// for traffic whose order does not matter, and that has to keep its pace.
+    pub(crate) fn in_any_order<T>(&self, work: impl FnOnce() -> T) -> T {
+        self.order.suspended(work)
     }
 
     /// Sleeps until the wall clock shows that many milliseconds.
@@ -361,7 +370,9 @@ impl<'a> UdpHarness<'a> {
         if host.is_loopback() && host != host_for(node) && !can_send_from(host).unwrap_or(false) {
             return Err(CaseError::Skipped(format!("this system does not send from {host}")));
         }
-        self.bind(host, id, node, self.log.clone())
+        let mut peer = self.bind(host, id, node, self.log.clone())?;
+        peer.follow(&self.order);
+        Ok(peer)
     }
 
     fn bind(
@@ -371,7 +382,8 @@ impl<'a> UdpHarness<'a> {
         node: SocketAddr,
         log: DatagramLog,
     ) -> Result<UdpPeer, CaseError> {
-        let bound = UdpPeer::bind(id, (host, 0).into(), node, self.timeout(), log);
+        let socket = self.nodes.new_peer_socket(host, node);
+        let bound = socket.and_then(|it| UdpPeer::new(id, it, node, self.timeout(), log));
         let mut peer =
             bound.map_err(|error| CaseError::Suite(format!("no socket for a peer: {error}")))?;
         if let Some(node) = lock(&self.used).iter().rfind(|used| used.address == node) {

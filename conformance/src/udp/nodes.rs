@@ -1,14 +1,17 @@
 //! The node processes of one run.
 
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use super::timeouts::slowdown;
-use super::{LOCALHOST, TrafficCheckers};
+use super::{LOCALHOST, Timeout, TrafficCheckers};
 use crate::implementation::node::key_file::KeyFile;
 use crate::implementation::node::process::free_port;
+use crate::implementation::node::ready::answers_now;
 use crate::implementation::node::start_limit::STARTS;
 use crate::implementation::{Launcher, NodeProcess, NodeSettings, NotLaunched, Timing};
 use crate::lock;
@@ -35,7 +38,10 @@ struct StartHistory {
 /// A running node process.
 pub struct Node {
     process: Mutex<Box<dyn NodeProcess>>,
-    exclusive: Mutex<()>,
+    settings: NodeSettings,
+    /// A shared node passes this lock on to the node that replaces it.
+    exclusive: Arc<Mutex<()>>,
+    has_hung: AtomicBool,
     /// Where it listens.
     pub address: SocketAddr,
     /// Its times.
@@ -50,10 +56,29 @@ impl Node {
         lock(&self.process)
     }
 
-    /// Returns whether the process has exited on its own. Returns false while another thread uses the
-    /// process, because that thread may wait for a long time.
-    pub(super) fn has_exited_on_its_own(&self) -> bool {
-        self.process.try_lock().is_ok_and(|mut process| process.has_exited_on_its_own())
+    /// Returns whether the node has hung, or has exited on its own. An exit does not show while
+    /// another thread uses the process, because that thread may wait for a long time.
+    pub(super) fn is_gone(&self) -> bool {
+        self.has_hung()
+            || self.process.try_lock().is_ok_and(|mut process| process.has_exited_on_its_own())
+    }
+
+    /// Kills the node unless it answers a PING in time, so that no further case waits for it.
+    pub(crate) fn kill_if_hung(&self, timeout: Duration) {
+        let timeout = Timeout::after(timeout);
+        while self.process().is_running() && !answers_now(&self.settings) {
+            if timeout.is_over() {
+                self.has_hung.store(true, Ordering::Relaxed);
+                return self.process().kill();
+            }
+            // A closed port makes the PING fail at once.
+            Timeout::after(Duration::from_millis(10)).wait();
+        }
+    }
+
+    /// Returns whether [`Self::kill_if_hung`] has killed the node.
+    pub(crate) fn has_hung(&self) -> bool {
+        self.has_hung.load(Ordering::Relaxed)
     }
 
     /// Locks the node for a case that would disturb other cases that also take this lock.
@@ -75,6 +100,8 @@ pub struct Nodes {
     pub(super) checkers: Arc<TrafficCheckers>,
     /// Every node that has been in `shared`, including those that have exited since.
     ever_shared: Mutex<Vec<Arc<Node>>>,
+    /// The address of each peer so far, after the address of its node.
+    peers: Mutex<BTreeSet<(SocketAddr, SocketAddr)>>,
     /// Retries the cases that do not pass with these nodes.
     pub retries: RetryPolicy,
     history: Arc<Mutex<StartHistory>>,
@@ -99,6 +126,7 @@ impl Nodes {
             shared: Mutex::default(),
             checkers: Arc::default(),
             ever_shared: Mutex::default(),
+            peers: Mutex::default(),
             retries: RetryPolicy::default(),
             history: Arc::default(),
             limits_starts: true,
@@ -162,8 +190,30 @@ impl Nodes {
         lock(&self.ever_shared).clone()
     }
 
+    /// Opens a socket at an address that no earlier peer of the node has had. The system reuses
+    /// ports, and the node would take the new peer for the member that it knows at that address.
+    pub(super) fn new_peer_socket(&self, host: IpAddr, node: SocketAddr) -> io::Result<UdpSocket> {
+        // These sockets stay open, so that the system does not offer their ports again.
+        let mut known = Vec::new();
+        loop {
+            let socket = UdpSocket::bind((host, 0))?;
+            if lock(&self.peers).insert((node, socket.local_addr()?)) {
+                return Ok(socket);
+            }
+            known.push(socket);
+        }
+    }
+
     /// Starts a node, on a free port if the settings have none.
     pub fn start(&self, settings: NodeSettings) -> Result<Arc<Node>, NotLaunched> {
+        self.start_with_lock(settings, Arc::default())
+    }
+
+    fn start_with_lock(
+        &self,
+        settings: NodeSettings,
+        exclusive: Arc<Mutex<()>>,
+    ) -> Result<Arc<Node>, NotLaunched> {
         let mut settings = self.adapted(settings);
         if settings.listen.port() == 0 {
             settings.listen = free_address().map_err(NotLaunched::Failed)?;
@@ -191,10 +241,12 @@ impl Nodes {
         let process = Mutex::new(self.launch(&settings)?);
         Ok(Arc::new(Node {
             process,
-            exclusive: Mutex::default(),
+            exclusive,
+            has_hung: AtomicBool::new(false),
             address: settings.address(),
             timing,
-            key_file: settings.key_file,
+            key_file: settings.key_file.clone(),
+            settings,
         }))
     }
 
@@ -267,7 +319,8 @@ impl Nodes {
         {
             return Ok(Arc::clone(node));
         }
-        let node = slot.insert(self.start(settings)?);
+        let exclusive = slot.as_ref().map(|node| Arc::clone(&node.exclusive)).unwrap_or_default();
+        let node = slot.insert(self.start_with_lock(settings, exclusive)?);
         lock(&self.ever_shared).push(Arc::clone(node));
         Ok(Arc::clone(node))
     }

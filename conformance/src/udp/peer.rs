@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::order::{BARRIER_PREFIX, InputOrder, barrier_address};
 use super::{DatagramLog, Node, Timeout};
 use crate::checks::{Evidence, expect};
 use crate::lock;
@@ -24,6 +25,12 @@ const SEND_BUFFER: usize = 256 << 10;
 
 /// Interval at which a wait checks its timeout.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The pause between two reads of a state that is not yet as expected.
+const READ_INTERVAL: Duration = Duration::from_millis(5);
+
+/// The start of the `pingId` of every probe that [`UdpPeer::probe`] or [`UdpPeer::send_probe`] sends.
+const PROBE_PREFIX: &str = "peer-";
 
 /// What a peer sends. A case changes it at any time with [`UdpPeer::change`].
 #[derive(Debug, Clone)]
@@ -114,6 +121,15 @@ impl ReceivedDatagram {
         self.get("data/heartbeats").get(address.to_string())?.as_u64()
     }
 
+    /// Whether it is a PONG whose `pingId` the case has chosen itself, for example in a vector.
+    pub(crate) fn answers_written_probe(&self) -> bool {
+        self.kind() == "PONG" && !self.has_ping_id_with(PROBE_PREFIX)
+    }
+
+    fn has_ping_id_with(&self, prefix: &str) -> bool {
+        self.get("data/pingId").as_str().is_some_and(|id| id.starts_with(prefix))
+    }
+
     /// Whether it is a GOSSIP without a `pingId`.
     pub fn is_broadcast(&self) -> bool {
         self.kind() == "GOSSIP" && !self.is_probe()
@@ -134,10 +150,14 @@ struct PeerState {
     behaviour: Mutex<Behaviour>,
     stop: AtomicBool,
     inbox: Mutex<Vec<ReceivedDatagram>>,
+    /// The `pingId`s of the barriers that were answered. A case never sees those answers.
+    barriers: Mutex<Vec<Value>>,
     arrived: Condvar,
 }
 
 /// A scripted peer of one node. It receives on a thread of its own until it is dropped.
+///
+/// The peers of a test case let the earlier inputs [settle](Self::settle) before they send or read.
 pub struct UdpPeer {
     shared: Arc<PeerState>,
     receiver: Option<JoinHandle<()>>,
@@ -146,6 +166,7 @@ pub struct UdpPeer {
     last_sent: Mutex<Option<LoggedDatagram>>,
     /// The node whose exit ends every wait.
     watched: Weak<Node>,
+    order: Option<Arc<InputOrder>>,
 }
 
 impl UdpPeer {
@@ -157,7 +178,16 @@ impl UdpPeer {
         timeout: Duration,
         log: DatagramLog,
     ) -> io::Result<Self> {
-        let socket = UdpSocket::bind(bind)?;
+        Self::new(id, UdpSocket::bind(bind)?, node, timeout, log)
+    }
+
+    pub(super) fn new(
+        id: &str,
+        socket: UdpSocket,
+        node: SocketAddr,
+        timeout: Duration,
+        log: DatagramLog,
+    ) -> io::Result<Self> {
         // macOS refuses to send a datagram that is larger than this buffer, 9,216 bytes by default.
         // If the system refuses the size, sending a large datagram reports the problem.
         let _ = socket2::SockRef::from(&socket).set_send_buffer_size(SEND_BUFFER);
@@ -183,6 +213,7 @@ impl UdpPeer {
             behaviour: Mutex::new(behaviour),
             stop: AtomicBool::new(false),
             inbox: Mutex::default(),
+            barriers: Mutex::default(),
             arrived: Condvar::new(),
         });
         let receiver = std::thread::Builder::new().name(format!("peer {id}")).spawn({
@@ -196,12 +227,86 @@ impl UdpPeer {
             requests: AtomicUsize::new(0),
             last_sent: Mutex::default(),
             watched: Weak::new(),
+            order: None,
         })
     }
 
-    /// Ends every wait early once this node has exited on its own, because no datagram can follow.
+    /// Ends every wait early once this node has exited on its own or hangs, because no datagram can follow.
     pub(super) fn stop_waiting_after_exit_of(&mut self, node: &Arc<Node>) {
         self.watched = Arc::downgrade(node);
+    }
+
+    /// Keeps this peer's datagrams in order with those of the other peers that share `order`.
+    pub(super) fn follow(&mut self, order: &Arc<InputOrder>) {
+        self.order = Some(Arc::clone(order));
+    }
+
+    /// Waits until the node has handled all inputs of the case so far. Sending and reading do that
+    /// by themselves, so a case needs it only before it reads a clock or looks at the inbox.
+    pub(crate) fn settle(&self) {
+        const BARRIERS: u32 = 4;
+        let Some(order) = self.order.as_ref().filter(|it| it.take_inputs(self.node())) else {
+            return;
+        };
+        // If the node answers no barrier, the case's next read reports that.
+        if (0..BARRIERS).any(|_| self.passes_barrier(self.timeout / 4 / BARRIERS)) {
+            Timeout::after(order.handling_time).wait();
+        }
+    }
+
+    fn passes_barrier(&self, timeout: Duration) -> bool {
+        let id = json!(format!("{BARRIER_PREFIX}{:016x}", rand::random::<u64>()));
+        let ping = message::without(self.message("PING", json!({"pingId": id})), "run");
+        let address = barrier_address(self.address()).to_string();
+        self.shared.reply(&message::with(ping, "address", json!(address)));
+        self.wait_for(timeout, |_| lock(&self.shared.barriers).contains(&id).then_some(()))
+            .is_some()
+    }
+
+    fn wait_for_turn(&self) {
+        if self.order.as_ref().is_some_and(|order| !order.is_suspended()) {
+            self.settle();
+        }
+    }
+
+    fn note_input(&self) {
+        if let Some(order) = &self.order {
+            order.add_input(self.node());
+        }
+    }
+
+    /// Repeats a read until its result is as wanted, for a quarter of the timeout. Returns the last
+    /// result. The first read waits for the earlier inputs, so the wanted state may be the old one.
+    pub(crate) fn read_until<T>(
+        &self,
+        read: impl Fn() -> Result<T, CaseError>,
+        is_wanted: impl Fn(&T) -> bool,
+    ) -> Result<T, CaseError> {
+        let timeout = Timeout::after(self.timeout / 4);
+        loop {
+            let result = read()?;
+            if is_wanted(&result) || timeout.is_over() {
+                return Ok(result);
+            }
+            std::thread::sleep(READ_INTERVAL);
+        }
+    }
+
+    /// Works like [`Self::read_until`] for a state that only the last input can have caused. That
+    /// input need not settle if its effect is visible already, which saves time.
+    pub(crate) fn confirm<T>(
+        &self,
+        read: impl Fn() -> Result<T, CaseError>,
+        is_effect: impl Fn(&T) -> bool,
+    ) -> Result<T, CaseError> {
+        if let Some(order) = &self.order {
+            let result = order.suspended(&read)?;
+            if is_effect(&result) {
+                order.confirm_only_input(self.node());
+                return Ok(result);
+            }
+        }
+        self.read_until(read, is_effect)
     }
 
     /// The address it is bound to.
@@ -237,14 +342,18 @@ impl UdpPeer {
         lock(&self.shared.behaviour).clone()
     }
 
-    /// Changes its behaviour.
+    /// Changes its behaviour. A reply that it has begun is sent before this returns.
     pub fn change(&self, change: impl FnOnce(&mut Behaviour)) {
+        let inbox = lock(&self.shared.inbox);
         change(&mut lock(&self.shared.behaviour));
+        // The node may still be working on an automatic reply with the old behaviour.
+        if !inbox.is_empty() {
+            self.note_input();
+        }
     }
 
-    /// Answers no more probes. An answer that it has begun is sent before this returns.
+    /// Answers no more probes.
     pub fn stop_answering(&self) {
-        let _inbox = lock(&self.shared.inbox);
         self.change(|behaviour| behaviour.answers = false);
     }
 
@@ -255,11 +364,25 @@ impl UdpPeer {
 
     /// Sends bytes, sealed if the node has keys.
     pub fn send_bytes(&self, bytes: &[u8]) {
+        // The seal has the time of sending.
+        self.wait_for_turn();
         self.send_unsealed(&self.shared.seal(bytes));
     }
 
     /// Sends bytes as they are. If the system cannot send them, the case ends in an error.
     pub fn send_unsealed(&self, bytes: &[u8]) {
+        self.wait_for_turn();
+        self.transmit(bytes);
+        self.note_input();
+    }
+
+    /// Sends a message that only reads the node's state, so that later datagrams need not wait.
+    fn send_read(&self, kind: &str, data: Value) {
+        self.wait_for_turn();
+        self.transmit(&self.shared.seal(self.message(kind, data).to_string().as_bytes()));
+    }
+
+    fn transmit(&self, bytes: &[u8]) {
         let logged = self.shared.log.received(self.node(), self.address(), bytes);
         self.shared.log.note_input(&logged);
         self.shared.log.focus_on(logged.clone());
@@ -274,6 +397,8 @@ impl UdpPeer {
 
     /// Sends a message of that type as JSON text.
     pub fn send(&self, kind: &str, data: Value) {
+        // The message has the time of sending.
+        self.wait_for_turn();
         self.send_bytes(self.message(kind, data).to_string().as_bytes());
     }
 
@@ -284,7 +409,7 @@ impl UdpPeer {
 
     /// Sends a PING or GOSSIP and returns its `pingId`, for [`UdpPeer::answer`].
     pub fn send_probe(&self, kind: &str, data: Value) -> String {
-        let id = format!("{:016x}", rand::random::<u64>());
+        let id = new_ping_id();
         self.send(kind, message::with(data, "pingId", json!(id)));
         id
     }
@@ -311,9 +436,18 @@ impl UdpPeer {
 
     /// Sends a PING or GOSSIP and returns the answer. Datagrams can be lost, so it sends up to four.
     pub fn probe(&self, kind: &str, data: Value) -> Result<ReceivedDatagram, CaseError> {
+        let has_items = |field: &Value| field.as_object().is_some_and(|items| !items.is_empty());
+        let send = || {
+            let id = new_ping_id();
+            self.send_read(kind, message::with(data.clone(), "pingId", json!(id)));
+            // A node may answer before it applies the probe (chapter 14).
+            if has_items(&data["heartbeats"]) || has_items(&data["localData"]) {
+                self.note_input();
+            }
+            id
+        };
         for _ in 0..3 {
-            let mark = self.mark();
-            let id = self.send_probe(kind, data.clone());
+            let (mark, id) = (self.mark(), send());
             let is_answer = |received: &ReceivedDatagram| {
                 received.kind() == "PONG" && received.get("data/pingId") == &*id
             };
@@ -321,7 +455,7 @@ impl UdpPeer {
                 return Ok(answer);
             }
         }
-        self.answer(&self.send_probe(kind, data))
+        self.answer(&send())
     }
 
     /// Whether it is a verified member: only then do answers have heartbeats (MGP1-LIV-002).
@@ -344,9 +478,13 @@ impl UdpPeer {
         // No other key has such a long prefix in common with this key. Each request uses another
         // length, so that the prefix identifies the response.
         let count = self.requests.fetch_add(1, Ordering::Relaxed);
-        let prefix = store::path(key)[..16 + count % 48].to_owned();
-        self.send("SYNC", json!({"prefix": prefix, "digests": {}}));
-        prefix
+        self.request(&store::path(key)[..16 + count % 48], &json!({}))
+    }
+
+    /// Sends a SYNC request, and returns its prefix for [`UdpPeer::ask`].
+    pub(crate) fn request(&self, prefix: &str, digests: &Value) -> String {
+        self.send_read("SYNC", json!({"prefix": prefix, "digests": digests}));
+        prefix.to_owned()
     }
 
     /// Waits for the response to [`UdpPeer::request_entry`].
@@ -424,20 +562,29 @@ impl UdpPeer {
         timeout: Duration,
         mut predicate: impl FnMut(&ReceivedDatagram) -> bool,
     ) -> Option<ReceivedDatagram> {
-        let timeout = Timeout::after(timeout);
-        let (mut next, mut is_quiet) = (mark, false);
+        let mut next = mark;
+        let found = self.wait_for(timeout, |inbox| {
+            let unseen = &inbox[next.min(inbox.len())..];
+            next = next.max(inbox.len());
+            unseen.iter().find(|received| predicate(received)).cloned()
+        })?;
+        found.datagrams().into_iter().for_each(|it| self.shared.log.focus_on(it));
+        Some(found)
+    }
+
+    /// Calls `find` with the inbox after each datagram, until it finds something.
+    fn wait_for<T>(
+        &self,
+        timeout: Duration,
+        mut find: impl FnMut(&[ReceivedDatagram]) -> Option<T>,
+    ) -> Option<T> {
+        let (timeout, mut is_quiet) = (Timeout::after(timeout), false);
         let mut inbox = lock(&self.shared.inbox);
         loop {
-            while let Some(received) = inbox.get(next) {
-                if predicate(received) {
-                    received.datagrams().into_iter().for_each(|it| self.shared.log.focus_on(it));
-                    return Some(received.clone());
-                }
-                next += 1;
-            }
-            let has_exited = || self.watched.upgrade().is_some_and(|it| it.has_exited_on_its_own());
-            if timeout.is_over() || is_quiet && has_exited() {
-                return None;
+            let found = find(&inbox);
+            let is_gone = || self.watched.upgrade().is_some_and(|node| node.is_gone());
+            if found.is_some() || timeout.is_over() || is_quiet && is_gone() {
+                return found;
             }
             let waited = self.shared.arrived.wait_timeout(inbox, CHECK_INTERVAL);
             let result;
@@ -455,6 +602,10 @@ impl UdpPeer {
     pub fn received_since(&self, mark: usize) -> Vec<ReceivedDatagram> {
         lock(&self.shared.inbox)[mark..].to_vec()
     }
+}
+
+fn new_ping_id() -> String {
+    format!("{PROBE_PREFIX}{:016x}", rand::random::<u64>())
 }
 
 impl Drop for UdpPeer {
@@ -549,7 +700,11 @@ impl PeerState {
             let data = message::with(data, "prefix", received.get("data/prefix").clone());
             self.reply(&self.message("SYNC", data));
         }
-        inbox.push(received);
+        if received.kind() == "PONG" && received.has_ping_id_with(BARRIER_PREFIX) {
+            lock(&self.barriers).push(received.get("data/pingId").clone());
+        } else {
+            inbox.push(received);
+        }
         self.arrived.notify_all();
     }
 }

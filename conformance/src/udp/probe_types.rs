@@ -72,7 +72,6 @@ pub(crate) fn check_probe_types(harness: &UdpHarness<'_>) -> Result<(), CaseErro
 /// Silences a member, and returns a mark after which no answer can bring it back from the DEAD.
 fn stop_answering(member: &UdpPeer) -> Result<usize, CaseError> {
     member.stop_answering();
-    // After this answer, the node has read all of the member's answers.
     member.probe("PING", json!({}))?;
     Ok(member.mark())
 }

@@ -51,6 +51,13 @@ impl Timeout {
         TICKS.load(Ordering::Relaxed) >= self.last_tick
     }
 
+    /// Sleeps until the time is over.
+    pub(crate) fn wait(&self) {
+        while !self.is_over() {
+            std::thread::sleep(TICK / 2);
+        }
+    }
+
     /// Whether threads woke late since this timeout started.
     pub fn was_machine_busy(&self) -> bool {
         LAST_DELAY.load(Ordering::Relaxed) > self.started

@@ -19,6 +19,7 @@ mod schemas;
 mod search;
 mod sequences;
 mod traceability;
+mod unruly_nodes;
 mod verdicts;
 mod worked_example;
 mod wrappers;

@@ -1,4 +1,5 @@
 //! Several processes of an adapter share the test cases, but only if the adapter agrees.
+#![cfg(unix)]
 
 use std::path::Path;
 use std::process::Command;
@@ -12,6 +13,13 @@ sys.path.insert(0, sys.argv[1])
 from adapter import Adapter
 adapter = Adapter()
 open(f"starts/{os.getpid()}", "w").close()
+def is_running(pid):
+    try:
+        return os.kill(int(pid), 0) is None
+    except OSError:
+        return False
+running = sum(map(is_running, os.listdir("starts")))
+open(f"running/{running}", "w").close()
 for line in sys.stdin:
     request = json.loads(line)
     response = adapter.respond(request)
@@ -22,12 +30,13 @@ for line in sys.stdin:
     print(json.dumps(response), flush=True)
 "#;
 
-/// Returns the number of adapter processes, and each case with its verdict.
+/// Returns the most adapter processes that ran at once, and each case with its verdict.
 fn run(capability: &str, options: &[&str]) -> (usize, Vec<[Value; 2]>) {
     let directory = tempfile::tempdir().unwrap();
     let path = |name| directory.path().join(name);
     std::fs::write(path("faulty.py"), ADAPTER).unwrap();
     std::fs::create_dir(path("starts")).unwrap();
+    std::fs::create_dir(path("running")).unwrap();
     let node = Path::new(env!("CARGO_MANIFEST_DIR")).join("../python-node");
     let adapter = format!("python3 faulty.py '{}' {capability}", node.display());
     let output = Command::new(env!("CARGO_BIN_EXE_mumbai-conformance"))
@@ -42,7 +51,8 @@ fn run(capability: &str, options: &[&str]) -> (usize, Vec<[Value; 2]>) {
         serde_json::from_slice(&std::fs::read(path("report.json")).unwrap()).unwrap();
     let outcomes = report["outcomes"].as_array().unwrap().iter();
     let verdicts = outcomes.map(|it| [it["case"].clone(), it["verdict"].clone()]);
-    (std::fs::read_dir(path("starts")).unwrap().count(), verdicts.collect())
+    let counts = std::fs::read_dir(path("running")).unwrap().map(|it| it.unwrap().file_name());
+    (counts.map(|it| it.to_str().unwrap().parse().unwrap()).max().unwrap(), verdicts.collect())
 }
 
 #[test]

@@ -43,7 +43,7 @@ pub enum AdapterError {
     NotStarted(String),
     /// The answer took too long.
     #[error(
-        "the adapter did not answer `{op}` within {} s; it must write one line for each request, and flush it; see `mumbai-conformance spec adapter`, section stdio; {last_words}",
+        "the adapter did not answer `{op}` within {} s (--answer-timeout); it must write one line for each request, and flush it; see `mumbai-conformance spec adapter`, section stdio; {last_words}",
         within.as_secs_f64()
     )]
     TimedOut {

@@ -66,11 +66,12 @@ fn plain_gossip() -> Case {
         for (key, sent) in [("plain", entry(json!(1), now, id)), ("deleted", tombstone(now, id))] {
             peer.send_entries(json!({key: sent}));
             let gossip = peer.last_sent();
-            let response = peer.ask(|| peer.request_entry(key))?;
+            let read = || peer.ask(|| peer.request_entry(key));
+            let response = peer.confirm(read, |response| response.entry(key).is_some())?;
             let is_in_response = response.entry(key).is_some();
-            // An answer contains the recent entries, so it shows whether the node has stored the entry.
-            let is_stored =
-                is_in_response || peer.has_entry(&peer.probe("GOSSIP", json!({}))?, key);
+            // A node that has stored the entry passes it on in its broadcast or its probes.
+            let is_stored = is_in_response
+                || peer.received_since(0).iter().any(|message| message.entry(key).is_some());
             // Few cases need tombstones, so a node that ignores them must not block all other cases.
             if !is_stored && key == "deleted" {
                 continue;

@@ -30,7 +30,7 @@ fn newest_heartbeats(seed: Seed) -> Case {
             return Err(CaseError::Skipped("the command has no {failure_timeout_ms}".to_owned()));
         }
         let watcher = harness.member("watcher", &node)?;
-        let active = join_crowd(harness, &node, &watcher, seed)?;
+        let active = harness.in_any_order(|| join_crowd(harness, &node, &watcher, seed))?;
         // Heartbeats count tenths of a second, so the two groups must be several tenths apart.
         harness.sleep_until(wall_ms() + 400);
         let refreshed = wall_ms();

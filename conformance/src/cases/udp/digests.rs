@@ -34,7 +34,7 @@ fn canonical_form() -> Case {
                 let key = format!("{key}-digest-{index}");
                 let sent = with(sent.clone(), "timestamp", json!(wall_ms()));
                 let Ok(entry) = Entry::check(&key, &sent) else { continue };
-                hold(harness, &peer, &key, || send_reversed(&peer, &key, &sent))?;
+                hold(&peer, &key, || send_reversed(&peer, &key, &sent))?;
                 let (canonical, hashed) =
                     (entry.canonical(&key), hashed_text(&peer, &key, &entry)?);
                 let actual = match &hashed {
@@ -89,10 +89,7 @@ pub(super) fn hashed_text(
 fn has_digest(peer: &UdpPeer, key: &str, digest: &str, attempt: usize) -> Result<bool, CaseError> {
     let path = path(key);
     let (prefix, rest) = path.split_at(16 + attempt);
-    let response = peer.ask(|| {
-        peer.send("SYNC", json!({"prefix": prefix, "digests": {&rest[..1]: digest}}));
-        prefix.to_owned()
-    })?;
+    let response = peer.ask(|| peer.request(prefix, &json!({&rest[..1]: digest})))?;
     Ok(response.entry(key).is_none())
 }
 

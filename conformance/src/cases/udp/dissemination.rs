@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::probes::slow_node;
-use super::{Case, declare, sorted_gaps};
+use super::{Case, declare, keep_alive, sorted_gaps};
 use crate::checks::expect;
 use crate::implementation::{NodeSettings, Timing};
 use crate::oracle::{self, Sender};
@@ -116,10 +116,11 @@ fn periodic_gaps(harness: &UdpHarness<'_>, settings: NodeSettings) -> Result<Gap
         (Gaps { interval, sorted: Vec::new(), delays: Vec::new() }, false);
     for rounds in 1..=40 {
         let asked = wall_ms();
-        gaps.delays.push(peers[0].probe("PING", json!({}))?.sent().saturating_sub(asked));
+        let answer = harness.in_any_order(|| peers[0].probe("PING", json!({})))?;
+        gaps.delays.push(answer.sent().saturating_sub(asked));
         gaps.delays.sort_unstable();
         // Members that are not silent get no other probes.
-        peers.iter().for_each(|peer| peer.send("GOSSIP", json!({})));
+        keep_alive(harness, &peers);
         harness.sleep_until(started + rounds * interval);
         let (recipients, gossips) = gossips_since(&peers, started);
         gaps.sorted = sorted_gaps(&gossips);
@@ -161,7 +162,7 @@ fn six_members() -> Case {
         // Only a periodic GOSSIP must have content, and members that are not silent get no other
         // probes.
         for half_intervals in 1..=24 {
-            peers.iter().for_each(|peer| peer.send("GOSSIP", json!({})));
+            keep_alive(harness, &peers);
             harness.sleep_until(started + half_intervals * node.timing.gossip_interval / 2);
         }
         check_heartbeats_are_complete(&peers, started, node.timing)?;
@@ -343,9 +344,13 @@ fn broadcast_at_once() -> Case {
         let (writer, reader) = (harness.member("writer", &node)?, harness.member("reader", &node)?);
         // `broadcastInterval` is 10 ms, however long the rounds are.
         let limit = (node.timing.gossip_interval / 10).min(500);
+        let send = |key: &str| {
+            let entries = json!({key: entry(json!(1), wall_ms(), "writer")});
+            harness.in_any_order(|| writer.send_entries(entries));
+        };
         let mut delays = ["urgent-1", "urgent-2", "urgent-3"].map(|key| {
             let sent = wall_ms();
-            writer.send_entries(json!({key: entry(json!(1), sent, "writer")}));
+            send(key);
             let broadcast =
                 reader.wait_since(0, |gossip| !gossip.is_probe() && gossip.entry(key).is_some());
             broadcast.map_or(wall_ms(), |message| message.sent()).saturating_sub(sent)
@@ -357,8 +362,7 @@ fn broadcast_at_once() -> Case {
             .that(delays[1] <= limit, format!("delays of {delays:?} ms"))?;
         // The traffic checker measures the time between the broadcasts of these entries.
         for index in 0..30 {
-            let key = format!("quick-{index}");
-            writer.send_entries(json!({key: entry(json!(1), wall_ms(), "writer")}));
+            send(&format!("quick-{index}"));
             std::thread::sleep(Duration::from_millis(3));
         }
         let last = reader.wait_since(0, |message| message.entry("quick-29").is_some());
@@ -384,7 +388,7 @@ fn compresses() -> Case {
         }
         let value = Value::from("a text that repeats ".repeat(20));
         peer.send_entries(json!({"long": entry(value, wall_ms(), "compresses")}));
-        peer.read("long")?;
+        peer.confirm(|| peer.read("long"), Option::is_some)?;
         let long = peer.wait_since(0, |message| message.entry("long").is_some());
         let long = expect("MGP1-SYN-003", "the entry in the response to a SYNC request")
             .some(long, "no entry")?;

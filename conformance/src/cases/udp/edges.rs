@@ -110,7 +110,7 @@ fn ring_wraps_around() -> Case {
             for round in 0..3 {
                 let key = format!("{place}-{round}");
                 let entries = json!({&key: entry(json!(1), wall_ms(), "writer")});
-                hold(harness, &peers[5], &key, || peers[5].send_entries(entries.clone()))?;
+                hold(&peers[5], &key, || peers[5].send_entries(entries.clone()))?;
                 let is_broadcast = |it: &ReceivedDatagram| {
                     it.kind() == "GOSSIP" && !it.is_probe() && it.entry(&key).is_some()
                 };
@@ -139,7 +139,7 @@ fn no_longer_recent() -> Case {
         let member = harness.member("recent", &node)?;
         let key = format!("recent-{}", member.address().port());
         let entries = json!({&key: entry(json!(1), wall_ms(), "recent")});
-        hold(harness, &member, &key, || member.send_entries(entries.clone()))?;
+        hold(&member, &key, || member.send_entries(entries.clone()))?;
         let limit = 3 * node.timing.gossip_interval;
         harness.pacer(&node)?.wait(limit * 3 / 2)?;
         harness.join(&member)?;
@@ -199,9 +199,7 @@ fn digests_in_requests() -> Case {
             |sent: &Value| Entry::check(KEY, sent).map(|it| it.digest(KEY)).unwrap_or_default();
         let mut values = (0..10_000).map(|value| entry(json!(value), now, "member"));
         let last = values.find(|sent| digest(sent).starts_with("00")).unwrap_or_default();
-        hold(harness, &member, KEY, || {
-            member.send_entries(json!({KEY: entry(json!(0), now - 1, "w")}))
-        })?;
+        hold(&member, KEY, || member.send_entries(json!({KEY: entry(json!(0), now - 1, "w")})))?;
         let is_replaced = harness.wait_until(|| {
             member.send_entries(json!({KEY: last}));
             Ok(member.read(KEY)?.is_some_and(|held| held["timestamp"] == now))

@@ -3,35 +3,28 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{Case, declare};
 use crate::checks::expect;
 use crate::implementation::node::process::free_port;
 use crate::implementation::{NodeSettings, NotLaunched};
-use crate::spec::message::wall_ms;
-use crate::udp::{Behaviour, UdpPeer, can_send_from};
+use crate::spec::message::{wall_ms, with, without};
+use crate::udp::{ReceivedDatagram, UdpPeer, can_send_from};
 use crate::verdict::CaseError;
 
 pub(super) fn cases() -> Vec<Case> {
     vec![clusters(), wildcard(), own_address(), closed_ports()]
 }
 
-/// Whether the node answers a PING of a peer with another behaviour.
-fn is_answered(peer: &UdpPeer, change: impl FnOnce(&mut Behaviour)) -> Result<bool, CaseError> {
-    let (mut usual, mark) = (None, peer.mark());
-    peer.change(|behaviour| {
-        usual = Some(behaviour.clone());
-        change(behaviour);
-    });
-    let ping_id = peer.send_probe("PING", json!({}));
-    peer.change(|behaviour| *behaviour = usual.take().unwrap_or_else(|| behaviour.clone()));
-    // The node reads datagrams in order, so this answer shows that it has read the first PING.
+/// Whether the node answers a PING with another value in one field. Null leaves the field out.
+fn is_answered(peer: &UdpPeer, field: &str, value: Value) -> Result<bool, CaseError> {
+    let (ping, mark) = (peer.message("PING", json!({"pingId": "changed"})), peer.mark());
+    let ping = if value.is_null() { without(ping, field) } else { with(ping, field, value) };
+    peer.send_bytes(ping.to_string().as_bytes());
+    // A node that answers nothing must not pass.
     peer.probe("PING", json!({}))?;
-    Ok(peer
-        .received_since(mark)
-        .iter()
-        .any(|received| received.get("data/pingId") == ping_id.as_str()))
+    Ok(peer.received_since(mark).iter().any(ReceivedDatagram::answers_written_probe))
 }
 
 fn clusters() -> Case {
@@ -54,7 +47,8 @@ fn clusters() -> Case {
         expect("MGP1-ENV-001", expected)
             .that((started..=wall_ms()).contains(&updated), updated.to_string())?;
         for other in ["", "PROD", "test"] {
-            let is_accepted = is_answered(&peer, |behaviour| behaviour.cluster = other.to_owned())?;
+            let is_accepted =
+                is_answered(&peer, "cluster", json!((!other.is_empty()).then_some(other)))?;
             let expected = format!("no answer to a PING of the cluster {other:?} from \"prod\"");
             expect("MGP1-ENV-004", expected).that(!is_accepted, "a PONG")?;
         }
@@ -99,7 +93,7 @@ fn own_address() -> Case {
     let case = declare("MGP1-ENV-006/own-address", "accepts a message with its own address");
     case.over_udp(|harness| {
         let peer = harness.peer("mirror", harness.shared_node()?.address)?;
-        let is_accepted = is_answered(&peer, |behaviour| behaviour.address = peer.node())?;
+        let is_accepted = is_answered(&peer, "address", json!(peer.node().to_string()))?;
         let expected = "no answer to a PING whose `address` is that of the node itself";
         expect("MGP1-ENV-006", expected).that(!is_accepted, "a PONG")
     })

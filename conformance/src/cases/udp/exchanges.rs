@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::{Map, Value, json};
 
 use super::sync::{Held, PeerStore, is_request, starts_exchange};
-use super::{Case, declare};
+use super::{Case, declare, keep_alive};
 use crate::checks::expect;
 use crate::implementation::{NodeSettings, Timing};
 use crate::oracle::store::{Entry, path};
@@ -136,10 +136,10 @@ impl Exchange<'_> {
 
     /// Checks the next request, and returns its prefix.
     ///
-    /// A request that crossed the last response would look wrong. So this waits for a PONG first,
-    /// and then takes a request that the node repeats because it still has no response.
+    /// A request that crossed the last response would look wrong. So this lets the response settle
+    /// first, and then takes a request that the node repeats because it still has no response.
     fn check_next_request(&self) -> Result<String, CaseError> {
-        self.partner.probe("PING", json!({}))?;
+        self.partner.settle();
         let request = self.partner.wait_since(self.partner.mark(), is_request);
         let prefix = request.as_ref().map(prefix_of);
         let is_open = prefix.is_some_and(|prefix| self.open.contains(prefix));
@@ -215,7 +215,7 @@ fn another_partner() -> Case {
         let (mut turns, mut last_round) = (Vec::new(), wall_ms());
         while turns.len() < EXCHANGES && wall_ms() < end {
             // Both members stay ALIVE, but never respond to a request.
-            members.iter().for_each(|member| member.send("GOSSIP", json!({})));
+            keep_alive(harness, &members);
             let now = wall_ms();
             if now - std::mem::replace(&mut last_round, now) > times.suspect_timeout {
                 return Err(CaseError::disturbed("signs of life within suspectTimeout"));
@@ -275,7 +275,8 @@ fn endless_exchange() -> Case {
         while responded < first.sent() + limit + 6 * times.gossip_interval {
             harness.sleep_until(responded + times.gossip_interval / 2);
             let entries = json!({&key: entry(json!(1), wall_ms(), "partner")});
-            partner.send("SYNC", json!({"prefix": "0", "localData": entries, "more": "f"}));
+            let response = json!({"prefix": "0", "localData": entries, "more": "f"});
+            harness.in_any_order(|| partner.send("SYNC", response));
             longest_pause = longest_pause.max(wall_ms() - responded);
             responded = wall_ms();
         }
@@ -322,7 +323,7 @@ fn only_requests() -> Case {
             member.send("SYNC", data.clone());
             member.last_sent()
         });
-        // This response shows that the node has read the earlier messages.
+        // A node that responds to nothing must not pass.
         verified.read("any key")?;
         harness.sleep_until(wall_ms() + node.timing.gossip_interval);
         for ((member, data, most, expected), sent) in messages.iter().zip(sent) {

@@ -48,7 +48,8 @@ fn signs_of_life() -> Case {
     case.over_udp(|harness| {
         let node = harness.uncrowded_node()?;
         let signs = Signs::join(harness, &node)?;
-        signs.check_valid_signs_count(node.timing)?;
+        signs.watcher.settle();
+        harness.in_any_order(|| signs.check_valid_signs_count(node.timing))?;
         signs.check_invalid_signs_do_not_count()
     })
 }
@@ -233,14 +234,17 @@ fn check_silent_member_dies(
     let (joined, event) = (wall_ms(), departure.name());
     let gone = harness.member("gone", node)?;
     gone.stop_answering();
+    gone.settle();
     let (mark, sent) = (gone.mark(), wall_ms());
     departure.announce(&gone);
     let announcement = gone.last_sent();
     // Only an answer verifies the member again, so its PINGs and these heartbeats must not.
     let first_ping = || gone.probes_since(mark).into_iter().find(|probe| probe.kind() == "PING");
     harness.wait_until(|| {
-        gone.send_probe("PING", json!({}));
-        watcher.send("GOSSIP", json!({"heartbeats": {gone.address().to_string(): 1}}));
+        harness.in_any_order(|| {
+            gone.send_probe("PING", json!({}));
+            watcher.send("GOSSIP", json!({"heartbeats": {gone.address().to_string(): 1}}));
+        });
         std::thread::sleep(Duration::from_millis(interval / 5));
         Ok(first_ping().is_some())
     })?;
@@ -290,8 +294,10 @@ fn paused_process() -> Case {
         // This member has some of its `verifyTimeout` left when the node is paused.
         let unverified = harness.member("unverified", &node)?;
         unverified.stop_answering();
+        unverified.settle();
         let mark = unverified.mark();
         unverified.send("MEMBERSHIP", json!({}));
+        unverified.settle();
         unverified.wait_since(mark, ReceivedDatagram::is_probe);
         if !node.process().stop() {
             return Err(CaseError::Skipped("this system cannot pause a process".to_owned()));

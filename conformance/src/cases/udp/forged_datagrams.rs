@@ -173,10 +173,10 @@ fn flood() -> Case {
             }
             let bytes = datagram(&message);
             sent += bytes.len();
-            sender.send_bytes(&bytes);
+            harness.in_any_order(|| sender.send_bytes(&bytes));
             if index % 20 == 19 {
                 // Wait until the node has read the datagrams, because a full socket would drop answers.
-                attacked.watcher.probe("PING", json!({}))?;
+                harness.in_any_order(|| attacked.watcher.probe("PING", json!({})))?;
                 attacked.check_members("a flood of forged datagrams")?;
             }
             let due = pause * u32::try_from(index).unwrap_or(0);

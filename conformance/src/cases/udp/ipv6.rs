@@ -29,13 +29,14 @@ pub(super) fn cases() -> Vec<Case> {
     vec![case.over_udp(|harness| {
         let node = start(harness)?;
         let (member, other) = (harness.member("member", &node)?, harness.member("other", &node)?);
-        let answer = member.heartbeats()?;
+        let lists_other = |answer: &ReceivedDatagram| answer.heartbeat(other.address()).is_some();
+        let answer = member.read_until(|| member.heartbeats(), lists_other)?;
         expect("MGP1-LIV-002", format!("a heartbeat of the member {}", other.address()))
             .showing(&answer)
             .some(answer.heartbeat(other.address()), answer.get("data/heartbeats").to_string())?;
 
         let entries = json!({"key": entry(json!(1), wall_ms(), "member")});
-        hold(harness, &member, "key", || member.send_entries(entries.clone()))?;
+        hold(&member, "key", || member.send_entries(entries.clone()))?;
         let broadcast = other.wait_since(0, |it| it.is_broadcast() && it.entry("key").is_some());
         expect("MGP1-DIS-003", "a broadcast to a member with an IPv6 address")
             .some(broadcast, "none")?;

@@ -12,8 +12,9 @@ use crate::checks::expect;
 use crate::implementation::node::ready::{NO_SIGNAL, still_answers};
 use crate::implementation::{NodeSettings, Timing};
 use crate::spec::message::wall_ms;
+use crate::spec::requirements::RequirementId;
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer, relying_on_probe_types};
-use crate::verdict::CaseError;
+use crate::verdict::{CaseError, Violation};
 
 /// How many new addresses a node probes at a time (MGP1-LIV-015), and how many an answer names.
 const AT_A_TIME: usize = 32;
@@ -219,7 +220,7 @@ fn candidates() -> Case {
         let gossip = member.wait_since(member.mark(), ReceivedDatagram::is_probe);
         expect("MGP1-DIS-001", "a GOSSIP to each member now and then").some(gossip, "no GOSSIP")?;
         member.change(|behaviour| behaviour.heartbeats = json!({}));
-        // After this answer, the node has read every answer that names the candidates.
+        // By this answer, the node has handled every answer that names the candidates.
         let started = member.probe("PING", json!({}))?.sent();
         // The answers to these PINGs show whether the node was paused.
         while wall_ms() < started + latest(limit, interval) + interval {
@@ -320,9 +321,11 @@ fn leaves(harness: &UdpHarness<'_>, signal: &str) -> Result<(), CaseError> {
     harness.wait_until(|| alive.sees_alive(&suspect).map(|is_alive| !is_alive))?;
     // A node that has only just joined may wait before it leaves, even if it has written nothing.
     let deadline = Duration::from_millis(LEAVE_TIMEOUT) + harness.timeout();
-    let status = while_pinging(&alive, || match signal {
-        "SIGINT" => node.process().interrupt(deadline),
-        _ => node.process().terminate(deadline),
+    let status = harness.in_any_order(|| {
+        while_pinging(&alive, || match signal {
+            "SIGINT" => node.process().interrupt(deadline),
+            _ => node.process().terminate(deadline),
+        })
     });
     // `go run` ignores SIGINT, and SIGTERM ends it without the node.
     let has_ended = status.is_some() || node.process().terminate(deadline).is_some();
@@ -341,6 +344,9 @@ fn leaves(harness: &UdpHarness<'_>, signal: &str) -> Result<(), CaseError> {
         let leave = peer.wait_within(0, harness.timeout() / 4, is_leave);
         // On a busy machine, the SUSPECT member can be DEAD by the time the node leaves.
         let may_be_dead = left.is_some_and(|left| left >= joins + node.timing.failure_timeout);
+        if left.is_none() && leave.is_none() {
+            check_signal_was_handled(signal, status)?;
+        }
         let expected = format!("a MEMBERSHIP message to {} member after {signal}", name(peer));
         expect("MGP1-LIV-019", expected).that(leave.is_some() || may_be_dead, "none")?;
         left = leave.map(|leave| leave.sent());
@@ -353,6 +359,17 @@ fn leaves(harness: &UdpHarness<'_>, signal: &str) -> Result<(), CaseError> {
     }
     let expected = format!("exit status 0 after {signal}");
     expect("MGP1-LIV-020", expected).that(status == 0, format!("status {status}"))
+}
+
+/// A node that the signal kills has no chance to send its MEMBERSHIP message.
+fn check_signal_was_handled(signal: &str, status: i32) -> Result<(), CaseError> {
+    // As in a shell, death by a signal is the status 128 plus the signal's number.
+    if status != 128 + if signal == "SIGINT" { 2 } else { 15 } {
+        return Ok(());
+    }
+    let expected = format!("a node that handles {signal}, leaves and exits with status 0");
+    let killed = Violation::new("MGP1-LIV-020", expected, format!("{signal} killed the process"));
+    Err(Violation { symptom: Some(RequirementId::new("MGP1-LIV-019")), ..killed }.into())
 }
 
 fn sigterm() -> Case {

@@ -49,7 +49,7 @@ impl Agent {
         peer.change(|behaviour| (behaviour.id, behaviour.lease) = (id.clone(), lease));
         harness.join(&peer)?;
         let entries = json!({&id: registration(json!(1), started, &id)});
-        hold(harness, &peer, &id, || peer.send_entries(entries.clone()))?;
+        hold(&peer, &id, || peer.send_entries(entries.clone()))?;
         Ok(Self { peer, id, started })
     }
 
@@ -316,7 +316,7 @@ fn own_lease() -> Case {
                     .that(announced == lease, format!("a lease of {announced} ms"))?;
             }
             let entries = json!({"previous": registration(json!(1), wall_ms() - HOUR, "iut")});
-            hold(harness, &member, "previous", || member.send_entries(entries.clone()))?;
+            hold(&member, "previous", || member.send_entries(entries.clone()))?;
             Ok::<_, CaseError>((node, member))
         };
         let is_deleted = |member: &UdpPeer| {
@@ -343,16 +343,12 @@ fn own_lease() -> Case {
 
 /// Sends the registration of an absent writer with an item of `leases`, beside an invalid item.
 /// Returns whether the node has accepted the item: it then names the writer itself (MGP1-LEA-004).
-pub(super) fn accepts_item(
-    harness: &UdpHarness<'_>,
-    sender: &UdpPeer,
-    member: &UdpPeer,
-) -> Result<bool, CaseError> {
+pub(super) fn accepts_item(sender: &UdpPeer, member: &UdpPeer) -> Result<bool, CaseError> {
     let (writer, cutoff) = (format!("away-{:08x}", rand::random::<u32>()), wall_ms());
     let entries = json!({&writer: registration(json!(1), cutoff, &writer)});
     let gossip = sender.message("GOSSIP", json!({"localData": entries}));
     let gossip = with(gossip, "leases", json!({"a": [1], &writer: [HOUR, cutoff], "z": "x"}));
-    hold(harness, member, &writer, || {
+    hold(member, &writer, || {
         sender.send_bytes(gossip.to_string().as_bytes());
         member.send_entries(entries.clone());
     })?;
@@ -375,7 +371,7 @@ pub(super) fn unsynchronized_node(
     let node = harness.start_node(settings)?;
     harness.join(&seed)?;
     harness.pacer(&node)?.wait(2 * node.timing.gossip_interval)?;
-    let is_accepted = harness.wait_until(|| accepts_item(harness, &seed, &seed))?;
+    let is_accepted = harness.wait_until(|| accepts_item(&seed, &seed))?;
     let expected = "a node that is not synchronized to accept an item of `leases`, and to name \
             that writer itself";
     expect("MGP1-LEA-005", expected).that(is_accepted, "no item for the writer")?;
@@ -389,8 +385,7 @@ fn new_node() -> Case {
     );
     case.over_udp(|harness| {
         let (node, seed) = unsynchronized_node(harness)?;
-        let is_accepted =
-            accepts_item(harness, &harness.silent_peer("stranger", node.address)?, &seed)?;
+        let is_accepted = accepts_item(&harness.silent_peer("stranger", node.address)?, &seed)?;
         let expected = "the `leases` of an unverified sender to be ignored";
         expect("MGP1-LEA-005", expected).that(!is_accepted, "the node names that writer")?;
         // A node without this profile is never synchronized, so it has no deadline.
@@ -401,7 +396,7 @@ fn new_node() -> Case {
         let has_stopped =
             harness.wait_longer(Duration::from_millis(node.timing.sync_interval), || {
                 harness.sleep_until(wall_ms() + node.timing.gossip_interval);
-                Ok(!accepts_item(harness, &seed, &seed)?)
+                Ok(!accepts_item(&seed, &seed)?)
             })?;
         let expected = "`leases` to be ignored from one gossipInterval after the first exchange";
         expect("MGP1-LEA-005", expected).that(has_stopped, "the node keeps accepting items")

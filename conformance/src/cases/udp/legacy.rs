@@ -70,7 +70,9 @@ fn check(
     expect(requirement, "nothing but one answer to a valid PING of version 0")
         .that(count <= usize::from(is_ping), format!("{count} datagrams"))?;
     for ((key, entry), before) in entries.iter().zip(before) {
-        let (held, wanted) = (json!(member.read(key)?), json!(winner(key, before, entry)));
+        let wanted = winner(key, before, entry);
+        let held = member.read_until(|| member.read(key), |held| *held == wanted)?;
+        let (held, wanted) = (json!(held), json!(wanted));
         expect("MGP1-LEG-003", &format!("for the key {key:?} the entry {wanted}"))
             .that(held == wanted, held.to_string())?;
     }
@@ -96,7 +98,7 @@ fn no_member_from_invalid_messages() -> Case {
         let peer = harness.peer("peer", node.address)?;
         let has_joined = harness.wait_until(|| {
             // A member that stayed silent would become DEAD and make room for the peer.
-            invalid.iter().for_each(|datagram| old.send_unsealed(datagram));
+            harness.in_any_order(|| invalid.iter().for_each(|it| old.send_unsealed(it)));
             std::thread::sleep(Duration::from_millis(node.timing.gossip_interval / 2));
             peer.is_member()
         })?;

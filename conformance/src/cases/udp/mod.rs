@@ -3,7 +3,8 @@
 //! To add a case, copy `expiry` in `store.rs` and add the copy to `cases` in its file. Cases run at
 //! the same time and share nodes, so each case needs its own peers and keys. Whatever a case is
 //! about, the [traffic checker](crate::oracle::TrafficChecker) also checks every datagram that the
-//! node sends. Measure times with the timestamps in the node's messages, because a busy machine
+//! node sends. Peers keep their datagrams in order, even for a concurrent node, except within
+//! `in_any_order`. Check for an effect with `read_until`. Measure times with the timestamps in the node's messages, because a busy machine
 //! delays the suite too. If load spoils a measurement, return
 //! [`CaseError::Disturbed`](crate::verdict::CaseError::Disturbed) instead of trying again.
 
@@ -35,7 +36,7 @@ mod vectors;
 
 use super::seed::Seed;
 use super::{Case, Level, declare};
-use crate::udp::ReceivedDatagram;
+use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
 
 /// Returns all cases in the order in which a report lists their failures. The cases that many other
 /// cases rely on come first, and then the slowest cases, so that they start early.
@@ -70,6 +71,12 @@ pub(super) fn cases(seed: Seed) -> Vec<Case> {
     .into_iter()
     .flatten()
     .collect()
+}
+
+/// Sends a sign of life from each member.
+fn keep_alive(harness: &UdpHarness<'_>, members: &[UdpPeer]) {
+    let send = |member: &UdpPeer| member.send("GOSSIP", serde_json::json!({}));
+    harness.in_any_order(|| members.iter().for_each(send));
 }
 
 /// Returns the milliseconds between consecutive messages by the node's clock, in ascending order. A

@@ -73,7 +73,7 @@ fn every_message() -> Case {
         let node = harness.shared_node()?;
         let member = harness.member("run", &node)?;
         let (key, entries) = new_entry(&member, "run");
-        hold(harness, &member, &key, || member.send_entries(entries.clone()))?;
+        hold(&member, &key, || member.send_entries(entries.clone()))?;
         member.probe("PING", json!({}))?;
         member.wait_since(0, |message| message.kind() == "GOSSIP" && message.is_probe());
         common_run(&member.received_since(0)).map(drop)
@@ -93,7 +93,7 @@ fn each_start() -> Case {
         let node = harness.start_node(NodeSettings::default())?;
         let member = harness.member("run", &node)?;
         let (key, entries) = new_entry(&member, "run");
-        hold(harness, &member, &key, || member.send_entries(entries.clone()))?;
+        hold(&member, &key, || member.send_entries(entries.clone()))?;
         harness.pacer(&node)?.wait(node.timing.gossip_interval)?;
         node.process().terminate(harness.timeout());
         member.wait_within(0, harness.timeout() / 4, |message| message.kind() == "MEMBERSHIP");
@@ -289,10 +289,11 @@ fn heartbeat_keeps_aging() -> Case {
         let mut age = None;
         let has_aged = harness.wait_until(|| {
             let sent = wall_ms();
-            nat.send("GOSSIP", json!({}));
-            nat.send_probe("PING", json!({}));
-            nat.request_entry(&key);
-            harness.sleep_until(sent + 20);
+            harness.in_any_order(|| {
+                nat.send("GOSSIP", json!({}));
+                nat.send_probe("PING", json!({}));
+                nat.request_entry(&key);
+            });
             let answer = watcher.heartbeats()?;
             age = answer.heartbeat(member.address());
             Ok(age.is_some_and(|age| age > answer.sent().saturating_sub(sent) / 100 + 2))
@@ -317,15 +318,10 @@ fn full_datagrams(seed: Seed) -> Case {
                 (format!("key-{batch}-{index}"), entry(value, wall_ms(), "member"))
             });
             let entries: Value = entries.collect();
-            hold(harness, &member, &format!("key-{batch}-0"), || {
-                member.send_entries(entries.clone())
-            })?;
+            hold(&member, &format!("key-{batch}-0"), || member.send_entries(entries.clone()))?;
             member.probe("GOSSIP", json!({}))?;
             for prefix in [String::new(), format!("{:x}", batch % 16)] {
-                member.ask(|| {
-                    member.send("SYNC", json!({"prefix": prefix, "digests": {}}));
-                    prefix.clone()
-                })?;
+                member.ask(|| member.request(&prefix, &json!({})))?;
             }
         }
         check_sizes(&member.received_since(0), |message| message.bytes.len(), SAFE_SIZE)

@@ -157,6 +157,7 @@ fn unverified_senders() -> Case {
             ("MEMBERSHIP", json!({})),
         ] {
             let sender = harness.silent_peer("sender", node.address)?;
+            sender.settle();
             let sent = wall_ms();
             sender.send(kind, data);
             let delay = sender

@@ -93,10 +93,7 @@ fn both_triggers() -> Case {
         let cluster = QuietCluster::start(harness, Patience::Long)?;
         let requester = &cluster.members[4];
         let mark = requester.mark();
-        requester.ask(|| {
-            requester.send("SYNC", json!({"prefix": "", "digests": {"0": "0123456789abcdef"}}));
-            String::new()
-        })?;
+        requester.ask(|| requester.request("", &json!({"0": "0123456789abcdef"})))?;
         cluster.expect_exchange(
             "MGP1-REC-001",
             requester,
@@ -329,18 +326,16 @@ fn dropped_at_once() -> Case {
         let (_exclusive, sender) = (node.exclusive(), harness.member("member", &node)?);
         let (other, now) = (harness.member("other", &node)?, wall_ms());
         for key in ["kept-1", "kept-2"] {
-            hold(harness, &sender, key, || {
-                sender.send_entries(json!({key: tombstone(now, "member")}))
-            })?;
+            hold(&sender, key, || sender.send_entries(json!({key: tombstone(now, "member")})))?;
         }
         let replaced = json!({"replaced": entry(json!(1), now - 2_000, "member")});
-        hold(harness, &sender, "replaced", || sender.send_entries(replaced.clone()))?;
+        hold(&sender, "replaced", || sender.send_entries(replaced.clone()))?;
         let old = tombstone(now - 1_000, "member");
         sender.send_entries(json!({"dropped": old, "replaced": old}));
         other.heartbeats()?;
         // A later entry shows that the node has broadcast what it considers new.
         let marker = json!({"marker": entry(json!(1), now, "member")});
-        hold(harness, &sender, "marker", || sender.send_entries(marker.clone()))?;
+        hold(&sender, "marker", || sender.send_entries(marker.clone()))?;
         let broadcast = other.wait_since(0, |message| message.entry("marker").is_some());
         expect("MGP1-DIS-003", "a broadcast of a new entry").some(broadcast, "none")?;
         let value = sender.read("replaced")?.filter(|held| held["deleted"] == false);
@@ -425,7 +420,7 @@ fn stays_unsynchronized(
     let request = seed.wait_within(seed.mark(), patience, starts_exchange);
     expect("MGP1-SYN-001", "a SYNC request every syncInterval").some(request, "none")?;
     harness.pacer(&node)?.wait(2 * node.timing.gossip_interval)?;
-    let is_accepted = harness.wait_until(|| accepts_item(harness, &seed, &seed))?;
+    let is_accepted = harness.wait_until(|| accepts_item(&seed, &seed))?;
     let expected = format!("a node that is not synchronized after {cause}");
     expect(requirement, expected)
         .that(is_accepted, "it has stopped accepting `leases`, like a synchronized node")

@@ -68,6 +68,7 @@ type Change = Box<dyn Fn(&[u8]) -> Vec<u8>>;
 /// Sends a PING in each of these datagrams. Returns the description and the datagram of the first
 /// PING that the node answered.
 fn answered(
+    harness: &UdpHarness<'_>,
     peer: &UdpPeer,
     datagrams: &[(String, Change)],
 ) -> Result<Option<(String, LoggedDatagram)>, CaseError> {
@@ -77,10 +78,10 @@ fn answered(
     for (index, (what, change)) in datagrams.iter().enumerate() {
         let ping_id = json!(format!("{token}-{index}"));
         let ping = peer.message("PING", json!({"pingId": ping_id}));
-        peer.send_unsealed(&change(ping.to_string().as_bytes()));
+        harness.in_any_order(|| peer.send_unsealed(&change(ping.to_string().as_bytes())));
         sent.extend(peer.last_sent().map(|logged| (ping_id, what.clone(), logged)));
     }
-    // The node reads datagrams in order, so this answer shows that it has read the other PINGs.
+    // A node that answers nothing must not pass.
     peer.probe("PING", json!({}))?;
     let received = peer.received_since(mark);
     let is_answered = |ping_id: &Value| {
@@ -99,15 +100,16 @@ fn check_rejected(
     datagrams: &[(String, Change)],
 ) -> Result<(), CaseError> {
     let peer = harness.member("sealed", &*shared_node(harness)?)?;
-    check_not_answered(&peer, requirement, datagrams)
+    check_not_answered(harness, &peer, requirement, datagrams)
 }
 
 fn check_not_answered(
+    harness: &UdpHarness<'_>,
     peer: &UdpPeer,
     requirement: &str,
     datagrams: &[(String, Change)],
 ) -> Result<(), CaseError> {
-    let (what, datagram) = answered(peer, datagrams)?.unzip();
+    let (what, datagram) = answered(harness, peer, datagrams)?.unzip();
     expect(requirement, format!("no answer to {}", what.unwrap_or_default()))
         .showing(&datagram)
         .that(datagram.is_none(), "a PONG")
@@ -249,12 +251,14 @@ fn time_window() -> Case {
         let send_old_ping = || other.send_unsealed(&at(HOURS_7).1(ping.as_bytes()));
         send_old_ping();
         check_not_answered(
+            harness,
             &peer,
             "MGP1-SEA-008",
             &[at(HOURS_7), at(-window - 1), at(window + MARGIN)],
         )?;
         for offset in [MARGIN - window, window - 1] {
-            let answer = answered(&peer, &[at(offset)])?;
+            let answer =
+                peer.read_until(|| answered(harness, &peer, &[at(offset)]), Option::is_some)?;
             let expected = format!("an answer to a datagram from {offset} ms after now");
             expect("MGP1-SEA-008", expected).some(answer, "none")?;
         }
@@ -398,7 +402,7 @@ fn forged_datagrams() -> Case {
         let attacked = AttackedNode::new(harness, shared_node(harness)?)?;
         let mark = attacked.watcher.mark();
         for (sender, _, message) in attacked.forged() {
-            sender.send_unsealed(&datagram(&message));
+            harness.in_any_order(|| sender.send_unsealed(&datagram(&message)));
         }
         let times = attacked.node.timing;
         harness.sleep_until(wall_ms() + times.failure_timeout + times.gossip_interval);
@@ -431,10 +435,10 @@ fn flood() -> Case {
         let mut datagram = seal(&own_key(0), &vec![b'x'; 1_300]);
         for count in 0..DATAGRAMS {
             datagram[11..19].copy_from_slice(&count.to_be_bytes());
-            attacker.send_unsealed(&datagram);
+            harness.in_any_order(|| attacker.send_unsealed(&datagram));
             if count % 40 == 0 {
                 // Wait for the node, because a full socket would drop the answers of the members.
-                pacer.probe("PING", json!({}))?;
+                harness.in_any_order(|| pacer.probe("PING", json!({})))?;
                 std::thread::sleep(Duration::from_millis(
                     node.timing.gossip_interval.min(600) / 25,
                 ));
@@ -652,8 +656,9 @@ fn plain() -> Case {
         for (plain, name) in [(Plain::Send, "send"), (Plain::Accept, "accept")] {
             let node = harness.start_node(NodeSettings { plain, ..with_keys(&[0, 1]) })?;
             let peer = harness.member(name, &node)?;
-            let as_it_is = datagram_of("a plain datagram", <[u8]>::to_vec);
-            let answer = answered(&peer, &[as_it_is])?;
+            let as_it_is = [datagram_of("a plain datagram", <[u8]>::to_vec)];
+            let answer =
+                peer.read_until(|| answered(harness, &peer, &as_it_is), Option::is_some)?;
             let expected = format!("an answer to a plain PING with `plain` = {name}");
             expect("MGP1-SEA-003", expected).some(answer, "none")?;
         }
@@ -731,7 +736,7 @@ impl<'a> Rotation<'a> {
     /// Whether the node opens datagrams that are sealed with that key.
     fn opens(&self, key: u8) -> Result<bool, CaseError> {
         let datagram = datagram_of("", move |text| seal(&own_key(key), text));
-        answered(&self.peers[0], &[datagram]).map(|answered| answered.is_some())
+        answered(self.harness, &self.peers[0], &[datagram]).map(|answered| answered.is_some())
     }
 
     /// Makes the key file unusable, and checks that the node warns and keeps its keys.

@@ -153,8 +153,11 @@ impl Silence {
         // Both members send their last signs of life between two answers that are close together.
         let (mut earliest, mut start) = (0, watcher.heartbeats()?.sent());
         for _ in 0..20 {
-            late.send("GOSSIP", json!({}));
-            let answer = Some(lost.heartbeats()?).filter(is_for_a_member);
+            let answer = harness.in_any_order(|| {
+                late.send("GOSSIP", json!({}));
+                lost.heartbeats()
+            })?;
+            let answer = Some(answer).filter(is_for_a_member);
             (earliest, start) = (start, answer.ok_or_else(busy)?.sent());
             if start <= earliest + interval / 10 {
                 break;
@@ -165,12 +168,14 @@ impl Silence {
         // This heartbeat is too old to be a sign of life, unless the node reads it as milliseconds.
         let old =
             json!({"heartbeats": {lost.address().to_string(): times.suspect_timeout * 3 / 4}});
+        let send_probe =
+            |peer: &UdpPeer, data| harness.in_any_order(|| peer.send_probe("GOSSIP", data));
         let mut late_probe = None;
         while wall_ms() < start + latest(times.failure_timeout, interval) + interval {
-            watcher.send_probe("GOSSIP", old.clone());
+            send_probe(&watcher, old.clone());
             // The node's probes are too far apart to show exactly when a member is DEAD.
             if late_probe.is_none() && wall_ms() > start + times.failure_timeout + margin(times) {
-                late_probe = Some(late.send_probe("GOSSIP", json!({})));
+                late_probe = Some(send_probe(&late, json!({})));
             }
             std::thread::sleep(Duration::from_millis(interval / 10));
         }
@@ -311,8 +316,8 @@ impl Silence {
         for _ in 0..3 {
             let (mark, started) = (lost.mark(), wall_ms());
             harness.wait_until(|| {
-                watcher
-                    .send_probe("GOSSIP", json!({"heartbeats": {lost.address().to_string(): 1}}));
+                let news = json!({"heartbeats": {lost.address().to_string(): 1}});
+                harness.in_any_order(|| watcher.send_probe("GOSSIP", news));
                 let quarter = Duration::from_millis(interval / 4);
                 Ok(lost.wait_within(mark, quarter, ReceivedDatagram::is_probe).is_some())
             })?;

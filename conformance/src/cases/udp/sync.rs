@@ -96,17 +96,19 @@ impl PeerStore {
 }
 
 /// Sends an entry until the node holds it: datagrams can be lost.
-pub(super) fn hold(
-    harness: &UdpHarness<'_>,
-    peer: &UdpPeer,
-    key: &str,
-    send: impl Fn(),
-) -> Result<(), CaseError> {
-    let is_held = || {
+pub(super) fn hold(peer: &UdpPeer, key: &str, send: impl Fn()) -> Result<(), CaseError> {
+    const ATTEMPTS: usize = 4;
+    // A node that was already running can have the key from an earlier run of the suite.
+    let (before, mut held) = (peer.read(key)?, None);
+    let is_new = |held: &Option<Value>| held.is_some() && *held != before;
+    for _ in 0..ATTEMPTS {
         send();
-        Ok(peer.read(key)?.is_some())
-    };
-    let is_held = harness.wait_until(is_held)?;
+        held = peer.confirm(|| peer.read(key), is_new)?;
+        if is_new(&held) {
+            break;
+        }
+    }
+    let is_held = held.is_some();
     expect("MGP1-STO-006", format!("the entry {key:?} that a member sent"))
         .that(is_held, "no entry")
 }
@@ -168,15 +170,14 @@ fn responses(seed: Seed) -> Case {
         let peer = harness.member("peer", &node)?;
         let store = PeerStore::random(seed);
         for (key, entry) in store.below("") {
-            hold(harness, &peer, &key, || peer.send_entries(json!({&key: entry})))?;
+            hold(&peer, &key, || peer.send_entries(json!({&key: entry})))?;
         }
 
         // Datagrams can be lost.
         let request = |prefix: &str, digests: &Value| {
             let mark = peer.mark();
             (0..4).find_map(|_| {
-                peer.send("SYNC", json!({"prefix": prefix, "digests": digests}));
-                peer.response(prefix, mark, harness.timeout() / 4)
+                peer.response(&peer.request(prefix, digests), mark, harness.timeout() / 4)
             })
         };
         let mut loaded = PeerStore::default();
@@ -219,9 +220,11 @@ fn loads_store(seed: Seed) -> Case {
     .also(&["MGP1-SYN-001", "MGP1-SYN-006"]);
     case.over_udp(move |harness| {
         let mut partners = Partners::start(harness, PeerStore::random(seed))?;
-        partners.check_store_is_loaded(harness)?;
-        partners.check_lost_request_is_repeated()?;
-        partners.check_exchanges_continue(harness)
+        harness.in_any_order(|| {
+            partners.check_store_is_loaded(harness)?;
+            partners.check_lost_request_is_repeated()?;
+            partners.check_exchanges_continue(harness)
+        })
     })
 }
 

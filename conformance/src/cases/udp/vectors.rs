@@ -1,14 +1,16 @@
 //! The golden vectors, sent to a node: all that decode datagrams, and those that merge entries.
 //!
-//! Most vectors are probes, so an answer shows whether the node accepted them. A PING follows each,
-//! so that a silent node does not pass.
+//! Most vectors are probes, so an answer shows whether the node accepted them. Many vectors have the
+//! same `pingId`, so each vector of a batch comes from a socket of its own, which identifies the
+//! answer. A PING follows each vector, so that a silent node does not pass.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde_json::{Map, Value, json};
 
-use super::{Case, Level, declare};
+use super::{Case, Level, declare, sync};
 use crate::checks::{Expectation, expect};
 use crate::implementation::NodeSettings;
 use crate::oracle::sealed::{self, OVERHEAD};
@@ -17,7 +19,7 @@ use crate::oracle::{self, Decoded, json_equal};
 use crate::spec::fixtures::{Decode, Merge, Vector, load};
 use crate::spec::message::{entry, wall_ms};
 use crate::spec::requirements::{self, Requirement};
-use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
+use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::{CaseError, LoggedDatagram, Violation};
 
 /// Address and time of the peer `p1` in all vectors.
@@ -76,66 +78,168 @@ fn case(
 
     let fault = format!("decides differently about one of {count} golden vectors");
     let run = move |harness: &UdpHarness<'_>| {
-        let node = harness.shared_node_with("vectors", NodeSettings::default())?;
+        let node = vectors_node(harness)?;
         // These cases use the same keys.
         let _exclusive = node.exclusive();
-        in_batches(harness, &decode, |sender, vector| sender.decode(vector))?;
-        in_batches(harness, &merge, |sender, vector| sender.merge(vector))
+        let mut run = VectorRun { harness, failures: Vec::new(), has_lost_node: false };
+        run.send_all(&decode, |sender, vector| sender.decode(vector))?;
+        run.send_all(&merge, |sender, vector| Ok(Box::new(|| sender.merge(vector))))?;
+        run.finish()
     };
     (count > 0).then(|| {
         declare(&format!("{rule}/datagrams"), &fault).at_level(level(requirement)).over_udp(run)
     })
 }
 
+fn vectors_node(harness: &UdpHarness<'_>) -> Result<Arc<Node>, CaseError> {
+    harness.shared_node_with("vectors", NodeSettings::default())
+}
+
 /// Vectors that are sent without waiting for answers in between.
 const BATCH: usize = 6;
+/// How many further failing vectors a failure names. It counts the rest.
+const MAX_NAMED: usize = 20;
 
-/// What remains to be checked once a vector was sent.
+/// What remains to be done once a vector was sent.
 type LaterCheck<'a> = Box<dyn FnOnce() -> Result<(), CaseError> + 'a>;
+type SendVector<D> =
+    for<'t> fn(&'t VectorSender<'_>, &'t Vector<D>) -> Result<LaterCheck<'t>, CaseError>;
 
-/// Sends several vectors at a time. A node can lose datagrams of a batch, so a retry sends each
-/// vector alone.
-fn in_batches<D>(
-    harness: &UdpHarness<'_>,
-    vectors: &[Vector<D>],
-    send: for<'t> fn(&'t VectorSender<'_>, &'t Vector<D>) -> Result<LaterCheck<'t>, CaseError>,
-) -> Result<(), CaseError> {
-    let run = |sender: &VectorSender<'_>, batch: &[Vector<D>]| {
-        let checks =
-            batch.iter().map(|vector| send(sender, vector)).collect::<Result<Vec<_>, _>>()?;
-        checks.into_iter().try_for_each(|check| check())
-    };
-    // Each vector gets a new peer, so that a failure cannot come from an earlier vector.
-    let run_each_alone = |batch: &[Vector<D>]| {
-        batch.chunks(1).try_for_each(|one| run(&VectorSender::new(harness)?, one))
-    };
-    if harness.is_retry() {
-        return run_each_alone(vectors);
-    }
-    let sender = VectorSender::new(harness)?;
-    for batch in vectors.chunks(BATCH) {
-        if let Err(error) = run(&sender, batch) {
-            // A failure in a batch can name the wrong vector, so the case looks for the right one.
-            run_each_alone(batch)?;
-            return Err(CaseError::disturbed(format!("a batch of vectors without loss ({error})")));
+/// Sends the vectors of one case, and collects those that fail.
+struct VectorRun<'a> {
+    harness: &'a UdpHarness<'a>,
+    /// The id of each vector that has failed, with its violation.
+    failures: Vec<(String, Box<Violation>)>,
+    /// Whether a failing vector has made the node crash or hang.
+    has_lost_node: bool,
+}
+
+impl VectorRun<'_> {
+    /// Sends the vectors in batches until one fails. A node can lose datagrams of a batch, so only
+    /// the failure of a vector that is sent alone counts.
+    fn send_all<D>(&mut self, vectors: &[Vector<D>], send: SendVector<D>) -> Result<(), CaseError> {
+        let mut senders = Vec::new();
+        for batch in vectors.chunks(BATCH) {
+            if self.harness.is_retry() || !self.failures.is_empty() {
+                self.send_each_alone(batch, send)?;
+                continue;
+            }
+            while senders.len() < batch.len() {
+                senders.push(VectorSender::join(self.harness, Reads::UntilDeadline)?);
+            }
+            let Err(error) = send_batch(&senders, batch, send) else { continue };
+            senders[0].node.kill_if_hung(self.harness.timeout());
+            self.send_each_alone(batch, send)?;
+            if self.failures.is_empty() {
+                return Err(CaseError::disturbed(format!(
+                    "a batch of vectors without loss ({error})"
+                )));
+            }
         }
+        Ok(())
     }
-    Ok(())
+
+    /// Gives each vector a new peer, so that a failure cannot come from an earlier vector.
+    fn send_each_alone<D>(
+        &mut self,
+        vectors: &[Vector<D>],
+        send: SendVector<D>,
+    ) -> Result<(), CaseError> {
+        for vector in vectors {
+            if self.has_lost_node {
+                break;
+            }
+            let reads = if self.failures.is_empty() { Reads::UntilDeadline } else { Reads::Once };
+            let sender = VectorSender::join(self.harness, reads)?;
+            match send(&sender, vector).and_then(|check| check()) {
+                Err(CaseError::Violated(violation)) => {
+                    self.failures.push((vector.id.clone(), violation));
+                    sender.node.kill_if_hung(self.harness.timeout());
+                    self.has_lost_node = !sender.node.process().is_running();
+                }
+                result => result?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the first violation, with the names of the other failing vectors.
+    fn finish(self) -> Result<(), CaseError> {
+        let mut failures = self.failures.into_iter();
+        let Some((_, mut first)) = failures.next() else { return Ok(()) };
+        let count = failures.len();
+        let names = Vec::from_iter(failures.take(MAX_NAMED).map(|(id, _)| id)).join(", ");
+        first.actual += &match count {
+            0 => String::new(),
+            1 => format!("; 1 more vector fails: {names}"),
+            2..=MAX_NAMED => format!("; {count} more vectors fail: {names}"),
+            _ => format!("; {count} more vectors fail, starting with {names}"),
+        };
+        Err(CaseError::Violated(first))
+    }
+}
+
+fn send_batch<D>(
+    senders: &[VectorSender<'_>],
+    batch: &[Vector<D>],
+    send: SendVector<D>,
+) -> Result<(), CaseError> {
+    let sent = senders.iter().zip(batch).map(|(sender, vector)| send(sender, vector));
+    let checks: Vec<_> = senders[0].harness.in_any_order(|| sent.collect::<Result<_, _>>())?;
+    checks.into_iter().try_for_each(|check| check())
+}
+
+/// How long a sender looks for an effect that is missing.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Reads {
+    UntilDeadline,
+    /// The case has failed already, and a deadline for each further vector could add up to minutes.
+    Once,
 }
 
 /// Sends vectors as the peer `p1`, which is a member.
 struct VectorSender<'a> {
     harness: &'a UdpHarness<'a>,
+    node: Arc<Node>,
     member: UdpPeer,
+    reads: Reads,
 }
 
 impl<'a> VectorSender<'a> {
-    fn new(harness: &'a UdpHarness<'a>) -> Result<Self, CaseError> {
-        let node = harness.shared_node_with("vectors", NodeSettings::default())?;
+    fn join(harness: &'a UdpHarness<'a>, reads: Reads) -> Result<Self, CaseError> {
+        let node = vectors_node(harness)?;
         let member = harness.peer("p1", node.address)?;
         member.change(|behaviour| behaviour.updated = TIME);
         harness.join(&member)?;
-        Ok(Self { harness, member })
+        Ok(Self { harness, node, member, reads })
+    }
+
+    /// Returns whether the last input has an effect, which `is_expected` says that it must have.
+    fn has_effect(
+        &self,
+        is_expected: bool,
+        is_seen: impl Fn() -> Result<bool, CaseError>,
+    ) -> Result<bool, CaseError> {
+        if is_expected && self.reads == Reads::UntilDeadline {
+            return self.member.confirm(is_seen, |is_seen| *is_seen);
+        }
+        self.member.settle();
+        is_seen()
+    }
+
+    /// Reads the entry of a key that must be `wanted` now, and was `before` the last input.
+    fn read_entry(
+        &self,
+        key: &str,
+        before: &Option<Value>,
+        wanted: &Option<Value>,
+    ) -> Result<Option<Value>, CaseError> {
+        let read = || self.member.read(key);
+        let is_wanted = |held: &Option<Value>| json_equal(&json!(held), &json!(wanted));
+        match self.reads {
+            Reads::UntilDeadline if !is_wanted(before) => self.member.confirm(read, is_wanted),
+            _ => read(),
+        }
     }
 
     /// Creates another peer for a vector that would change the state of the member.
@@ -174,26 +278,22 @@ impl<'a> VectorSender<'a> {
         let Some(place) = place else {
             return Ok(answer);
         };
-        let entries = self.entries(vector, place)?;
-        Ok(Box::new(|| answer().and_then(|()| entries())))
+        // The vectors share their keys, so their entries cannot be sent in a batch.
+        Ok(Box::new(move || answer().and_then(|()| self.entries(vector, place))))
     }
 
     /// A probe is answered unless it is rejected.
     fn probe<'t>(&'t self, vector: &'t Vector<Decode>) -> Result<LaterCheck<'t>, CaseError> {
         let mark = self.member.mark();
-        let before = self.member.send_probe("PING", json!({}));
         self.member.send_bytes(&vector.data.datagram);
         let sent = SentVector::by(&self.member, vector);
-        let after = self.member.send_probe("PING", json!({}));
         Ok(Box::new(move || {
-            sent.check_node_answers(&self.member, &after)?;
-            let pongs = self.member.received_since(mark);
-            let pongs = pongs.iter().filter(|pong| pong.kind() == "PONG");
-            let mut between =
-                pongs.skip_while(|pong| pong.get("data/pingId") != before.as_str()).skip(1);
+            sent.check_node_answers(&self.member, "PING")?;
             let is_probe = !vector.data.expect["message"]["data"]["pingId"].is_null();
-            let is_answered =
-                between.next().is_some_and(|pong| pong.get("data/pingId") != after.as_str());
+            let is_answered = self.has_effect(is_probe && sent.is_accepted(), || {
+                let received = self.member.received_since(mark);
+                Ok(received.iter().any(ReceivedDatagram::answers_written_probe))
+            })?;
             sent.check_effect(is_probe, is_answered, "PONG")
         }))
     }
@@ -212,11 +312,12 @@ impl<'a> VectorSender<'a> {
             let bytes = replace(&vector.data.datagram, "\"pingId\":\"q\"", &named);
             peer.send_bytes(&replace(&bytes, HOME, &peer.address().to_string()));
             let sent = SentVector::by(&peer, vector);
-            sent.check_effect(true, peer.is_member()?, "new member")?;
+            let is_member = self.has_effect(sent.is_accepted(), || peer.is_member())?;
+            sent.check_effect(true, is_member, "new member")?;
             if vector.data.expect["verdict"] == "rejected" {
                 peer.send("PONG", json!({"pingId": id, "heartbeats": {}}));
                 sent.expect("a new member after a valid PONG that follows the invalid one")
-                    .that(peer.is_member()?, "no member")?;
+                    .that(self.has_effect(true, || peer.is_member())?, "no member")?;
             }
             Ok(())
         }))
@@ -228,93 +329,90 @@ impl<'a> VectorSender<'a> {
         let peer = self.new_peer()?;
         self.harness.join(&peer)?;
         peer.stop_answering();
+        let message = &vector.data.expect["message"];
+        let is_leave = message["type"] == "MEMBERSHIP";
+        if is_leave {
+            // An answer that the node handles after this message would verify the peer again.
+            peer.settle();
+        }
         let own = peer.address().to_string();
-        let mark = peer.mark();
         let (key, datagram) = (format!("in-sync-{}", later()), &vector.data.datagram);
         let response = response_with_entry(datagram, &key);
         peer.send_bytes(&replace(&response.unwrap_or_else(|| datagram.clone()), HOME, &own));
         let sent = SentVector::by(&peer, vector);
-        let control = peer.send_probe("GOSSIP", json!({}));
-        let request = peer.request_entry(&key);
         Ok(Box::new(move || {
-            let answer = sent.check_node_answers(&peer, &control)?;
-            let message = &vector.data.expect["message"];
-            if message["type"] == "MEMBERSHIP" {
+            sent.check_node_answers(&peer, "GOSSIP")?;
+            if is_leave {
                 let expected = "a member that has to answer again after its MEMBERSHIP message";
-                let is_unverified = answer.get("data/heartbeats").is_null();
+                let is_unverified = self.has_effect(true, || Ok(!peer.is_member()?))?;
                 return expect("MGP1-LIV-010", expected)
                     .showing(&sent.datagrams)
                     .that(is_unverified, "`heartbeats` in the next answer to it");
             }
-            let has_entry = peer.entry(&key, &request, mark)?.is_some();
-            // A node that sends no requests may ignore responses.
-            if has_entry {
+            let is_request = !message["data"]["digests"].is_null();
+            let has_response = self.has_effect(is_request && sent.is_accepted(), || {
+                let is_response =
+                    |it: &ReceivedDatagram| it.kind() == "SYNC" && !sync::is_request(it);
+                Ok(peer.received_since(0).iter().any(is_response))
+            })?;
+            // A node that sends no requests gets no responses in practice, so it may lack the entry.
+            if self.member.read(&key)?.is_some() {
                 return sent.check_effect(true, true, "new entry of this SYNC response");
             }
-            let is_response = |received: &ReceivedDatagram| {
-                received.kind() == "SYNC"
-                    && received.get("data/digests").is_null()
-                    && received.get("data/prefix") != request.as_str()
-            };
-            let is_request = !message["data"]["digests"].is_null();
-            let has_response = peer.received_since(0).iter().any(is_response);
             sent.check_effect(is_request, has_response, "SYNC response")
         }))
     }
 
     /// The valid entries of a member replace older ones. The others have no effect.
-    fn entries<'t>(
-        &'t self,
-        vector: &'t Vector<Decode>,
-        place: usize,
-    ) -> Result<LaterCheck<'t>, CaseError> {
+    fn entries(&self, vector: &Vector<Decode>, place: usize) -> Result<(), CaseError> {
         let (head, tail) = vector.data.datagram.split_at(place);
         let mut datagram = replace(head, HOME, &self.member.address().to_string());
         datagram.extend(replace(tail, &TIME.to_string(), &later().to_string()));
-        let (entries, skipped) = match oracle::decode(&datagram) {
-            Decoded::Accepted { mut message, skipped } => {
-                (message["data"]["localData"].take(), skipped)
-            }
+        let (data, skipped) = match oracle::decode(&datagram) {
+            Decoded::Accepted { mut message, skipped } => (message["data"].take(), skipped),
             Decoded::Rejected { .. } => (json!({}), Vec::new()),
         };
+        let entries = &data["localData"];
         let names = skipped.iter().filter_map(|item| item["name"].as_str());
         let keys =
             entries.as_object().into_iter().flat_map(Map::keys).map(String::as_str).chain(names);
-        let keys: Vec<String> =
-            keys.filter(|key| (1..=256).contains(&key.len())).map(str::to_owned).collect();
+        let mut changes = Vec::new();
+        for key in keys.filter(|key| (1..=256).contains(&key.len())) {
+            let before = self.member.read(key)?;
+            changes.push((key, winner(key, before.clone(), &entries[key]), before));
+        }
+        // Only reading an unchanged key waits for the whole datagram to settle.
+        changes.sort_by_key(|(_, wanted, before)| wanted != before);
 
-        let request = || keys.iter().map(|key| self.member.request_entry(key)).collect::<Vec<_>>();
-        let (mark, before) = (self.member.mark(), request());
+        let mark = self.member.mark();
         self.member.send_bytes(&datagram);
         let sent = SentVector::by(&self.member, vector);
-        let (control, after) = (self.member.send_probe("PING", json!({})), request());
-        Ok(Box::new(move || {
-            sent.check_node_answers(&self.member, &control)?;
-            for (key, (before, after)) in keys.iter().zip(before.iter().zip(&after)) {
-                let held = self.member.entry(key, before, mark)?;
-                let needs_merge = held.is_some();
-                let expected = winner(key, held, &entries[key]);
-                match sent.check_entry(key, self.member.entry(key, after, mark)?, expected) {
-                    Err(CaseError::Violated(symptom)) if needs_merge => {
-                        return Err(self.blame_merge(*symptom));
-                    }
-                    result => result?,
+        self.harness.in_any_order(|| sent.check_node_answers(&self.member, "PING"))?;
+        if !data["pingId"].is_null() {
+            // The next vector from this socket must not get the credit for this answer.
+            self.member.wait_since(mark, ReceivedDatagram::answers_written_probe);
+        }
+        for (key, wanted, before) in changes {
+            match sent.check_entry(key, self.read_entry(key, &before, &wanted)?, wanted) {
+                Err(CaseError::Violated(symptom)) if before.is_some() => {
+                    return Err(self.blame_merge(*symptom));
                 }
+                result => result?,
             }
-            Ok(())
-        }))
+        }
+        Ok(())
     }
 
     /// The vectors share their keys, so they rely on a newer entry replacing an older one. Blames
     /// that rule if it also fails for two plain entries, and otherwise returns the symptom.
     fn blame_merge(&self, symptom: Violation) -> CaseError {
-        let (key, mark) = (format!("plain-{}", later()), self.member.mark());
+        let key = format!("plain-{}", later());
         let mut gossips = Vec::new();
         for value in ["older", "newer"] {
             self.member.send_entries(json!({&key: entry(json!(value), later(), "p1")}));
             gossips.extend(self.member.last_sent());
         }
-        match self.member.entry(&key, &self.member.request_entry(&key), mark) {
+        match self.member.read(&key) {
             Ok(Some(held)) if held["value"] == "older" => {
                 let expected = format!("the newer of two entries for the key {key:?}");
                 let cause = Violation::new("MGP1-STO-006", expected, held.to_string());
@@ -325,14 +423,14 @@ impl<'a> VectorSender<'a> {
     }
 
     /// The entries of a merge vector, in their order and backwards, each time with new keys.
-    fn merge<'t>(&'t self, vector: &'t Vector<Merge>) -> Result<LaterCheck<'t>, CaseError> {
-        let mark = self.member.mark();
-        let (mut requests, mut gossips) = (Vec::new(), Vec::new());
-        let mut messages = vector.data.local_data.clone();
-        for _ in 0..2 {
-            let (suffix, now) = (later(), wall_ms());
-            let mut expected = BTreeMap::new();
-            for entries in &messages {
+    fn merge(&self, vector: &Vector<Merge>) -> Result<(), CaseError> {
+        let forward = &vector.data.local_data;
+        let (suffixes, now) = ([later(), later()], wall_ms());
+        let (mut expected, mut gossips) = (BTreeMap::new(), Vec::new());
+        for step in forward.iter().zip(forward.iter().rev()) {
+            // The two orders have different keys, so they do not wait for each other.
+            self.member.settle();
+            for (entries, suffix) in <[_; 2]>::from(step).into_iter().zip(suffixes) {
                 let mut sent = Map::new();
                 for (key, entry) in entries.as_object().into_iter().flatten() {
                     let mut entry = entry.clone();
@@ -345,27 +443,21 @@ impl<'a> VectorSender<'a> {
                     expected.insert(key.clone(), winner(&key, held, &entry));
                     sent.insert(key, entry);
                 }
-                self.member.send_entries(Value::Object(sent));
+                self.harness.in_any_order(|| self.member.send_entries(Value::Object(sent)));
                 gossips.extend(self.member.last_sent());
             }
-            let keys = expected.into_iter().filter(|(key, _)| !key.is_empty());
-            requests.extend(keys.map(|(key, held)| (self.member.request_entry(&key), key, held)));
-            messages.reverse();
         }
-        Ok(Box::new(move || {
-            for (prefix, key, expected) in requests {
-                let has_key = |gossip: &&LoggedDatagram| {
-                    let decoded = oracle::decode(&sealed::readable(&gossip.bytes));
-                    decoded.message().is_some_and(|it| it["data"]["localData"].get(&key).is_some())
-                };
-                let sent = SentVector {
-                    vector,
-                    datagrams: gossips.iter().filter(has_key).cloned().collect(),
-                };
-                sent.check_entry(&key, self.member.entry(&key, &prefix, mark)?, expected)?;
-            }
-            Ok(())
-        }))
+        self.member.settle();
+        for (key, wanted) in expected.into_iter().filter(|(key, _)| !key.is_empty()) {
+            let has_key = |gossip: &&LoggedDatagram| {
+                let decoded = oracle::decode(&sealed::readable(&gossip.bytes));
+                decoded.message().is_some_and(|it| it["data"]["localData"].get(&key).is_some())
+            };
+            let datagrams = gossips.iter().filter(has_key).cloned().collect();
+            let held = self.read_entry(&key, &None, &wanted)?;
+            SentVector { vector, datagrams }.check_entry(&key, held, wanted)?;
+        }
+        Ok(())
     }
 }
 
@@ -430,25 +522,23 @@ impl<'t, D> SentVector<'t, D> {
             .that(json_equal(&held, &wanted), held.to_string())
     }
 
-    /// Returns the answer to the probe that followed the vector.
-    fn check_node_answers(
-        &self,
-        peer: &UdpPeer,
-        ping_id: &str,
-    ) -> Result<ReceivedDatagram, CaseError> {
+    fn check_node_answers(&self, peer: &UdpPeer, kind: &str) -> Result<(), CaseError> {
         self.expect("a node that answers the next probe after this datagram")
-            .some(peer.answer(ping_id).ok(), "no answer")
+            .that(peer.probe(kind, json!({})).is_ok(), "no answer")
     }
 }
 
 impl SentVector<'_, Decode> {
+    /// A decoder accepts every cluster, but the node accepts only its own.
+    fn is_accepted(&self) -> bool {
+        self.vector.data.expect["message"]["cluster"] == ""
+    }
+
     /// Compares what the vector expects with what the node did. `has_effect` says whether a valid
     /// datagram of this kind has the effect.
     fn check_effect(&self, has_effect: bool, is_seen: bool, effect: &str) -> Result<(), CaseError> {
-        let wanted = &self.vector.data.expect;
-        // A decoder accepts every cluster, but the node accepts only its own.
-        let is_accepted = !wanted["message"].is_null() && wanted["message"]["cluster"] == "";
-        let reason = wanted["reason"].as_str().unwrap_or("cluster.mismatch");
+        let is_accepted = self.is_accepted();
+        let reason = self.vector.data.expect["reason"].as_str().unwrap_or("cluster.mismatch");
         let expected = match (is_accepted, has_effect) {
             (true, true) => format!("a {effect}, because the datagram is valid"),
             (true, false) => format!("no {effect}, because the datagram does not ask for one"),

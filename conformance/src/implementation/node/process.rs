@@ -46,6 +46,7 @@ pub struct ProcessLauncher {
     reach: Arc<Mutex<Reach>>,
     shutdown: Shutdown,
     unclean_exit: Arc<Once>,
+    slow_start: Once,
 }
 
 /// How the suite's signals reach the nodes of one command.
@@ -77,6 +78,7 @@ impl ProcessLauncher {
             reach: Arc::new(Mutex::new(Reach::Unknown)),
             shutdown: Shutdown::Kill,
             unclean_exit: Arc::new(Once::new()),
+            slow_start: Once::new(),
         })
     }
 
@@ -109,7 +111,7 @@ impl ProcessLauncher {
             unclean_exit: Arc::clone(&self.unclean_exit),
             is_told_to_exit: false,
         };
-        match process.wait_until_ready(self.start_timeout) {
+        match process.wait_until_ready(self.start_timeout, &self.slow_start) {
             Ok(()) => {
                 self.setup.add_process(began.elapsed());
                 Ok(Box::new(process))
@@ -184,9 +186,9 @@ struct Process {
 }
 
 impl Process {
-    fn wait_until_ready(&mut self, within: Duration) -> Result<(), String> {
+    fn wait_until_ready(&mut self, within: Duration, slow_start: &Once) -> Result<(), String> {
         let child = &mut self.child;
-        self.probe.wait(&self.settings, within, || match child.try_wait() {
+        self.probe.wait(&self.settings, within, slow_start, || match child.try_wait() {
             Ok(Some(status)) => Some(format!(
                 "exited immediately ({status}); a node must run until it gets SIGTERM\n  try: run the command in a terminal"
             )),

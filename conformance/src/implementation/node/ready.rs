@@ -2,6 +2,7 @@
 
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::sync::Once;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
@@ -10,7 +11,6 @@ use super::NodeSettings;
 use crate::oracle::{self, Decoded, sealed};
 use crate::spec::message::{self, wall_ms};
 use crate::spec::requirements;
-use crate::text::printable;
 
 /// How long a process that should have ended may take to answer.
 const ANSWER_AFTER_THE_END: Duration = Duration::from_millis(300);
@@ -42,7 +42,7 @@ impl ReadinessProbe {
     }
 
     /// Sends PINGs until the node answers. Fails after the time limit, or if `ended` returns a
-    /// reason.
+    /// reason. `slow_start` reports only the first slow start of a command.
     ///
     /// # Errors
     /// What arrived instead, and what to try.
@@ -50,10 +50,10 @@ impl ReadinessProbe {
         &mut self,
         settings: &NodeSettings,
         within: Duration,
+        slow_start: &Once,
         mut ended: impl FnMut() -> Option<String>,
     ) -> Result<(), String> {
         let began = Instant::now();
-        let mut has_reported = false;
         let mut wrong_since = None;
         while began.elapsed() < within {
             if let Some(end) = ended() {
@@ -72,28 +72,24 @@ impl ReadinessProbe {
                     break;
                 }
             }
-            if !has_reported && began.elapsed() >= REPORT_AFTER && within > 2 * REPORT_AFTER {
-                has_reported = true;
-                self.report_waiting(settings, within);
+            if began.elapsed() >= REPORT_AFTER && within > 2 * REPORT_AFTER {
+                slow_start.call_once(|| {
+                    eprintln!(
+                        "  no PONG from {} after {} s; waiting for up to {} s (--start-timeout)",
+                        self.address,
+                        REPORT_AFTER.as_secs(),
+                        within.as_secs()
+                    );
+                });
             }
         }
+        let limit = if self.wrong_answer.is_some() { "" } else { " (--start-timeout)" };
         Err(format!(
-            "answered no PING on {} within {} s{}",
+            "answered no PING on {} within {} s{limit}{}",
             self.address,
             began.elapsed().as_secs_f64().round(),
             self.diagnosis(settings)
         ))
-    }
-
-    /// Tells the user that the suite is still waiting.
-    fn report_waiting(&self, settings: &NodeSettings, within: Duration) {
-        eprintln!(
-            "  no PONG from {} after {} s{}\n  waiting for up to {} s (--start-timeout)",
-            self.address,
-            REPORT_AFTER.as_secs(),
-            printable(&self.diagnosis(settings)),
-            within.as_secs()
-        );
     }
 
     fn has_answered(&mut self, settings: &NodeSettings) -> bool {
@@ -171,7 +167,7 @@ pub(crate) fn still_answers(address: SocketAddr) -> bool {
 }
 
 /// Returns whether the node with these settings answers a single PING.
-pub(super) fn answers_now(settings: &NodeSettings) -> bool {
+pub(crate) fn answers_now(settings: &NodeSettings) -> bool {
     const TIMEOUT: Duration = Duration::from_millis(500);
     ask(settings.address(), settings, TIMEOUT).is_ok()
 }

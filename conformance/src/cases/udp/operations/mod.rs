@@ -146,8 +146,12 @@ impl<'a> Run<'a> {
         carrier: Carrier,
         datagram: &Option<LoggedDatagram>,
     ) -> Result<(), CaseError> {
-        let response = self.read(key)?;
-        let (held, wanted) = (response.entry(key), self.store.get(key));
+        let wanted = self.store.get(key);
+        let is_right = |it: &ReceivedDatagram| {
+            json_equal(&json!(it.entry(key)), &json!(wanted.map(Entry::to_value)))
+        };
+        let response = self.senders.member.read_until(|| self.read(key), is_right)?;
+        let held = response.entry(key);
         // A node that holds the right write with another value has merged correctly.
         let is_changed = held.and_then(Entry::read).zip(wanted).is_some_and(|(held, wanted)| {
             let is_rival = Entry::read(sent).is_some_and(|it| json_equal(&it.value, &held.value));
@@ -170,7 +174,7 @@ impl<'a> Run<'a> {
             .showing(&self.origins.get(key))
             .showing(datagram)
             .showing(&response)
-            .that(json_equal(&json!(held), &json!(wanted)), describe(held))?;
+            .that(is_right(&response), describe(held))?;
         self.check_lease(key, &response)
     }
 
@@ -237,10 +241,7 @@ impl<'a> Run<'a> {
         datagram: &Option<LoggedDatagram>,
     ) -> Result<(), CaseError> {
         let member = &self.senders.member;
-        let response = member.ask(|| {
-            member.send("SYNC", json!({"prefix": prefix, "digests": self.store.digests(prefix)}));
-            prefix.to_owned()
-        })?;
+        let response = member.ask(|| member.request(prefix, &json!(self.store.digests(prefix))))?;
         let is_empty =
             response.get("data/more") == "" && *response.get("data/localData") == json!({});
         let expected = "an empty response to a request with the digests of the node's own entries";
@@ -265,10 +266,7 @@ impl<'a> Run<'a> {
     /// because a response says nothing about digits below which the node has no entries.
     fn check_all_entries_fit(&self) -> Result<(), CaseError> {
         let member = &self.senders.member;
-        let response = member.ask(|| {
-            member.send("SYNC", json!({"prefix": "", "digests": {}}));
-            String::new()
-        })?;
+        let response = member.ask(|| member.request("", &json!({})))?;
         let more = response.get("data/more").as_str().unwrap_or_default();
         self.store.entries().iter().try_for_each(|(key, held)| {
             let is_held = response.entry(key).is_some() || more.contains(&held.path[..1]);

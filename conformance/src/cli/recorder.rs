@@ -1,0 +1,69 @@
+//! Keeps the outcomes of a run, so that an interrupted run can still report them.
+
+use std::sync::Mutex;
+use std::time::Instant;
+
+use crate::lock;
+use crate::report::Screen;
+use crate::report::console::{Focus, Layout, Ticker};
+use crate::run::{Mode, NotRun, Outcome, Part, Progress, Results};
+
+/// Shows the progress, and keeps the outcomes.
+pub(super) struct Recorder {
+    ticker: Ticker,
+    began: Instant,
+    finished: Mutex<Vec<Outcome>>,
+}
+
+impl Progress for Recorder {
+    fn begin(&self, implementation: &str, transport: &str, cases: usize) {
+        self.ticker.begin(implementation, transport, cases);
+    }
+
+    fn end(&self, outcome: &Outcome) {
+        // Only the report of a problem needs its datagrams, which take most of the memory.
+        let transcript = if outcome.is_problem() { outcome.transcript.clone() } else { Vec::new() };
+        lock(&self.finished).push(Outcome { transcript, ..outcome.clone() });
+        self.ticker.end(outcome);
+    }
+
+    fn cannot_run(&self, cases: &NotRun) {
+        self.ticker.cannot_run(cases);
+    }
+
+    fn needs_replay_commands(&self) -> bool {
+        true
+    }
+}
+
+impl Recorder {
+    pub(super) fn new() -> Self {
+        Self { ticker: Ticker::default(), began: Instant::now(), finished: Mutex::default() }
+    }
+
+    /// Returns the results so far, if anything has finished.
+    pub(super) fn interrupted(&self, mode: Mode, seed: u64) -> Option<Results> {
+        let mut outcomes = lock(&self.finished).clone();
+        outcomes.sort_by(|a, b| a.implementation.cmp(&b.implementation));
+        let (command, part, tasks) = match mode {
+            Mode::Run => ("run", Part::Everything, "cases"),
+            Mode::Interop => ("interop", Part::Udp, "scenarios"),
+        };
+        let why = format!("a signal ended the run before all {tasks} had finished");
+        let (not_run, took) = (vec![NotRun::failed(command, part, why)], self.began.elapsed());
+        let results = Results { mode, seed, outcomes, not_run, took, ..Results::default() };
+        Some(results).filter(|results| !results.outcomes.is_empty())
+    }
+
+    /// Prints the report of an interrupted `run` if it has found a problem. It writes no file,
+    /// because a script could take a report or a list of known failures for complete.
+    pub(super) fn print_failures(&self, seed: u64) {
+        let results = self.interrupted(Mode::Run, seed);
+        if let Some(results) = results.filter(|it| it.outcomes.iter().any(Outcome::is_problem)) {
+            let layout =
+                Layout { screen: Screen::stderr(), focus: Focus::WholeRun, saves_evidence: true };
+            // Standard output may be meant for a report that a program reads.
+            eprintln!("\n{}", layout.render(&results, seed).trim_end());
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! A run gives a useful report about a node that hangs, dies of a signal, or has several bugs.
+#![cfg(unix)]
+
+use std::io::{BufRead, BufReader, Read};
+use std::path::Path;
+use std::process::{Command, Output, Stdio};
+
+use conformance::implementation::command::template;
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
+use tempfile::TempDir;
+
+const NODE: &str = "python3 node.py run --id {id} --port {port} --seed {seed} \
+    --gossip-interval-ms {gossip_interval_ms} --suspect-timeout-ms {suspect_timeout_ms} \
+    --failure-timeout-ms {failure_timeout_ms} --verify-timeout-ms {verify_timeout_ms}";
+
+/// The Python node. Each datagram first passes through a function `change`.
+const WRAPPER: &str = "
+import os, runpy, signal, socket, time
+receive = socket.socket.recvfrom
+def recvfrom(self, *arguments):
+    datagram, source = receive(self, *arguments)
+    return change(datagram), source
+socket.socket.recvfrom = recvfrom
+runpy.run_module('mumbai_gossip', run_name='__main__')
+";
+
+/// Accepts a text with something after its object, which violates MGP1-JSN-003 in several vectors.
+const TRIMS: &str = "def change(it): return it[:it.rfind(b'}') + 1] if it[:1] == b'{' else it";
+
+struct Project(TempDir);
+
+impl Project {
+    fn new(file: &str, text: &str) -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join(file), text).unwrap();
+        Self(directory)
+    }
+
+    fn with_node(change: &str) -> Self {
+        Self::new("node.py", &format!("{change}\n{WRAPPER}"))
+    }
+
+    fn suite(&self, arguments: &str) -> Command {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_mumbai-conformance"));
+        command.args(template::split(arguments).unwrap()).current_dir(&self.0);
+        command.env("PYTHONPATH", Path::new(env!("CARGO_MANIFEST_DIR")).join("../python-node"));
+        command
+    }
+
+    fn run(&self, options: &str) -> (Option<i32>, Vec<Value>) {
+        let output = self.suite(&format!("run {options} --json - -- {NODE}")).output().unwrap();
+        (output.status.code(), outcomes(&output))
+    }
+}
+
+fn outcomes(output: &Output) -> Vec<Value> {
+    let report: Value = serde_json::from_slice(&output.stdout).expect("a report");
+    report["outcomes"].as_array().unwrap().clone()
+}
+
+#[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+fn the_case_after_a_python_node_hangs_gets_a_new_node() {
+    let project =
+        Project::with_node("def change(it): return time.sleep(999) if b'}x' in it[-2:] else it");
+    let (_, outcomes) = project.run("--jobs 1 --case *JSN-003/datagrams --case *JSN-004/datagrams");
+    assert_eq!([&outcomes[0]["verdict"], &outcomes[1]["verdict"]], ["fail", "pass"]);
+    assert!(!outcomes[1]["firstAttempt"].to_string().contains("no answer"), "{}", outcomes[1]);
+}
+
+#[test]
+fn a_case_names_every_vector_that_a_python_node_fails() {
+    let (_, outcomes) = Project::with_node(TRIMS).run("--case MGP1-JSN-003/datagrams");
+    let actual = outcomes[0]["actual"].as_str().unwrap();
+    assert!(actual.contains("more vectors fail: MGP1-JSN-003/"), "{actual}");
+}
+
+#[test]
+fn an_interrupted_run_prints_the_failures_of_a_python_node() {
+    let project = Project::with_node(TRIMS);
+    let cases = "--case MGP1-JSN-003/datagrams --case MGP1-LIV-009/default-timeouts";
+    let mut suite = project.suite(&format!("run {cases} -- {NODE}"));
+    let mut suite = suite.stderr(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
+    let mut errors = BufReader::new(suite.stderr.take().unwrap());
+    errors.by_ref().lines().find(|line| line.as_ref().unwrap().contains("FAIL"));
+    // A test runner in the background ignores SIGINT, and all three signals take the same path.
+    kill_process(Pid::from_child(&suite), Signal::TERM).unwrap();
+    let mut report = String::new();
+    errors.read_to_string(&mut report).unwrap();
+    assert_eq!(suite.wait().unwrap().code(), Some(143));
+    assert!(report.contains("MUST reject") && report.contains("--case MGP1-JSN-003/"), "{report}");
+}
+
+#[test]
+fn a_python_node_that_sigint_kills_violates_the_rule_about_signals() {
+    let dies = "import signal\nsignal.signal(2, signal.SIG_DFL)\nsignal.signal = lambda *_: None";
+    let project = Project::with_node(&format!("{dies}\ndef change(it): return it"));
+    let (_, outcomes) = project.run("--profile core,membership --case MGP1-LIV-020/sigint");
+    assert_eq!(outcomes[0]["broken"], "MGP1-LIV-020");
+    assert_eq!(outcomes[0]["actual"], "SIGINT killed the process");
+}
+
+#[test]
+fn a_pass_after_a_retry_of_a_python_node_fails_the_run_only_on_request() {
+    // The processes that start after the bug has shown do not have it.
+    let flaky = "
+import os
+has_bug = not os.path.exists('shown')
+def change(it):
+    return it[:-1] if has_bug and it.endswith(b'}x') and open('shown', 'w') else it";
+    for (option, status) in [("", 0), ("--fail-on-retry", 1)] {
+        let project = Project::with_node(flaky);
+        let (actual, outcomes) = project.run(&format!("{option} --case MGP1-JSN-003/datagrams"));
+        assert_eq!((actual, &outcomes[0]["verdict"]), (Some(status), &"pass".into()));
+    }
+}
+
+/// Once it has rejected a text that is too big, it gives the wrong reason for the next such text.
+const STALE_ADAPTER: &str = r#"
+import json, sys
+from adapter import Adapter
+adapter, is_stale = Adapter(), False
+for line in sys.stdin:
+    response = adapter.respond(json.loads(line))
+    if response.get("ok", {}).get("reason") == "inflate.too-big":
+        response["ok"]["reason"] = "inflate.invalid" if is_stale else "inflate.too-big"
+        is_stale = True
+    print(json.dumps(response), flush=True)
+"#;
+
+#[test]
+fn the_replay_command_includes_the_case_that_spoiled_a_python_adapter() {
+    let project = Project::new("stale.py", STALE_ADAPTER);
+    let run = |arguments: &str| outcomes(&project.suite(arguments).output().unwrap());
+    let all = run("run --jobs 1 --json - --case MGP1-FRM-010/* --adapter 'python3 stale.py'");
+    let failed = all.iter().find(|it| it["verdict"] == "fail").unwrap();
+    assert!(failed["note"].as_str().unwrap().contains("it fails after MGP1-FRM-010/"), "{failed}");
+    let (_, arguments) = failed["replay"].as_str().unwrap().split_once(" run ").unwrap();
+    let replayed = run(&format!("run --json - {arguments}"));
+    assert_eq!(replayed.last().map(|it| &it["actual"]), Some(&failed["actual"]));
+}
