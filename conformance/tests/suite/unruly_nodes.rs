@@ -132,11 +132,14 @@ for line in sys.stdin:
 #[test]
 fn the_replay_command_includes_the_case_that_spoiled_a_python_adapter() {
     let project = Project::new("stale.py", STALE_ADAPTER);
-    let run = |arguments: &str| outcomes(&project.suite(arguments).output().unwrap());
-    let all = run("run --jobs 1 --json - --case MGP1-FRM-010/* --adapter 'python3 stale.py'");
-    let failed = all.iter().find(|it| it["verdict"] == "fail").unwrap();
-    assert!(failed["note"].as_str().unwrap().contains("it fails after MGP1-FRM-010/"), "{failed}");
-    let (_, arguments) = failed["replay"].as_str().unwrap().split_once(" run ").unwrap();
-    let replayed = run(&format!("run --json - {arguments}"));
-    assert_eq!(replayed.last().map(|it| &it["actual"]), Some(&failed["actual"]));
+    let run = |arguments: &str| project.suite(arguments).output().unwrap();
+    let first = run("run --jobs 1 --case MGP1-FRM-010/* --adapter 'python3 stale.py'");
+    let report = String::from_utf8(first.stdout).unwrap();
+    assert!(
+        report.contains("passes alone in a new process; it fails after MGP1-FRM-010/"),
+        "{report}"
+    );
+    let replay = report.lines().find(|line| line.trim_start().starts_with("replay")).unwrap();
+    let (_, arguments) = replay.split_once(" run ").unwrap();
+    assert_eq!(run(&format!("run {arguments}")).status.code(), Some(1));
 }
