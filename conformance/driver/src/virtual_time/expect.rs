@@ -1,17 +1,12 @@
 //! Checks the expectations of a timeline step, and explains a mismatch in words.
 
-use std::collections::BTreeMap;
-
 use serde_json::{Map, Value, json};
 
-use super::{SentDatagram, TimelineRunner};
+use super::{Sighting, TimelineRunner, check_sent, flattened};
 use crate::checks::{self, expect_no_mismatch};
-use crate::oracle::pattern::{self, Condition, short};
+use crate::oracle::pattern::{self, short};
 use crate::spec::fixtures::Expect;
 use crate::verdict::CaseError;
-
-/// The fields of a datagram pattern that [`describe_datagram`] puts in front.
-const HEADLINE: [&str; 2] = ["type", "to"];
 
 impl TimelineRunner<'_> {
     /// Checks the expectations, and then forgets the datagrams and events so far.
@@ -122,31 +117,14 @@ impl TimelineRunner<'_> {
         if expect.sent.is_empty() && expect.not_sent.is_empty() {
             return Ok(());
         }
-        let fields: Vec<Value> = self.sent.iter().map(flattened).collect();
-        let matching = |conditions: &[Condition]| -> (Vec<&SentDatagram>, Vec<&Value>) {
-            self.sent.iter().zip(&fields).filter(|(_, it)| unmet(conditions, it).is_empty()).unzip()
-        };
-        for wanted in &expect.sent {
-            let conditions = datagram_conditions(wanted);
-            let count = wanted.get("count").cloned().unwrap_or_else(|| json!({"$ge": 1}));
-            let (found, _) = matching(&conditions);
-            let wrong_count = pattern::matches(&count, Some(&json!(found.len())), "").err();
-            let expected =
-                format!("{} {}", pattern::describe(&count), describe_datagram(&conditions));
-            self.expect(expected).showing(&found).none(wrong_count, |_| match found.len() {
-                0 => closest(&conditions, &fields).unwrap_or_else(|| summary(&self.sent)),
-                count => format!("{count} of them"),
-            })?;
-        }
-        for unwanted in &expect.not_sent {
-            let conditions = datagram_conditions(unwanted);
-            let (found, fields) = matching(&conditions);
-            let details: Vec<&Condition> = details(&conditions).collect();
-            self.expect(format!("no {}", describe_datagram(&conditions)))
-                .showing(&found)
-                .none(fields.first(), |sent| describe_sent(sent, &details) + &hint(sent, state))?;
-        }
-        Ok(())
+        let sighting =
+            |datagram| Sighting { datagram, readings: vec![flattened(datagram)], is_certain: true };
+        check_sent(
+            &self.requirement,
+            expect,
+            &Vec::from_iter(self.sent.iter().map(sighting)),
+            state,
+        )
     }
 }
 
@@ -157,117 +135,4 @@ fn in_order(outcome: &Option<Value>) -> Option<Value> {
         items.sort_by_key(|item| (item["name"].to_string(), item["reason"].to_string()));
     }
     Some(outcome)
-}
-
-/// The fields of a message beside those of its datagram, so that paths read as in the message.
-fn flattened(sent: &SentDatagram) -> Value {
-    let mut fields = sent.extensions.added_to(&sent.message);
-    fields["to"] = json!(sent.to.to_string());
-    fields["frame"] = json!(sent.frame.name());
-    fields["bytes"] = json!(sent.bytes.len());
-    fields["at"] = json!(sent.at);
-    fields
-}
-
-/// The conditions of a `sent` or `notSent` pattern, for a [`flattened`] datagram.
-fn datagram_conditions(wanted: &Value) -> Vec<Condition> {
-    let mut fields = wanted.as_object().cloned().unwrap_or_default();
-    fields.remove("count");
-    if let Some(Value::Object(message)) = fields.remove("message") {
-        fields.extend(message);
-    }
-    pattern::conditions(&Value::Object(fields))
-}
-
-fn unmet<'a>(conditions: &'a [Condition], sent: &Value) -> Vec<&'a Condition> {
-    conditions.iter().filter(|condition| !condition.holds(Some(sent))).collect()
-}
-
-fn is_headline(condition: &Condition) -> bool {
-    matches!(condition.path.as_slice(), [name] if HEADLINE.contains(&name.as_str()))
-}
-
-fn details(conditions: &[Condition]) -> impl Iterator<Item = &Condition> {
-    conditions.iter().filter(|condition| !is_headline(condition))
-}
-
-/// For example: `PONG to 127.0.0.1:9001 where data.pingId is "q"`.
-fn describe_datagram(conditions: &[Condition]) -> String {
-    let [kind, to] = HEADLINE
-        .map(|name| conditions.iter().find(|condition| condition.path == [name])?.pattern.as_str());
-    let mut text = kind.unwrap_or("datagram").to_owned();
-    if let Some(to) = to {
-        text += &format!(" to {to}");
-    }
-    let details: Vec<Condition> = details(conditions).cloned().collect();
-    if !details.is_empty() {
-        text += &format!(" where {}", pattern::list(&details));
-    }
-    text
-}
-
-/// A sent datagram, with its values for these conditions.
-fn describe_sent(sent: &Value, conditions: &[&Condition]) -> String {
-    let [kind, to] = HEADLINE.map(|name| sent[name].as_str().unwrap_or("datagram"));
-    let text = format!("a {kind} to {to}, sent at {} ms", sent["at"]);
-    let values: Vec<String> = conditions.iter().map(|it| it.found(Some(sent))).collect();
-    if values.is_empty() { text } else { format!("{text}, where {}", values.join(" and ")) }
-}
-
-/// Names the cause if an unwanted datagram is a PING to a live member (MGP1-LIV-012).
-fn hint(sent: &Value, state: &Value) -> String {
-    let member = &state["members"][sent["to"].as_str().unwrap_or_default()];
-    match (sent["type"].as_str(), member["state"].as_str()) {
-        (Some("PING"), Some(state @ ("ALIVE" | "SUSPECT"))) => {
-            format!("; that member is {state}, so its probes must be GOSSIPs with a `pingId`")
-        }
-        _ => String::new(),
-    }
-}
-
-/// The datagram of the right type and destination that differs least from a pattern.
-fn closest(conditions: &[Condition], sent: &[Value]) -> Option<String> {
-    let candidates = sent.iter().rev().map(|sent| (sent, unmet(conditions, sent)));
-    let candidates = candidates.filter(|(_, unmet)| !unmet.iter().any(|it| is_headline(it)));
-    let (sent, unmet) = candidates.min_by_key(|(_, unmet)| unmet.len())?;
-    Some(format!("none; the closest was {}", describe_sent(sent, &unmet)))
-}
-
-/// The datagrams since the last `expect`, counted by type and destination.
-fn summary(sent: &[SentDatagram]) -> String {
-    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-    for sent in sent {
-        let kind = sent.message["type"].as_str().unwrap_or_default();
-        *counts.entry(format!("{kind} to {}", sent.to)).or_default() += 1;
-    }
-    let parts: Vec<String> =
-        counts.into_iter().take(8).map(|(what, count)| format!("{count} {what}")).collect();
-    match parts.as_slice() {
-        [] => "none; the node sent nothing".to_owned(),
-        parts => format!("none; the node sent {}", parts.join(", ")),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_missing_datagram_is_explained_by_the_value_in_the_closest_one() {
-        let wanted = json!({"to": "a:1", "count": 1, "message": {
-            "type": "PONG", "data": {"pingId": {"$any": true}, "heartbeats": {"b:2": {"$ge": 20}}},
-        }});
-        let conditions = datagram_conditions(&wanted);
-        assert_eq!(
-            describe_datagram(&conditions),
-            "PONG to a:1 where data.heartbeats.b:2 is at least 20 and data.pingId is present"
-        );
-        let data = json!({"pingId": "q", "heartbeats": {"b:2": 3}});
-        let sent = ["PONG", "GOSSIP"]
-            .map(|kind| json!({"type": kind, "to": "a:1", "at": 7, "data": data}));
-        assert_eq!(
-            closest(&conditions, &sent).unwrap(),
-            "none; the closest was a PONG to a:1, sent at 7 ms, where data.heartbeats.b:2 is 3"
-        );
-    }
 }

@@ -5,9 +5,13 @@
 
 mod expect;
 mod node;
+mod peers;
+mod sent_patterns;
 mod timeline;
 
 pub use node::{AdapterNode, Effects, Now, SentDatagram};
+pub use peers::TimelinePeers;
+pub use sent_patterns::{Sighting, check_sent, flattened};
 pub use timeline::{TimelineRunner, claims, config, run_timeline};
 
 // Names from earlier releases.

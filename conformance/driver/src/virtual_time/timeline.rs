@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use serde_json::{Map, Value, json};
 
 use super::node::keyring;
-use super::{AdapterNode, Effects, Now, SentDatagram, WALL};
+use super::{AdapterNode, Effects, Now, SentDatagram, TimelinePeers, WALL};
 use crate::adapter::{Adapter, AdapterError};
 use crate::blame::blame_acceptance;
 use crate::checks::{Evidence, Expectation, expect};
@@ -14,7 +14,7 @@ use crate::oracle::Key;
 use crate::spec::fixtures::{
     Arrival, Expect, LocalWrite, PeerSpec, TimelineStep, WaitingTimeline, one_peer,
 };
-use crate::spec::{message, parameters};
+use crate::spec::parameters;
 use crate::verdict::{CaseError, Direction, LoggedDatagram, push};
 
 /// More ticks than any script needs. A node that asks for more ticks is polling.
@@ -35,14 +35,13 @@ pub struct TimelineRunner<'a> {
     ticks: u64,
     /// How late a timer may be: a quarter `gossipInterval`.
     tolerance: u64,
-    peers: Vec<PeerSpec>,
+    peers: TimelinePeers,
     /// Seals what the peers send, if the node has keys.
     key: Option<Key>,
     /// Datagrams since the last `expect`.
     pub sent: Vec<SentDatagram>,
     /// Events since the last `expect`.
     pub events: Vec<Value>,
-    probes: Vec<(SocketAddr, Value)>,
     /// The datagrams that the script has delivered, without the automatic replies of the peers.
     delivered: Vec<LoggedDatagram>,
     /// How often the node gave each reason for a rejected datagram or a skipped item.
@@ -80,7 +79,7 @@ pub fn run_timeline(
     let mut runner = TimelineRunner::new(adapter, requirement, config, wall, peers)
         .map_err(|error| at_time(error, 0))?;
     let result = body(&mut runner).map_err(|error| runner.with_evidence(error));
-    let (at, has_probed) = (runner.now.mono, !runner.probes.is_empty());
+    let (at, has_probed) = (runner.now.mono, runner.peers.probed().next().is_some());
     // If the adapter has failed, the next case reports it.
     let destroyed = runner.machine.destroy(runner.adapter);
     result.map_err(|error| at_time(error, at))?;
@@ -98,7 +97,7 @@ pub fn run_timeline(
 fn probes_its_seed(adapter: &mut dyn Adapter) -> bool {
     let runner = TimelineRunner::new(adapter, "MGP1-LIV-014", &Map::new(), WALL, &one_peer());
     runner.is_ok_and(|runner| {
-        let has_probed = !runner.probes.is_empty();
+        let has_probed = runner.peers.probed().next().is_some();
         runner.machine.destroy(runner.adapter).is_ok() && has_probed
     })
 }
@@ -133,11 +132,10 @@ impl<'a> TimelineRunner<'a> {
             now,
             ticks: 0,
             tolerance: interval.div_ceil(4),
-            peers: peers.to_vec(),
+            peers: TimelinePeers::new(peers, wall),
             key: keyring(&all).map(|keyring| keyring.keys[0].clone()),
             sent: Vec::new(),
             events: Vec::new(),
-            probes: Vec::new(),
             delivered: Vec::new(),
             reasons: BTreeMap::new(),
             outcome: None,
@@ -153,10 +151,13 @@ impl<'a> TimelineRunner<'a> {
     /// The wall clock stands still meanwhile, so that the timestamps of a script remain true.
     fn wait_for_first_probes(&mut self, seeds: &[Value]) -> Result<(), CaseError> {
         loop {
-            let is_probed =
-                |seed: &Value| self.probes.iter().any(|(to, _)| *seed == to.to_string());
+            let is_probed = |seed: &Value| self.peers.probed().any(|to| *seed == to.to_string());
             // The period of MGP1-LIV-014 can pass before the first probe, but not between two seeds.
-            let deadline = if self.probes.is_empty() { 3 * self.tolerance } else { self.tolerance };
+            let deadline = if self.peers.probed().next().is_none() {
+                3 * self.tolerance
+            } else {
+                self.tolerance
+            };
             match self.next_wake() {
                 Some(wake) if wake <= deadline && !seeds.iter().all(is_probed) => {
                     self.now.mono = wake;
@@ -201,15 +202,7 @@ impl<'a> TimelineRunner<'a> {
             self.advance(at)?;
         }
         self.tick(at)?;
-        for (ids, answers) in [(&step.silence, false), (&step.speak, true)] {
-            for id in ids {
-                let peer = self.peers.iter_mut().find(|peer| peer.id == *id);
-                peer.ok_or_else(|| CaseError::Invalid(format!("no peer {id}")))?.answers = answers;
-            }
-        }
-        for (address, fields) in &step.change {
-            self.change_peer(*address, fields)?;
-        }
+        self.peers.change(step)?;
         self.now.wall = self.now.wall.saturating_add_signed(step.step_wall);
         if let Some(arrival) = &step.receive {
             self.receive(arrival)?;
@@ -272,20 +265,6 @@ impl<'a> TimelineRunner<'a> {
     /// A call other than a tick can make something due now; the next millisecond does it.
     fn next_wake(&self) -> Option<u64> {
         self.machine.wake.map(|wake| wake.max(self.now.mono + 1))
-    }
-
-    fn change_peer(
-        &mut self,
-        address: SocketAddr,
-        fields: &Map<String, Value>,
-    ) -> Result<(), CaseError> {
-        let peer = self.peers.iter_mut().find(|peer| peer.address == address);
-        let peer = peer.ok_or_else(|| CaseError::Invalid(format!("no peer at {address}")))?;
-        let mut changed = config(json!(peer));
-        changed.extend(fields.clone());
-        *peer = serde_json::from_value(Value::Object(changed))
-            .map_err(|error| CaseError::Invalid(error.to_string()))?;
-        Ok(())
     }
 
     /// Delivers a message of a peer without a tick.
@@ -360,7 +339,12 @@ impl<'a> TimelineRunner<'a> {
     /// Delivers a datagram of a script.
     pub fn receive(&mut self, arrival: &Arrival) -> Result<(), CaseError> {
         let bytes = match (&arrival.message, &arrival.datagram) {
-            (Some(message), None) => self.datagram(&self.fill_in(message, arrival.from)?),
+            (Some(message), None) => self.datagram(&self.peers.fill_in(
+                message,
+                arrival.from,
+                self.now.wall,
+                &self.requirement,
+            )?),
             (None, Some(digits)) => {
                 hex::decode(digits).map_err(|error| CaseError::Invalid(error.to_string()))?
             }
@@ -436,10 +420,7 @@ impl<'a> TimelineRunner<'a> {
                 }
             }
             for sent in effects.sent {
-                if sent.is_probe() {
-                    self.probes.push((sent.to, sent.message["data"]["pingId"].clone()));
-                }
-                let reply = self.reply(&sent);
+                let reply = self.peers.receive(&sent, self.now.wall);
                 self.sent.push(sent);
                 let Some((from, reply)) = reply else { continue };
                 replies += 1;
@@ -452,72 +433,6 @@ impl<'a> TimelineRunner<'a> {
             }
         }
         Ok(())
-    }
-
-    /// The source address and the message with which a peer replies to a probe or SYNC request.
-    fn reply(&self, sent: &SentDatagram) -> Option<(SocketAddr, Value)> {
-        let peer = self.peers.iter().find(|peer| peer.address == sent.to && peer.answers)?;
-        let asked = &sent.message["data"];
-        let (kind, data) = if sent.is_probe() {
-            let mut data = json!({"pingId": asked["pingId"], "metadata": peer.metadata});
-            if sent.kind() == "GOSSIP" {
-                data["heartbeats"] = json!({});
-            }
-            ("PONG", data)
-        } else {
-            let responses = peer.sync.as_ref().filter(|_| sent.is_request())?;
-            let data = responses.get(asked["prefix"].as_str()?).cloned().unwrap_or_default();
-            ("SYNC", message::with(data, "prefix", asked["prefix"].clone()))
-        };
-        let updated = peer.updated.unwrap_or(self.created);
-        let clock = self.now.wall.saturating_add_signed(peer.clock);
-        let reply = message::envelope(kind, &peer.id, peer.address, updated, clock, data);
-        let reply = message::with_extensions(reply, &peer.run, &peer.lease);
-        Some((peer.source.unwrap_or(peer.address), reply))
-    }
-
-    /// Adds the missing fields to the message of a `receive`.
-    fn fill_in(&self, message: &Value, from: SocketAddr) -> Result<Value, CaseError> {
-        let peer = self.peers.iter().find(|peer| peer.address == from);
-        let id = peer.map_or("other", |peer| peer.id.as_str());
-        let updated = peer.and_then(|peer| peer.updated).unwrap_or(self.created);
-        let clock = self.now.wall.saturating_add_signed(peer.map_or(0, |peer| peer.clock));
-        let mut whole = message::envelope("", id, from, updated, clock, json!({}));
-        for (name, value) in message.as_object().into_iter().flatten() {
-            whole[name] = self.resolve(value)?;
-        }
-        Ok(whole)
-    }
-
-    /// Replaces each `{"$pingId":[address,n]}`.
-    fn resolve(&self, value: &Value) -> Result<Value, CaseError> {
-        let Value::Object(members) = value else {
-            return Ok(value.clone());
-        };
-        let Some(reference) = members.get("$pingId") else {
-            let members =
-                members.iter().map(|(name, value)| Ok((name.clone(), self.resolve(value)?)));
-            return members.collect::<Result<_, CaseError>>().map(Value::Object);
-        };
-        let to = reference[0].as_str().unwrap_or_default();
-        let probes_to_it: Vec<&Value> = self
-            .probes
-            .iter()
-            .filter(|(address, _)| address.to_string() == to)
-            .map(|(_, id)| id)
-            .collect();
-        let place = match reference[1].as_i64() {
-            Some(-1) => probes_to_it.len().checked_sub(1),
-            number => number.and_then(|number| usize::try_from(number - 1).ok()),
-        };
-        let id = place.and_then(|place| probes_to_it.get(place));
-        let missing = || {
-            self.failed(
-                format!("probe {} to {to}", reference[1]),
-                format!("{} probes to it", probes_to_it.len()),
-            )
-        };
-        id.map(|id| (*id).clone()).ok_or_else(missing)
     }
 }
 

@@ -1,0 +1,142 @@
+//! What the peers of a timeline send. They have no clock, so they also serve a node's process.
+
+use std::net::SocketAddr;
+
+use serde_json::{Map, Value, json};
+
+use super::{SentDatagram, config};
+use crate::spec::fixtures::{PeerSpec, TimelineStep};
+use crate::spec::message;
+use crate::verdict::CaseError;
+
+/// The peers of one timeline.
+pub struct TimelinePeers {
+    peers: Vec<PeerSpec>,
+    /// The `updated` of a peer that has none of its own.
+    created: u64,
+    /// The destination and the `pingId` of each probe of the node so far.
+    probes: Vec<(SocketAddr, Value)>,
+}
+
+impl TimelinePeers {
+    /// Creates the peers of a node that started when its wall clock showed `created`.
+    pub fn new(peers: &[PeerSpec], created: u64) -> Self {
+        Self { peers: peers.to_vec(), created, probes: Vec::new() }
+    }
+
+    /// Returns the peer with this address.
+    pub fn get(&self, address: SocketAddr) -> Option<&PeerSpec> {
+        self.peers.iter().find(|peer| peer.address == address)
+    }
+
+    /// Returns the destination of each probe of the node so far.
+    pub fn probed(&self) -> impl Iterator<Item = SocketAddr> {
+        self.probes.iter().map(|(to, _)| *to)
+    }
+
+    /// Applies the fields `silence`, `speak` and `change` of a step.
+    pub fn change(&mut self, step: &TimelineStep) -> Result<(), CaseError> {
+        for (ids, answers) in [(&step.silence, false), (&step.speak, true)] {
+            for id in ids {
+                let peer = self.peers.iter_mut().find(|peer| peer.id == *id);
+                peer.ok_or_else(|| CaseError::Invalid(format!("no peer {id}")))?.answers = answers;
+            }
+        }
+        step.change.iter().try_for_each(|(address, fields)| self.change_peer(*address, fields))
+    }
+
+    fn change_peer(
+        &mut self,
+        address: SocketAddr,
+        fields: &Map<String, Value>,
+    ) -> Result<(), CaseError> {
+        let peer = self.peers.iter_mut().find(|peer| peer.address == address);
+        let peer = peer.ok_or_else(|| CaseError::Invalid(format!("no peer at {address}")))?;
+        let mut changed = config(json!(peer));
+        changed.extend(fields.clone());
+        *peer = serde_json::from_value(Value::Object(changed))
+            .map_err(|error| CaseError::Invalid(error.to_string()))?;
+        Ok(())
+    }
+
+    /// Notes a datagram of the node. If it is a probe or a SYNC request that a peer replies to,
+    /// returns the source address and the message of the reply. `wall` is the node's wall clock.
+    pub fn receive(&mut self, sent: &SentDatagram, wall: u64) -> Option<(SocketAddr, Value)> {
+        if sent.is_probe() {
+            self.probes.push((sent.to, sent.message["data"]["pingId"].clone()));
+        }
+        let peer = self.get(sent.to).filter(|peer| peer.answers)?;
+        let asked = &sent.message["data"];
+        let (kind, data) = if sent.is_probe() {
+            let mut data = json!({"pingId": asked["pingId"], "metadata": peer.metadata});
+            if sent.kind() == "GOSSIP" {
+                data["heartbeats"] = json!({});
+            }
+            ("PONG", data)
+        } else {
+            let responses = peer.sync.as_ref().filter(|_| sent.is_request())?;
+            let data = responses.get(asked["prefix"].as_str()?).cloned().unwrap_or_default();
+            ("SYNC", message::with(data, "prefix", asked["prefix"].clone()))
+        };
+        let updated = peer.updated.unwrap_or(self.created);
+        let clock = wall.saturating_add_signed(peer.clock);
+        let reply = message::envelope(kind, &peer.id, peer.address, updated, clock, data);
+        let reply = message::with_extensions(reply, &peer.run, &peer.lease);
+        Some((peer.source.unwrap_or(peer.address), reply))
+    }
+
+    /// Adds the missing fields to the message of a `receive`.
+    ///
+    /// # Errors
+    /// A violation of `requirement` if the message answers a probe that the node has not sent.
+    pub fn fill_in(
+        &self,
+        message: &Value,
+        from: SocketAddr,
+        wall: u64,
+        requirement: &str,
+    ) -> Result<Value, CaseError> {
+        let peer = self.get(from);
+        let id = peer.map_or("other", |peer| peer.id.as_str());
+        let updated = peer.and_then(|peer| peer.updated).unwrap_or(self.created);
+        let clock = wall.saturating_add_signed(peer.map_or(0, |peer| peer.clock));
+        let mut whole = message::envelope("", id, from, updated, clock, json!({}));
+        for (name, value) in message.as_object().into_iter().flatten() {
+            whole[name] = self.resolve(value, requirement)?;
+        }
+        Ok(whole)
+    }
+
+    /// Replaces each `{"$pingId":[address,n]}`.
+    fn resolve(&self, value: &Value, requirement: &str) -> Result<Value, CaseError> {
+        let Value::Object(members) = value else {
+            return Ok(value.clone());
+        };
+        let Some(reference) = members.get("$pingId") else {
+            let members = members
+                .iter()
+                .map(|(name, value)| Ok((name.clone(), self.resolve(value, requirement)?)));
+            return members.collect::<Result<_, CaseError>>().map(Value::Object);
+        };
+        let to = reference[0].as_str().unwrap_or_default();
+        let probes_to_it: Vec<&Value> = self
+            .probes
+            .iter()
+            .filter(|(address, _)| address.to_string() == to)
+            .map(|(_, id)| id)
+            .collect();
+        let place = match reference[1].as_i64() {
+            Some(-1) => probes_to_it.len().checked_sub(1),
+            number => number.and_then(|number| usize::try_from(number - 1).ok()),
+        };
+        let id = place.and_then(|place| probes_to_it.get(place));
+        let missing = || {
+            CaseError::violated(
+                requirement,
+                format!("probe {} to {to}", reference[1]),
+                format!("{} probes to it", probes_to_it.len()),
+            )
+        };
+        id.map(|id| (*id).clone()).ok_or_else(missing)
+    }
+}

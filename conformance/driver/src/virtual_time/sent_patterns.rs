@@ -1,0 +1,185 @@
+//! Checks the `sent` and `notSent` patterns of a timeline step, and explains a mismatch in words.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::SentDatagram;
+use crate::checks;
+use crate::oracle::pattern::{self, Condition};
+use crate::spec::fixtures::Expect;
+use crate::verdict::CaseError;
+
+/// The fields of a datagram pattern that [`describe_datagram`] puts in front.
+const HEADLINE: [&str; 2] = ["type", "to"];
+
+/// A datagram that the node sent. In real time, its step and its ages are not known exactly.
+pub struct Sighting<'a> {
+    /// The datagram.
+    pub datagram: &'a SentDatagram,
+    /// The [`flattened`] datagram, followed by the forms that it could have had with exact timing.
+    pub readings: Vec<Value>,
+    /// Whether the datagram belongs to this step, even with exact timing.
+    pub is_certain: bool,
+}
+
+/// Checks the patterns of a step. A pattern fails only if it fails however the doubts about the
+/// datagrams are resolved. `state` is the node's state, or null if that is unknown.
+pub fn check_sent(
+    requirement: &str,
+    expect: &Expect,
+    sightings: &[Sighting<'_>],
+    state: &Value,
+) -> Result<(), CaseError> {
+    // Returns the datagrams that certainly match, and the number of those that may match.
+    let matching = |conditions: &[Condition]| -> (Vec<&SentDatagram>, usize) {
+        let is_match = |reading: &Value| conditions.iter().all(|it| it.holds(Some(reading)));
+        let possible =
+            Vec::from_iter(sightings.iter().filter(|it| it.readings.iter().any(is_match)));
+        let certain =
+            possible.iter().filter(|it| it.is_certain && it.readings.iter().all(is_match));
+        (certain.map(|it| it.datagram).collect(), possible.len())
+    };
+    for wanted in &expect.sent {
+        let conditions = datagram_conditions(wanted);
+        let count = wanted.get("count").cloned().unwrap_or_else(|| json!({"$ge": 1}));
+        let (found, most) = matching(&conditions);
+        let is_right = |number: usize| pattern::matches(&count, Some(&json!(number)), "").is_ok();
+        let wrong_count = (!(found.len()..=most).any(is_right)).then_some(most);
+        let expected = format!("{} {}", pattern::describe(&count), describe_datagram(&conditions));
+        checks::expect(requirement, expected).showing(&found).none(
+            wrong_count,
+            |most| match most {
+                0 => {
+                    let fields = Vec::from_iter(sightings.iter().map(|it| flattened(it.datagram)));
+                    closest(&conditions, &fields).unwrap_or_else(|| summary(sightings))
+                }
+                _ if most == found.len() => format!("{most} of them"),
+                _ => format!("{} to {most} of them", found.len()),
+            },
+        )?;
+    }
+    for unwanted in &expect.not_sent {
+        let conditions = datagram_conditions(unwanted);
+        let (found, _) = matching(&conditions);
+        let details: Vec<&Condition> = details(&conditions).collect();
+        let first = found.first().map(|sent| flattened(sent));
+        checks::expect(requirement, format!("no {}", describe_datagram(&conditions)))
+            .showing(&found)
+            .none(first, |sent| describe_sent(&sent, &details) + &hint(&sent, state))?;
+    }
+    Ok(())
+}
+
+/// The fields of a message beside those of its datagram, so that paths read as in the message.
+pub fn flattened(sent: &SentDatagram) -> Value {
+    let mut fields = sent.extensions.added_to(&sent.message);
+    fields["to"] = json!(sent.to.to_string());
+    fields["frame"] = json!(sent.frame.name());
+    fields["bytes"] = json!(sent.bytes.len());
+    fields["at"] = json!(sent.at);
+    fields
+}
+
+/// The conditions of a `sent` or `notSent` pattern, for a [`flattened`] datagram.
+fn datagram_conditions(wanted: &Value) -> Vec<Condition> {
+    let mut fields = wanted.as_object().cloned().unwrap_or_default();
+    fields.remove("count");
+    if let Some(Value::Object(message)) = fields.remove("message") {
+        fields.extend(message);
+    }
+    pattern::conditions(&Value::Object(fields))
+}
+
+fn unmet<'a>(conditions: &'a [Condition], sent: &Value) -> Vec<&'a Condition> {
+    conditions.iter().filter(|condition| !condition.holds(Some(sent))).collect()
+}
+
+fn is_headline(condition: &Condition) -> bool {
+    matches!(condition.path.as_slice(), [name] if HEADLINE.contains(&name.as_str()))
+}
+
+fn details(conditions: &[Condition]) -> impl Iterator<Item = &Condition> {
+    conditions.iter().filter(|condition| !is_headline(condition))
+}
+
+/// For example: `PONG to 127.0.0.1:9001 where data.pingId is "q"`.
+fn describe_datagram(conditions: &[Condition]) -> String {
+    let [kind, to] = HEADLINE
+        .map(|name| conditions.iter().find(|condition| condition.path == [name])?.pattern.as_str());
+    let mut text = kind.unwrap_or("datagram").to_owned();
+    if let Some(to) = to {
+        text += &format!(" to {to}");
+    }
+    let details: Vec<Condition> = details(conditions).cloned().collect();
+    if !details.is_empty() {
+        text += &format!(" where {}", pattern::list(&details));
+    }
+    text
+}
+
+/// A sent datagram, with its values for these conditions.
+fn describe_sent(sent: &Value, conditions: &[&Condition]) -> String {
+    let [kind, to] = HEADLINE.map(|name| sent[name].as_str().unwrap_or("datagram"));
+    let text = format!("a {kind} to {to}, sent at {} ms", sent["at"]);
+    let values: Vec<String> = conditions.iter().map(|it| it.found(Some(sent))).collect();
+    if values.is_empty() { text } else { format!("{text}, where {}", values.join(" and ")) }
+}
+
+/// Names the cause if an unwanted datagram is a PING to a live member (MGP1-LIV-012).
+fn hint(sent: &Value, state: &Value) -> String {
+    let member = &state["members"][sent["to"].as_str().unwrap_or_default()];
+    match (sent["type"].as_str(), member["state"].as_str()) {
+        (Some("PING"), Some(state @ ("ALIVE" | "SUSPECT"))) => {
+            format!("; that member is {state}, so its probes must be GOSSIPs with a `pingId`")
+        }
+        _ => String::new(),
+    }
+}
+
+/// The datagram of the right type and destination that differs least from a pattern.
+fn closest(conditions: &[Condition], sent: &[Value]) -> Option<String> {
+    let candidates = sent.iter().rev().map(|sent| (sent, unmet(conditions, sent)));
+    let candidates = candidates.filter(|(_, unmet)| !unmet.iter().any(|it| is_headline(it)));
+    let (sent, unmet) = candidates.min_by_key(|(_, unmet)| unmet.len())?;
+    Some(format!("none; the closest was {}", describe_sent(sent, &unmet)))
+}
+
+/// The datagrams since the last `expect`, counted by type and destination.
+fn summary(sightings: &[Sighting<'_>]) -> String {
+    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+    for Sighting { datagram: sent, .. } in sightings {
+        let kind = sent.message["type"].as_str().unwrap_or_default();
+        *counts.entry(format!("{kind} to {}", sent.to)).or_default() += 1;
+    }
+    let parts: Vec<String> =
+        counts.into_iter().take(8).map(|(what, count)| format!("{count} {what}")).collect();
+    match parts.as_slice() {
+        [] => "none; the node sent nothing".to_owned(),
+        parts => format!("none; the node sent {}", parts.join(", ")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_datagram_is_explained_by_the_value_in_the_closest_one() {
+        let wanted = json!({"to": "a:1", "count": 1, "message": {
+            "type": "PONG", "data": {"pingId": {"$any": true}, "heartbeats": {"b:2": {"$ge": 20}}},
+        }});
+        let conditions = datagram_conditions(&wanted);
+        assert_eq!(
+            describe_datagram(&conditions),
+            "PONG to a:1 where data.heartbeats.b:2 is at least 20 and data.pingId is present"
+        );
+        let data = json!({"pingId": "q", "heartbeats": {"b:2": 3}});
+        let sent = ["PONG", "GOSSIP"]
+            .map(|kind| json!({"type": kind, "to": "a:1", "at": 7, "data": data}));
+        assert_eq!(
+            closest(&conditions, &sent).unwrap(),
+            "none; the closest was a PONG to a:1, sent at 7 ms, where data.heartbeats.b:2 is 3"
+        );
+    }
+}
