@@ -39,7 +39,9 @@ fn main() -> ExitCode {
         }
         Err(_) => 1,
     };
-    let mut cases: Vec<Arc<Case>> = cases::quick(seed).into_iter().map(Arc::new).collect();
+    // Every reference node has an adapter, through which its timelines run.
+    let cases = cases::quick(seed).into_iter().filter(|case| case.timeline().is_none());
+    let mut cases: Vec<Arc<Case>> = cases.map(Arc::new).collect();
     // The cases that wait start first, so that the other cases can use the CPUs meanwhile.
     cases.sort_by_key(|case| case.needs != Needs::Wire);
     let subjects: Vec<Arc<Subject>> = built_in().into_iter().map(Subject::new).collect();
@@ -125,7 +127,7 @@ impl Subject {
         let mut adapter = slot.take().map_or_else(|| self.implementation.adapter(), Ok)?;
         let outcome = run_case(&self.implementation, case, || match &case.procedure {
             Procedure::Adapter(procedure) => checks::record(|| procedure(adapter.as_mut())).into(),
-            Procedure::Wire(_) => {
+            Procedure::Wire(_) | Procedure::Timeline(_) => {
                 Outcome::from(Verdict::Error("this case needs a node process".to_owned()))
             }
         });

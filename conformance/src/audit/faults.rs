@@ -59,7 +59,7 @@ pub struct Fault {
     pub go: Option<Replacement>,
     /// Why no case can find this fault.
     pub survives: Option<String>,
-    /// Why no case over UDP can show it.
+    /// Why no peer can see it, or that it needs a local write or a wrong clock.
     pub udp: Option<String>,
     /// Whether `search` must find the fault too.
     #[serde(default)]

@@ -86,6 +86,33 @@ pub enum Way {
     Clusters,
 }
 
+/// A selection of test cases, and the number of failures after which the rest are skipped.
+type Stage = (fn(&Case) -> bool, Option<usize>);
+
+impl Way {
+    /// Returns the groups of cases to try. The first group is faster, and often enough.
+    fn stages(self) -> [Stage; 2] {
+        /// The optional cases check defaults or run the model.
+        fn is_written(case: &Case, needs: Needs) -> bool {
+            case.needs == needs && !case.is_optional && case.timeline().is_none()
+        }
+        match self {
+            Self::Udp(_) => [
+                (|case| is_written(case, Needs::Wire), None),
+                (|case| case.timeline().is_some(), Some(1)),
+            ],
+            Self::Adapter => [
+                (|case| is_written(case, Needs::Codec), Some(MAX_FAILURES)),
+                (|case| is_written(case, Needs::Core), Some(MAX_FAILURES)),
+            ],
+            Self::Clusters => [
+                (|case| case.id.starts_with(CASE_PREFIX), Some(1)),
+                (|case| is_written(case, Needs::Cluster), Some(1)),
+            ],
+        }
+    }
+}
+
 /// Runs the cases on a node with a fault or without one. Its command lacks the `omitted`
 /// placeholders.
 ///
@@ -99,38 +126,27 @@ pub fn find(
     fault: Option<&Fault>,
     omitted: &[&str],
 ) -> Result<FirstFailure, String> {
-    // The functions of an adapter are much faster than the state machine, and often enough.
-    let (node, groups, failures): (_, &[Needs], _) = match way {
-        Way::Udp(node) => (node, &[Needs::Wire], None),
-        Way::Adapter => (Base::Python, &[Needs::Codec, Needs::Core], Some(MAX_FAILURES)),
-        Way::Clusters => (Base::Python, &[Needs::Core, Needs::Cluster], Some(1)),
-    };
+    let node = if let Way::Udp(node) = way { node } else { Base::Python };
     let mut copy = Copy::of(node, repository, fault, omitted)?;
-    copy.implementation.limits.failures = failures;
     // Several audits run at once, and their nodes must not wait for each other to start.
     copy.implementation.limits.is_shared = true;
     let mut found = FirstFailure::default();
-    for needs in groups {
-        // The optional cases check defaults or run the model, which is tried only after the written
-        // cases.
-        let is_wanted = |case: &&Case| match (way, needs) {
-            (Way::Clusters, Needs::Core) => case.id.starts_with(CASE_PREFIX),
-            _ => case.needs == *needs && !case.is_optional,
-        };
-        let cases: Vec<&Case> = cases.iter().copied().filter(is_wanted).collect();
+    for (is_wanted, max_failures) in way.stages() {
+        copy.implementation.limits.failures = max_failures;
+        let cases = Vec::from_iter(cases.iter().copied().filter(|case| is_wanted(case)));
         if cases.is_empty() {
             continue;
         }
         let results = run::run(&[copy.implementation.clone()], &cases, 1, &Silent);
-        found = FirstFailure::of(&results, fault.is_some_and(Fault::is_advisory));
-        if found.case.is_some() {
-            break;
+        let first = FirstFailure::of(&results, fault.is_some_and(Fault::is_advisory));
+        if first.case.is_some() {
+            return Ok(first);
         }
         if let Some(part) = results.not_run.iter().find(|part| !part.asked) {
             return Err(part.why.clone());
         }
         let profile = fault.and_then(|it| requirements::find(&it.breaks)).map(|it| &it.profile);
-        found.is_partial = !omitted.is_empty()
+        found.is_partial |= !omitted.is_empty()
             && run::assess(&results, cases, |_| true).iter().any(|verdict| {
                 Some(&verdict.profile) == profile
                     && verdict.verdict != Conformance::Conformant

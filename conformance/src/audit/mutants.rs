@@ -149,8 +149,10 @@ pub fn measure(
     node.limits.jobs = UDP_JOBS;
     let (model, written): (Vec<&Case>, Vec<&Case>) =
         cases.iter().partition(|case| case.id.starts_with(CASE_PREFIX));
-    let (udp, mut adapter): (Vec<&Case>, Vec<&Case>) =
-        written.into_iter().partition(|case| case.needs == Needs::Wire);
+    let (udp, mut adapter): (Vec<&Case>, Vec<&Case>) = written
+        .into_iter()
+        .filter(|case| case.timeline().is_none())
+        .partition(|case| case.needs == Needs::Wire);
     // The cheapest cases come first.
     adapter.sort_by_key(|case| case.needs);
     let mut found = Finding::of(&run_on(node, &adapter));

@@ -38,6 +38,10 @@ pub(super) struct OpenAdapter {
 }
 
 impl OpenAdapter {
+    pub(super) fn offers(&self, needs: Needs) -> bool {
+        self.info.offers(needs)
+    }
+
     /// Returns whether several processes of the adapter can run at once. An adapter has to say so,
     /// because its processes could share a scratch file or a port.
     pub(super) fn allows_parallel_processes(&self) -> bool {
@@ -303,7 +307,7 @@ impl AdapterRun<'_> {
                     ..monitored.explain(verdict)
                 }
             }
-            (Procedure::Wire(_), None) => {
+            (Procedure::Wire(_) | Procedure::Timeline(_), None) => {
                 Verdict::Error("this case needs a node process".to_owned()).into()
             }
         });

@@ -171,6 +171,8 @@ pub fn assess<'a>(
                 let is_selected = is_selected(case);
                 let completion = match outcome {
                     Some(outcome) => completion_of(case, outcome)?,
+                    // No verdict needs a timeline over UDP, because an adapter shows more of it.
+                    None if case.timeline().is_some() => return None,
                     None => explain_absence(case, is_selected, claim, results),
                 };
                 Some(Applied { case, is_selected, outcome, completion })

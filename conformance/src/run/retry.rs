@@ -18,6 +18,8 @@ use crate::verdict::Verdict;
 const MAX_CONFIRMED: usize = 3;
 /// How many retries may be disturbed before the policy gives up.
 const MAX_DISTURBED: usize = 5;
+/// How often a timeline is played over UDP before it counts as not run.
+const MAX_TIMELINE_ATTEMPTS: usize = 6;
 /// The largest factor by which a retry lengthens the nodes' timers.
 const MAX_SLOWDOWN: u64 = 8;
 
@@ -111,6 +113,44 @@ impl RetryPolicy {
     }
 }
 
+/// Makes attempts at a timeline over UDP until they decide, and returns the outcome. A timeline cannot
+/// be slowed down, so it fails only if undisturbed attempts fail repeatedly at the same step.
+///
+/// `attempt` gets the step that has failed before, or 0, and replaces it by the step that fails now.
+pub(super) fn confirm_timeline(mut attempt: impl FnMut(&mut usize) -> (Outcome, Doubt)) -> Outcome {
+    let began = Instant::now();
+    let (mut first, mut step, mut failures) = (None, 0, Vec::new());
+    for count in 0..MAX_TIMELINE_ATTEMPTS {
+        // Hundreds of timelines must not make a run on a busy machine six times as long.
+        if count == MAX_TIMELINE_ATTEMPTS / 2 && failures.is_empty() {
+            break;
+        }
+        let (outcome, doubt) = attempt(&mut step);
+        let is_final = match (&outcome.verdict, doubt) {
+            (Verdict::Pass | Verdict::Skipped(_), _) | (Verdict::Fail(_), Doubt::None) => true,
+            (Verdict::Fail(_), _) => {
+                failures.push(step);
+                // The player cannot see every delay of the node's own timers on a busy machine.
+                let needed = if doubt == Doubt::Load { 3 } else { 2 };
+                failures.iter().filter(|earlier| **earlier == step).count() >= needed
+            }
+            _ => false,
+        };
+        if is_final {
+            let first_failure = first.as_deref().map(|first| excerpt(&what_went_wrong(first)));
+            let retry = first_failure.filter(|_| outcome.verdict == Verdict::Pass);
+            let retry = retry.map(|first_failure| Retry { slowdown: 1, first_failure });
+            return Outcome { retry, first_attempt: first, took: began.elapsed(), ..outcome };
+        }
+        // Only a failure without any sign of load can point to a race in the node.
+        if doubt == Doubt::Timing && matches!(outcome.verdict, Verdict::Fail(_)) {
+            first.get_or_insert(Box::new(outcome));
+        }
+    }
+    let reason = "not run, because delays on this machine spoiled every attempt".to_owned();
+    Outcome { took: began.elapsed(), ..Verdict::Skipped(reason).into() }
+}
+
 /// Leaves out the advice of an inconclusive attempt, because the retry has already followed it.
 fn what_went_wrong(attempt: &Outcome) -> String {
     match &attempt.verdict {
@@ -142,6 +182,37 @@ mod tests {
             )
         });
         (outcome, slowdowns)
+    }
+
+    /// Each attempt is the step that fails with the doubt about it, or `None` for a pass.
+    fn play(attempts: &[Option<(usize, Doubt)>]) -> (OutcomeStatus, usize) {
+        let mut count = 0;
+        let outcome = confirm_timeline(|step| {
+            count += 1;
+            let Some((failed, doubt)) = attempts[count - 1] else {
+                return (Verdict::Pass.into(), Doubt::None);
+            };
+            *step = failed;
+            let verdict = match doubt {
+                Doubt::Disturbed => Verdict::inconclusive("x", "y"),
+                _ => Verdict::fail("MGP1-LIV-001", "x", "y"),
+            };
+            (verdict.into(), doubt)
+        });
+        (outcome.status(), count)
+    }
+
+    #[test]
+    fn a_timeline_fails_only_if_the_same_step_fails_again() {
+        let at = |step| Some((step, Doubt::Timing));
+        assert_eq!(play(&[at(1), at(1)]), (OutcomeStatus::Fail, 2));
+        assert_eq!(play(&[at(1), at(2), None]), (OutcomeStatus::Pass, 3));
+        assert_eq!(play(&[Some((1, Doubt::Load)); 3]), (OutcomeStatus::Fail, 3));
+    }
+
+    #[test]
+    fn a_timeline_that_is_always_disturbed_is_not_run() {
+        assert_eq!(play(&[Some((1, Doubt::Disturbed)); 6]), (OutcomeStatus::Skipped, 3));
     }
 
     #[test]

@@ -1,23 +1,25 @@
 //! Runs test cases against node processes. The cases mostly wait, so many run at once.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::describe_speed;
 use super::outcome::{attempt_verdict, crash};
+use super::retry::confirm_timeline;
 use super::{
     CHECKED_REPLAYS, Doubt, History, NotRun, Outcome, OutcomeStatus, Part, Phase, Progress,
     Results, Scheduler, run_case,
 };
+use super::{describe_speed, missing_timing_placeholders};
 use crate::cases::{Case, Level, Procedure};
 use crate::implementation::Implementation;
 use crate::implementation::node::ready::swallowed_sigterm;
 use crate::lock;
-use crate::udp::{Node, Nodes, Timeout, UdpHarness};
+use crate::udp::{Node, Nodes, Timeout, UdpHarness, timeline};
 use crate::verdict::{CaseError, Verdict};
 
 /// After this many failures the remaining cases are skipped, so that a broken node takes seconds.
@@ -36,8 +38,11 @@ pub(super) struct UdpRun<'a> {
     outcomes: Vec<Outcome>,
     /// Why the shared node did not start, if it did not.
     start_error: Option<String>,
-    /// The number of cases that missed the deadline.
+    /// The numbers of written cases and of timelines that missed the deadline.
     missed: usize,
+    missed_timelines: usize,
+    /// Whether the node has a default that differs from chapter 11, and that its command cannot set.
+    has_other_default: AtomicBool,
     failures: AtomicUsize,
     /// The first basic case that failed. It blocks all later cases.
     failed_basic: OnceLock<(String, OutcomeStatus)>,
@@ -59,6 +64,8 @@ impl<'a> UdpRun<'a> {
             outcomes: Vec::new(),
             start_error: None,
             missed: 0,
+            missed_timelines: 0,
+            has_other_default: AtomicBool::new(false),
             failures: AtomicUsize::new(0),
             failed_basic: OnceLock::new(),
             took: Duration::ZERO,
@@ -70,8 +77,8 @@ impl<'a> UdpRun<'a> {
         self.run_and_notify(cases, &|_| ());
     }
 
-    /// Runs a batch of test cases, and calls `work` as soon as the remaining cases only watch slow
-    /// timers. The other cases therefore have the CPUs to themselves.
+    /// Runs a batch of test cases, and calls `work` once the only cases left are those that watch slow
+    /// timers. Any earlier, the CPU load of `work` would disturb the cases with fast timers.
     pub(super) fn run_and_then(&mut self, cases: &[&Case], work: impl FnOnce()) {
         let (finished, reports) = mpsc::channel();
         thread::scope(|scope| {
@@ -93,7 +100,13 @@ impl<'a> UdpRun<'a> {
         match start(self.implementation, self.slowdown) {
             Ok(nodes) => {
                 let outcomes = self.run_on(&nodes, cases, notify);
-                self.missed += cases.len() - outcomes.len();
+                let finished = BTreeSet::from_iter(outcomes.iter().map(|it| &it.case));
+                for case in cases.iter().filter(|case| !finished.contains(&case.id)) {
+                    match case.timeline() {
+                        Some(_) => self.missed_timelines += 1,
+                        None => self.missed += 1,
+                    }
+                }
                 self.outcomes.extend(outcomes);
             }
             Err(why) => self.start_error = Some(why),
@@ -111,19 +124,33 @@ impl<'a> UdpRun<'a> {
         let speed = describe_speed(&[implementation], nodes.slowdown());
         progress.begin(&implementation.name, &format!("UDP{speed}"), cases.len());
         let runner = UdpRunner { implementation, nodes, users: Mutex::default() };
+        // Timelines rely on the node's defaults where a placeholder is missing. Otherwise they need
+        // not wait for the slow cases that check those defaults.
+        let overlaps_slow_cases = cases.iter().any(|case| case.timeline().is_some())
+            && missing_timing_placeholders(implementation).is_empty();
         let phase = |case: &&Case| match case.level {
             Level::Basic => Phase::Prerequisite,
             // With --target, all cases share one node, so a case that disturbs the node must wait.
             _ if case.runs_last && implementation.target.is_some() => Phase::Last,
+            // The starts of their many nodes would disturb the written cases.
+            _ if case.timeline().is_some() => Phase::Last,
+            _ if case.watches_slow_timers && overlaps_slow_cases => Phase::Last,
             _ => Phase::Main,
         };
-        let jobs = [1, implementation.limits.jobs, 1];
+        let jobs = implementation.limits.jobs;
+        let jobs = [1, jobs, if implementation.target.is_some() { 1 } else { jobs }];
         let scheduler = Scheduler { jobs, deadline: Some(self.deadline), progress };
-        let mut outcomes = scheduler.run(cases, phase, |case| {
+        let mut longest_first = cases.to_vec();
+        longest_first.sort_by_cached_key(|case| match &case.procedure {
+            Procedure::Timeline(timeline) => Some(Reverse(timeline.0.data.duration())),
+            Procedure::Adapter(_) | Procedure::Wire(_) => None,
+        });
+        let mut outcomes = scheduler.run(&longest_first, phase, |case| {
             let outcome = self.run_unless_blocked(&runner, case);
             notify(case);
             outcome
         });
+        outcomes.sort_by_cached_key(|it| cases.iter().position(|case| case.id == it.case));
         runner.blame_shared_crashes(cases, &mut outcomes);
         if progress.needs_replay_commands() && implementation.target.is_none() {
             runner.check_replays(cases, &mut outcomes);
@@ -139,7 +166,16 @@ impl<'a> UdpRun<'a> {
         } else if self.failures.load(Ordering::Relaxed) >= max_failures {
             return blocked(format!("{max_failures} other cases failed (--max-failures)"));
         }
+        if case.timeline().is_some() && self.has_other_default.load(Ordering::Relaxed) {
+            let reason =
+                "the node has other defaults than chapter 11, and lacks a timing placeholder";
+            return run_case(self.implementation, case, || Verdict::Skipped(reason.to_owned()));
+        }
         let outcome = runner.run(case);
+        if matches!(&outcome.verdict, Verdict::Fail(it) if it.is_about_default) {
+            let lacks_one = !missing_timing_placeholders(self.implementation).is_empty();
+            self.has_other_default.store(lacks_one, Ordering::Relaxed);
+        }
         let has_failed = outcome.status() == OutcomeStatus::Fail;
         self.failures.fetch_add(usize::from(has_failed), Ordering::Relaxed);
         // A datagram that violates an unrelated requirement does not affect the other cases.
@@ -162,6 +198,12 @@ impl<'a> UdpRun<'a> {
         }
         if self.missed > 0 {
             not_run.push(NotRun::out_of_time(name, Part::Udp, limits.run, self.missed));
+        }
+        if self.missed_timelines > 0 {
+            // A time limit that was enough for the written cases must not fail a run.
+            let (left, limit) = (self.missed_timelines, limits.run.as_secs());
+            let why = format!("{left} timelines did not run within {limit} s (--run-timeout)");
+            not_run.push(NotRun::by_choice(name, Part::Udp, why));
         }
         let blocked = self.outcomes.iter().filter(|outcome| outcome.is_blocked).count();
         if let Some((basic, OutcomeStatus::Known)) = self.failed_basic.get().filter(|_| blocked > 0)
@@ -213,6 +255,15 @@ struct UdpRunner<'a> {
 
 impl UdpRunner<'_> {
     fn run(&self, case: &Case) -> Outcome {
+        if let Procedure::Timeline(timeline) = &case.procedure {
+            return run_case(self.implementation, case, || {
+                confirm_timeline(|step| {
+                    let play =
+                        |harness: &UdpHarness<'_>| timeline::attempt(harness, &timeline.0, step);
+                    self.attempt_with(case, &self.nodes.for_timeline(), play)
+                })
+            });
+        }
         self.nodes.retries.run(self.nodes.slowdown(), |slowdown| {
             let slower = slowdown.map(|factor| self.nodes.slower(factor));
             let mut doubt = Doubt::None;
@@ -229,6 +280,15 @@ impl UdpRunner<'_> {
         let Procedure::Wire(procedure) = &case.procedure else {
             return (Verdict::Error("this case needs an adapter".to_owned()).into(), Doubt::None);
         };
+        self.attempt_with(case, nodes, procedure)
+    }
+
+    fn attempt_with(
+        &self,
+        case: &Case,
+        nodes: &Nodes,
+        procedure: impl FnOnce(&UdpHarness<'_>) -> Result<(), CaseError>,
+    ) -> (Outcome, Doubt) {
         let mut harness = UdpHarness::new(&case.id, nodes);
         // A node that lacks something basic should not take a minute to show it.
         if case.level == Level::Basic {

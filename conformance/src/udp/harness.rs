@@ -135,6 +135,10 @@ impl<'a> UdpHarness<'a> {
         }
     }
 
+    pub(super) fn log(&self) -> DatagramLog {
+        self.log.clone()
+    }
+
     /// Returns the nodes that the case has started or shared so far.
     pub fn used_nodes(&self) -> Vec<Arc<Node>> {
         lock(&self.used).clone()

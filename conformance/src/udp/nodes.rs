@@ -165,6 +165,11 @@ impl Nodes {
         }
     }
 
+    /// New nodes for one attempt at a timeline. Many starts at once would make every attempt late.
+    pub(crate) fn for_timeline(&self) -> Self {
+        Self { limits_starts: true, ..self.slower(1) }
+    }
+
     /// The factor by which all times are longer than on an idle machine.
     pub fn slowdown(&self) -> u64 {
         self.slowdown

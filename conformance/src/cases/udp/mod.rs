@@ -35,7 +35,9 @@ mod takeovers;
 mod vectors;
 
 use super::seed::Seed;
-use super::{Case, Level, declare};
+use super::{Case, Level, Needs, OVER_UDP, Procedure, UdpTimeline, declare};
+use crate::spec::fixtures::Vector;
+use crate::udp::timeline::{Script, playable};
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
 
 /// Returns all cases in the order in which a report lists their failures. The cases that many other
@@ -67,10 +69,27 @@ pub(super) fn cases(seed: Seed) -> Vec<Case> {
         takeovers::cases(),
         contents::cases(seed),
         ipv6::cases(),
+        timelines(),
     ]
     .into_iter()
     .flatten()
     .collect()
+}
+
+/// Returns a case for each timeline that a peer can play. The timeline's own id selects it too.
+fn timelines() -> Vec<Case> {
+    let case = |vector: Vector<Script>| {
+        let mut case = declare(&format!("{}{OVER_UDP}", vector.id), &vector.fault)
+            .of_vector(vector.requirements.clone(), Vec::new())
+            .at_level(Level::Timeline)
+            .conditional();
+        // A node that sends no requests gets no responses in practice.
+        if vector.data.has_sync_response() {
+            case = case.needs_profile("anti-entropy");
+        }
+        case.complete(Needs::Wire, Procedure::Timeline(UdpTimeline(vector)))
+    };
+    playable().into_iter().map(case).collect()
 }
 
 /// Sends a sign of life from each member.

@@ -53,6 +53,7 @@ enum Kind {
     Cluster,
     Model,
     Udp,
+    UdpTimeline,
 }
 
 impl Kind {
@@ -62,6 +63,7 @@ impl Kind {
             Needs::Core if matches("MGP1-ERR-004/sequence*", &case.id) => Self::Model,
             Needs::Core => Self::Core,
             Needs::Cluster => Self::Cluster,
+            Needs::Wire if case.timeline().is_some() => Self::UdpTimeline,
             Needs::Wire => Self::Udp,
         }
     }

@@ -65,6 +65,9 @@ pub fn check(command: &CommandLine) -> Result<(), TemplateError> {
 
 /// The times of a node with these settings. Times without a placeholder have their defaults.
 pub fn timing(command: &CommandLine, settings: &NodeSettings) -> Timing {
+    if let Some(timing) = settings.exact_timing {
+        return timing;
+    }
     let gossip_interval_ms = settings.gossip_interval_ms;
     let default = Timing::scaled(1_000);
     if settings.has_default_timing || !command.has("gossip_interval_ms") {
@@ -118,11 +121,30 @@ pub fn not_offered(command: &CommandLine, settings: &NodeSettings) -> Option<Str
         ("lease_ms", settings.lease_ms.is_some()),
     ];
     let needed = needs.into_iter().filter(|(_, is_needed)| *is_needed).map(|(name, _)| name);
-    let mut needed = needed.chain(settings.limits.iter().map(|(name, _)| *name));
-    let missing = needed
-        .find(|name| !command.has(name))
-        .or_else(|| timing(command, settings).too_short_for(settings.gossip_interval_ms))?;
+    let defaults = times(Timing::scaled(1_000));
+    let exact =
+        settings.exact_timing.into_iter().flat_map(times).filter(|it| !defaults.contains(it));
+    let mut needed =
+        needed.chain(settings.limits.iter().copied().chain(exact).map(|(name, _)| name));
+    let missing = needed.find(|name| !command.has(name)).or_else(|| {
+        let wanted =
+            settings.exact_timing.map_or(settings.gossip_interval_ms, |it| it.gossip_interval);
+        timing(command, settings).too_short_for(wanted)
+    })?;
     Some(format!("the command has no {{{missing}}}"))
+}
+
+/// Returns each timeout and interval with its placeholder.
+fn times(timing: Timing) -> [(&'static str, u64); 7] {
+    [
+        ("gossip_interval_ms", timing.gossip_interval),
+        ("suspect_timeout_ms", timing.suspect_timeout),
+        ("failure_timeout_ms", timing.failure_timeout),
+        ("verify_timeout_ms", timing.verify_timeout),
+        ("reconnect_interval_ms", timing.reconnect_interval),
+        ("dead_retention_ms", timing.dead_retention),
+        ("sync_interval_ms", timing.sync_interval),
+    ]
 }
 
 /// The values of all placeholders.
@@ -139,7 +161,7 @@ pub fn values(settings: &NodeSettings, timing: Timing) -> Values {
         values.map(|(_, value)| value.to_string()).collect()
     };
     let time = |value: u64| if settings.has_default_timing { Vec::new() } else { one(&value) };
-    Values::from([
+    let mut values = Values::from([
         ("id", one(&settings.id)),
         ("host", one(&settings.listen.ip())),
         ("port", one(&settings.listen.port())),
@@ -163,19 +185,14 @@ pub fn values(settings: &NodeSettings, timing: Timing) -> Values {
             },
         ),
         ("lease_ms", settings.lease_ms.iter().map(u64::to_string).collect()),
-        ("gossip_interval_ms", time(timing.gossip_interval)),
-        ("suspect_timeout_ms", time(timing.suspect_timeout)),
-        ("failure_timeout_ms", time(timing.failure_timeout)),
-        ("verify_timeout_ms", time(timing.verify_timeout)),
-        ("reconnect_interval_ms", time(timing.reconnect_interval)),
-        ("dead_retention_ms", time(timing.dead_retention)),
-        ("sync_interval_ms", time(timing.sync_interval)),
         ("max_members", limit("max_members")),
         ("max_entries", limit("max_entries")),
         ("max_tombstones", limit("max_tombstones")),
         ("remembered_retention_ms", limit("remembered_retention_ms")),
         ("tombstone_retention_ms", limit("tombstone_retention_ms")),
-    ])
+    ]);
+    values.extend(times(timing).map(|(name, value)| (name, time(value))));
+    values
 }
 
 #[cfg(test)]

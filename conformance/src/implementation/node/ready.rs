@@ -245,7 +245,8 @@ fn invalid_datagram(reason: &str, from: SocketAddr, bytes: &[u8]) -> String {
 /// A PING. The suite does not answer the probe that follows, so it does not become a member.
 fn ping(own: SocketAddr, settings: &NodeSettings) -> Vec<u8> {
     let (id, now) = (format!("{:016x}", rand::random::<u64>()), wall_ms());
-    let mut ping = message::envelope("PING", "probe", own, now, now, json!({"pingId": id}));
+    let address = settings.readiness_address.unwrap_or(own);
+    let mut ping = message::envelope("PING", "probe", address, now, now, json!({"pingId": id}));
     if !settings.cluster.is_empty() {
         ping["cluster"] = json!(settings.cluster);
     }

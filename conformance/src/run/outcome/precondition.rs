@@ -133,7 +133,9 @@ fn confirmed(seen: &Replay, adapter: &mut dyn Adapter) -> Option<Violation> {
 fn run(case: &Case, adapter: &mut dyn Adapter) -> Verdict {
     match &case.procedure {
         Procedure::Adapter(procedure) => record(|| procedure(adapter)).0,
-        Procedure::Wire(_) => Verdict::Error("this case needs a node process".to_owned()),
+        Procedure::Wire(_) | Procedure::Timeline(_) => {
+            Verdict::Error("this case needs a node process".to_owned())
+        }
     }
 }
 

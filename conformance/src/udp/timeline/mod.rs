@@ -1,0 +1,148 @@
+//! Plays the timelines of `fixtures/README.md` against a node's process, at normal speed.
+//!
+//! Each attempt gets a new node and a socket for each address of the timeline. The player checks
+//! what a peer can see, allows for small delays, and measures the delays that really occurred. It
+//! reaches the node only through a [`Link`], so the tests can run it in virtual time.
+
+mod player;
+mod reading;
+mod script;
+mod sockets;
+mod stage;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+pub(crate) use script::Script;
+
+use super::UdpHarness;
+use crate::implementation::NodeSettings;
+use crate::spec::fixtures::{Vector, load};
+use crate::spec::requirements;
+use crate::verdict::CaseError;
+
+/// An attempt with a longer delay, in milliseconds, is disturbed, and its result does not count.
+const MAX_LATENESS: u64 = 80;
+
+/// The timelines without an [obstacle](Script::obstacle) that only work in virtual time.
+const NOT_OVER_UDP: &[&str] = &[
+    // Their digests depend on timestamps that have to move with the clock.
+    "MGP1-SYN-001/digests-after-eviction",
+    "MGP1-SYN-001/digests-after-expiry",
+    "MGP1-SYN-001/digests-of-all-kinds",
+    "MGP1-SYN-003/replaced-tombstone",
+    // They test a boundary to the millisecond.
+    "MGP1-STO-007/future-edge",
+    "MGP1-STO-010/expired-registration-edge",
+    "MGP1-STO-010/expired-tombstone-edge",
+    // No peer can see when the node becomes synchronized.
+    "MGP1-LEA-005/before-the-deadline",
+    "MGP1-LEA-005/first-node",
+    // The only peer cannot read the state without changing it.
+    "MGP1-LIV-004/twice",
+    "MGP1-NET-002/probe-is-closed",
+];
+
+/// Returns the timelines that can be played over UDP.
+pub(crate) fn playable() -> Vec<Vector<Script>> {
+    let mut vectors = load::<Script>().0;
+    vectors.retain(|it| it.data.obstacle().is_none() && !NOT_OVER_UDP.contains(&it.id.as_str()));
+    vectors
+}
+
+/// The player's access to the node and to the clock.
+trait Link {
+    /// Returns the wall clock in milliseconds, which is also the node's.
+    fn wall(&self) -> u64;
+    /// Sends a datagram to the node.
+    fn send(&mut self, from: SocketAddr, datagram: &[u8]);
+    /// Returns the node's next datagram with its destination, or nothing once the wall clock has
+    /// reached `until` and no datagram is left.
+    fn receive(&mut self, until: u64) -> Option<(SocketAddr, Vec<u8>)>;
+}
+
+/// The addresses of one attempt, and what the player must know about its node.
+struct Layout {
+    node: SocketAddr,
+    /// The seeds other than the node itself.
+    seeds: Vec<SocketAddr>,
+    /// The source of the [barriers](super::order).
+    barrier: SocketAddr,
+    /// A peer that joins at the end if no other peer can read the state.
+    observer: Option<SocketAddr>,
+    /// The number of addresses in the timeline.
+    addresses: usize,
+    cluster: String,
+    /// A quarter of the `gossipInterval`.
+    tick: u64,
+    /// Whether the timeline applies only to a node with the profile `leases`.
+    has_leases: bool,
+    /// Whether a deadline counts from the node's start, which is earlier than the first step.
+    depends_on_start: bool,
+}
+
+impl Layout {
+    /// Returns the layout, the timeline and the node's settings with the addresses of one attempt.
+    fn new(
+        vector: &Vector<Script>,
+        moved: &BTreeMap<SocketAddr, SocketAddr>,
+        barrier: SocketAddr,
+        observer: Option<SocketAddr>,
+    ) -> Result<(Self, Script, NodeSettings), CaseError> {
+        let (script, node) = (vector.data.at_addresses(moved), moved[&script::NODE]);
+        let settings = script
+            .settings(node)
+            .ok_or_else(|| CaseError::Invalid("an unknown parameter".to_owned()))?;
+        let seeds = Vec::from_iter(settings.seeds.iter().copied().filter(|seed| *seed != node));
+        let has_leases =
+            requirements::find(&vector.requirements[0]).is_some_and(|it| it.profile == "leases");
+        let layout = Self {
+            node,
+            barrier,
+            observer: observer.filter(|_| settings.cluster.is_empty()),
+            addresses: moved.len(),
+            cluster: settings.cluster.clone(),
+            tick: settings.exact_timing.map_or(0, |timing| timing.gossip_interval.div_ceil(4)),
+            has_leases,
+            depends_on_start: settings.lease_ms.is_some()
+                || script.has_short_retention()
+                || has_leases && seeds.is_empty(),
+            seeds,
+        };
+        Ok((layout, script, settings))
+    }
+}
+
+/// How one attempt ended.
+struct Play {
+    result: Result<(), CaseError>,
+    /// The index of the step that failed, or of the last step.
+    step: usize,
+    /// The longest delay that the player had not planned, in milliseconds.
+    lateness: u64,
+    /// How many expectations a peer could see well enough to confirm them.
+    checks: usize,
+}
+
+/// Makes one attempt. `step` is the first step at which the player reads the node's state. After a
+/// violation, it is the step that failed.
+pub(crate) fn attempt(
+    harness: &UdpHarness<'_>,
+    vector: &Vector<Script>,
+    step: &mut usize,
+) -> Result<(), CaseError> {
+    let play = sockets::with_node(harness, vector, |layout, script, link| {
+        player::play(script, &vector.requirements[0], layout, link, *step)
+    })?;
+    match play.result {
+        Ok(()) | Err(CaseError::Violated(_)) if play.lateness > MAX_LATENESS => {
+            Err(CaseError::disturbed(format!("delays of at most {MAX_LATENESS} ms")))
+        }
+        Ok(()) if play.checks == 0 => Err(CaseError::Skipped(
+            "no peer could see the state that the timeline expects".to_owned(),
+        )),
+        result => result.inspect_err(|_| *step = play.step),
+    }
+}

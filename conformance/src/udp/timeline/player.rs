@@ -1,0 +1,443 @@
+//! Plays the steps of a timeline in real time, and checks what a peer can see of each.
+
+use std::ops::Range;
+
+use serde_json::{Value, json};
+
+use super::reading::{self, Finding, Freedom, Subject};
+use super::script::{Script, is_visible};
+use super::stage::{self, HANDLING, Stage};
+use super::{Layout, Link, Play};
+use crate::checks;
+use crate::spec::fixtures::{Arrival, Expect, PeerSpec, TimelineStep, WaitingTimeline, one_peer};
+use crate::verdict::{CaseError, Violation};
+use crate::virtual_time::{SentDatagram, Sighting, TimelinePeers, check_sent, flattened};
+
+/// An expectation may hold this many milliseconds before or after its time.
+const SLACK: u64 = 100;
+/// The pause between two readings of a step that waits, in milliseconds.
+const POLL_INTERVAL: u64 = 25;
+/// How long a node that answers PINGs may take to send its first datagram, in milliseconds.
+const START_TIMEOUT: u64 = 3_000;
+/// How many of the steps before a failure the report shows.
+const SHOWN_STEPS: usize = 8;
+
+/// Plays a timeline whose addresses are those of `layout`. It reads the node's state only from the
+/// step `first_read` on, so that a second attempt can rule out the readings as a cause.
+pub(super) fn play(
+    script: &Script,
+    requirement: &str,
+    layout: &Layout,
+    link: &mut dyn Link,
+    first_read: usize,
+) -> Play {
+    let began = first_datagram(layout, link).and_then(|first| {
+        let [updated, origin] =
+            ["updated", "timestamp"].map(|it| first.message[it].as_u64().unwrap_or_default());
+        Ok((script.at_time(updated, origin).parse()?, first, updated, origin))
+    });
+    let (vector, first, updated, origin) = match began {
+        Ok(began) => began,
+        Err(error) => return Play { result: Err(error), step: 0, lateness: 0, checks: 0 },
+    };
+    let observer = layout.observer.map(|address| PeerSpec {
+        id: "observer".to_owned(),
+        address,
+        ..one_peer().remove(0)
+    });
+    let peers = Vec::from_iter(vector.timeline.peers.iter().cloned().chain(observer));
+    let mut stage = Stage::new(link, layout, TimelinePeers::new(&peers, updated), origin);
+    if layout.depends_on_start {
+        stage.lateness = origin.saturating_sub(updated);
+    }
+    stage.take(SentDatagram { at: 0, ..first });
+    let mut player = Player {
+        stage,
+        vector: &vector,
+        requirement,
+        first_read,
+        postponed: 0,
+        drift: 0,
+        last_input: 0,
+        checked: (0, 0),
+        windows: Vec::new(),
+        checks: 0,
+        step: 0,
+    };
+    let result = player.run().map_err(|error| player.explain(error));
+    Play { result, step: player.step, lateness: player.stage.lateness, checks: player.checks }
+}
+
+/// Returns the node's first datagram, whose `timestamp` is the time of the first step.
+fn first_datagram(layout: &Layout, link: &mut dyn Link) -> Result<SentDatagram, CaseError> {
+    let end = link.wall() + START_TIMEOUT;
+    while link.wall() < end {
+        if layout.seeds.is_empty() {
+            let ping =
+                layout.own_message(layout.barrier, "PING", link.wall(), json!({"pingId": "start"}));
+            link.send(layout.barrier, ping.to_string().as_bytes());
+        }
+        if let Some(first) =
+            link.receive(link.wall() + SLACK).and_then(|(to, it)| stage::decode(to, it, 0))
+        {
+            return Ok(first);
+        }
+    }
+    Err(CaseError::Skipped("the node sent nothing to its seeds".to_owned()))
+}
+
+/// The datagrams that the patterns of one step are about.
+struct Window {
+    step: usize,
+    expect: Expect,
+    /// The places in [`Stage::seen`], and the times of the script.
+    places: Range<usize>,
+    times: Range<u64>,
+}
+
+struct Player<'a> {
+    stage: Stage<'a>,
+    vector: &'a WaitingTimeline,
+    requirement: &'a str,
+    first_read: usize,
+    /// How long the steps with `within` have waited.
+    postponed: u64,
+    /// The most that an input has been behind its time, because earlier inputs had to settle.
+    drift: u64,
+    /// The time of the last input.
+    last_input: u64,
+    /// The place in [`Stage::seen`] and the time at which the last `expect` ended.
+    checked: (usize, u64),
+    /// Windows that are checked once no further datagram can belong to them.
+    windows: Vec<Window>,
+    /// How many expectations were visible enough to fail.
+    checks: usize,
+    /// The index of the step that is being played or checked.
+    step: usize,
+}
+
+impl Player<'_> {
+    fn run(&mut self) -> Result<(), CaseError> {
+        let seeds = &self.stage.layout.seeds;
+        let are_probed =
+            |stage: &Stage<'_>| seeds.iter().all(|seed| stage.peers.probed().any(|to| to == *seed));
+        self.stage.run_until(self.stage.layout.tick, are_probed);
+        self.stage.settle();
+        for index in 0..self.vector.waits.len() {
+            self.step = index;
+            self.play_step(index)?;
+            self.check_windows()?;
+        }
+        if let Some(last) = self.windows.last() {
+            self.stage.wait_until(last.times.end + self.slack_after() + HANDLING);
+            // A node that has been paused must first send what is overdue.
+            self.stage.settle();
+        }
+        self.check_windows()
+    }
+
+    /// How long after its time an expectation may hold.
+    fn slack_after(&self) -> u64 {
+        SLACK + self.drift
+    }
+
+    fn requirement_of(&self, step: usize) -> &str {
+        self.vector.timeline.steps[step].requirement.as_deref().unwrap_or(self.requirement)
+    }
+
+    fn play_step(&mut self, index: usize) -> Result<(), CaseError> {
+        let vector = self.vector;
+        let (step, within) = (&vector.timeline.steps[index], vector.waits[index]);
+        let at = step.at + self.postponed;
+        let mut pending = step.expect.as_ref().map(reading::expectations).unwrap_or_default();
+        if index < self.first_read && within == 0 {
+            pending.clear();
+        }
+        let changes_peers =
+            !(step.silence.is_empty() && step.speak.is_empty() && step.change.is_empty());
+        let has_input = changes_peers || step.receive.is_some();
+        // The state may have been as expected until just now.
+        if !pending.is_empty()
+            && step.receive.is_none()
+            && within == 0
+            && at > self.last_input + SLACK
+            && at > self.stage.planned + SLACK
+        {
+            self.stage.wait_until(at - SLACK);
+            let findings = self.look(&mut pending);
+            keep_contradicted(&mut pending, &findings);
+        }
+        self.stage.wait_until(at);
+        if has_input {
+            self.give_input(step, at)?;
+        }
+        let Some(expect) = &step.expect else { return Ok(()) };
+        let waited = self.wait_for(expect, pending, at, within)?;
+        self.postponed += waited;
+        let (place, time) =
+            std::mem::replace(&mut self.checked, (self.stage.seen.len(), at + waited));
+        self.add_window(expect.clone(), place..self.checked.0, time..self.checked.1);
+        if index + 1 == vector.waits.len() {
+            self.watch_dead_members(expect);
+        }
+        Ok(())
+    }
+
+    fn add_window(&mut self, expect: Expect, places: Range<usize>, times: Range<u64>) {
+        if !(expect.sent.is_empty() && expect.not_sent.is_empty()) {
+            self.windows.push(Window { step: self.step, expect, places, times });
+        }
+    }
+
+    fn give_input(&mut self, step: &TimelineStep, at: u64) -> Result<(), CaseError> {
+        self.stage.peers.change(step)?;
+        let Stage { peers, steady, .. } = &mut self.stage;
+        steady.retain(|address| peers.get(*address).is_some_and(|peer| peer.answers));
+        (self.last_input, self.drift) = (at, self.drift.max(self.stage.planned.saturating_sub(at)));
+        let Some(arrival) = &step.receive else { return Ok(()) };
+        if !self.continues_greetings(self.step) {
+            self.stage.let_replies_settle();
+        }
+        self.stage.measure();
+        self.stage.sender = Some(arrival.from);
+        let datagram = self.datagram(step, arrival)?;
+        self.stage.deliver(arrival.from, datagram);
+        if !self.continues_greetings(self.step + 1) {
+            self.stage.settle();
+            self.stage.sender = None;
+        }
+        Ok(())
+    }
+
+    /// Returns whether a step and the one before it are empty GOSSIPs of different peers at the same
+    /// time. Their order does not matter, and a long series of them must not take long.
+    fn continues_greetings(&self, index: usize) -> bool {
+        let greeter = |step: &TimelineStep| {
+            let Arrival { from, message, .. } = step.receive.as_ref()?;
+            let is_empty = *message == Some(json!({"type": "GOSSIP", "data": {}}));
+            Some(*from).filter(|from| is_empty && self.stage.peers.get(*from).is_some())
+        };
+        let steps = &self.vector.timeline.steps;
+        let Some([first, second]) = index.checked_sub(1).and_then(|it| steps.get(it..=index))
+        else {
+            return false;
+        };
+        // Until the host has a member, the node probes only one of its addresses (MGP1-DIS-006).
+        !self.stage.answers.is_empty()
+            && first.at == second.at
+            && first.expect.is_none()
+            && greeter(first).zip(greeter(second)).is_some_and(|(one, other)| one != other)
+    }
+
+    /// Returns the datagram of a step, and notes what it tells the node about its sender.
+    fn datagram(&mut self, step: &TimelineStep, arrival: &Arrival) -> Result<Vec<u8>, CaseError> {
+        let Some(message) = &arrival.message else {
+            let digits = arrival.datagram.as_deref().unwrap_or_default();
+            return hex::decode(digits).map_err(|why| CaseError::Invalid(why.to_string()));
+        };
+        let requirement = self.requirement_of(self.step);
+        let message =
+            self.stage.peers.fill_in(message, arrival.from, self.stage.wall(), requirement)?;
+        let outcome = step.expect.as_ref().and_then(|expect| expect.outcome.as_ref());
+        let is_rejected = outcome.is_some_and(|it| it["verdict"] == "rejected");
+        if let Some(address) =
+            message["address"].as_str().and_then(|it| it.parse().ok()).filter(|_| !is_rejected)
+        {
+            self.stage.sender = Some(address);
+            let has_restarted = self
+                .stage
+                .answers
+                .get(&address)
+                .is_some_and(|it| it["updated"] != message["updated"]);
+            if message["type"] == "PONG" {
+                self.stage.note_answer(address, &message);
+            }
+            if has_restarted || message["type"] == "PONG" || message["type"] == "MEMBERSHIP" {
+                self.stage.doubted.insert(address);
+            }
+        }
+        Ok(message.to_string().into_bytes())
+    }
+
+    /// Reads the state, and removes the expectations that hold. Returns the findings about the rest.
+    fn look(&mut self, pending: &mut Vec<(Subject, Value)>) -> Vec<Finding> {
+        if pending.is_empty() {
+            return Vec::new();
+        }
+        let freedom = self.freedom();
+        let mut findings = reading::read(&mut self.stage, pending, freedom);
+        self.checks += findings.iter().filter(|it| **it != Finding::Invisible).count();
+        let mut holds = findings.iter().map(|it| *it == Finding::Holds);
+        pending.retain(|_| holds.next() == Some(false));
+        findings.retain(|it| *it != Finding::Holds);
+        findings
+    }
+
+    fn freedom(&self) -> Freedom {
+        let steps = &self.vector.timeline.steps;
+        let step = &steps[self.step];
+        let counts_datagrams = step.expect.as_ref().is_some_and(|it| !it.sent.is_empty());
+        match steps.get(self.step + 1) {
+            _ if counts_datagrams && self.stage.planned < step.at + self.postponed => Freedom::None,
+            None if !counts_datagrams => Freedom::Join,
+            Some(next) if next.at < step.at + 3 * self.stage.layout.tick + SLACK => Freedom::None,
+            _ => Freedom::Probe,
+        }
+    }
+
+    /// Reads the state until it is as expected. Returns how much of `within` that has taken.
+    fn wait_for(
+        &mut self,
+        expect: &Expect,
+        mut pending: Vec<(Subject, Value)>,
+        at: u64,
+        within: u64,
+    ) -> Result<u64, CaseError> {
+        // Without a visible sign, the step has to allow for the slowest correct node.
+        let has_sign = is_visible(&Expect { not_sent: Vec::new(), ..expect.clone() });
+        let mut time = at;
+        loop {
+            let findings = self.look(&mut pending);
+            let is_sent = || {
+                let (places, times) = (self.checked.0..self.stage.seen.len(), self.checked.1..time);
+                let expect = Expect { sent: expect.sent.clone(), ..Expect::default() };
+                self.check_window(&Window { step: self.step, expect, places, times }).is_ok()
+            };
+            let is_waiting = time < at + within && !(has_sign && pending.is_empty() && is_sent());
+            let is_over = time >= at + within + self.slack_after();
+            if !is_waiting {
+                keep_contradicted(&mut pending, &findings);
+                match findings.into_iter().find(|it| matches!(it, Finding::Contradicts { .. })) {
+                    Some(Finding::Contradicts { expected, actual, evidence }) if is_over => {
+                        let violation =
+                            Violation::new(self.requirement_of(self.step), expected, actual);
+                        return Err(Violation { evidence, ..violation }.into());
+                    }
+                    Some(_) => {}
+                    None => return Ok(within.min(time - at)),
+                }
+            }
+            time = self.stage.planned.max(time + POLL_INTERVAL);
+            self.stage.wait_until(time);
+        }
+    }
+
+    /// A question cannot tell a DEAD member from an unverified one, but only the unverified member
+    /// gets GOSSIPs (MGP1-LIV-012).
+    fn watch_dead_members(&mut self, expect: &Expect) {
+        let is_hidden = |address| {
+            self.stage.doubted.contains(address)
+                && self.stage.peers.get(*address).is_some_and(|it| !it.answers)
+        };
+        let expectations = reading::expectations(expect);
+        let unwanted = expectations.iter().filter_map(|(subject, wanted)| match subject {
+            Subject::Member(address)
+                if (wanted.is_null() || wanted["state"] == "DEAD") && is_hidden(address) =>
+            {
+                Some(json!({"to": address, "message": {"type": "GOSSIP"}}))
+            }
+            _ => None,
+        });
+        let not_sent = Vec::from_iter(unwanted);
+        if !not_sent.is_empty() {
+            let (place, time) = self.checked;
+            let end = time + 3 * self.stage.layout.tick + SLACK + self.slack_after();
+            self.stage.wait_until(end);
+            self.add_window(
+                Expect { not_sent, ..Expect::default() },
+                place..self.stage.seen.len(),
+                time..end,
+            );
+        }
+    }
+
+    fn check_windows(&mut self) -> Result<(), CaseError> {
+        let (now, slack) = (self.stage.planned, self.slack_after() + HANDLING);
+        for window in Vec::from_iter(self.windows.extract_if(.., |it| it.times.end + slack <= now))
+        {
+            self.checks += 1;
+            self.check_window(&window).inspect_err(|_| self.step = window.step)?;
+        }
+        Ok(())
+    }
+
+    /// A timer's datagram near an edge of the window may count or not.
+    fn check_window(
+        &self,
+        Window { step, expect, places, times }: &Window,
+    ) -> Result<(), CaseError> {
+        let after = self.slack_after();
+        let surely = times.start + after..times.end.saturating_sub(SLACK);
+        let possibly = times.start.saturating_sub(SLACK)..=times.end + after;
+        let sightings = self.stage.seen.iter().enumerate().filter_map(|(place, seen)| {
+            let (datagram, is_inside) = (&seen.datagram, places.contains(&place));
+            let is_certain = is_inside && (seen.is_reaction || surely.contains(&datagram.at));
+            let is_possible = is_inside || !seen.is_reaction && possibly.contains(&datagram.at);
+            is_possible.then(|| Sighting {
+                datagram,
+                readings: readings(datagram, after),
+                is_certain,
+            })
+        });
+        let sightings = Vec::from_iter(sightings);
+        // A timeline over UDP checks only a part of its requirement, so it earns no credit.
+        checks::record(|| check_sent(self.requirement_of(*step), expect, &sightings, &Value::Null))
+            .0
+    }
+
+    /// Adds the time, the steps and the last inputs to a violation.
+    fn explain(&self, error: CaseError) -> CaseError {
+        let steps = &self.vector.timeline.steps[..=self.step];
+        let at = steps[self.step].at;
+        let CaseError::Violated(mut violation) = error.map_actual(|it| format!("at {at} ms: {it}"))
+        else {
+            return CaseError::Invalid(format!("the step at {at} ms cannot be played"));
+        };
+        let described = Vec::from_iter(steps.iter().filter_map(describe));
+        violation.steps = described[described.len().saturating_sub(SHOWN_STEPS)..].to_vec();
+        let inputs = steps.iter().filter(|step| step.receive.is_some()).count();
+        let delivered = self.stage.evidence.iter().take(inputs).skip(inputs.saturating_sub(2));
+        violation.evidence.splice(0..0, delivered.cloned());
+        CaseError::Violated(violation)
+    }
+}
+
+/// Drops the expectations that may hold now, because a later reading could not refute that.
+fn keep_contradicted(pending: &mut Vec<(Subject, Value)>, findings: &[Finding]) {
+    let mut findings = findings.iter();
+    pending.retain(|_| matches!(findings.next(), Some(Finding::Contradicts { .. })));
+}
+
+/// Returns a datagram, followed by copies whose ages and countdowns differ by up to `slack`.
+fn readings(datagram: &SentDatagram, slack: u64) -> Vec<Value> {
+    let exact = flattened(datagram);
+    let shifted = |by: i64| {
+        let mut reading = exact.clone();
+        let shift = |value: &mut Value, by: i64| {
+            *value = json!(value.as_u64().unwrap_or_default().saturating_add_signed(by))
+        };
+        if let Some(Value::Object(ages)) = reading.pointer_mut("/data/heartbeats") {
+            ages.values_mut().for_each(|age| shift(age, by / 100));
+        }
+        if let Some(Value::Object(items)) = reading.get_mut("leases") {
+            items.values_mut().filter_map(|item| item.get_mut(0)).for_each(|time| shift(time, by));
+        }
+        reading
+    };
+    let tenths = (1..=slack.div_ceil(100).cast_signed()).flat_map(|it| [-100 * it, 100 * it]);
+    std::iter::once(0).chain(tenths).map(shifted).collect()
+}
+
+/// Describes what the peers do in a step, unless they do nothing.
+fn describe(step: &TimelineStep) -> Option<String> {
+    let silent = step.silence.iter().map(|id| format!("{id} stops answering"));
+    let speaking = step.speak.iter().map(|id| format!("{id} answers again"));
+    let changed =
+        step.change.iter().map(|(address, it)| format!("{address} changes to {}", json!(it)));
+    let sent = step.receive.iter().map(|Arrival { from, message, .. }| {
+        let kind = message.as_ref().and_then(|it| it["type"].as_str()).unwrap_or("datagram");
+        format!("a {kind} from {from}")
+    });
+    let actions = Vec::from_iter(silent.chain(speaking).chain(changed).chain(sent));
+    (!actions.is_empty()).then(|| format!("at {} ms: {}", step.at, actions.join("; ")))
+}

@@ -1,0 +1,333 @@
+//! Reads a node's members and entries as a peer, without changing them.
+//!
+//! A peer sees only a part of the state. A reading therefore yields every state that the node can be
+//! in, and an expectation fails only if it matches none of them.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use serde_json::{Value, json};
+
+use super::stage::{Asked, Stage};
+use crate::checks::Evidence;
+use crate::oracle::pattern::{self, short};
+use crate::oracle::store::path;
+use crate::spec::fixtures::Expect;
+use crate::verdict::LoggedDatagram;
+use crate::virtual_time::SentDatagram;
+
+/// With more addresses than this, an answer may have no room for all heartbeats.
+const MAX_COMPLETE: usize = 20;
+
+/// The part of the node's state that one expectation is about.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Subject {
+    Member(SocketAddr),
+    MemberCount,
+    EntryCount,
+    StoredEntry(String),
+    /// The entry that the node's readers see.
+    VisibleEntry(String),
+}
+
+/// Returns the expectations of a step about the node's state, each with its pattern.
+pub(super) fn expectations(expect: &Expect) -> Vec<(Subject, Value)> {
+    let members = expect.members.iter().filter_map(|(address, wanted)| {
+        // A peer sees the state of a member, but none of its other fields.
+        let visible = wanted.get("state").map_or(json!({}), |state| json!({"state": state}));
+        Some((
+            Subject::Member(address.parse().ok()?),
+            if wanted.is_null() { Value::Null } else { visible },
+        ))
+    });
+    let counts = expect.counts.iter().map(|(table, wanted)| {
+        (
+            if table == "members" { Subject::MemberCount } else { Subject::EntryCount },
+            wanted.clone(),
+        )
+    });
+    let stored =
+        expect.entries.iter().map(|(key, it)| (Subject::StoredEntry(key.clone()), it.clone()));
+    let visible =
+        expect.reads.iter().map(|(key, it)| (Subject::VisibleEntry(key.clone()), it.clone()));
+    members.chain(counts).chain(stored).chain(visible).collect()
+}
+
+/// What a reading says about an expectation.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) enum Finding {
+    Holds,
+    /// The node may or may not be in the expected state.
+    Open,
+    /// No peer could ask.
+    Invisible,
+    Contradicts {
+        expected: String,
+        actual: String,
+        evidence: Vec<LoggedDatagram>,
+    },
+}
+
+/// What a reading may do to the node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Freedom {
+    /// It asks only in the name of members that should be live.
+    None,
+    /// It may cause a probe, because MGP1-DIS-005 allows the next probe before the script needs one.
+    Probe,
+    /// It may add a member, because the script has nothing left that this could disturb.
+    Join,
+}
+
+/// The replies to one round of questions.
+struct Reading {
+    /// The heartbeats in the answer to each source, and whether that source is a verified member.
+    sources: BTreeMap<SocketAddr, (SentDatagram, bool)>,
+    /// The responses by prefix.
+    responses: BTreeMap<String, SentDatagram>,
+    /// Whether a verified member's answer has the heartbeats of all ALIVE members.
+    is_complete: bool,
+}
+
+/// Reads all subjects at once, and returns a finding for each expectation.
+pub(super) fn read(
+    stage: &mut Stage<'_>,
+    expectations: &[(Subject, Value)],
+    freedom: Freedom,
+) -> Vec<Finding> {
+    let witness = witness(stage, freedom);
+    let mut sources = Vec::from_iter(witness);
+    for (subject, wanted) in expectations {
+        if let Subject::Member(address) = subject
+            && !sources.contains(address)
+            && can_ask_as(stage, *address, wanted, freedom)
+        {
+            sources.push(*address);
+        }
+    }
+    let prefixes = expectations.iter().flat_map(|(subject, _)| prefixes(subject));
+    let reading = ask(stage, &sources, witness.map(|it| (it, prefixes.collect())));
+    stage.measure();
+    let find = |(subject, wanted): &(Subject, Value)| {
+        let Some((possible, evidence)) = reading.possible_values(stage, subject) else {
+            return Finding::Invisible;
+        };
+        let is_match = |value: &Value| pattern::matches(wanted, Some(value), "").is_ok();
+        // Nothing shows whether a member that gets no GOSSIP is still listed.
+        let is_exact = possible
+            .iter()
+            .all(|it| is_match(it) || matches!(subject, Subject::Member(_)) && !is_live(it));
+        match possible.iter().any(is_match) {
+            true if is_exact => Finding::Holds,
+            true => Finding::Open,
+            false => Finding::Contradicts {
+                expected: format!("{} to be {}", subject.name(), pattern::describe(wanted)),
+                actual: describe(subject, &possible),
+                evidence,
+            },
+        }
+    };
+    expectations.iter().map(find).collect()
+}
+
+fn is_live(member: &Value) -> bool {
+    member["state"] == "ALIVE" || member["state"] == "SUSPECT"
+}
+
+/// Returns a member in whose name the stage can read the whole state.
+fn witness(stage: &mut Stage<'_>, freedom: Freedom) -> Option<SocketAddr> {
+    let find = |stage: &Stage<'_>| stage.steady.difference(&stage.doubted).next().copied();
+    if find(stage).is_none()
+        && freedom == Freedom::Join
+        && let Some(observer) = stage.layout.observer
+    {
+        let greeting = stage.probe(observer, "PING");
+        stage.wait_for_replies(&[greeting]);
+        stage.settle();
+    }
+    find(stage)
+}
+
+fn can_ask_as(stage: &Stage<'_>, address: SocketAddr, wanted: &Value, freedom: Freedom) -> bool {
+    if address == stage.layout.node || stage.doubted.contains(&address) {
+        return false;
+    }
+    if stage.peers.get(address).is_some_and(|peer| peer.answers) {
+        // The hidden probe would take the place of one that makes this peer a member.
+        return stage.steady.contains(&address);
+    }
+    is_live(wanted) || freedom >= Freedom::Probe
+}
+
+fn prefixes(subject: &Subject) -> Vec<String> {
+    match subject {
+        Subject::Member(_) | Subject::MemberCount => Vec::new(),
+        // A request for the empty prefix could start an exchange (MGP1-REC-001).
+        Subject::EntryCount => (0..16).map(|digit| format!("{digit:x}")).collect(),
+        Subject::StoredEntry(key) | Subject::VisibleEntry(key) => vec![path(key)[..16].to_owned()],
+    }
+}
+
+/// Sends a GOSSIP and a SYNC request from each source, and the requests of the witness.
+fn ask(
+    stage: &mut Stage<'_>,
+    sources: &[SocketAddr],
+    requests: Option<(SocketAddr, Vec<String>)>,
+) -> Reading {
+    let (mut probes, mut tests) = (Vec::new(), Vec::new());
+    for source in sources {
+        // Only a verified member gets a response (MGP1-SYN-002).
+        let prefix = stage.new_id();
+        tests.push(stage.request(*source, prefix));
+        probes.push(stage.probe(*source, "GOSSIP"));
+    }
+    let mut asked: BTreeMap<String, Asked> = BTreeMap::new();
+    if let Some((witness, prefixes)) = requests {
+        for prefix in prefixes {
+            asked.entry(prefix.clone()).or_insert_with(|| stage.request(witness, prefix));
+        }
+    }
+    stage.wait_for_replies(&probes);
+    let has_heartbeats =
+        |probe| stage.reply(probe).is_some_and(|it| it.message["data"]["heartbeats"].is_object());
+    let (due, doubtful): (Vec<_>, Vec<_>) =
+        probes.iter().zip(&tests).partition(|(probe, _)| has_heartbeats(probe));
+    stage.wait_for_replies(&Vec::from_iter(due.into_iter().map(|(_, test)| test.clone())));
+    if !doubtful.is_empty() {
+        stage.wait_for_handling();
+    }
+    if tests.first().is_some_and(|witness| stage.reply(witness).is_some()) {
+        stage.wait_for_replies(&Vec::from_iter(asked.values().cloned()));
+    }
+    let answer = |((source, probe), test): ((&SocketAddr, &Asked), &Asked)| {
+        Some((*source, (stage.reply(probe)?.clone(), stage.reply(test).is_some())))
+    };
+    let response = |(prefix, it): (String, Asked)| Some((prefix, stage.reply(&it)?.clone()));
+    let reading = Reading {
+        sources: sources.iter().zip(&probes).zip(&tests).filter_map(answer).collect(),
+        responses: asked.into_iter().filter_map(response).collect(),
+        is_complete: stage.layout.addresses < MAX_COMPLETE,
+    };
+    stage.close_questions();
+    reading
+}
+
+impl Reading {
+    /// Returns the values that a subject can have, and the datagrams that show it. Null stands for
+    /// no member or no entry.
+    fn possible_values(
+        &self,
+        stage: &Stage<'_>,
+        subject: &Subject,
+    ) -> Option<(Vec<Value>, Vec<LoggedDatagram>)> {
+        let responses = || {
+            prefixes(subject).iter().map(|it| self.responses.get(it)).collect::<Option<Vec<_>>>()
+        };
+        match subject {
+            Subject::Member(address) => self.states(*address),
+            Subject::MemberCount => {
+                let answer = self.full_answers().next()?;
+                let observer = stage.layout.observer.map(|it| it.to_string());
+                let listed = answer.message["data"]["heartbeats"].as_object()?.keys();
+                let alive = listed.filter(|address| Some(*address) != observer.as_ref()).count();
+                let possible = alive..=alive.max(stage.layout.addresses);
+                Some((possible.map(Value::from).collect(), answer.datagrams()))
+            }
+            Subject::EntryCount => {
+                let responses = responses()
+                    .filter(|all| all.iter().all(|it| it.message["data"]["more"] == ""))?;
+                let entries =
+                    responses.iter().filter_map(|it| it.message["data"]["localData"].as_object());
+                Some((vec![json!(entries.map(|it| it.len()).sum::<usize>())], Vec::new()))
+            }
+            Subject::StoredEntry(key) | Subject::VisibleEntry(key) => {
+                let response = responses()?.pop().filter(|it| it.message["data"]["more"] == "")?;
+                let entry = &response.message["data"]["localData"][key];
+                let possible = match subject {
+                    Subject::VisibleEntry(_) => views(stage, entry, response),
+                    _ => vec![entry.clone()],
+                };
+                Some((possible, response.datagrams()))
+            }
+        }
+    }
+
+    fn full_answers(&self) -> impl Iterator<Item = &SentDatagram> {
+        self.sources.values().filter(|(_, is_verified)| *is_verified).map(|(answer, _)| answer)
+    }
+
+    fn states(&self, address: SocketAddr) -> Option<(Vec<Value>, Vec<LoggedDatagram>)> {
+        let lists = |answer: &&SentDatagram| {
+            answer.message["data"]["heartbeats"].get(address.to_string()).is_some()
+        };
+        let own = self.sources.get(&address);
+        let (states, answer): (&[&str], _) = match (self.full_answers().find(lists), own) {
+            (Some(answer), _) => (&["ALIVE"], answer),
+            (None, Some((answer, false))) => (&["DEAD", ""], answer),
+            (None, Some((answer, true))) if self.is_complete => (&["SUSPECT"], answer),
+            (None, Some((answer, true))) => (&["ALIVE", "SUSPECT"], answer),
+            (None, None) => {
+                (&["SUSPECT", "DEAD", ""], self.full_answers().next().filter(|_| self.is_complete)?)
+            }
+        };
+        let member =
+            |state: &&str| if state.is_empty() { Value::Null } else { json!({"state": state}) };
+        Some((states.iter().map(member).collect(), answer.datagrams()))
+    }
+}
+
+/// Returns what the node's readers can see of a stored entry.
+fn views(stage: &Stage<'_>, entry: &Value, response: &SentDatagram) -> Vec<Value> {
+    let writer = entry["sourceNode"].as_str().unwrap_or_default();
+    if entry["deleted"] == true {
+        return vec![Value::Null];
+    } else if entry["registered"] != true || response.message["senderId"] == writer {
+        return vec![entry.clone()];
+    }
+    // `leases` says how the node shows the registrations of a writer with a lease (MGP1-LEA-004).
+    let item = response.extensions.leases.get(writer);
+    let is_shown =
+        item.is_some_and(|it| it.time > 0 && entry["timestamp"].as_u64() >= Some(it.cutoff));
+    let is_described = stage.layout.has_leases
+        && !stage.without_lease.contains(writer)
+        && item.is_none_or(|it| it.time > 0);
+    match (is_shown, is_described) {
+        (true, _) => vec![entry.clone()],
+        (false, true) => vec![Value::Null],
+        (false, false) => vec![entry.clone(), Value::Null],
+    }
+}
+
+impl Subject {
+    fn name(&self) -> String {
+        match self {
+            Self::Member(address) => format!("the member {address}"),
+            Self::MemberCount => "the number of members".to_owned(),
+            Self::EntryCount => "the number of entries".to_owned(),
+            Self::StoredEntry(key) => format!("the stored entry {key:?}"),
+            Self::VisibleEntry(key) => format!("the entry {key:?} that readers see"),
+        }
+    }
+}
+
+/// Says what the node did, which is all that a peer knows.
+fn describe(subject: &Subject, possible: &[Value]) -> String {
+    let first = possible.first().unwrap_or(&Value::Null);
+    match (subject, first["state"].as_str(), possible.len()) {
+        (Subject::Member(_), Some("ALIVE"), 1) => "a heartbeat of it, so it is ALIVE".to_owned(),
+        (Subject::Member(_), Some("ALIVE"), _) => "a SYNC response to it, so it is live".to_owned(),
+        (Subject::Member(_), Some("SUSPECT"), 1) => {
+            "a SYNC response to it but no heartbeat of it, so it is SUSPECT".to_owned()
+        }
+        (Subject::Member(_), Some("SUSPECT"), _) => {
+            "no heartbeat of it, so it is not ALIVE".to_owned()
+        }
+        (Subject::Member(_), ..) => "no SYNC response to it, so it is not a live member".to_owned(),
+        (Subject::MemberCount, ..) => format!("{first} heartbeats"),
+        (Subject::VisibleEntry(_), ..) if first.is_null() => {
+            "a SYNC response by which readers see no entry".to_owned()
+        }
+        _ if first.is_null() => "there is none".to_owned(),
+        _ => short(first),
+    }
+}

@@ -1,0 +1,177 @@
+//! Connects the player to a node's process.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::time::Duration;
+
+use mio::net::UdpSocket;
+use mio::{Events, Interest, Poll, Token};
+
+use super::script::{NODE, Script};
+use super::{Layout, Link};
+use crate::implementation::node::process::free_port;
+use crate::implementation::{NodeSettings, NotLaunched};
+use crate::oracle;
+use crate::spec::fixtures::Vector;
+use crate::spec::message::wall_ms;
+use crate::udp::order::barrier_address;
+use crate::udp::{DatagramLog, LOCALHOST, UdpHarness, can_send_from};
+use crate::verdict::CaseError;
+
+/// On a host of its own, the observer need not share the probes that MGP1-DIS-006 allows.
+const OBSERVER_HOST: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 253));
+/// How often the player checks whether a node without a datagram has started, in milliseconds.
+const START_CHECK_INTERVAL: u64 = 50;
+
+/// Starts a node for a timeline, and calls `play` as soon as the node has sent something or is ready.
+pub(super) fn with_node<T>(
+    harness: &UdpHarness<'_>,
+    vector: &Vector<Script>,
+    play: impl FnOnce(&Layout, &Script, &mut dyn Link) -> T,
+) -> Result<T, CaseError> {
+    let moved = choose_addresses(&vector.data)?;
+    let mut sockets = Sockets::new(moved[&NODE], harness.log()).map_err(no_socket)?;
+    for address in moved.values().filter(|address| **address != moved[&NODE]) {
+        sockets.bind(*address).map_err(no_socket)?;
+    }
+    let barrier = sockets.bind((LOCALHOST, 0).into()).map_err(no_socket)?;
+    let observer = sockets.bind((OBSERVER_HOST, 0).into()).ok();
+    let (layout, script, settings) = Layout::new(vector, &moved, barrier, observer)?;
+    let settings = NodeSettings { readiness_address: Some(barrier_address(barrier)), ..settings };
+    std::thread::scope(|scope| {
+        // The peers must answer the node's first probes, which can come before the node is ready.
+        let start = scope.spawn(|| harness.try_to_start(settings).map(drop));
+        while !layout.seeds.is_empty() && !start.is_finished() && sockets.early.is_none() {
+            sockets.early = sockets.receive(wall_ms() + START_CHECK_INTERVAL);
+        }
+        let finish = |start: std::thread::ScopedJoinHandle<'_, _>| {
+            start.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        };
+        if sockets.early.is_none() {
+            finish(start).map_err(not_started)?;
+            return Ok(play(&layout, &script, &mut sockets));
+        }
+        let result = play(&layout, &script, &mut sockets);
+        finish(start).map(|()| result).map_err(not_started)
+    })
+}
+
+fn no_socket(error: io::Error) -> CaseError {
+    CaseError::disturbed(format!("a socket for each peer ({error})"))
+}
+
+/// The written cases report a node that does not start, and a node may refuse unusual settings.
+fn not_started(error: NotLaunched) -> CaseError {
+    CaseError::Skipped(match error {
+        NotLaunched::NotOffered(reason) => reason,
+        _ => "the node did not start with the timeline's settings".to_owned(),
+    })
+}
+
+/// Returns a free address for each address of a timeline. It keeps their order, which decides about
+/// neighbors and holders, and which of them share a host.
+fn choose_addresses(script: &Script) -> Result<BTreeMap<SocketAddr, SocketAddr>, CaseError> {
+    let (addresses, hosts) = (script.addresses(), script.hosts().unwrap_or_default());
+    if let Some(host) =
+        hosts.values().find(|it| **it != LOCALHOST && !can_send_from(**it).unwrap_or(false))
+    {
+        return Err(CaseError::Skipped(format!("this system does not send from {host}")));
+    }
+    let written = BTreeSet::from_iter(addresses.iter().map(|it| it.port().to_string()));
+    // These ports all have five digits, so they have the same order as numbers and as text.
+    let free = written.iter().map(|_| free_port((LOCALHOST, 0).into()));
+    let free: BTreeSet<u16> = free.collect::<Result<_, _>>().map_err(CaseError::disturbed)?;
+    let ports = BTreeMap::from_iter(written.into_iter().zip(free));
+    let moved = |address: SocketAddr| {
+        Some((
+            address,
+            SocketAddr::new(*hosts.get(&address.ip())?, *ports.get(&address.port().to_string())?),
+        ))
+    };
+    addresses
+        .into_iter()
+        .map(moved)
+        .collect::<Option<_>>()
+        .ok_or_else(|| CaseError::disturbed("enough free ports"))
+}
+
+/// The sockets of all peers. One thread serves them, because many timelines run at once.
+struct Sockets {
+    node: SocketAddr,
+    log: DatagramLog,
+    poll: Poll,
+    events: Events,
+    sockets: BTreeMap<SocketAddr, UdpSocket>,
+    buffer: Vec<u8>,
+    /// A datagram that arrived before the player began.
+    early: Option<(SocketAddr, Vec<u8>)>,
+}
+
+impl Sockets {
+    fn new(node: SocketAddr, log: DatagramLog) -> io::Result<Self> {
+        let (poll, events) = (Poll::new()?, Events::with_capacity(1));
+        Ok(Self {
+            node,
+            log,
+            poll,
+            events,
+            sockets: BTreeMap::new(),
+            buffer: vec![0; 65_536],
+            early: None,
+        })
+    }
+
+    fn bind(&mut self, address: SocketAddr) -> io::Result<SocketAddr> {
+        let mut socket = UdpSocket::bind(address)?;
+        self.poll.registry().register(&mut socket, Token(0), Interest::READABLE)?;
+        let address = socket.local_addr()?;
+        self.sockets.insert(address, socket);
+        Ok(address)
+    }
+
+    fn next_datagram(&mut self) -> Option<(SocketAddr, Vec<u8>)> {
+        self.sockets.iter().find_map(|(address, socket)| {
+            loop {
+                match socket.recv_from(&mut self.buffer) {
+                    Ok((length, from)) if from == self.node => {
+                        return Some((*address, self.buffer[..length].to_vec()));
+                    }
+                    // Other nodes may know this port, and Windows reports undelivered datagrams here.
+                    Ok(_) => {}
+                    Err(error) if error.kind() == io::ErrorKind::ConnectionReset => {}
+                    Err(_) => return None,
+                }
+            }
+        })
+    }
+}
+
+impl Link for Sockets {
+    fn wall(&self) -> u64 {
+        wall_ms()
+    }
+
+    fn send(&mut self, from: SocketAddr, datagram: &[u8]) {
+        self.log.note_input(&self.log.received(self.node, from, datagram));
+        let socket = self.sockets.get(&from).ok_or_else(|| io::Error::other("no such peer"));
+        if let Err(error) = socket.and_then(|socket| socket.send_to(datagram, self.node)) {
+            self.log.add_send_error(format!("cannot send from {from}: {error}"));
+        }
+    }
+
+    fn receive(&mut self, until: u64) -> Option<(SocketAddr, Vec<u8>)> {
+        if self.early.is_some() {
+            return self.early.take();
+        }
+        loop {
+            if let Some((to, datagram)) = self.next_datagram() {
+                self.log.sent(self.node, to, &datagram, &oracle::decode(&datagram));
+                return Some((to, datagram));
+            }
+            let left = until.checked_sub(wall_ms()).filter(|left| *left > 0)?;
+            // An interrupted wait is simply repeated.
+            let _ = self.poll.poll(&mut self.events, Some(Duration::from_millis(left)));
+        }
+    }
+}

@@ -1,0 +1,298 @@
+//! The peers of a timeline in real time. They reply to the node, keep what it sends, and measure
+//! how late they are.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+
+use serde_json::{Value, json};
+
+use super::{Layout, Link};
+use crate::oracle::{self, Decoded, Extensions, frame};
+use crate::spec::message::{envelope, with};
+use crate::udp::order::{HANDLING_TIME, barrier_address};
+use crate::verdict::{Direction, LoggedDatagram};
+use crate::virtual_time::{SentDatagram, TimelinePeers};
+
+/// [`HANDLING_TIME`] in milliseconds.
+pub(super) const HANDLING: u64 = HANDLING_TIME.as_millis() as u64;
+/// How long the stage waits for the reply to one of its own questions, in milliseconds.
+const REPLY_TIMEOUT: u64 = 1_500;
+/// After this many milliseconds, a question is sent again.
+const REPEAT_AFTER: u64 = 100;
+
+/// A datagram of the node that the timeline can have expectations about.
+pub(super) struct Seen {
+    pub(super) datagram: SentDatagram,
+    /// Whether it is the node's reaction to the input of a step, and so not the work of a timer.
+    pub(super) is_reaction: bool,
+}
+
+/// A probe or a SYNC request of the stage itself: its source, and its `pingId` or `prefix`.
+pub(super) type Question = (SocketAddr, String);
+
+/// The peers of one attempt. Times are milliseconds since the first step, unless they say otherwise.
+pub(super) struct Stage<'a> {
+    link: &'a mut dyn Link,
+    pub(super) layout: &'a Layout,
+    pub(super) peers: TimelinePeers,
+    /// The wall clock at the first step.
+    origin: u64,
+    pub(super) seen: Vec<Seen>,
+    /// The last answer from each address, if the node can have accepted it.
+    pub(super) answers: BTreeMap<SocketAddr, Value>,
+    /// The addresses whose last answer may not be what the node knows of them.
+    pub(super) doubted: BTreeSet<SocketAddr>,
+    /// The peers that have been answering since their last answer, and so are live if they are members.
+    pub(super) steady: BTreeSet<SocketAddr>,
+    /// The ids that have answered without a lease.
+    pub(super) without_lease: BTreeSet<String>,
+    /// The sender of the input that the node is handling.
+    pub(super) sender: Option<SocketAddr>,
+    /// The stage's open questions, and their replies.
+    questions: BTreeMap<Question, Option<SentDatagram>>,
+    asked: u64,
+    /// When a peer last replied to the node.
+    last_reply: Option<u64>,
+    /// The time that it would be if nothing but the stage's own waits took time.
+    pub(super) planned: u64,
+    /// The longest delay so far that was not planned.
+    pub(super) lateness: u64,
+    /// The inputs and the replies to questions, which explain a failure.
+    pub(super) evidence: Vec<LoggedDatagram>,
+}
+
+/// Decodes a datagram of the node. The traffic checker reports an invalid one.
+pub(super) fn decode(to: SocketAddr, bytes: Vec<u8>, origin: u64) -> Option<SentDatagram> {
+    let Decoded::Accepted { message, .. } = oracle::decode(&bytes) else { return None };
+    let at = message["timestamp"].as_u64()?.saturating_sub(origin);
+    let (frame, extensions) = (frame::text_of(&bytes).ok()?.0, Extensions::of_datagram(&bytes));
+    Some(SentDatagram { at, to, bytes, frame, message, extensions })
+}
+
+impl<'a> Stage<'a> {
+    pub(super) fn new(
+        link: &'a mut dyn Link,
+        layout: &'a Layout,
+        peers: TimelinePeers,
+        origin: u64,
+    ) -> Self {
+        Self {
+            link,
+            layout,
+            peers,
+            origin,
+            seen: Vec::new(),
+            answers: BTreeMap::new(),
+            doubted: BTreeSet::new(),
+            steady: BTreeSet::new(),
+            without_lease: BTreeSet::new(),
+            sender: None,
+            questions: BTreeMap::new(),
+            asked: 0,
+            last_reply: None,
+            planned: 0,
+            lateness: 0,
+            evidence: Vec::new(),
+        }
+    }
+
+    pub(super) fn wall(&self) -> u64 {
+        self.link.wall()
+    }
+
+    pub(super) fn now(&self) -> u64 {
+        self.wall().saturating_sub(self.origin)
+    }
+
+    /// Lets the peers work until a time, or until `is_done`.
+    pub(super) fn run_until(&mut self, time: u64, is_done: impl Fn(&Self) -> bool) {
+        while !is_done(self)
+            && let Some((to, bytes)) = self.link.receive(self.origin + time)
+        {
+            decode(to, bytes, self.origin).into_iter().for_each(|sent| self.take(sent));
+            if self.now() > time + REPLY_TIMEOUT {
+                // The node sends faster than the peers can read.
+                break;
+            }
+        }
+    }
+
+    /// Waits for a time of the script.
+    pub(super) fn wait_until(&mut self, time: u64) {
+        self.run_until(time, |_| false);
+        self.planned = self.planned.max(time);
+        self.measure();
+    }
+
+    /// Gives the node time to finish its work on the datagrams that it has read.
+    pub(super) fn wait_for_handling(&mut self) {
+        self.run_until(self.now() + HANDLING, |_| false);
+        self.planned += HANDLING;
+    }
+
+    pub(super) fn measure(&mut self) {
+        self.lateness = self.lateness.max(self.now().saturating_sub(self.planned));
+    }
+
+    /// Lets the last datagram of the script [settle](crate::udp::order), along with the peers' replies
+    /// to what it caused.
+    pub(super) fn settle(&mut self) {
+        let barrier = self.probe(self.layout.barrier, "PING");
+        self.wait_for_replies(std::slice::from_ref(&barrier));
+        self.questions.clear();
+        self.wait_for_handling();
+        self.let_replies_settle();
+        self.measure();
+    }
+
+    /// Waits until the node has had time for the peers' replies, so that nothing overtakes them.
+    pub(super) fn let_replies_settle(&mut self) {
+        // A node with many members never stops getting replies.
+        let limit = self.now() + 2 * HANDLING;
+        while let Some(end) =
+            self.last_reply.map(|time| limit.min(time + HANDLING)).filter(|end| *end > self.now())
+        {
+            self.run_until(end, |_| false);
+        }
+    }
+
+    /// Sends an input of the script.
+    pub(super) fn deliver(&mut self, from: SocketAddr, bytes: Vec<u8>) {
+        self.link.send(from, &bytes);
+        let (at_ms, direction) = (self.now(), Direction::Received);
+        self.evidence.push(LoggedDatagram { at_ms, direction, peer: Some(from), bytes });
+    }
+
+    /// Notes an answer that the node has been sent.
+    pub(super) fn note_answer(&mut self, address: SocketAddr, answer: &Value) {
+        if Extensions::of_datagram(answer.to_string().as_bytes()).lease == 0 {
+            self.without_lease.extend(answer["senderId"].as_str().map(str::to_owned));
+        }
+        self.answers.insert(address, answer.clone());
+    }
+
+    /// Handles a datagram of the node.
+    pub(super) fn take(&mut self, sent: SentDatagram) {
+        self.lateness = self.lateness.max(self.now().saturating_sub(sent.at));
+        let data = &sent.message["data"];
+        let is_reply = sent.kind() == "PONG" || sent.kind() == "SYNC" && !sent.is_request();
+        let id = data["pingId"].as_str().or(data["prefix"].as_str()).unwrap_or_default();
+        if is_reply && let Some(reply) = self.questions.get_mut(&(sent.to, id.to_owned())) {
+            *reply = Some(sent);
+            return;
+        }
+        // The node probes the sender of a question unless it is a live member. The script must
+        // neither see nor answer that probe.
+        let is_asking = self.questions.keys().any(|(source, _)| *source == sent.to);
+        let is_observer = Some(sent.to) == self.layout.observer;
+        let is_late_reply = is_reply && id.starts_with(QUESTION_PREFIX);
+        if is_late_reply
+            || sent.to == self.layout.barrier
+            || is_asking && !is_observer && sent.kind() == "PING"
+        {
+            return;
+        }
+        if let Some((from, reply)) = self.peers.receive(&sent, self.wall()) {
+            self.link.send(from, reply.to_string().as_bytes());
+            self.last_reply = Some(self.now());
+            if sent.is_probe() {
+                self.note_answer(sent.to, &reply);
+                self.doubted.remove(&sent.to);
+                self.steady.insert(sent.to);
+            }
+        }
+        // Timers send probes to peers, and they can fire just as a step begins.
+        let is_first_probe = sent.kind() == "PING"
+            && self.sender == Some(sent.to)
+            && self.peers.get(sent.to).is_none();
+        let is_broadcast = sent.kind() == "GOSSIP" && !sent.is_probe();
+        let is_reaction = self.sender.is_some() && (is_reply || is_first_probe || is_broadcast);
+        if !is_observer {
+            self.seen.push(Seen { datagram: sent, is_reaction });
+        }
+    }
+
+    /// Opens a question that is a PING or a GOSSIP.
+    pub(super) fn probe(&mut self, source: SocketAddr, kind: &'static str) -> Asked {
+        let id = self.new_id();
+        self.ask(source, kind, id.clone(), json!({"pingId": id}))
+    }
+
+    /// Opens a question that is a SYNC request for all entries below a prefix.
+    pub(super) fn request(&mut self, source: SocketAddr, prefix: String) -> Asked {
+        self.ask(source, "SYNC", prefix.clone(), json!({"prefix": prefix, "digests": {}}))
+    }
+
+    /// Returns a new `pingId`, which is also a prefix below which there is no entry.
+    pub(super) fn new_id(&mut self) -> String {
+        self.asked += 1;
+        format!("{QUESTION_PREFIX}{:x}", self.asked)
+    }
+
+    /// A question repeats the envelope of its source's last answer. The node then takes the source
+    /// for verified if it is a member, but sees no new sign of life.
+    fn ask(&mut self, source: SocketAddr, kind: &str, id: String, data: Value) -> Asked {
+        let message = match self.answers.get(&source) {
+            Some(answer) => with(with(answer.clone(), "type", json!(kind)), "data", data),
+            None => self.layout.own_message(source, kind, self.wall(), data),
+        };
+        let (question, datagram) = ((source, id), message.to_string().into_bytes());
+        self.link.send(source, &datagram);
+        self.questions.insert(question.clone(), None);
+        Asked { question, datagram }
+    }
+
+    /// Waits for the replies to questions that must get one.
+    pub(super) fn wait_for_replies(&mut self, asked: &[Asked]) {
+        let end = self.now() + REPLY_TIMEOUT;
+        let is_open = |stage: &Self, it: &Asked| stage.reply(it).is_none();
+        loop {
+            self.run_until(self.now() + REPEAT_AFTER, |stage| {
+                !asked.iter().any(|it| is_open(stage, it))
+            });
+            let open = Vec::from_iter(asked.iter().filter(|it| is_open(self, it)));
+            if open.is_empty() || self.now() >= end {
+                return;
+            }
+            open.into_iter().for_each(|it| self.link.send(it.question.0, &it.datagram));
+        }
+    }
+
+    pub(super) fn reply(&self, asked: &Asked) -> Option<&SentDatagram> {
+        self.questions.get(&asked.question)?.as_ref()
+    }
+
+    /// Closes all questions, so that the script sees the PINGs to their sources again.
+    pub(super) fn close_questions(&mut self) {
+        self.questions.clear();
+    }
+}
+
+/// The start of the stage's own `pingId`s and prefixes. No path of a key in a timeline has it.
+const QUESTION_PREFIX: &str = "ffffffffffff";
+
+/// A question, with its datagram in case it has to be repeated.
+#[derive(Clone)]
+pub(super) struct Asked {
+    question: Question,
+    datagram: Vec<u8>,
+}
+
+impl Layout {
+    /// Returns a message of the barrier's or the observer's socket.
+    pub(super) fn own_message(
+        &self,
+        source: SocketAddr,
+        kind: &str,
+        wall: u64,
+        data: Value,
+    ) -> Value {
+        let address = if source == self.barrier { barrier_address(source) } else { source };
+        let message = envelope(kind, "suite", address, 1, wall, data);
+        if self.cluster.is_empty() {
+            message
+        } else {
+            with(message, "cluster", json!(self.cluster))
+        }
+    }
+}

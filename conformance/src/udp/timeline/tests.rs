@@ -1,0 +1,146 @@
+//! Plays every playable timeline on a state machine in virtual time, with random delays.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use serde_json::json;
+
+use super::{Layout, Link, MAX_LATENESS, Play, Script, player};
+use crate::implementation::Adapter;
+use crate::implementation::adapter::in_process::RustInProcess;
+use crate::oracle::frame;
+use crate::spec::fixtures::Vector;
+use crate::spec::message::with;
+use crate::udp::timeline::playable;
+use crate::virtual_time::{AdapterNode, Effects, Now};
+
+/// The wall clock at the node's start. It differs from that of the timelines, as in a real run.
+const START: u64 = 1_800_000_000_000;
+
+enum Event {
+    ToNode(SocketAddr, Vec<u8>),
+    FromNode(SocketAddr, Vec<u8>),
+}
+
+/// A network that delays each datagram by up to `max_delay` milliseconds, and so reorders them.
+struct VirtualLink<'a> {
+    adapter: &'a mut dyn Adapter,
+    node: AdapterNode,
+    addresses: BTreeSet<SocketAddr>,
+    mono: u64,
+    random: ChaCha8Rng,
+    max_delay: u64,
+    /// The datagrams on their way, by their time of arrival and their number.
+    queue: BTreeMap<(u64, usize), Event>,
+    sent: usize,
+}
+
+impl VirtualLink<'_> {
+    fn post(&mut self, event: Event) {
+        self.sent += 1;
+        self.queue
+            .insert((self.mono + self.random.random_range(0..=self.max_delay), self.sent), event);
+    }
+
+    fn absorb(&mut self, effects: Effects) {
+        for sent in effects.sent {
+            if self.addresses.contains(&sent.to) {
+                self.post(Event::FromNode(sent.to, sent.bytes));
+            }
+        }
+    }
+}
+
+impl Link for VirtualLink<'_> {
+    fn wall(&self) -> u64 {
+        START + self.mono
+    }
+
+    fn send(&mut self, from: SocketAddr, datagram: &[u8]) {
+        self.post(Event::ToNode(from, datagram.to_vec()));
+    }
+
+    fn receive(&mut self, until: u64) -> Option<(SocketAddr, Vec<u8>)> {
+        loop {
+            let arrival = self.queue.first_key_value().map_or(u64::MAX, |((time, _), _)| *time);
+            let wake = self.node.wake.unwrap_or(u64::MAX);
+            let end = self.mono.max(until.saturating_sub(START));
+            self.mono = self.mono.max(arrival.min(wake).min(end));
+            let now = Now { wall: self.wall(), mono: self.mono };
+            let effects = if wake <= self.mono {
+                self.node.tick(self.adapter, now)
+            } else if arrival > self.mono {
+                return None;
+            } else {
+                match self.queue.pop_first()?.1 {
+                    Event::FromNode(to, datagram) => return Some((to, datagram)),
+                    Event::ToNode(from, datagram) => {
+                        self.node.datagram(self.adapter, now, from, &datagram)
+                    }
+                }
+            };
+            self.absorb(effects.unwrap());
+        }
+    }
+}
+
+fn play(adapter: &mut dyn Adapter, vector: &Vector<Script>, max_delay: u64, seed: u64) -> Play {
+    let moved = BTreeMap::from_iter(vector.data.addresses().into_iter().map(|it| (it, it)));
+    let [barrier, observer] =
+        ["127.0.0.1:50000", "127.0.0.253:50000"].map(|it| it.parse().unwrap());
+    let (layout, script, settings) = Layout::new(vector, &moved, barrier, Some(observer)).unwrap();
+    let mut config = json!({"nodeId": "iut", "host": "127.0.0.1", "port": 9000, "randomSeed": seed, "seeds": settings.seeds});
+    config.as_object_mut().unwrap().extend(script.parse().unwrap().timeline.config);
+    // A process takes a while from reading its clock to sending, and the suite to notice the process.
+    let start_time = max_delay * 20 * (seed % 4);
+    let (node, mut effects) =
+        AdapterNode::create(adapter, &config, Now { wall: START - start_time, mono: 0 }).unwrap();
+    for sent in &mut effects.sent {
+        let message = serde_json::from_slice(&frame::text_of(&sent.bytes).unwrap().1).unwrap();
+        sent.bytes = with(message, "timestamp", json!(START)).to_string().into_bytes();
+    }
+    let addresses = moved.into_keys().chain([barrier, observer]).collect();
+    let random = ChaCha8Rng::seed_from_u64(seed);
+    let mut link = VirtualLink {
+        adapter,
+        node,
+        addresses,
+        mono: 0,
+        random,
+        max_delay,
+        queue: BTreeMap::new(),
+        sent: 0,
+    };
+    link.absorb(effects);
+    if layout.seeds.is_empty() {
+        link.receive(START + start_time);
+    }
+    let play = player::play(&script, &vector.requirements[0], &layout, &mut link, 0);
+    link.node.destroy(link.adapter).unwrap();
+    play
+}
+
+/// A timeline that fails here belongs in `NOT_OVER_UDP`, or needs wider margins.
+#[test]
+fn a_correct_node_passes_every_playable_timeline_in_spite_of_delays() {
+    let mut problems = Vec::new();
+    for vector in playable() {
+        let problem = [(0, 1), (2, 2), (8, 3)].into_iter().find_map(|(max_delay, seed)| {
+            let play = play(&mut RustInProcess::default(), &vector, max_delay, seed);
+            match play.result {
+                Err(error) if play.lateness <= MAX_LATENESS || max_delay == 0 => {
+                    Some(format!("with delays of {max_delay} ms: {error}"))
+                }
+                _ if max_delay > 0 => None,
+                _ if play.lateness > MAX_LATENESS => {
+                    Some("the player is late by itself".to_owned())
+                }
+                _ => (play.checks == 0).then(|| "no expectation is visible".to_owned()),
+            }
+        });
+        problems.extend(problem.map(|problem| format!("{}: {problem}", vector.id)));
+    }
+    assert!(problems.is_empty(), "{}", problems.join("\n"));
+}
