@@ -15,6 +15,8 @@ use crate::cases;
 pub(super) type Revision = u32;
 
 const FIRST: Revision = 1;
+/// The first revision that plays timelines over UDP. The file lists only the timelines themselves.
+const TIMELINES_OVER_UDP: Revision = 7;
 
 /// The history of this suite's test cases.
 pub(super) static HISTORY: LazyLock<History> = LazyLock::new(|| {
@@ -78,7 +80,8 @@ impl History {
 
     /// Returns the revision that added a test case. For a pattern, that is the first revision.
     pub(super) fn added(&self, case: &str) -> Revision {
-        latest(&self.added, case)
+        let earliest = if case.ends_with(cases::OVER_UDP) { TIMELINES_OVER_UDP } else { FIRST };
+        latest(&self.added, case).max(earliest)
     }
 
     /// Returns whether a test case was added or changed after a revision.
@@ -100,12 +103,12 @@ mod tests {
     use crate::cases::glob::matches;
 
     #[test]
-    fn a_kind_stands_for_all_its_test_cases_and_no_others() {
+    fn changed_kinds_marks_exactly_the_cases_of_that_kind_as_changed() {
         let parse = |kind| {
             History::parse(&format!("[[revisions]]\nrevision = 2\nchanged_kinds = [{kind:?}]"))
         };
         let history = parse("cluster").unwrap();
-        for case in cases::quick(1) {
+        for case in cases::quick(1).iter().filter(|case| case.timeline().is_none()) {
             assert_eq!(history.is_newer(&case.id, 1), case.needs == cases::Needs::Cluster);
         }
         assert!(parse("clusters").is_err());

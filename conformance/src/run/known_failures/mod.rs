@@ -1,9 +1,16 @@
 //! Known failures are test cases that an implementation does not pass yet. An entry whose cases
 //! pass fails the run, so that the list stays current.
 //!
-//! A newer suite must not change the exit status of an unchanged node. A test case that is newer
-//! than an entry therefore never makes the entry stale, and may find the entry's bug again. That
-//! allowance could hide a regression, so the run warns whenever an entry uses it.
+//! A newer suite must not change the exit status of an unchanged node, so an entry covers a failure
+//! in any of these cases:
+//!
+//! 1. A case that the entry names, if the case violates the entry's requirement.
+//! 2. A case that is newer than the entry, if the case violates that same requirement.
+//! 3. A case that was added after the whole file was recorded, whatever the case violates. One bug
+//!    can fail the cases of many requirements.
+//!
+//! The last two could hide a regression, so the run warns about them. A case that is newer than an
+//! entry never makes the entry stale.
 
 mod history;
 mod recording;
@@ -17,7 +24,7 @@ use serde::Serialize;
 use self::history::{HISTORY, History, Revision};
 use self::renamed::{ANY, is_renamed};
 use super::{Outcome, OutcomeStatus};
-use crate::cases::glob::matches;
+use crate::cases::{OVER_UDP, glob::matches};
 use crate::implementation::KnownFailure;
 use crate::verdict::Verdict;
 
@@ -25,6 +32,9 @@ pub use recording::{check_known_failures, write_known_failures};
 
 /// The first revision in which a case of sequences reports all its findings.
 const ALL_FINDINGS: Revision = 5;
+/// Every file counts as knowing the cases of this revision, which introduced the field `revision`.
+/// Otherwise one handwritten entry without that field would excuse a large part of the suite.
+const OLDEST_FILE: Revision = 5;
 
 /// A known failure that matches no case, or one that passes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, thiserror::Error)]
@@ -85,6 +95,7 @@ fn apply(outcome: &mut Outcome, entries: &mut [Entry<'_>]) {
     let is_interop = outcome.cluster.is_some();
     let mut entries =
         Vec::from_iter(entries.iter_mut().filter(|it| it.known.is_for_interop() == is_interop));
+    let file_revision = entries.iter().map(|it| it.revision).fold(OLDEST_FILE, Revision::max);
     // Before `ALL_FINDINGS`, a case of sequences reported only its first finding. An entry from then
     // could not list the later findings, which are often symptoms of the same bug.
     let mut first_finding: Option<usize> = None;
@@ -105,7 +116,8 @@ fn apply(outcome: &mut Outcome, entries: &mut [Entry<'_>]) {
             alone.status() == OutcomeStatus::Fail && entries[*index].allows_crash(alone)
         };
         let newer = entries.iter().position(|entry| entry.covers_newer_case(alone));
-        match newer.or(first_finding.filter(hides)) {
+        let added = entries.iter().position(|it| it.covers_added_case(alone, file_revision));
+        match newer.or(added).or(first_finding.filter(hides)) {
             Some(index) => entries[index].mark_unlisted(alone),
             None => alone.note = entries.iter().find_map(|entry| entry.objection(alone)),
         }
@@ -121,8 +133,8 @@ struct Entry<'a> {
     requirements: BTreeSet<&'a str>,
     /// Whether some of the entry's own test cases passed, and none had a problem.
     has_passed: bool,
-    /// Whether only cases that are newer than the entry passed, which do not make it stale.
-    needs_advice: bool,
+    /// Whether the entry's bug seems fixed, although none of the passes makes the entry stale.
+    may_be_fixed: bool,
     /// The test cases in which the entry has covered a failure that it does not list.
     unlisted: BTreeSet<String>,
 }
@@ -132,9 +144,11 @@ impl<'a> Entry<'a> {
         let own = Vec::from_iter(outcomes.iter().copied().filter(|it| known.names(&it.case)));
         let has_passed = own.iter().any(|it| it.verdict == Verdict::Pass)
             && !own.iter().any(|it| it.is_problem());
+        let proves_fix =
+            |it: &&Outcome| it.verdict == Verdict::Pass && known.is_refuted_by(&it.case, history);
+        let may_be_fixed = has_passed && !own.iter().any(proves_fix);
         let (newer, older): (Vec<_>, Vec<_>) =
             own.into_iter().partition(|it| known.predates(&it.case, history));
-        let needs_advice = has_passed && older.iter().all(|it| it.verdict != Verdict::Pass);
         let in_id = known.case.split('/').next().unwrap_or_default();
         let mut requirements = BTreeSet::from([known.requirement.as_deref().unwrap_or(in_id)]);
         if known.requirement.is_none() {
@@ -143,7 +157,7 @@ impl<'a> Entry<'a> {
             requirements.extend(witnesses.iter().flat_map(|it| -> Vec<&'a str> { it.violated() }));
         }
         let (revision, unlisted) = (known.revision(history), BTreeSet::new());
-        Self { known, history, revision, requirements, has_passed, needs_advice, unlisted }
+        Self { known, history, revision, requirements, has_passed, may_be_fixed, unlisted }
     }
 
     /// Returns whether the entry lists a requirement, or the name that it used to have in a case.
@@ -177,6 +191,15 @@ impl<'a> Entry<'a> {
         self.known.predates(&outcome.case, self.history)
             && self.allows_crash(outcome)
             && is_same_bug()
+    }
+
+    /// Returns whether a test case that the file cannot know has failed, possibly because of the
+    /// entry's bug.
+    fn covers_added_case(&self, outcome: &Outcome, file_revision: Revision) -> bool {
+        self.history.added(&outcome.case) > file_revision
+            && outcome.status() == OutcomeStatus::Fail
+            && self.allows_crash(outcome)
+            && (!self.has_passed || outcome.case.ends_with(OVER_UDP))
     }
 
     fn mark_own_case(&self, outcome: &mut Outcome) {
@@ -223,9 +246,9 @@ impl<'a> Entry<'a> {
                  regressions, use --write-known-failures to list them and to set {line}"
             )),
         };
-        let passed = "passed in this run, but its test cases are newer than the entry; remove the \
-                      entry if it also passes in a complete run";
-        let texts = outdated.into_iter().chain(self.needs_advice.then(|| passed.to_owned()));
+        let passed = "passed in this run, but only in newer test cases or in timelines over UDP; \
+                      remove the entry if its bug is fixed";
+        let texts = outdated.into_iter().chain(self.may_be_fixed.then(|| passed.to_owned()));
         texts.map(move |text| format!("{place}: known failure `{case}` {text}"))
     }
 }
@@ -262,7 +285,7 @@ fn stale<'a>(
             return Some("matches no case".to_owned());
         }
         let pattern = entry.pattern();
-        let passing = matching(&passed, &pattern).filter(|id| !entry.predates(id, history));
+        let passing = matching(&passed, &pattern).filter(|id| entry.is_refuted_by(id, history));
         let passing: Vec<&str> = passing.take(SHOWN).collect();
         (!passing.is_empty()).then(|| format!("passes: {}", passing.join(", ")))
     };
@@ -309,6 +332,12 @@ impl KnownFailure {
     /// Returns whether a test case was added or changed after the entry was written.
     fn predates(&self, case: &str, history: &History) -> bool {
         history.is_newer(case, self.revision(history))
+    }
+
+    /// Returns whether a pass of this test case makes the entry stale. Over UDP, a timeline can miss a
+    /// bug that it finds in virtual time or in another run.
+    fn is_refuted_by(&self, case: &str, history: &History) -> bool {
+        !self.predates(case, history) && !case.ends_with(OVER_UDP)
     }
 
     fn stale(&self, what: String) -> StaleFailure {
@@ -454,6 +483,33 @@ mod tests {
             let inconclusive = outcome(case, Verdict::inconclusive("x", "y"));
             assert_eq!(status(&entry, inconclusive), OutcomeStatus::Known);
         }
+    }
+
+    const TIMELINE: &str = "MGP1-LIV-008/suspect/over-udp";
+
+    #[test]
+    fn a_case_that_the_file_cannot_know_only_warns_until_the_file_is_recorded_again() {
+        let check = |revision, case| {
+            let entries = [KnownFailure { revision, ..known(IDS[0]).remove(0) }];
+            let mut outcomes = [violates(case, "MGP1-LIV-008"), violates(IDS[0], "MGP1-FRM-010")];
+            let warnings = settle_known_failures(&entries, "n", &mut outcomes);
+            (outcomes[0].status(), warnings.concat().contains(case))
+        };
+        let (warns, fails) = ((OutcomeStatus::Known, true), (OutcomeStatus::Fail, false));
+        assert_eq!(check(None, TIMELINE), warns);
+        assert_eq!(check(Some(6), TIMELINE), warns);
+        assert_eq!(check(Some(7), TIMELINE), fails);
+        assert_eq!(check(Some(5), "MGP1-DIS-003/renewal"), warns);
+        assert_eq!(check(Some(6), "MGP1-DIS-003/renewal"), fails);
+        assert_eq!(check(None, "MGP1-LIV-008/silent-member"), fails);
+    }
+
+    #[test]
+    fn a_timeline_that_passes_over_udp_makes_no_entry_stale() {
+        let entries =
+            [KnownFailure { revision: Some(7), ..known("MGP1-LIV-008/suspect").remove(0) }];
+        let outcomes = [outcome(TIMELINE, Verdict::Pass)];
+        assert_eq!(stale_failures(&entries, "n", &outcomes, [TIMELINE].into_iter()), []);
     }
 
     #[test]
