@@ -340,7 +340,8 @@ fn broadcast_at_once() -> Case {
         "sends a new entry with its next periodic GOSSIP only",
     );
     case.over_udp(|harness| {
-        let node = harness.shared_node_with("slow", slow_node())?;
+        // The datagrams of another case would wake a node that has forgotten its timer.
+        let node = harness.start_node(slow_node())?;
         let (writer, reader) = (harness.member("writer", &node)?, harness.member("reader", &node)?);
         // `broadcastInterval` is 10 ms, however long the rounds are.
         let limit = (node.timing.gossip_interval / 10).min(500);
@@ -348,18 +349,33 @@ fn broadcast_at_once() -> Case {
             let entries = json!({key: entry(json!(1), wall_ms(), "writer")});
             harness.in_any_order(|| writer.send_entries(entries));
         };
-        let mut delays = ["urgent-1", "urgent-2", "urgent-3"].map(|key| {
+        // Each round sends two entries and then stays silent. A prompt broadcast of the second entry
+        // counts only if it had to wait for `broadcastInterval`.
+        let measure = |round: u64| {
+            let key = format!("second-{round}");
+            send(&format!("first-{round}"));
+            std::thread::sleep(Duration::from_millis(round % 3));
+            send(&key);
             let sent = wall_ms();
-            send(key);
-            let broadcast =
-                reader.wait_since(0, |gossip| !gossip.is_probe() && gossip.entry(key).is_some());
-            broadcast.map_or(wall_ms(), |message| message.sent()).saturating_sub(sent)
-        });
+            let has_key = |it: &ReceivedDatagram| it.is_broadcast() && it.entry(&key).is_some();
+            let broadcast = reader.wait_since(0, has_key);
+            let delay = broadcast.map_or(wall_ms(), |it| it.sent()).saturating_sub(sent);
+            let had_to_wait = reader.received_since(0).iter().any(|it| {
+                it.is_broadcast()
+                    && !has_key(it)
+                    && sent < it.sent() + parameters::default("broadcastInterval")
+            });
+            (had_to_wait || delay > limit).then_some(delay)
+        };
+        let mut delays = Vec::from_iter((0..100).filter_map(measure).take(5));
         // The median counts, because a busy machine can delay one broadcast.
         delays.sort_unstable();
+        let median = delays.get(delays.len() / 2);
+        let median = median
+            .ok_or_else(|| CaseError::disturbed("an entry that arrives just after a broadcast"))?;
         let expected = format!("a broadcast of each new entry within {limit} ms");
         expect("MGP1-DIS-004", expected)
-            .that(delays[1] <= limit, format!("delays of {delays:?} ms"))?;
+            .that(*median <= limit, format!("delays of {delays:?} ms"))?;
         // The traffic checker measures the time between the broadcasts of these entries.
         for index in 0..30 {
             send(&format!("quick-{index}"));

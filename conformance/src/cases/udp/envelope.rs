@@ -1,7 +1,6 @@
-//! Chapters 4 and 10: whose messages count, and errors of sockets.
+//! Chapter 4: whose messages count.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::time::Duration;
 
 use serde_json::{Value, json};
 
@@ -14,7 +13,7 @@ use crate::udp::{ReceivedDatagram, UdpPeer, can_send_from};
 use crate::verdict::CaseError;
 
 pub(super) fn cases() -> Vec<Case> {
-    vec![clusters(), wildcard(), own_address(), closed_ports()]
+    vec![clusters(), wildcard(), own_address()]
 }
 
 /// Whether the node answers a PING with another value in one field. Null leaves the field out.
@@ -96,25 +95,5 @@ fn own_address() -> Case {
         let is_accepted = is_answered(&peer, "address", json!(peer.node().to_string()))?;
         let expected = "no answer to a PING whose `address` is that of the node itself";
         expect("MGP1-ENV-006", expected).that(!is_accepted, "a PONG")
-    })
-}
-
-fn closed_ports() -> Case {
-    let case = declare("MGP1-ERR-004/closed-ports", "stops when it sends to a port that is closed");
-    case.over_udp(|harness| {
-        let node = harness.shared_node()?;
-        let peer = harness.member("stays", &node)?;
-        for id in ["closed-1", "closed-2", "closed-3"] {
-            drop(harness.member(id, &node)?);
-        }
-        // The node probes the closed ports until these members are DEAD.
-        let end = wall_ms() + node.timing.failure_timeout;
-        while wall_ms() < end {
-            let is_member = harness.wait_until(|| peer.is_member())?;
-            let expected = "a node that keeps its members while other ports are closed";
-            expect("MGP1-ERR-004", expected).that(is_member, "an answer without heartbeats")?;
-            std::thread::sleep(Duration::from_millis(node.timing.gossip_interval / 2));
-        }
-        Ok(())
     })
 }

@@ -15,6 +15,7 @@ mod digests;
 mod dissemination;
 mod edges;
 mod envelope;
+mod environment;
 mod exchanges;
 mod failure_detection;
 mod forged_datagrams;
@@ -47,6 +48,7 @@ pub(super) fn cases(seed: Seed) -> Vec<Case> {
         basic_messages::cases(),
         digests::cases(),
         probes::cases(),
+        environment::cases(),
         defaults::cases(),
         silent_member::cases(),
         failure_detection::cases(),

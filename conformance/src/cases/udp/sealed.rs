@@ -23,7 +23,7 @@ use crate::verdict::{CaseError, LoggedDatagram};
 const UNKNOWN: u8 = 2;
 /// How long a node program may take to use a changed key file: the 5 seconds of MGP1-SEA-013, and a
 /// tick of a node with the default `gossipInterval`.
-const KEY_CHANGE: Duration = Duration::from_millis(5_250);
+pub(super) const KEY_CHANGE: Duration = Duration::from_millis(5_250);
 /// The period of the warnings of MGP1-SEA-010 and MGP1-SEA-017, in milliseconds.
 const MINUTE: u64 = 60_000;
 /// How many more datagrams with the same problem follow a warning.
@@ -584,7 +584,9 @@ fn key_file() -> Case {
         shared_node(harness)?;
         let node = harness.start_node(NodeSettings { key_file, ..NodeSettings::default() });
         let refusal = node.as_ref().err().filter(|error| matches!(error, CaseError::Suite(_)));
-        expect("MGP1-SEA-011", "a node that starts with comments and empty lines in its key file")
+        let expected = "a node that starts with a key file that has comments, an empty line, CR LF, \
+            leading spaces and tabs, upper-case hex digits and no final line feed";
+        expect("MGP1-SEA-011", expected)
             .none(refusal, CaseError::to_string)?;
         let node = node?;
         let peer = harness.member("key-file", &node)?;

@@ -4,7 +4,7 @@
 //! same `pingId`, so each vector of a batch comes from a socket of its own, which identifies the
 //! answer. A PING follows each vector, so that a silent node does not pass.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -32,11 +32,52 @@ pub(super) const HOUR: u64 = 3_600_000;
 /// Requirements about rejection reasons and the `decode` command, which a peer cannot observe.
 const NOT_VISIBLE: [&str; 2] = ["MGP1-ERR-001", "MGP1-ERR-005"];
 
-/// One case for each requirement that has vectors.
+/// One case for each requirement that has vectors, and one for what follows a rejected vector.
 pub(super) fn cases() -> Vec<Case> {
     let (decode, merge) = (load::<Decode>().0, load::<Merge>().0);
     let cases = requirements::all().iter().filter(|rule| !NOT_VISIBLE.contains(&rule.id.as_str()));
-    cases.filter_map(|rule| case(rule, &decode, &merge)).collect()
+    let mut cases = Vec::from_iter(cases.filter_map(|rule| case(rule, &decode, &merge)));
+    cases.push(next_datagram(decode));
+    cases
+}
+
+/// The other cases repeat a probe that gets no answer, so they forgive the loss of one datagram.
+fn next_datagram(mut vectors: Vec<Vector<Decode>>) -> Case {
+    let mut reasons = BTreeSet::new();
+    vectors.retain(|Vector { data, .. }| {
+        let Some(reason) = data.expect["reason"].as_str() else { return false };
+        data.keys.is_none()
+            && data.datagram.len() + OVERHEAD <= MAX_UDP_PAYLOAD
+            && (reason.starts_with("inflate.") || reasons.insert(reason.to_owned()))
+    });
+    let case = declare(
+        "MGP1-ERR-004/next-datagram",
+        "does not reset its inflater or its parser after a rejected datagram",
+    );
+    case.conditional().over_udp(move |harness| {
+        // A datagram of another case would meet the stale state first.
+        let peer = harness.member("next", &*harness.start_node(NodeSettings::patient())?)?;
+        let is_answered = || {
+            let (id, mark) = (format!("next-{}", later()), peer.mark());
+            let ping = peer.message("PING", json!({"pingId": id})).to_string();
+            peer.send_bytes(&oracle::frame::deflate(ping.as_bytes(), 6));
+            peer.wait_since(mark, |it| it.get("data/pingId") == &*id).is_some()
+        };
+        expect("MGP1-FRM-009", "an answer to a compressed PING").that(is_answered(), "none")?;
+        harness.in_any_order(|| {
+            vectors.iter().try_for_each(|Vector { id, data, .. }| {
+                peer.send_bytes(&data.datagram);
+                let (rejected, is_answered) = (peer.last_sent(), is_answered());
+                expect(
+                    "MGP1-ERR-004",
+                    format!("an answer to the compressed PING right after the vector {id}"),
+                )
+                .showing(&rejected)
+                .showing(&peer.last_sent())
+                .that(is_answered, "none")
+            })
+        })
+    })
 }
 
 fn level(requirement: &Requirement) -> Level {

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
+use std::time::SystemTime;
 
 use tempfile::{NamedTempFile, TempPath};
 
@@ -41,6 +42,14 @@ impl KeyFile {
     /// Replaces the file's text.
     pub fn write(&self, text: &str) {
         if let Err(error) = std::fs::write(self.path(), text) {
+            self.0.problem.get_or_init(|| describe(&error));
+        }
+    }
+
+    /// Sets the file's modification time, as restoring a backup does.
+    pub(crate) fn set_modified(&self, time: SystemTime) {
+        let file = std::fs::File::options().write(true).open(self.path());
+        if let Err(error) = file.and_then(|file| file.set_modified(time)) {
             self.0.problem.get_or_init(|| describe(&error));
         }
     }
