@@ -26,8 +26,8 @@ const NOT_TRIED: &str = "-";
 /// The cell of a column whose cases or checks all passed.
 const NOTHING: &str = "none";
 
-/// To save time, a fault that an adapter case catches gets only this many sequences, and no fault
-/// gets more once `FAILED_SEQUENCES` have failed.
+/// To save time, a fault that an adapter case catches gets only this many sequences, unless its row
+/// would lose a check. No fault gets more once `FAILED_SEQUENCES` have failed.
 const MAX_SEQUENCES: usize = 30;
 const FAILED_SEQUENCES: usize = 2;
 
@@ -42,7 +42,7 @@ pub(crate) struct Row {
     /// The checks that fail, in the order in which they first do. `None` if the model has no check
     /// for the broken requirement.
     checks: Option<Vec<String>>,
-    /// A slower case that catches the fault, usually over UDP.
+    /// A case that catches the fault over UDP. If there is none, any other case that catches it.
     other_case: Option<String>,
 }
 
@@ -54,6 +54,7 @@ impl Row {
         suite: &[Case],
         sequences: &Sequences,
         fault: &Fault,
+        committed: Option<&Self>,
     ) -> Result<Self, String> {
         let mut copy = Copy::new(repository, Some(fault))?;
         allow_for_load(&mut copy.implementation);
@@ -61,16 +62,18 @@ impl Row {
         let mut broken = std::iter::once(&fault.breaks).chain(&fault.also);
         let is_modeled = broken.any(|id| can_fail_requirement(id));
         let cases = failed_cases(node, suite, fault)?;
-        let count = if cases.is_empty() { usize::MAX } else { MAX_SEQUENCES };
-        Ok(Self {
-            breaks: fault.breaks.clone(),
-            fault: fault.name.clone(),
-            cases,
-            checks: is_modeled
-                .then(|| failed_checks(node, sequences.ordered_for(fault).take(count)))
-                .transpose()?,
-            other_case: None,
-        })
+        let play = |count| failed_checks(node, sequences.ordered_for(fault).take(count));
+        let recorded = committed.and_then(Self::checks).unwrap_or_default();
+        let checks = match (is_modeled, cases.is_empty()) {
+            (false, _) => None,
+            (true, true) => Some(play(usize::MAX)?),
+            (true, false) => Some(match play(MAX_SEQUENCES)? {
+                checks if recorded.iter().all(|it| checks.contains(it)) => checks,
+                _ => play(usize::MAX)?,
+            }),
+        };
+        let (breaks, fault) = (fault.breaks.clone(), fault.name.clone());
+        Ok(Self { breaks, fault, cases, checks, other_case: None })
     }
 
     /// Keeps the other case of the committed row if that case still catches the fault. A new search
@@ -89,25 +92,32 @@ impl Row {
         Ok(Self { other_case, ..self })
     }
 
-    /// Tries slower cases, unless a written case has caught the fault.
+    /// Searches for a case over UDP, and then for any case unless one has caught the fault.
     pub(crate) fn with_other_case(
         self,
         repository: &Path,
         suite: &[Case],
         fault: &Fault,
     ) -> Result<Self, String> {
-        if self.is_caught() || fault.survives.is_some() {
+        if self.is_caught_over_udp(suite) || fault.survives.is_some() {
             return Ok(self);
         }
         let all = Vec::from_iter(suite.iter().filter(|case| !case.is_optional));
         let own = Vec::from_iter(all.iter().copied().filter(|case| fault.is_own_case(case)));
         let over_udp = fault.udp.is_none().then_some((Way::Udp(Base::Python), &own[..]));
-        let trials = over_udp.into_iter().chain([(Way::Clusters, &own[..]), (Way::Adapter, &all)]);
-        Ok(Self { other_case: first_failure(repository, fault, trials)?, ..self })
+        let slower = [(Way::Clusters, &own[..]), (Way::Adapter, &all)];
+        let trials = over_udp.into_iter().chain(slower.into_iter().filter(|_| !self.is_caught()));
+        let other_case = first_failure(repository, fault, trials)?.or(self.other_case);
+        Ok(Self { other_case, ..self })
+    }
+
+    pub(crate) fn is_caught_over_udp(&self, suite: &[Case]) -> bool {
+        let is_named = |case: &&Case| Some(&case.id) == self.other_case.as_ref();
+        suite.iter().find(is_named).is_some_and(|case| case.needs == Needs::Wire)
     }
 
     /// The model does not count, because a change to its generator can lose a rare situation.
-    fn is_caught(&self) -> bool {
+    pub(crate) fn is_caught(&self) -> bool {
         !self.cases.is_empty() || self.other_case.is_some()
     }
 

@@ -8,10 +8,10 @@ use clap::{Arg, Args, Command, CommandFactory};
 use serde_json::json;
 
 use super::Cli;
-use super::audit::table::summary;
+use super::audit::table::{shares, summary};
 use super::implementations::{ImplementationOptions, NodeOptions};
 use super::output::Output;
-use crate::audit::{self, detection, variants};
+use crate::audit::{self, detection};
 use crate::implementation::build::checkout;
 use crate::implementation::command::CommandLine;
 use crate::implementation::node::key_file::KeyFile;
@@ -37,15 +37,12 @@ fn the_placeholder_reference_is_current() {
 #[test]
 fn the_totals_of_the_audit_are_current() {
     let repository = checkout().unwrap();
-    let (faults, variants) =
-        (audit::read(&repository).unwrap(), variants::read(&repository).unwrap());
-    let nodes = format!(
-        "**The suite must find {} faults, and accept {} variants.**",
-        faults.iter().filter(|fault| fault.survives.is_none()).count(),
-        variants.len()
+    let (faults, rows) = (audit::read(&repository).unwrap(), detection::read(&repository).unwrap());
+    let shares = shares(&faults, &rows, &crate::cases::quick(1));
+    check_page(
+        "docs/how-testing-works.md",
+        &[("audit", shares), ("model", summary(&faults, &rows))],
     );
-    let model = summary(&faults, &detection::read(&repository).unwrap());
-    check_page("docs/how-testing-works.md", &[("audit", nodes), ("model", model)]);
 }
 
 /// Compares each named part of a page with its generated text, or rewrites the page if

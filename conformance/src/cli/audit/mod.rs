@@ -18,6 +18,7 @@ use rand::seq::IndexedRandom;
 use serde_json::{Value, json};
 
 use super::print;
+use crate::audit::detection::{self, Row};
 use crate::audit::{self, Base, Fault, FirstFailure, Way};
 use crate::cases::{self, Case, glob::matches, seed::Seed};
 use crate::implementation::build::checkout;
@@ -116,7 +117,7 @@ fn workers() -> usize {
 }
 
 /// Tries the listed faults. A node that does not start is a problem, and so is a fault that is
-/// neither found nor excused.
+/// not found, unless the detection table already counts it as a miss over UDP.
 fn try_faults(audit: &Audit, repository: &Path) -> Result<Report, String> {
     let faults = audit.select_faults(audit::read(repository)?)?;
     let omitted = audit.omitted_placeholders()?;
@@ -177,10 +178,13 @@ fn try_faults(audit: &Audit, repository: &Path) -> Result<Report, String> {
         findings.extend(clusters);
     }
     let rows = faults.iter().enumerate().map(|(index, fault)| row(index, fault, &findings));
+    let mut misses = detection::read(repository)?;
+    misses.retain(|row| !audit.adapter && !row.is_caught_over_udp(&cases));
+    let problems = problems(&faults, &findings, &misses);
     Ok(Report {
-        text: render(&faults, &findings),
+        text: render(&faults, &findings, &problems),
         json: rows.collect(),
-        has_problems: !problems(&faults, &findings).is_empty(),
+        has_problems: !problems.is_empty(),
     })
 }
 
@@ -266,7 +270,7 @@ fn results_of(findings: &Findings, index: usize) -> impl Iterator<Item = &FirstF
 }
 
 /// Why the audit fails, in one line each.
-fn problems(faults: &[Fault], findings: &Findings) -> Vec<String> {
+fn problems(faults: &[Fault], findings: &Findings, known_misses: &[Row]) -> Vec<String> {
     let mut problems = Vec::new();
     for ((way, fault), found) in findings {
         match (fault, found) {
@@ -281,12 +285,13 @@ fn problems(faults: &[Fault], findings: &Findings) -> Vec<String> {
             _ => {}
         }
     }
-    for (index, Fault { name, survives, .. }) in faults.iter().enumerate() {
-        let is_missed = results_of(findings, index).any(|found| !found.is_partial);
+    for (index, fault @ Fault { name, survives, .. }) in faults.iter().enumerate() {
+        let is_missed = results_of(findings, index).any(|found| !found.is_partial)
+            && !known_misses.iter().any(|row| row.is_about(fault));
         match (is_found(findings, index), survives) {
             (true, Some(_)) => problems.push(format!("`{name}` is found: remove its `survives`")),
             (false, None) if is_missed => problems.push(format!(
-                "no case finds `{name}`: add one, or say in `udp` or `survives` why none can"
+                "no case finds `{name}`: add one, or record the miss with --table --update"
             )),
             _ => {}
         }
@@ -310,7 +315,7 @@ fn row(index: usize, fault: &Fault, findings: &Findings) -> Value {
     })
 }
 
-fn render(faults: &[Fault], findings: &Findings) -> String {
+fn render(faults: &[Fault], findings: &Findings, problems: &[String]) -> String {
     let columns = [
         (Way::Udp(Base::Python), "Python"),
         (Way::Udp(Base::Go), "Go"),
@@ -368,7 +373,6 @@ fn render(faults: &[Fault], findings: &Findings) -> String {
     if hidden > 0 && !findings.contains_key(&(Way::Adapter, None)) {
         let _ = writeln!(summary, "{hidden} faults need an adapter; --adapter tries them too");
     }
-    let problems: String =
-        problems(faults, findings).iter().map(|problem| format!("{problem}\n")).collect();
+    let problems: String = problems.iter().map(|problem| format!("{problem}\n")).collect();
     format!("{table}\n{problems}{summary}")
 }

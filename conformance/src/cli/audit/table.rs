@@ -9,7 +9,7 @@ use serde_json::json;
 use super::{Audit, Report, workers};
 use crate::audit::detection::{self, FILE, Row, Sequences};
 use crate::audit::{self, Fault};
-use crate::cases;
+use crate::cases::{self, Case};
 use crate::run::in_parallel;
 use crate::sequences::requirement_of;
 
@@ -21,7 +21,7 @@ pub(super) fn try_faults(audit: &Audit, repository: &Path) -> Result<Report, Str
     let (suite, sequences, done) = (cases::quick(1), Sequences::new()?, AtomicUsize::new(0));
     let measured = in_parallel(&faults, workers(), |fault| {
         let old = committed.iter().find(|row| row.is_about(fault));
-        let row = Row::measure(repository, &suite, &sequences, fault)
+        let row = Row::measure(repository, &suite, &sequences, fault, old)
             .and_then(|row| row.with_other_case_of(old, repository, &suite, fault))
             .and_then(|row| match audit.update {
                 true => row.with_other_case(repository, &suite, fault),
@@ -55,8 +55,25 @@ pub(super) fn try_faults(audit: &Audit, repository: &Path) -> Result<Report, Str
         rows.extend(committed);
         detection::write(repository, &all, &rows)?;
     }
-    text += &summary(&all, &detection::read(repository)?);
+    let rows = detection::read(repository)?;
+    text += &(shares(&all, &rows, &suite) + &summary(&all, &rows));
     Ok(Report { text, json, has_problems: !problems.is_empty() })
+}
+
+/// Says how many of all faults the table records as caught, without and with an adapter.
+pub(in crate::cli) fn shares(faults: &[Fault], rows: &[Row], suite: &[Case]) -> String {
+    let over_udp = rows.iter().filter(|row| row.is_caught_over_udp(suite)).count();
+    let caught = rows.iter().filter(|row| row.is_caught()).count();
+    let excused = faults.iter().filter(|fault| fault.udp.is_some()).count();
+    let share = |count: usize| format!("{count} ({}%)", 100 * count / faults.len().max(1));
+    format!(
+        "Of {} planted faults, the suite finds {} over UDP alone, and {} with an adapter as well.\n\
+         UDP misses {excused} faults that no peer can see or that need a local write or a wrong clock, and {} more.\n",
+        faults.len(),
+        share(over_udp),
+        share(caught),
+        faults.len().saturating_sub(over_udp + excused),
+    )
 }
 
 /// Says how well the model does in the whole table.
