@@ -120,6 +120,7 @@ impl RetryPolicy {
 pub(super) fn confirm_timeline(mut attempt: impl FnMut(&mut usize) -> (Outcome, Doubt)) -> Outcome {
     let began = Instant::now();
     let (mut first, mut step, mut failures) = (None, 0, Vec::new());
+    let mut reason = "no failure occurred twice".to_owned();
     for count in 0..MAX_TIMELINE_ATTEMPTS {
         // Hundreds of timelines must not make a run on a busy machine six times as long.
         if count == MAX_TIMELINE_ATTEMPTS / 2 && failures.is_empty() {
@@ -142,12 +143,15 @@ pub(super) fn confirm_timeline(mut attempt: impl FnMut(&mut usize) -> (Outcome, 
             let retry = retry.map(|first_failure| Retry { slowdown: 1, first_failure });
             return Outcome { retry, first_attempt: first, took: began.elapsed(), ..outcome };
         }
+        if !matches!(outcome.verdict, Verdict::Fail(_)) {
+            reason = format!("an attempt {}", what_went_wrong(&outcome));
+        }
         // Only a failure without any sign of load can point to a race in the node.
         if doubt == Doubt::Timing && matches!(outcome.verdict, Verdict::Fail(_)) {
             first.get_or_insert(Box::new(outcome));
         }
     }
-    let reason = "not run, because delays on this machine spoiled every attempt".to_owned();
+    let reason = format!("not run, because the timeline could not be measured: {reason}");
     Outcome { took: began.elapsed(), ..Verdict::Skipped(reason).into() }
 }
 

@@ -63,10 +63,14 @@ fn no_socket(error: io::Error) -> CaseError {
 
 /// The written cases report a node that does not start, and a node may refuse unusual settings.
 fn not_started(error: NotLaunched) -> CaseError {
-    CaseError::Skipped(match error {
-        NotLaunched::NotOffered(reason) => reason,
-        _ => "the node did not start with the timeline's settings".to_owned(),
-    })
+    match error {
+        NotLaunched::NotOffered(reason) => CaseError::Skipped(reason),
+        // Another process may have taken the port.
+        NotLaunched::Ended(_) => {
+            CaseError::disturbed("a node that starts with the timeline's settings")
+        }
+        _ => CaseError::Skipped("the node did not start with the timeline's settings".to_owned()),
+    }
 }
 
 /// Returns a free address for each address of a timeline. It keeps their order, which decides about
