@@ -1,11 +1,12 @@
 //! Runs the suite on deliberately broken nodes, each of which is the Python node or the small Go
 //! node with one change. The nodes of `variants` are changed too, but are still correct.
 
+pub(crate) mod command;
 mod copies;
 pub(crate) mod detection;
 mod faults;
 pub mod mutants;
-pub(crate) mod variants;
+mod variants;
 
 use std::path::Path;
 use std::time::Duration;

@@ -8,9 +8,9 @@ use clap::{Arg, Args, Command, CommandFactory};
 use serde_json::json;
 
 use super::Cli;
-use super::audit::table::{shares, summary};
 use super::implementations::{ImplementationOptions, NodeOptions};
 use super::output::Output;
+use crate::audit::command::table::{shares, summary};
 use crate::audit::{self, detection};
 use crate::implementation::build::checkout;
 use crate::implementation::command::CommandLine;

@@ -61,7 +61,7 @@ pub(super) fn try_faults(audit: &Audit, repository: &Path) -> Result<Report, Str
 }
 
 /// Says how many of all faults the table records as caught, without and with an adapter.
-pub(in crate::cli) fn shares(faults: &[Fault], rows: &[Row], suite: &[Case]) -> String {
+pub(crate) fn shares(faults: &[Fault], rows: &[Row], suite: &[Case]) -> String {
     let over_udp = rows.iter().filter(|row| row.is_caught_over_udp(suite)).count();
     let caught = rows.iter().filter(|row| row.is_caught()).count();
     let excused = faults.iter().filter(|fault| fault.udp.is_some()).count();
@@ -77,7 +77,7 @@ pub(in crate::cli) fn shares(faults: &[Fault], rows: &[Row], suite: &[Case]) -> 
 }
 
 /// Says how well the model does in the whole table.
-pub(in crate::cli) fn summary(faults: &[Fault], rows: &[Row]) -> String {
+pub(crate) fn summary(faults: &[Fault], rows: &[Row]) -> String {
     let checks_of = |fault| Some((fault, rows.iter().find(|row| row.is_about(fault))?.checks()?));
     let tried: Vec<(&Fault, &[String])> = faults.iter().filter_map(checks_of).collect();
     let first = |(fault, checks): &(_, &[String])| Some((*fault, requirement_of(checks.first()?)));

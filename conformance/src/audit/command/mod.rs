@@ -2,7 +2,7 @@
 //! The detection table, mechanical mutants and permitted variants have their own modules.
 
 mod mutants;
-pub(super) mod table;
+pub(crate) mod table;
 mod variants;
 
 use std::collections::BTreeMap;
@@ -17,7 +17,6 @@ use comfy_table::{Table, presets};
 use rand::seq::IndexedRandom;
 use serde_json::{Value, json};
 
-use super::print;
 use crate::audit::detection::{self, Row};
 use crate::audit::{self, Base, Fault, FirstFailure, Way};
 use crate::cases::{self, Case, glob::matches, seed::Seed};
@@ -29,7 +28,7 @@ use crate::spec::message::with;
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("instead").args(["mutants", "variants"]))]
 #[command(group = ArgGroup::new("seeded").args(["mutants", "variants", "table"]))]
-pub(super) struct Audit {
+pub(crate) struct Audit {
     /// Try only the faults or mutants with this name or requirement; * matches anything (repeatable)
     #[arg(long = "fault", value_name = "PATTERN")]
     faults: Vec<String>,
@@ -94,7 +93,7 @@ struct Report {
 }
 
 /// Returns exit status 1 if the report has problems, and otherwise 0.
-pub(super) fn main(audit: &Audit) -> Result<u8, String> {
+pub(crate) fn main(audit: &Audit, print: fn(&str)) -> Result<u8, String> {
     let began = Instant::now();
     let repository = checkout().map_err(|e| e.to_string())?;
     let report = match audit.mutants {
