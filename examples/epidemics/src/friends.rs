@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn only_as_printed_one_story_silences_another() {
+    fn the_published_model_lets_one_story_silence_another_and_the_corrected_model_does_not() {
         let silenced = |corrected| evenings(2, corrected).iter().map(|it| it.silenced).sum::<u32>();
         assert!(silenced(false) > 500);
         assert_eq!(silenced(true), 0);

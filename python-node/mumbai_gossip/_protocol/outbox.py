@@ -21,7 +21,7 @@ class Outbox:
 
     @property
     def max_text(self) -> int:
-        """An upper bound on the text of a message with entries, which is not compressed with keys (MGP1-SEA-002)."""
+        """The longest text of a message with entries. A node that encrypts must not compress it (MGP1-SEA-002)."""
         return MAX_TEXT if self._config.keyring is None else min(MAX_TEXT, self._config.parameters.packet_size)
 
     def encode(self, wall: Wall, type: str, **data: Any) -> bytes | None:

@@ -150,7 +150,7 @@ fn plain_type_and_dialect_are_matched_completely() {
 }
 
 #[test]
-fn reason_is_matched_completely() {
+fn an_exhaustive_match_on_reason_still_compiles() {
     fn _known(reason: Reason) {
         use Reason::*;
         match reason {

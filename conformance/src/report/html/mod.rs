@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_text_ends_its_element() {
+    fn embedded_json_cannot_close_its_script_element() {
         let json = script_safe(&serde_json::json!("</script><!-- <script>\u{2028}&").to_string());
         assert!(!json.contains(['<', '>', '&', '\u{2028}']));
         let back: String = serde_json::from_str(&json).unwrap();

@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_gets_the_current_revision_and_what_it_covered_gets_its_own_entry() {
+    fn recording_updates_old_entries_and_lists_the_newer_failures_that_they_excused() {
         const OWN: &str = "MGP1-STO-006/tie-name-order";
         const NEWER: &str = "MGP1-STO-006/generated-messages";
         let folder = tempfile::tempdir().unwrap();

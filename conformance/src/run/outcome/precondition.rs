@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn a_timer_that_passes_its_control_is_not_blamed_for_a_wrong_sign_of_life() {
+    fn a_correct_timer_is_not_blamed_when_another_bug_keeps_a_member_alive() {
         let ignores_nat = |request: &mut Value| {
             if request["from"] == "127.0.0.1:9050" {
                 request["from"] = json!("127.0.0.1:9001");

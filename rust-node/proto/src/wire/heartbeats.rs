@@ -160,7 +160,7 @@ mod tests {
         })]
 
         #[test]
-        fn the_shortcut_agrees_with_the_general_reader(text in damaged_text(), legacy: bool) {
+        fn the_fast_heartbeat_parser_agrees_with_the_json_parser(text in damaged_text(), legacy: bool) {
             let options = DecodeOptions { cluster: None, legacy };
             let with_shortcut = decode_extended(&text, options, &|_| None).map(|(decoded, _)| decoded);
             let [found, expected] = [with_shortcut, decode(&text, options)].map(|mut result| {
