@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, OnceLock, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::outcome::{attempt_verdict, crash};
+use super::outcome::{attempt_verdict, blame_suspect, crash};
 use super::retry::confirm_timeline;
 use super::{
     CHECKED_REPLAYS, Doubt, History, NotRun, Outcome, OutcomeStatus, Part, Phase, Progress,
@@ -280,7 +280,12 @@ impl UdpRunner<'_> {
         let Procedure::Wire(procedure) = &case.procedure else {
             return (Verdict::Error("this case needs an adapter".to_owned()).into(), Doubt::None);
         };
-        self.attempt_with(case, nodes, procedure)
+        let (outcome, doubt) = self.attempt_with(case, nodes, procedure);
+        let run_control = |control: &Case| self.attempt(control, nodes).0.verdict;
+        (
+            Outcome { verdict: blame_suspect(outcome.verdict, Part::Udp, run_control), ..outcome },
+            doubt,
+        )
     }
 
     fn attempt_with(

@@ -3,7 +3,6 @@
 use serde_json::json;
 use simulation::time::Micros;
 
-use super::state_machine::check_alone;
 use crate::cases::{Case, Needs, declare};
 use crate::checks::expect;
 use crate::cluster::{Cluster, Invariant, Scenario, Setup};
@@ -231,25 +230,6 @@ const SAVING_WRITES: [&str; 7] = [
     "MGP1-SYN-008",
 ];
 
-/// The checker blames MGP1-REC-002 for any write that a stopping node takes with it, but several
-/// SHOULDs work together to save a write. Returns the first that the node also ignores on its own,
-/// starting with that of the case.
-fn ignored_should(
-    adapter: &mut dyn Adapter,
-    own: RequirementId,
-) -> Result<Option<RequirementId>, CaseError> {
-    let own = Some(&*own).filter(|own| SAVING_WRITES.contains(own));
-    for requirement in own.into_iter().chain(SAVING_WRITES) {
-        match check_alone(requirement, adapter) {
-            Ok(()) | Err(CaseError::Inconclusive(_)) => {}
-            Err(CaseError::Violated(_)) => return Ok(Some(RequirementId::new(requirement))),
-            // For example, the adapter lacks `stop`, so its nodes cannot hand over their writes.
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(None)
-}
-
 /// Runs a scenario, which must violate no invariant.
 fn replay(
     adapter: &mut dyn Adapter,
@@ -263,7 +243,8 @@ fn replay(
     let own = RequirementId::new(case.split('/').next().unwrap_or(case));
     if let Some(mut violation) = result.violation() {
         if violation.requirement == "MGP1-REC-002" && !own.requirement().keyword.is_absolute() {
-            violation.requirement = ignored_should(adapter, own)?.unwrap_or(own);
+            // The checker blames MGP1-REC-002 for any write that a stopping node takes with it.
+            (violation.requirement, violation.suspects) = (own, &SAVING_WRITES);
         }
         return Err(violation.into());
     }

@@ -49,17 +49,6 @@ fn needs_optional_feature(timeline: &Timeline) -> bool {
     timeline.config.contains_key("lease") || timeline.steps.iter().any(|step| step.stop)
 }
 
-/// Checks one requirement with a single node, until a timeline does not pass. This does not count as
-/// a check of the calling case.
-pub(super) fn check_alone(requirement: &str, adapter: &mut dyn Adapter) -> Result<(), CaseError> {
-    if requirement == "MGP1-SYN-008" {
-        return record(|| exchanges_begin_soon(adapter)).0;
-    }
-    let vectors = load::<WaitingTimeline>().0;
-    let mut own = vectors.iter().filter(|vector| vector.requirements[0] == requirement);
-    record(|| own.try_for_each(|vector| timeline(requirement, &vector.data, Seed(1), 1, adapter))).0
-}
-
 /// Nearly every other case needs a member, so the runner skips them if this case fails.
 fn first_member() -> Case {
     let case = declare("MGP1-LIV-003/first-member", "does not add a seed that answers its probe")

@@ -13,7 +13,7 @@ use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
 pub(super) fn cases() -> Vec<Case> {
-    vec![registrations(), expiry()]
+    vec![newer_entry(), registrations(), expiry()]
 }
 
 fn expiry() -> Case {
@@ -215,4 +215,19 @@ fn timestamp(entry: &Value) -> u64 {
 
 fn describe(entry: &Value) -> String {
     if entry.is_null() { "no entry".to_owned() } else { entry.to_string() }
+}
+
+fn newer_entry() -> Case {
+    let case =
+        declare("MGP1-STO-006/newer-entry", "keeps the first entry that it receives for a key");
+    case.over_udp(|harness| {
+        let peer = harness.member("newer", &*harness.shared_node()?)?;
+        let (key, now) = (format!("newer-{}", peer.address().port()), wall_ms());
+        for (value, timestamp) in [("older", now - 1), ("newer", now)] {
+            peer.send_entries(json!({&key: entry(json!(value), timestamp, "newer")}));
+        }
+        let held = json!(peer.confirm(|| peer.read(&key), |held| json!(held)["value"] == "newer")?);
+        expect("MGP1-STO-006", format!("the newer of two entries for the key {key:?}"))
+            .that(held["value"] == "newer", held.to_string())
+    })
 }

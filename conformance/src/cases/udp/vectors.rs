@@ -436,31 +436,13 @@ impl<'a> VectorSender<'a> {
         for (key, wanted, before) in changes {
             match sent.check_entry(key, self.read_entry(key, &before, &wanted)?, wanted) {
                 Err(CaseError::Violated(symptom)) if before.is_some() => {
-                    return Err(self.blame_merge(*symptom));
+                    // The vectors share their keys, so a newer entry has to replace an older one.
+                    return Err(Violation { suspects: &["MGP1-STO-006"], ..*symptom }.into());
                 }
                 result => result?,
             }
         }
         Ok(())
-    }
-
-    /// The vectors share their keys, so they rely on a newer entry replacing an older one. Blames
-    /// that rule if it also fails for two plain entries, and otherwise returns the symptom.
-    fn blame_merge(&self, symptom: Violation) -> CaseError {
-        let key = format!("plain-{}", later());
-        let mut gossips = Vec::new();
-        for value in ["older", "newer"] {
-            self.member.send_entries(json!({&key: entry(json!(value), later(), "p1")}));
-            gossips.extend(self.member.last_sent());
-        }
-        match self.member.read(&key) {
-            Ok(Some(held)) if held["value"] == "older" => {
-                let expected = format!("the newer of two entries for the key {key:?}");
-                let cause = Violation::new("MGP1-STO-006", expected, held.to_string());
-                Violation { evidence: gossips, symptom: Some(symptom.requirement), ..cause }.into()
-            }
-            _ => symptom.into(),
-        }
     }
 
     /// The entries of a merge vector, in their order and backwards, each time with new keys.

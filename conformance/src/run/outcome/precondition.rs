@@ -1,13 +1,14 @@
-//! Traces the failure of an adapter case to a basic requirement on which the case relies.
+//! Traces the failure of a test case to a basic requirement on which the case relies.
 //!
 //! Many cases need a DEAD member or a merged entry before they reach their own rule, or read their
 //! result from a member's state. A failure is blamed on such a *precondition* only if two
 //! independent signs agree:
 //!
 //! 1. When the case runs again under the model, the first violation is about the precondition.
+//!    The model cannot replay a cluster or a case over UDP, so such a case names its own *suspects*.
 //! 2. The node also fails a *control*, which is a plain test case of that precondition.
 //!
-//! The model alone would blame a timer for a message that wrongly counted as a sign of life. The
+//! The first sign alone would blame a timer for a message that wrongly counted as a sign of life. The
 //! control alone would blame one bug for every other bug of the node.
 
 use std::sync::LazyLock;
@@ -16,7 +17,9 @@ use crate::cases::{self, Case, Needs, Procedure, glob::matches};
 use crate::checks::record;
 use crate::implementation::Adapter;
 use crate::oracle::model::Finding;
+use crate::run::Part;
 use crate::sequences::{CASE_PREFIX, Replay, replay_under_model};
+use crate::spec::requirements::RequirementId;
 use crate::verdict::{Verdict, Violation};
 
 /// A requirement that the cases of other requirements rely on.
@@ -32,7 +35,7 @@ const fn precondition(requirement: &'static str, controls: &'static [&str]) -> P
     Precondition { requirement, symptoms: &[], controls }
 }
 
-const PRECONDITIONS: [Precondition; 9] = [
+const PRECONDITIONS: &[Precondition] = &[
     Precondition {
         symptoms: &["MGP1-NET-002/full-answer"],
         ..precondition("MGP1-LIV-002", &["MGP1-LIV-002/lacking", "MGP1-LIV-002/recent-entries"])
@@ -53,8 +56,19 @@ const PRECONDITIONS: [Precondition; 9] = [
     },
     precondition("MGP1-LIV-012", &["MGP1-LIV-012/healthy"]),
     precondition("MGP1-LIV-016", &["MGP1-LIV-016/removed"]),
-    precondition("MGP1-STO-006", &["MGP1-STO-006/timestamp", "MGP1-STO-006/tie-*"]),
+    precondition(
+        "MGP1-STO-006",
+        &["MGP1-STO-006/timestamp", "MGP1-STO-006/tie-*", "MGP1-STO-006/newer-entry"],
+    ),
     precondition("MGP1-STO-008", &["MGP1-STO-008/clock", "MGP1-STO-008/ahead"]),
+    // These SHOULDs work together to save the writes of a node that stops.
+    precondition("MGP1-REC-002", &["MGP1-REC-002"]),
+    precondition("MGP1-REC-010", &["MGP1-REC-010"]),
+    precondition("MGP1-REC-001", &["MGP1-REC-001"]),
+    precondition("MGP1-REC-009", &["MGP1-REC-009"]),
+    precondition("MGP1-REC-008", &["MGP1-REC-008"]),
+    precondition("MGP1-REC-014", &["MGP1-REC-014"]),
+    precondition("MGP1-SYN-008", &["MGP1-SYN-008"]),
 ];
 
 static CONTROLS: LazyLock<Vec<Case>> = LazyLock::new(|| {
@@ -71,6 +85,9 @@ pub(in crate::run) fn blame_precondition(
     adapter: &mut dyn Adapter,
 ) -> Verdict {
     let Verdict::Fail(symptom) = &verdict else { return verdict };
+    if !symptom.suspects.is_empty() {
+        return blame_suspect(verdict, Part::Adapter, |control| run(control, adapter));
+    }
     // The findings of sequences already come from the model, and a crash needs no other cause.
     let is_final = case.needs == Needs::Codec
         || case.id.starts_with(CASE_PREFIX)
@@ -96,6 +113,42 @@ pub(in crate::run) fn blame_precondition(
     }
 }
 
+/// Blames the first of a failure's suspects whose control fails too. `run` runs a control of `part`.
+pub(in crate::run) fn blame_suspect(
+    verdict: Verdict,
+    part: Part,
+    mut run: impl FnMut(&Case) -> Verdict,
+) -> Verdict {
+    let Verdict::Fail(symptom) = verdict else { return verdict };
+    let mut suspects = Vec::from_iter(
+        PRECONDITIONS.iter().filter(|it| symptom.suspects.contains(&it.requirement)),
+    );
+    suspects.sort_by_key(|it| symptom.requirement != it.requirement);
+    for suspect in suspects {
+        let requirement = RequirementId::new(suspect.requirement);
+        for control in suspect.controls(part) {
+            let blamed = match run(control) {
+                Verdict::Fail(_) if symptom.is_warning() => Violation { requirement, ..*symptom },
+                Verdict::Fail(cause) if cause.requirement == requirement => {
+                    Violation { symptom: Some(symptom.requirement), ..*cause }
+                }
+                // For example, the adapter lacks `stop`, so its nodes cannot hand over their writes.
+                skipped @ Verdict::Skipped(_) if symptom.is_warning() => return skipped,
+                _ => continue,
+            };
+            return Verdict::Fail(Box::new(blamed));
+        }
+    }
+    Verdict::Fail(symptom)
+}
+
+/// Returns the preconditions that can explain the violation of a MUST.
+fn musts() -> impl Iterator<Item = &'static Precondition> {
+    PRECONDITIONS
+        .iter()
+        .filter(|it| RequirementId::new(it.requirement).requirement().keyword.is_absolute())
+}
+
 /// Returns the violation of a precondition on which a failed case relies.
 fn cause(case: &Case, profiles: &[String], adapter: &mut dyn Adapter) -> Option<Violation> {
     let replay = |case, adapter: &mut dyn Adapter| {
@@ -114,7 +167,7 @@ fn cause(case: &Case, profiles: &[String], adapter: &mut dyn Adapter) -> Option<
         Replay::NotCovered => case.requirements.iter().any(|id| id == it.requirement),
         Replay::NothingFound => false,
     };
-    PRECONDITIONS.iter().filter(is_suspected).flat_map(Precondition::controls).find_map(|control| {
+    musts().filter(is_suspected).flat_map(|it| it.controls(Part::Adapter)).find_map(|control| {
         let cause = confirmed(&replay(control, adapter), adapter)?;
         Some(Violation { actual: format!("in {}, {}", control.id, cause.actual), ..cause })
     })
@@ -124,9 +177,12 @@ fn cause(case: &Case, profiles: &[String], adapter: &mut dyn Adapter) -> Option<
 fn confirmed(seen: &Replay, adapter: &mut dyn Adapter) -> Option<Violation> {
     let Replay::Violated(Finding { check, expected, actual, .. }) = seen else { return None };
     let requirement = check.requirement();
-    let precondition = PRECONDITIONS.iter().find(|it| requirement == it.requirement)?;
+    let precondition = musts().find(|it| requirement == it.requirement)?;
     let fails = |control| matches!(run(control, adapter), Verdict::Fail(_));
-    precondition.controls().any(fails).then(|| Violation::new(&requirement, expected, actual))
+    precondition
+        .controls(Part::Adapter)
+        .any(fails)
+        .then(|| Violation::new(&requirement, expected, actual))
 }
 
 /// Runs a case without giving the calling case credit for its checks.
@@ -141,11 +197,12 @@ fn run(case: &Case, adapter: &mut dyn Adapter) -> Verdict {
 
 impl Precondition {
     fn has_control(&self, case: &Case) -> bool {
-        self.controls.iter().any(|pattern| matches(pattern, &case.id))
+        let is_plain = case.needs != Needs::Cluster && case.timeline().is_none();
+        is_plain && self.controls.iter().any(|pattern| matches(pattern, &case.id))
     }
 
-    fn controls(&self) -> impl Iterator<Item = &'static Case> {
-        CONTROLS.iter().filter(|case| self.has_control(case))
+    fn controls(&self, part: Part) -> impl Iterator<Item = &'static Case> {
+        CONTROLS.iter().filter(move |case| Part::of(case.needs) == part && self.has_control(case))
     }
 }
 
@@ -256,11 +313,29 @@ mod tests {
     }
 
     #[test]
+    fn a_suspect_is_blamed_only_if_its_control_fails_too() {
+        let blame = |control: Verdict| {
+            let failure = Violation {
+                suspects: &["MGP1-STO-006"],
+                ..Violation::new("MGP1-JSN-014", "x", "y")
+            };
+            blamed(&[blame_suspect(Verdict::Fail(Box::new(failure)), Part::Udp, |_| {
+                control.clone()
+            })])
+        };
+        assert_eq!(blame(Verdict::Pass), [("MGP1-JSN-014", None)].into());
+        assert_eq!(
+            blame(Verdict::fail("MGP1-STO-006", "x", "y")),
+            [("MGP1-STO-006", Some("MGP1-JSN-014"))].into()
+        );
+    }
+
+    #[test]
     fn every_control_is_a_case_that_a_correct_node_passes() {
         for pattern in PRECONDITIONS.iter().flat_map(|it| it.controls) {
             assert!(CONTROLS.iter().any(|case| matches(pattern, &case.id)), "{pattern}");
         }
-        for control in CONTROLS.iter() {
+        for control in PRECONDITIONS.iter().flat_map(|it| it.controls(Part::Adapter)) {
             assert_eq!(run(control, &mut RustInProcess::default()), Verdict::Pass);
         }
     }
