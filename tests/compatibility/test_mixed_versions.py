@@ -67,7 +67,9 @@ def test_the_node_passes_every_udp_case_of_the_released_suite(release, language,
     released = tomllib.loads(release.read(f"implementations/{language}.toml"))
     wire = f"{shlex.join(CHECKOUT.command(language))} run {released['wire'].split(' run ', 1)[1]}"
     implementation, report = tmp_path / "node.toml", tmp_path / "report.json"
-    fields = {"name": language, "profiles": released["profiles"], "wire": wire}
+    # The nodes of a release all claim the same profiles.
+    profiles = tomllib.loads(release.read("implementations/python.toml"))["profiles"]
+    fields = {"name": language, "profiles": released.get("profiles", profiles), "wire": wire}
     implementation.write_text("".join(f"{name} = {json.dumps(value)}\n" for name, value in fields.items()))
 
     def not_passed(cases, *selection):

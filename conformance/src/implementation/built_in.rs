@@ -3,6 +3,7 @@
 use super::reference::Reference;
 use super::{Implementation, file};
 use crate::implementation::build::checkout;
+use crate::spec::requirements;
 
 /// Names and files. They are part of the program, so `--impl java` needs no path.
 const FILES: [(&str, &str); 4] = [
@@ -46,7 +47,14 @@ fn sorted() -> (Vec<Implementation>, Vec<Absent>) {
             Ok(implementation) => match implementation.missing_directory() {
                 None => {
                     let reference = Reference::ALL.into_iter().find(|node| node.name() == name);
-                    present.push(Implementation { reference, ..implementation });
+                    // The reference nodes must implement every profile.
+                    let (profiles, has_given_profiles) = (requirements::profiles(), true);
+                    present.push(Implementation {
+                        reference,
+                        profiles,
+                        has_given_profiles,
+                        ..implementation
+                    });
                 }
                 Some(directory) => absent.push(Absent {
                     name: name.to_owned(),

@@ -196,6 +196,12 @@ pub fn find(id: &str) -> Option<&'static Requirement> {
     all().iter().find(|requirement| requirement.id == id)
 }
 
+/// Returns the names of all profiles, in the order of the specification.
+pub fn profiles() -> Vec<String> {
+    let mut seen = std::collections::BTreeSet::new();
+    all().iter().map(|it| it.profile.clone()).filter(|it| seen.insert(it.clone())).collect()
+}
+
 /// Why a requirement does not judge a node that claims these profiles.
 pub fn reason_not_to_judge(id: &str, profiles: &[String]) -> Option<String> {
     reason_among(all(), id, profiles)

@@ -245,8 +245,7 @@ mod tests {
     }
 
     fn verdicts(patterns: &[&str], bug: impl Fn(&mut Value) + Send) -> Vec<Verdict> {
-        let profiles = ["core", "membership", "anti-entropy", "recovery", "networks", "leases"];
-        let profiles = profiles.map(str::to_owned);
+        let profiles = crate::spec::requirements::profiles();
         let mut adapter = Faulty(RustInProcess::default(), bug);
         let is_wanted = |case: &Case| {
             case.needs == Needs::Core && patterns.iter().any(|it| matches(it, &case.id))
