@@ -4,6 +4,9 @@
 //! If a node's toolchain is missing, its `set-up` test fails with the reason and its other tests
 //! are ignored. `CONFORMANCE_SEED` sets the random seed. Each timeline runs with one random seed
 //! here, and with three in `mumbai-conformance run`.
+//!
+//! A skipped case is reported as ignored. If `CONFORMANCE_MAY_SKIP` is set, it fails instead, unless
+//! it matches one of that variable's space-separated patterns.
 
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -160,8 +163,10 @@ fn case_trial(subject: &Arc<Subject>, case: &Arc<Case>, seed: u64) -> Trial {
     let name = format!("{}::{}::{}", subject.implementation.name, groups::of(&case.id), case.id);
     let (kind, case) = (case.needs.name(), Arc::clone(case));
     let trial = subject.trial(name, move |subject| {
-        if let Some(reason) = reason_to_skip(&subject.implementation, &case) {
+        if let Some(reason) = case.reason_not_to_apply(&subject.implementation.profiles) {
             return Ok(Completion::ignored_with(reason));
+        } else if let Some(reason) = reason_to_skip(&subject.implementation, &case) {
+            return skip(&case, &reason);
         }
         let outcome = subject.run(&case)?;
         if let Some(retry) = &outcome.retry {
@@ -170,12 +175,23 @@ fn case_trial(subject: &Arc<Subject>, case: &Arc<Case>, seed: u64) -> Trial {
             println!("passed after a retry: {implementation} {case}. The first attempt {before}.");
         }
         if let Verdict::Skipped(reason) = &outcome.verdict {
-            return Ok(Completion::ignored_with(reason));
+            return skip(&case, reason);
         }
         // The reference nodes must also follow every SHOULD, so a warning fails the test.
         console::problem(&outcome, seed).map_or(Ok(Completion::Completed), |it| Err(it.into()))
     });
     trial.with_kind(kind)
+}
+
+fn skip(case: &Case, reason: &str) -> Result<Completion, Failed> {
+    match std::env::var("CONFORMANCE_MAY_SKIP") {
+        Ok(patterns)
+            if !patterns.split_whitespace().any(|it| cases::glob::matches(it, &case.id)) =>
+        {
+            Err(format!("skipped, which CONFORMANCE_MAY_SKIP does not allow: {reason}").into())
+        }
+        _ => Ok(Completion::ignored_with(reason)),
+    }
 }
 
 /// Returns one test for each interop scenario, in a cluster of the Rust and the Java node.

@@ -9,9 +9,9 @@ import tomllib
 import pytest
 
 from support import SUITE, run
-from support.releases import CHECKOUT, RELEASES
+from support.case_history import case_kinds, revision_of
+from support.releases import CHECKOUT
 
-HISTORY = "conformance/case-history.toml"
 SEQUENCES = "MGP1-ERR-004/sequences-1"
 # Bugs that fit the Python node of every release, by the requirement that each violates. Each has a pattern for
 # its file, the text to replace, and the replacement.
@@ -20,48 +20,6 @@ BUGS = {
     "MGP1-SYN-001": ("sync.py", '[""]', '["0"]'),
     "MGP1-LIV-009": ("members.py", "silence > limits.failure_timeout or", "silence > limits.failure_timeout + 1000 or"),
 }
-
-
-def revisions(version):
-    return tomllib.loads(version.read(HISTORY))["revisions"]
-
-
-def revision_of(release):
-    """The releases that are older than the history are its first revisions."""
-    return revisions(release)[-1]["revision"] if (release.source / HISTORY).exists() else RELEASES.index(release) + 1
-
-
-def case_kinds(version):
-    return dict(re.findall(r"^(MGP1-\S+) +(\w+)", run(version.suite, "list").stdout, re.MULTILINE))
-
-
-def case_ids(version):
-    return set(case_kinds(version))
-
-
-def listed_since(release, field):
-    """Returns a test for whether the history lists a case, its requirement or its kind after a release."""
-    later = [it for it in revisions(CHECKOUT) if it["revision"] > revision_of(release)]
-    ids = {id for revision in later for id in revision.get(field, ())}
-    kinds = {kind for revision in later for kind in revision.get(f"{field}_kinds", ())}
-    ids |= {case for case, kind in case_kinds(CHECKOUT).items() if kind in kinds}
-    return lambda case: bool({case, case.partition("/")[0]} & ids)
-
-
-def test_the_history_lists_exactly_the_cases_that_a_release_lacks(release):
-    cases = case_ids(CHECKOUT)
-    assert set(filter(listed_since(release, "added"), cases)) == cases - case_ids(release), f"update {HISTORY}"
-
-
-def test_the_history_lists_every_vector_that_changed_since_the_last_release():
-    def vectors(version):
-        files = [json.loads(file.read_text()) for file in version.source.glob("fixtures/v1/*/*.json")]
-        return {vector["id"]: vector for file in files for vector in file["vectors"]}
-
-    old, new = vectors(RELEASES[-1]), vectors(CHECKOUT)
-    is_listed = listed_since(RELEASES[-1], "changed")
-    assert old
-    assert [id for id in old if old[id] != new[id] and not is_listed(id)] == [], f"update {HISTORY}"
 
 
 @pytest.mark.parametrize("requirement", BUGS)
@@ -88,7 +46,7 @@ def test_the_failures_that_a_release_recorded_are_still_known(release, requireme
     if requirement == "MGP1-LIV-009":
         options += ["--case", "MGP1-LIV-003/dead", "--case", "MGP1-LIV-016/removed"]
     # One bug often fails several checks of the model, and the releases record those findings differently.
-    if requirement == "MGP1-STO-006" and SEQUENCES in case_ids(release):
+    if requirement == "MGP1-STO-006" and SEQUENCES in case_kinds(release):
         options += ["--case", SEQUENCES, "--case-timeout", 600]
 
     run(release.suite, *options, "--write-known-failures", file, status=None)

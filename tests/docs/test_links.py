@@ -44,6 +44,7 @@ def test_links_and_anchors_exist(page):
     assert list(broken_links(ROOT / page)) == []
 
 
+@pytest.mark.binaries
 def test_links_and_anchors_exist_in_the_exported_pages(tmp_path):
     run(built(SUITE), "export", tmp_path)
     exported = sorted(tmp_path.rglob("*.md"))

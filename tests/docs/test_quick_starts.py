@@ -16,6 +16,8 @@ import pytest
 from support import NODE, ROOT, SUITE, built, require, wait_until
 from support.namespaces import run_isolated
 
+pytestmark = pytest.mark.binaries
+
 STAND_INS = {
     "cargo run -p mumbai-gossip --": "mumbai-gossip",
     "cargo conformance": "mumbai-conformance",

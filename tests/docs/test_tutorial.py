@@ -13,6 +13,8 @@ import tomllib
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
+import pytest
+
 from support import NODE, ROOT, SUITE, built, require, run
 
 PAGE = (ROOT / "docs/test-your-node.md").read_text("utf-8")
@@ -63,6 +65,7 @@ def is_shown(shown, printed):
     return all(any(re.fullmatch(pattern, line) for line in lines) for pattern in patterns if pattern != ".*")
 
 
+@pytest.mark.binaries
 def test_the_tutorial_leads_from_partial_to_conformant(tmp_path):
     built(SUITE)
     require("jq")
