@@ -3,9 +3,10 @@
 
 pub(crate) mod command;
 mod copies;
-pub(crate) mod detection;
+mod detection;
 mod faults;
 pub mod mutants;
+mod records;
 mod variants;
 
 use std::path::Path;

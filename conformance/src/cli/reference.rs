@@ -1,5 +1,5 @@
-//! Generates the manual's tables of commands and placeholders and its totals of the audit, and tests
-//! that the committed pages are current.
+//! Generates the manual's tables of commands and placeholders, and tests that
+//! the committed pages are current.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -10,9 +10,6 @@ use serde_json::json;
 use super::Cli;
 use super::implementations::{ImplementationOptions, NodeOptions};
 use super::output::Output;
-use crate::audit::command::table::{shares, summary};
-use crate::audit::{self, detection};
-use crate::implementation::build::checkout;
 use crate::implementation::command::CommandLine;
 use crate::implementation::node::key_file::KeyFile;
 use crate::implementation::node::placeholders::{self, PLACEHOLDERS};
@@ -31,17 +28,6 @@ fn the_placeholder_reference_is_current() {
     check_page(
         "docs/placeholders.md",
         &[("placeholders", placeholder_table()), ("expansions", expansion_table())],
-    );
-}
-
-#[test]
-fn the_totals_of_the_audit_are_current() {
-    let repository = checkout().unwrap();
-    let (faults, rows) = (audit::read(&repository).unwrap(), detection::read(&repository).unwrap());
-    let shares = shares(&faults, &rows, &crate::cases::quick(1));
-    check_page(
-        "docs/how-testing-works.md",
-        &[("audit", shares), ("model", summary(&faults, &rows))],
     );
 }
 

@@ -8,8 +8,8 @@ use serde_json::json;
 
 use super::{Audit, Report, workers};
 use crate::audit::detection::{self, FILE, Row, Sequences};
-use crate::audit::{self, Fault};
-use crate::cases::{self, Case};
+use crate::audit::{self, Fault, records};
+use crate::cases;
 use crate::run::in_parallel;
 use crate::sequences::requirement_of;
 
@@ -54,30 +54,15 @@ pub(super) fn try_faults(audit: &Audit, repository: &Path) -> Result<Report, Str
     if audit.update {
         rows.extend(committed);
         detection::write(repository, &all, &rows)?;
+        records::update(repository, &suite)?;
     }
     let rows = detection::read(repository)?;
-    text += &(shares(&all, &rows, &suite) + &summary(&all, &rows));
+    text += &(records::shares(&all, &rows, &suite) + &summary(&all, &rows));
     Ok(Report { text, json, has_problems: !problems.is_empty() })
 }
 
-/// Says how many of all faults the table records as caught, without and with an adapter.
-pub(crate) fn shares(faults: &[Fault], rows: &[Row], suite: &[Case]) -> String {
-    let over_udp = rows.iter().filter(|row| row.is_caught_over_udp(suite)).count();
-    let caught = rows.iter().filter(|row| row.is_caught()).count();
-    let excused = faults.iter().filter(|fault| fault.udp.is_some()).count();
-    let share = |count: usize| format!("{count} ({}%)", 100 * count / faults.len().max(1));
-    format!(
-        "Of {} planted faults, the suite finds {} over UDP alone, and {} with an adapter as well.\n\
-         UDP misses {excused} faults that no peer can see or that need a local write or a wrong clock, and {} more.\n",
-        faults.len(),
-        share(over_udp),
-        share(caught),
-        faults.len().saturating_sub(over_udp + excused),
-    )
-}
-
 /// Says how well the model does in the whole table.
-pub(crate) fn summary(faults: &[Fault], rows: &[Row]) -> String {
+fn summary(faults: &[Fault], rows: &[Row]) -> String {
     let checks_of = |fault| Some((fault, rows.iter().find(|row| row.is_about(fault))?.checks()?));
     let tried: Vec<(&Fault, &[String])> = faults.iter().filter_map(checks_of).collect();
     let first = |(fault, checks): &(_, &[String])| Some((*fault, requirement_of(checks.first()?)));

@@ -11,7 +11,7 @@ use serde::Deserialize;
 
 use crate::cases;
 
-/// A revision of the test cases. The file does not list the cases of the first revision.
+/// A revision of the test cases.
 pub(super) type Revision = u32;
 
 const FIRST: Revision = 1;
