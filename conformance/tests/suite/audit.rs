@@ -6,7 +6,10 @@ use conformance::audit::mutants::{self, Mutant, Severity};
 use conformance::audit::{self, Base, Fault, Way};
 use conformance::cases::{self, Case};
 use conformance::implementation::{self, build::checkout};
+use conformance::run::run_udp_case;
 use conformance::spec::requirements;
+use conformance::udp::Nodes;
+use conformance::verdict::Verdict;
 
 use crate::assert_none;
 
@@ -64,6 +67,29 @@ fn a_python_fault_that_needs_an_omitted_placeholder_leaves_its_profile_partial()
     let found =
         find(&first_fault("MGP1-LIV-007"), "MGP1-LIV-007/full-lists", &["max_members"]).unwrap();
     assert_eq!((found.case, found.is_partial), (None, true));
+}
+
+#[test]
+fn a_timeline_over_udp_fails_a_broken_python_node_and_passes_the_correct_one() {
+    const CASE: &str = "MGP1-LIV-006/restarted/over-udp";
+    let repository = checkout().unwrap();
+    let suite = cases::quick(1);
+    let cases: Vec<&Case> = suite.iter().filter(|it| it.id == CASE).collect();
+    let verdict = |fault: Option<&Fault>| {
+        let copy = audit::Copy::new(&repository, fault).unwrap();
+        copy.implementation.prepare().unwrap();
+        let nodes = Nodes::with_slowdown(copy.implementation.launcher().unwrap().into(), 1);
+        // The other tests load the machine, and a timeline that was late is skipped.
+        let mut verdicts =
+            (0..30).map(|_| run_udp_case(&copy.implementation, cases[0], &nodes).verdict);
+        verdicts.find(|it| !matches!(it, Verdict::Skipped(_))).expect("an attempt without delays")
+    };
+    assert_eq!(verdict(None), Verdict::Pass);
+    let Verdict::Fail(failure) = verdict(Some(&first_fault("MGP1-LIV-006"))) else {
+        panic!("no failure")
+    };
+    assert_eq!(failure.requirement, "MGP1-LIV-006");
+    assert!(!failure.steps.is_empty() && !failure.evidence.is_empty(), "{failure:?}");
 }
 
 #[test]
