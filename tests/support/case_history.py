@@ -18,7 +18,7 @@ def revision_of(version: Version) -> int:
     """The releases that are older than the history are its first revisions."""
     if (version.source / HISTORY).exists():
         return int(revisions(version)[-1]["revision"])
-    return RELEASES.index(version) + 1
+    return [release.source for release in RELEASES].index(version.source) + 1
 
 
 def case_kinds(version: Version) -> dict[str, str]:

@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 
 use crate::cases::seed::Seed;
 use crate::cases::{Case, Level, Needs, declare};
-use crate::checks::{expect, record};
+use crate::checks::expect;
 use crate::implementation::{Adapter, AdapterError};
 use crate::oracle::varying_bits;
 use crate::spec::fixtures::{

@@ -11,13 +11,12 @@ use conformance::report::about::About;
 use conformance::report::{bundle, console, json};
 use conformance::run::{self, Claim, Conformance, Outcome, OutcomeStatus, Results};
 use conformance::sequences::Sequence;
+use conformance::spec::requirements::profiles;
 use serde_json::{Value, json};
 
 use super::set_in_config;
 
 const CASE: &str = "MGP1-ERR-004/sequences-1";
-const PROFILES: [&str; 7] =
-    ["core", "membership", "anti-entropy", "legacy", "recovery", "networks", "leases"];
 
 /// The Rust node with bugs. After `nodes_left` nodes, each further `create` fails with `end`.
 struct Faulty {
@@ -64,7 +63,7 @@ const DIES_AT_DELETE: Bug = |request| match request["op"] == "delete" {
 
 fn implementation(directory: &Path, known_failures: &str) -> Implementation {
     let file = directory.join("node.toml");
-    let head = format!("name = 'node'\nadapter = 'unused'\nprofiles = {PROFILES:?}\n");
+    let head = format!("name = 'node'\nadapter = 'unused'\nprofiles = {:?}\n", profiles());
     std::fs::write(&file, head + known_failures).unwrap();
     implementation::read(&file).unwrap()
 }
@@ -145,7 +144,8 @@ fn a_known_failure_does_not_hide_an_error_of_the_adapter() {
 
 #[test]
 fn sequences_that_did_not_run_make_each_profile_of_the_model_partial() {
-    let mut results = crate::verdicts::all_pass(&PROFILES);
+    let mut results =
+        crate::verdicts::all_pass(&Vec::from_iter(profiles().iter().map(String::as_str)));
     let unfinished = run_without_known_failures(faulty(&[], 1)).outcomes.remove(0);
     results.outcomes.retain(|outcome| outcome.case != CASE);
     for outcome in [None, Some(unfinished)] {
