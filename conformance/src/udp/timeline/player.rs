@@ -19,6 +19,8 @@ const SLACK: u64 = 100;
 const POLL_INTERVAL: u64 = 25;
 /// How long a node that answers PINGs may take to send its first datagram, in milliseconds.
 const START_TIMEOUT: u64 = 3_000;
+/// How long a new node may be slow, in milliseconds.
+const WARM_UP: u64 = 400;
 /// How many of the steps before a failure the report shows.
 const SHOWN_STEPS: usize = 8;
 
@@ -123,6 +125,12 @@ impl Player<'_> {
             |stage: &Stage<'_>| seeds.iter().all(|seed| stage.peers.probed().any(|to| to == *seed));
         self.stage.run_until(self.stage.layout.tick, are_probed);
         self.stage.settle();
+        // A runtime such as the JVM is slow at first, which is harmless long before the first step.
+        let first_step = self.vector.timeline.steps.first().map_or(0, |step| step.at);
+        if first_step >= 2 * WARM_UP && !self.stage.layout.depends_on_start {
+            self.stage.wait_until(WARM_UP);
+            self.stage.lateness = self.stage.now().saturating_sub(self.stage.planned);
+        }
         for index in 0..self.vector.waits.len() {
             self.step = index;
             self.play_step(index)?;

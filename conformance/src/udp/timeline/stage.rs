@@ -192,7 +192,8 @@ impl<'a> Stage<'a> {
         {
             return;
         }
-        if let Some((from, reply)) = self.peers.receive(&sent, self.wall()) {
+        // The node measures clock skew with the reply's timestamp, which must not include delays.
+        if let Some((from, reply)) = self.peers.receive(&sent, self.origin + sent.at) {
             self.link.send(from, reply.to_string().as_bytes());
             self.last_reply = Some(self.now());
             if sent.is_probe() {

@@ -32,6 +32,8 @@ struct VirtualLink<'a> {
     mono: u64,
     random: ChaCha8Rng,
     max_delay: u64,
+    /// No datagram arrives before this time.
+    warm_up: u64,
     /// The datagrams on their way, by their time of arrival and their number.
     queue: BTreeMap<(u64, usize), Event>,
     sent: usize,
@@ -40,8 +42,8 @@ struct VirtualLink<'a> {
 impl VirtualLink<'_> {
     fn post(&mut self, event: Event) {
         self.sent += 1;
-        self.queue
-            .insert((self.mono + self.random.random_range(0..=self.max_delay), self.sent), event);
+        let arrival = self.mono.max(self.warm_up) + self.random.random_range(0..=self.max_delay);
+        self.queue.insert((arrival, self.sent), event);
     }
 
     fn absorb(&mut self, effects: Effects) {
@@ -110,6 +112,7 @@ fn play(adapter: &mut dyn Adapter, vector: &Vector<Script>, max_delay: u64, seed
         mono: 0,
         random,
         max_delay,
+        warm_up: [0, 0, 150, 350][seed as usize % 4],
         queue: BTreeMap::new(),
         sent: 0,
     };
@@ -127,7 +130,7 @@ fn play(adapter: &mut dyn Adapter, vector: &Vector<Script>, max_delay: u64, seed
 fn a_correct_node_passes_every_playable_timeline_in_spite_of_delays() {
     let mut problems = Vec::new();
     for vector in playable() {
-        let problem = [(0, 1), (2, 2), (8, 3)].into_iter().find_map(|(max_delay, seed)| {
+        let problem = [(0, 0), (8, 1), (2, 3)].into_iter().find_map(|(max_delay, seed)| {
             let play = play(&mut RustInProcess::default(), &vector, max_delay, seed);
             match play.result {
                 Err(error) if play.lateness <= MAX_LATENESS || max_delay == 0 => {
