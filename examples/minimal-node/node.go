@@ -139,7 +139,8 @@ func (n *Node) receive(datagram []byte, source string) {
 		return
 	}
 	n.joined = n.joined || m.Type == "PONG" && m.Heartbeats != nil
-	for address, tenths := range m.Heartbeats {
+	for _, address := range slices.Sorted(maps.Keys(m.Heartbeats)) {
+		tenths := m.Heartbeats[address]
 		y, seen := n.members[address], sent-tenths*100
 		switch {
 		case address == n.me.address:
@@ -345,7 +346,7 @@ func (n *Node) reconnect() {
 		return
 	}
 	n.lastReconnect = n.now
-	if lost := slices.Collect(maps.Keys(n.lost)); len(lost) > 0 {
+	if lost := slices.Sorted(maps.Keys(n.lost)); len(lost) > 0 {
 		n.probe(lost[n.random.IntN(len(lost))])
 	}
 }
@@ -355,7 +356,7 @@ func (n *Node) probeCandidates() {
 		return
 	}
 	n.nextCandidates = n.now + n.gossipInterval/2
-	candidates := slices.Collect(maps.Keys(n.candidates)) // in random order
+	candidates := shuffled(n.candidates, n.random)
 	for _, address := range candidates[:min(32, len(candidates))] {
 		n.probe(address)
 	}
@@ -406,8 +407,15 @@ func (n *Node) pack(m *Message, ages map[string]int64, keys []string) ([]byte, i
 
 func byTime(times map[string]int64) []string {
 	return slices.SortedFunc(maps.Keys(times), func(a, b string) int {
-		return cmp.Compare(times[a], times[b])
+		return cmp.Or(cmp.Compare(times[a], times[b]), cmp.Compare(a, b))
 	})
+}
+
+// shuffled returns the keys in an order that depends only on random, so that tests are repeatable.
+func shuffled[V any](all map[string]V, random *rand.Rand) []string {
+	keys := slices.Sorted(maps.Keys(all))
+	random.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] })
+	return keys
 }
 
 func choose[V any](all map[string]V, names []string) map[string]V {
@@ -479,7 +487,7 @@ func (n *Node) broadcast() {
 		n.random.Shuffle(others, func(i, j int) { ring[2+i], ring[2+j] = ring[2+j], ring[2+i] })
 		ring = slices.Delete(ring, 2+fanout, 2+others)
 	}
-	keys := slices.Collect(maps.Keys(n.unsent))
+	keys := shuffled(n.unsent, n.random)
 	datagram, count := n.pack(&Message{Type: "GOSSIP"}, nil, keys)
 	for _, key := range keys[:count] {
 		delete(n.unsent, key)

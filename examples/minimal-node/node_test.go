@@ -231,7 +231,8 @@ func TestInvisibleRegistrationCannotBeDeleted(t *testing.T) {
 	}
 }
 
-func TestEntriesSpreadDespiteLoss(t *testing.T) {
+// spreadWithLoss runs 20 nodes with 20% packet loss until each has 100 entries, and returns all datagrams.
+func spreadWithLoss(t *testing.T) []packet {
 	w := newNetwork(t)
 	for i := range 20 {
 		w.start(fmt.Sprint("n", i), 0)
@@ -242,14 +243,17 @@ func TestEntriesSpreadDespiteLoss(t *testing.T) {
 	for i := range 100 {
 		w.nodes[i%20].write(fmt.Sprint("k", i), Entry{Value: strings.Repeat("v", 500)})
 	}
-	// Without anti-entropy, every datagram with one entry for one node is occasionally lost.
-	w.until(5_000, "the nodes have 1,995 of the 2,000 copies", func() bool {
-		copies := 0
-		for _, n := range w.nodes {
-			copies += len(n.store.entries)
-		}
-		return copies >= 1_995
+	w.until(5_000, "each node has all entries", func() bool {
+		return !slices.ContainsFunc(w.nodes, func(n *Node) bool { return len(n.store.entries) != 100 })
 	})
+	return w.sent
+}
+
+// Without anti-entropy, a node can miss an entry by chance, so this test relies on its random seeds.
+func TestEntriesSpreadDespiteLoss(t *testing.T) {
+	if !reflect.DeepEqual(spreadWithLoss(t), spreadWithLoss(t)) {
+		t.Error("two runs with the same random seeds differ; look for code that depends on the order of a map")
+	}
 }
 
 func TestNewNodeGetsRecentEntries(t *testing.T) {
