@@ -132,10 +132,8 @@ func (n *Node) receive(datagram []byte, source string) {
 
 	sent := min(n.now, m.Timestamp+x.clock)
 	x.heard = max(x.heard, sent)
-	if m.Type == "SYNC" {
-		if m.Digests != nil {
-			n.send(source, n.syncResponse(m))
-		}
+	if m.Digests != nil { // a SYNC request
+		n.send(source, n.syncResponse(m))
 		return
 	}
 	n.joined = n.joined || m.Type == "PONG" && m.Heartbeats != nil
@@ -162,7 +160,10 @@ func (n *Node) receive(datagram []byte, source string) {
 		if err != nil {
 			n.count(err)
 		}
-		if isNew {
+		if isNew && m.Type == "SYNC" { // recent, but not broadcast
+			n.recent[key] = n.now
+			n.logEntry(key)
+		} else if isNew {
 			n.announce(key)
 		}
 	}
@@ -469,6 +470,10 @@ func (n *Node) syncResponse(request *Message) []byte {
 // announce marks an entry as new: it is broadcast, and recent for a while.
 func (n *Node) announce(key string) {
 	n.unsent[key], n.recent[key] = true, n.now
+	n.logEntry(key)
+}
+
+func (n *Node) logEntry(key string) {
 	value, found := n.read(key)
 	n.log("entry %s: %s, visible: %t", key, canonical(value), found)
 }

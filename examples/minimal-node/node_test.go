@@ -267,6 +267,21 @@ func TestNewNodeGetsRecentEntries(t *testing.T) {
 	w.until(2_000, "c has the entry", func() bool { _, found := c.read("k"); return found })
 }
 
+func TestEntriesOfSyncResponseAreMergedButNotBroadcast(t *testing.T) {
+	w := newNetwork(t)
+	a, b := w.start("a", 0), w.start("b", 0)
+	w.until(5_000, "each node has all others as members", w.allSee(2))
+	b.write("k", Entry{Value: "v"})
+	w.sent = nil
+	a.receive(b.syncResponse(&Message{Data: Data{Prefix: ""}}), b.me.address)
+	if value, _ := a.read("k"); value != "v" || a.recent["k"] != a.now {
+		t.Errorf("the value is %v, and the recent entries are %v", value, a.recent)
+	}
+	if len(w.sent) > 0 || len(a.unsent) > 0 {
+		t.Errorf("a sends %d datagrams, and will broadcast %v", len(w.sent), a.unsent)
+	}
+}
+
 func TestUnknownSenderIsProbedAndItsDataIgnored(t *testing.T) {
 	w := newNetwork(t)
 	a, b := w.start("a", 0), w.start("b", 0)
