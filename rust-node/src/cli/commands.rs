@@ -131,7 +131,7 @@ async fn execute(
 ) -> Result<io::Result<()>, CliError> {
     // `members` and `services` explain a partition, so they stay with an agent that is cut off.
     if !matches!(action, Action::Members { .. } | Action::Services { .. }) {
-        client.leave_if_cut_off().await;
+        client.prefer_connected().await;
     }
     let text = match action {
         Action::Members { json: true } => client.get("/members").await?.to_string(),
@@ -152,14 +152,13 @@ async fn execute(
         }
         Action::Set { key, value, register, ttl } => {
             let ttl = ttl.map(|ttl| format!("&ttl={ttl}")).unwrap_or_default();
-            let path = format!("{}?register={register}{ttl}", path(&key));
-            let json = json_or_text(&value).map_err(CliError::usage)?.to_string();
-            client.request(Method::PUT, &path, &json).await?;
+            let value = json_or_text(&value).map_err(CliError::usage)?;
+            client.write(&key, &format!("?register={register}{ttl}"), Some(&value)).await?;
             return Ok(Ok(()));
         }
         Action::Delete { key, force, missing_status } => {
-            let path = path(&key) + if force { "?force" } else { "" };
-            or_missing(client.request(Method::DELETE, &path, "").await, missing_status)?;
+            let query = if force { "?force" } else { "" };
+            or_missing(client.write(&key, query, None).await, missing_status)?;
             return Ok(Ok(()));
         }
         Action::Retire { host } => retire(&mut client, &host).await?,

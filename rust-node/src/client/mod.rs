@@ -1,7 +1,9 @@
 //! A client of the HTTP API that keeps its connection open and fails over between agents.
 
 mod connection;
+mod keys;
 mod lines;
+mod selection;
 
 use std::time::Duration;
 
@@ -14,11 +16,11 @@ use serde_json::Value;
 use thiserror::Error;
 use tokio::time::timeout;
 
-use crate::terminal::report;
 use crate::token::Token;
 use mumbai_gossip::wire::Reason;
 
 pub(crate) use connection::Connection;
+pub(crate) use keys::as_stored;
 pub(crate) use lines::Lines;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -29,8 +31,6 @@ const FAILOVER_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// The time that an agent gets for a request that must not hold up the requests to another agent.
 pub(crate) const SIDE_REQUEST: Duration = Duration::from_secs(1);
-/// Succeeds if the agent is ready and not cut off.
-const CONNECTED: &str = "/ready?connected";
 
 /// Why a request failed. Each variant has a message for the user.
 #[derive(Debug, Clone, Error)]
@@ -52,6 +52,15 @@ struct Session {
     connection: Connection,
     /// The agent has reported on this connection that it is ready.
     is_ready: bool,
+}
+
+/// What became of a request to one agent.
+enum Attempt {
+    Answered(Session, Response<Incoming>),
+    /// The agent cannot serve the request, usually because it is stopping, and has applied nothing.
+    Refused(ClientError),
+    /// The agent may or may not have applied the request.
+    Unanswered(ClientError),
 }
 
 pub(crate) struct Client {
@@ -98,39 +107,6 @@ impl Client {
         self.session = None;
     }
 
-    /// The agent's reason, if it responds but is cut off or not ready.
-    pub(crate) async fn why_cut_off(&mut self) -> Option<String> {
-        match self.request(Method::GET, CONNECTED, "").await {
-            Err(ClientError::Failed(reason)) => Some(reason),
-            _ => None,
-        }
-    }
-
-    /// If the agent in use is cut off and another agent is not, reports that and switches to the
-    /// other agent. Returns the agent that was left.
-    pub(crate) async fn leave_if_cut_off(&mut self) -> Option<String> {
-        if !self.can_fail_over() {
-            return None;
-        }
-        let left = self.agent().to_owned();
-        // Only this agent is asked, and its connection stays open unless it is cut off.
-        let mut current = Self { session: self.session.take(), ..self.only(&left) };
-        let reason = timeout(SIDE_REQUEST, current.why_cut_off()).await;
-        let Some(reason) = reason.ok()? else {
-            self.session = current.session;
-            return None;
-        };
-        for position in 1..self.agents.len() {
-            let other = self.agents[position].clone();
-            if let Ok(Ok(_)) = timeout(SIDE_REQUEST, self.only(&other).open_if(CONNECTED)).await {
-                report(&format!("switching from the node at {left} to {other}: {reason}"));
-                self.switch_to(&other);
-                return Some(left);
-            }
-        }
-        None
-    }
-
     /// Waits until the agent closes the idle connection, as it does when it exits.
     pub(crate) async fn disconnected(&mut self) {
         if let Some(session) = &mut self.session {
@@ -153,7 +129,8 @@ impl Client {
         serde_json::from_slice(&body).map_err(|error| self.failure(error))
     }
 
-    /// Sends a request and returns the body of a successful response.
+    /// Sends a request and returns the body of a successful response. The request must be safe to
+    /// repeat; otherwise use [`write`](Self::write).
     pub(crate) async fn request(
         &mut self,
         method: Method,
@@ -161,6 +138,15 @@ impl Client {
         body: &str,
     ) -> Result<Bytes, ClientError> {
         let (session, response) = self.send(&method, path, body).await?;
+        self.finish(session, response).await
+    }
+
+    /// Reads a response, and keeps its connection for the next request.
+    async fn finish(
+        &mut self,
+        session: Session,
+        response: Response<Incoming>,
+    ) -> Result<Bytes, ClientError> {
         let result = self.read(response).await;
         // Without a session, the next request looks for a ready agent again.
         if session.is_ready || !self.can_fail_over() {
@@ -179,8 +165,7 @@ impl Client {
         if response.status().is_success() {
             return Ok(Lines::new(response.into_body(), silence));
         }
-        let status = response.status();
-        Err(self.read(response).await.err().unwrap_or_else(|| self.failure(status)))
+        Err(self.error_in(response).await)
     }
 
     async fn send(
@@ -189,58 +174,39 @@ impl Client {
         path: &str,
         body: &str,
     ) -> Result<(Session, Response<Incoming>), ClientError> {
-        // The agent may have closed the idle connection. Every request of the API is idempotent,
-        // so it is safe to send it again on a new connection.
-        if let Some(mut session) = self.session.take() {
-            match self.send_on(&mut session.connection, method, path, body).await {
-                Ok(response) => return Ok((session, response)),
-                Err(error) if error.kind() == std::io::ErrorKind::TimedOut => self.fail_over(),
-                Err(_) => {}
-            }
-        }
-        let mut remaining = self.agents.len();
+        // The agent may have closed the idle connection, so an attempt on it does not count.
+        let mut remaining = self.agents.len() + usize::from(self.session.is_some());
         loop {
-            let mut session = self.connect().await?;
-            let error = match self.send_on(&mut session.connection, method, path, body).await {
-                Ok(response) => return Ok((session, response)),
-                Err(error) => self.failure(error),
-            };
-            self.fail_over();
             remaining -= 1;
-            if remaining == 0 {
-                return Err(error);
-            }
-        }
-    }
-
-    /// Connects to the first agent that is ready, or failing that, to the first that responds.
-    async fn connect(&mut self) -> Result<Session, ClientError> {
-        if self.can_fail_over() {
-            let (mut first_unready, mut first_error) = (None, None);
-            for position in 0..self.agents.len() {
-                match self.open_if("/ready").await {
-                    Ok(connection) => return Ok(Session { connection, is_ready: true }),
-                    Err(error @ ClientError::Unreachable(_)) => {
-                        first_error = first_error.or(Some(error))
-                    }
-                    Err(_) => first_unready = first_unready.or(Some(position)),
+            match self.attempt(method, path, body).await? {
+                Attempt::Answered(session, response) => return Ok((session, response)),
+                Attempt::Refused(error) | Attempt::Unanswered(error) if remaining == 0 => {
+                    return Err(error);
                 }
-                self.fail_over();
-            }
-            match (first_unready, first_error) {
-                (None, Some(error)) => return Err(error),
-                (position, _) => self.agents.rotate_left(position.unwrap_or(0)),
+                Attempt::Refused(_) | Attempt::Unanswered(_) => {}
             }
         }
-        Ok(Session { connection: self.open().await?, is_ready: false })
     }
 
-    /// Opens a connection, provided that the agent responds to a request for `path` with success.
-    async fn open_if(&self, path: &str) -> Result<Connection, ClientError> {
-        let mut connection = self.open().await?;
-        let response = self.send_on(&mut connection, &Method::GET, path, "").await;
-        self.read(response.map_err(|error| self.failure(error))?).await?;
-        Ok(connection)
+    /// Sends a request once. Unless it is answered, the client switches to the next agent.
+    async fn attempt(
+        &mut self,
+        method: &Method,
+        path: &str,
+        body: &str,
+    ) -> Result<Attempt, ClientError> {
+        let mut session = self.connect().await?;
+        // A caller that asks whether this agent is ready needs the 503 itself.
+        let is_probe = path.starts_with("/ready");
+        let attempt = match self.send_on(&mut session.connection, method, path, body).await {
+            Ok(response) if !is_probe && response.status() == StatusCode::SERVICE_UNAVAILABLE => {
+                Attempt::Refused(self.error_in(response).await)
+            }
+            Ok(response) => return Ok(Attempt::Answered(session, response)),
+            Err(error) => Attempt::Unanswered(self.failure(error)),
+        };
+        self.fail_over();
+        Ok(attempt)
     }
 
     async fn open(&self) -> Result<Connection, ClientError> {
@@ -302,6 +268,11 @@ impl Client {
             _ if error["reason"] == Reason::EntryUnknown.code() => ClientError::UnknownKey(message),
             _ => ClientError::Failed(message),
         })
+    }
+
+    async fn error_in(&self, response: Response<Incoming>) -> ClientError {
+        let status = response.status();
+        self.read(response).await.err().unwrap_or_else(|| self.failure(status))
     }
 
     fn failure(&self, reason: impl std::fmt::Display) -> ClientError {

@@ -5,6 +5,8 @@ mod agent;
 #[cfg(unix)]
 mod catalog;
 #[cfg(unix)]
+mod failover;
+#[cfg(unix)]
 mod follow;
 mod http;
 #[cfg(unix)]

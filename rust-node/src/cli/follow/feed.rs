@@ -218,10 +218,15 @@ impl Feed<'_> {
 
 /// Waits until the agent in use is cut off while another agent is not, and returns that agent.
 async fn better_agent(mut client: Client) -> String {
+    let in_use = client.agent().to_owned();
     loop {
         sleep(CONNECTIVITY_CHECK).await;
-        if client.leave_if_cut_off().await.is_some() {
+        if client.prefer_connected().await.is_some() {
             return client.agent().to_owned();
+        }
+        // One slow response is no reason to give up a stream, which has its own timeout.
+        if client.agent() != in_use {
+            client.switch_to(&in_use);
         }
     }
 }

@@ -12,10 +12,9 @@ use super::check::Condition;
 use super::claim::{Claim, Holder};
 use super::status::Publisher;
 use crate::cli::error::CliError;
-use crate::client::{Client, ClientError, SIDE_REQUEST, encoded, path};
+use crate::client::{Client, ClientError, SIDE_REQUEST, as_stored, encoded, path};
 use crate::services::{Address, Cause, dns_problem};
 use crate::terminal::{Problem, report};
-use mumbai_gossip::wire::CanonicalJson;
 
 /// The time between two renewals. Renewing an unchanged value causes no traffic between nodes.
 const RENEWAL: Duration = Duration::from_secs(1);
@@ -47,14 +46,12 @@ pub(super) enum Ending {
 
 impl Registration {
     pub(super) fn new(client: Client, key: String, value: Value, ttl: u32) -> Self {
-        // The value is compared with what the agent returns, and the agent turns 1.0 into 1.
-        let value = CanonicalJson::from_value(&value).map_or(value, |json| json.to_value());
         Self {
             client,
             left_behind: None,
             publisher: None,
             key,
-            value,
+            value: as_stored(&value),
             ttl,
             claim: Claim::New,
             keeps_maintenance: false,
@@ -92,9 +89,7 @@ impl Registration {
         mut health: watch::Receiver<Condition>,
     ) -> Result<Infallible, CliError> {
         loop {
-            if let Some(left) = self.client.leave_if_cut_off().await {
-                self.left_behind = Some(self.client.only(&left));
-            }
+            self.choose_agent().await;
             let condition = health.borrow_and_update().clone();
             match condition {
                 // Maintenance may begin before the first check has passed.
@@ -120,10 +115,17 @@ impl Registration {
         }
     }
 
+    async fn choose_agent(&mut self) {
+        if let Some(left) = self.client.prefer_connected().await {
+            self.left_behind = Some(self.client.only(&left));
+        }
+    }
+
     /// Deregisters the service, and tells the agent why. Returns whether callers may have known
     /// about the service.
     pub(super) async fn end(&mut self, ending: Ending) -> bool {
-        let (had_callers, path) = (self.has_callers(), self.deletion_path(ending));
+        let (had_callers, query) = (self.has_callers(), self.deletion_query(ending));
+        let path = path(&self.key) + &query;
         if self.claim != Claim::Registered {
             // Even without a key, the catalog must learn that a failure has begun or is over.
             let tell = async {
@@ -135,8 +137,10 @@ impl Registration {
             self.claim = self.claim.withdrawn();
             return had_callers;
         }
+        // The agent may have frozen since the last renewal.
+        self.choose_agent().await;
         let deadline = Instant::now() + AGENT_RESTART;
-        while let Err(error) = self.delete(&path).await {
+        while let Err(error) = self.delete(&query).await {
             if Instant::now() >= deadline {
                 report(&format!("cannot deregister {}: {error}", self.key));
                 break;
@@ -152,15 +156,14 @@ impl Registration {
     }
 
     /// An agent of an earlier release ignores the parameters.
-    fn deletion_path(&self, ending: Ending) -> String {
-        let query = match (ending, Address::of(&self.value)) {
+    fn deletion_query(&self, ending: Ending) -> String {
+        match (ending, Address::of(&self.value)) {
             (Ending::Stopped, _) => "?force&keep-maintenance".to_owned(),
             (Ending::Failed(cause), Some(address)) => {
                 format!("?failed={}&address={}", cause.name(), encoded(&address.to_string()))
             }
             (Ending::Failed(_), None) => String::new(),
-        };
-        path(&self.key) + &query
+        }
     }
 
     fn has_callers(&self) -> bool {
@@ -200,7 +203,7 @@ impl Registration {
     /// Errors are ignored, because the agent in use reports the errors that matter.
     async fn tell_left_behind(&mut self, method: Method, path: &str, body: &str) {
         if let Some(client) = &mut self.left_behind
-            && let Ok(found) = value_of(client, &self.key).await
+            && let Ok(found) = client.value_of(&self.key).await
             && Holder::of(found.as_ref(), &self.value) != Holder::Operator
         {
             let _ = client.request(method, path, body).await;
@@ -291,7 +294,7 @@ impl Registration {
 
     /// Finds out who has the key. Without that, two processes would keep overwriting it.
     async fn read(&mut self) -> Result<Holder, ClientError> {
-        let found = value_of(&mut self.client, &self.key).await?;
+        let found = self.client.value_of(&self.key).await?;
         let holder = Holder::of(found.as_ref(), &self.value);
         let before = self.claim;
         self.claim = before.after(holder);
@@ -305,21 +308,13 @@ impl Registration {
     }
 
     /// Deletes the key, unless it belongs to another process by now.
-    async fn delete(&mut self, path: &str) -> Result<(), ClientError> {
+    async fn delete(&mut self, query: &str) -> Result<(), ClientError> {
         if let Holder::Other | Holder::Operator = self.read().await? {
             return Ok(());
         }
-        match self.client.request(Method::DELETE, path, "").await {
-            Ok(_) | Err(ClientError::UnknownKey(_)) => Ok(()),
+        match self.client.write(&self.key, query, None).await {
+            Ok(()) | Err(ClientError::UnknownKey(_)) => Ok(()),
             Err(error) => Err(error),
         }
-    }
-}
-
-async fn value_of(client: &mut Client, key: &str) -> Result<Option<Value>, ClientError> {
-    match client.get(&path(key)).await {
-        Ok(value) => Ok(Some(value)),
-        Err(ClientError::UnknownKey(_)) => Ok(None),
-        Err(error) => Err(error),
     }
 }

@@ -1,0 +1,66 @@
+//! Reads and writes of single keys.
+
+use hyper::Method;
+use serde_json::Value;
+
+use super::{Attempt, Client, ClientError, path};
+use mumbai_gossip::wire::CanonicalJson;
+
+impl Client {
+    pub(crate) async fn value_of(&mut self, key: &str) -> Result<Option<Value>, ClientError> {
+        match self.get(&path(key)).await {
+            Ok(value) => Ok(Some(value)),
+            Err(ClientError::UnknownKey(_)) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Sets a key to `value`, or deletes the key if there is no value. An agent that does not
+    /// respond may have applied the write, so the next agent gets the write only if that cannot
+    /// undo a later change of the key.
+    pub(crate) async fn write(
+        &mut self,
+        key: &str,
+        query: &str,
+        value: Option<&Value>,
+    ) -> Result<(), ClientError> {
+        let method = if value.is_some() { Method::PUT } else { Method::DELETE };
+        let (path, body) = (path(key) + query, value.map(Value::to_string).unwrap_or_default());
+        if !self.can_fail_over() {
+            return self.request(method, &path, &body).await.map(drop);
+        }
+        let (before, after) = (self.value_of(key).await?, value.map(as_stored));
+        let (mut remaining, mut doubt) = (self.agents.len(), None);
+        loop {
+            remaining -= 1;
+            match self.attempt(&method, &path, &body).await? {
+                Attempt::Answered(session, response) => {
+                    return match self.finish(session, response).await {
+                        // The unanswered request has deleted the key.
+                        Err(ClientError::UnknownKey(_)) if doubt.and(before).is_some() => Ok(()),
+                        result => result.map(drop),
+                    };
+                }
+                Attempt::Refused(error) | Attempt::Unanswered(error) if remaining == 0 => {
+                    return Err(doubt.unwrap_or(error));
+                }
+                Attempt::Refused(_) => {}
+                Attempt::Unanswered(error) => doubt = Some(error),
+            }
+            if let Some(error) = &doubt
+                && ![&before, &after].contains(&&self.value_of(key).await?)
+            {
+                return Err(ClientError::Failed(format!(
+                    "{error}; that node may have applied the write, and {key} has a different \
+                     value at {}; check the value with `get` before you retry",
+                    self.agent()
+                )));
+            }
+        }
+    }
+}
+
+/// A value as an agent returns it. For example, 1.0 becomes 1.
+pub(crate) fn as_stored(value: &Value) -> Value {
+    CanonicalJson::from_value(value).map_or_else(|_| value.clone(), |json| json.to_value())
+}

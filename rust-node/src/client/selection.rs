@@ -1,0 +1,104 @@
+//! Chooses the agent that a client uses.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use hyper::Method;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use super::{Client, ClientError, Connection, FAILOVER_TIMEOUT, SIDE_REQUEST, Session};
+use crate::terminal::report;
+
+/// The time for which an agent may be silent before the next agent is asked too.
+const HEAD_START: Duration = Duration::from_millis(500);
+/// Succeeds if the agent is ready and not cut off.
+pub(crate) const CONNECTED: &str = "/ready?connected";
+
+impl Client {
+    /// The agent's reason, if it responds but is cut off or not ready.
+    pub(crate) async fn why_cut_off(&mut self) -> Option<String> {
+        match self.request(Method::GET, CONNECTED, "").await {
+            Err(ClientError::Failed(reason)) => Some(reason),
+            _ => None,
+        }
+    }
+
+    /// Leaves an agent that is silent or cut off, if another agent is connected. Reports and
+    /// returns the agent that was left, provided that it still responds.
+    pub(crate) async fn prefer_connected(&mut self) -> Option<String> {
+        if !self.can_fail_over() {
+            return None;
+        }
+        let left = self.agent().to_owned();
+        let errors = self.race(CONNECTED, SIDE_REQUEST).await;
+        let (Some(_), Some(ClientError::Failed(reason))) = (&self.session, errors.get(&0)) else {
+            return None;
+        };
+        report(&format!("switching from the node at {left} to {}: {reason}", self.agent()));
+        Some(left)
+    }
+
+    /// Takes the idle connection. Without one, connects to the first agent that is ready, or
+    /// failing that, to the first that responds.
+    pub(super) async fn connect(&mut self) -> Result<Session, ClientError> {
+        let mut errors = BTreeMap::new();
+        if self.session.is_none() && self.can_fail_over() {
+            errors = self.race("/ready", FAILOVER_TIMEOUT).await;
+        }
+        if let Some(session) = self.session.take() {
+            return Ok(session);
+        }
+        let unready = errors.iter().find(|(_, it)| !matches!(it, ClientError::Unreachable(_)));
+        if let Some((position, _)) = unready {
+            self.agents.rotate_left(*position);
+        } else if let Some(error) = errors.remove(&0) {
+            return Err(error);
+        }
+        Ok(Session { connection: self.open().await?, is_ready: false })
+    }
+
+    /// Asks the agents for `path` in turn, and switches to the first that responds with success.
+    /// If none does within its `limit`, the client has no session. Returns the errors so far, by
+    /// the positions that the agents had before the call.
+    async fn race(&mut self, path: &'static str, limit: Duration) -> BTreeMap<usize, ClientError> {
+        let (mut probes, mut errors) = (JoinSet::new(), BTreeMap::new());
+        let mut waiting = 0..self.agents.len();
+        loop {
+            if let Some(position) = waiting.next() {
+                let (client, idle) = (self.only(&self.agents[position]), self.session.take());
+                probes.spawn(async move {
+                    let result = timeout(limit, client.probe(idle, path)).await;
+                    (position, result.unwrap_or_else(|_| Err(client.failure("timed out"))))
+                });
+            }
+            let finished = tokio::select! {
+                biased;
+                finished = probes.join_next() => finished,
+                () = sleep(HEAD_START), if !waiting.is_empty() => continue,
+            };
+            match finished {
+                Some(Ok((position, Ok(connection)))) => {
+                    self.agents.rotate_left(position);
+                    self.session = Some(Session { connection, is_ready: true });
+                    return errors;
+                }
+                Some(Ok((position, Err(error)))) => errors.insert(position, error),
+                Some(Err(_)) | None => return errors,
+            };
+        }
+    }
+
+    /// Returns a connection on which the agent has responded to a request for `path` with success.
+    async fn probe(&self, idle: Option<Session>, path: &str) -> Result<Connection, ClientError> {
+        // The agent may have closed the idle connection.
+        if let Some(Session { mut connection, .. }) = idle
+            && let Ok(response) = self.send_on(&mut connection, &Method::GET, path, "").await
+        {
+            return self.read(response).await.map(|_| connection);
+        }
+        let mut connection = self.open().await?;
+        let response = self.send_on(&mut connection, &Method::GET, path, "").await;
+        self.read(response.map_err(|error| self.failure(error))?).await.map(|_| connection)
+    }
+}

@@ -1,0 +1,104 @@
+//! Client commands whose first agent fails.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use crate::agent::Agent;
+
+/// A ready agent at which `api/1` is `a:1`. Requests that begin with `start` get this `status`, or
+/// lose their connection if there is no status.
+fn mock(start: &'static str, status: Option<u16>) -> Agent {
+    let serve = move |mut client: &TcpStream| -> Option<()> {
+        let mut reader = BufReader::new(client);
+        loop {
+            let lines = reader.by_ref().lines().map_while(Result::ok);
+            let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
+            let length = head.iter().find_map(|line| line.strip_prefix("content-length: "));
+            reader.read_exact(&mut vec![0; length.unwrap_or("0").parse().ok()?]).ok()?;
+            let status = if head.first()?.starts_with(start) { status? } else { 200 };
+            let response = format!("HTTP/1.1 {status} X\r\ncontent-length: 5\r\n\r\n\"a:1\"");
+            client.write_all(response.as_bytes()).ok()?;
+        }
+    };
+    let agent = Agent::new();
+    let listener = TcpListener::bind(agent.address()).unwrap();
+    thread::spawn(move || {
+        for client in listener.incoming().flatten() {
+            thread::spawn(move || serve(&client));
+        }
+    });
+    agent
+}
+
+#[test]
+fn a_command_does_not_wait_for_a_frozen_agent_and_sends_it_no_write() {
+    let (frozen, next) = (Agent::new(), Agent::new());
+    let (listener, _node) = (TcpListener::bind(frozen.address()).unwrap(), next.start(&[]));
+    let start = Instant::now();
+    assert_eq!(frozen.says("set", &["api/1", "b:1", "--http", &next.port]), "");
+    assert!(start.elapsed() < Duration::from_secs(6), "it waited for the response timeout");
+    assert_eq!(next.value(), "b:1");
+    let received = std::io::read_to_string(listener.accept().unwrap().0).unwrap();
+    assert!(!received.contains("PUT"), "{received}");
+}
+
+#[test]
+fn a_write_that_a_stopping_agent_refuses_goes_to_the_next_agent() {
+    let next = Agent::new();
+    let _node = next.start(&[]);
+    for (refused, value) in [("GET /keys", "b:1"), ("PUT", "c:1")] {
+        assert_eq!(
+            mock(refused, Some(503)).says("set", &["api/1", value, "--http", &next.port]),
+            ""
+        );
+        assert_eq!(next.value(), value);
+    }
+    let stopping = mock("DELETE", Some(503));
+    assert_eq!(stopping.says("delete", &["api/1", "--http", &next.port]), "");
+    assert_eq!(next.value(), "");
+    assert!(stopping.says("retire", &[&next.port, "--http", &next.port]).starts_with("retired"));
+}
+
+#[test]
+fn a_write_fails_if_every_agent_refuses_it() {
+    let [first, second] = [(); 2].map(|()| mock("PUT", Some(503)));
+    assert!(first.says("set", &["api/1", "b:1"]).contains("503"));
+    assert!(first.says("set", &["api/1", "b:1", "--http", &second.port]).contains("503"));
+}
+
+#[tokio::test]
+async fn a_service_deregisters_at_the_next_agent_if_its_agent_is_stopping() {
+    let (stopping, next) = (mock("DELETE", Some(503)), Agent::new());
+    let _node = next.start(&["--register=api/1=a:1"]);
+    let flags = ["--http", &next.port, "--drain=0"];
+    let mut register = stopping.register_with("a:1", &flags, "exec cat");
+    register.told("registered api/1");
+    register.process.signal("TERM");
+    register.status().await;
+    assert!(next.says("services", &[]).contains("deregistered"));
+}
+
+#[test]
+fn an_unanswered_write_is_repeated_unless_the_key_has_changed_since() {
+    let (crashing, next) = (mock("PUT", None), Agent::new());
+    let _node = next.start(&[]);
+    for (found, result) in [("a:1", "b:1"), ("b:1", "b:1"), ("later:1", "later:1")] {
+        next.set(found);
+        let said = crashing.says("set", &["api/1", "b:1", "--http", &next.port]);
+        assert_eq!(next.value(), result);
+        assert_eq!(said.contains("may have applied the write"), result != "b:1", "{said}");
+    }
+}
+
+#[test]
+fn an_unanswered_deletion_succeeds_if_the_key_is_gone_and_spares_a_later_value() {
+    let (crashing, next) = (mock("DELETE", None), Agent::new());
+    let _node = next.start(&[]);
+    let delete = || crashing.says("delete", &["api/1", "--http", &next.port]);
+    assert_eq!(delete(), "");
+    next.set("later:1");
+    assert!(delete().contains("may have applied the write"));
+    assert_eq!(next.value(), "later:1");
+}
