@@ -130,7 +130,8 @@ async fn execute(
     mut output: impl Write,
 ) -> Result<io::Result<()>, CliError> {
     // `members` and `services` explain a partition, so they stay with an agent that is cut off.
-    if !matches!(action, Action::Members { .. } | Action::Services { .. }) {
+    // `register` chooses by itself, because it must know which agent comes first.
+    if !matches!(action, Action::Members { .. } | Action::Services { .. } | Action::Register(_)) {
         client.prefer_connected().await;
     }
     let text = match action {

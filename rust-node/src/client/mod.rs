@@ -22,6 +22,7 @@ use mumbai_gossip::wire::Reason;
 pub(crate) use connection::Connection;
 pub(crate) use keys::as_stored;
 pub(crate) use lines::Lines;
+pub(crate) use selection::CONNECTED;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);

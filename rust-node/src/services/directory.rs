@@ -115,8 +115,9 @@ impl Directory {
     /// does not end maintenance.
     pub(crate) async fn fail(&self, key: String, failure: Failure) -> Result<(), NodeError> {
         let has_room = self.tracker.lock().await.has_room_for_note(&key);
+        let own_id = self.tracker.lock().await.id.clone();
         let fail = self.unless_in_maintenance(key, move |machine, now, key| {
-            notes::record_failure(machine, now, key, failure, has_room);
+            notes::record_failure(machine, &own_id, now, key, failure, has_room);
             Ok(())
         });
         fail.await.map(drop)
@@ -132,7 +133,7 @@ impl Directory {
                 return machine.delete(now, &key);
             };
             let failure = Failure { cause: Cause::Expiry, address };
-            notes::record_failure(machine, now, &key, failure, has_room);
+            notes::record_failure(machine, &own_id, now, &key, failure, has_room);
             Ok(())
         });
         expire.await

@@ -15,6 +15,9 @@ pub(super) const MAX_FAILURES: usize = 10_000;
 /// Half of `MAX_FAILURES` is reserved for services with fewer notes than this, so that a service
 /// with short-lived workers or a crash loop cannot hide the outages of other services.
 pub(super) const FEW_FAILURES: usize = 100;
+/// The age in milliseconds at which an agent takes over a note of a failure. It limits the writes
+/// if two agents keep getting reports of the same failure.
+const TAKEOVER_AGE: u64 = 5_000;
 
 /// Whether there is room for another note of a failure, given the number of such notes in the store
 /// and how many of them are about the same service.
@@ -138,6 +141,7 @@ pub(super) fn is_current(machine: &Machine, note: &Entry, key: &str, ahead: Opti
 /// the store [`has_room`], this only renews a note that it already holds.
 pub(super) fn record_failure(
     machine: &mut Machine,
+    own_id: &str,
     now: Now,
     key: &str,
     failure: Failure,
@@ -146,10 +150,20 @@ pub(super) fn record_failure(
     let was_visible = machine.get(key).is_some() && machine.delete(now, key).is_ok();
     let ahead = machine.stored_entry(key).map(|it| it.timestamp).filter(|at| *at > now.wall);
     let note = Note::Failed { key, failure, ahead };
-    let stored = machine.stored_entry(&note.key());
-    if stored.map_or(has_room, |stored| was_visible || !is_current(machine, stored, key, ahead)) {
+    let is_outdated = |stored: &Entry| {
+        was_visible
+            || !is_current(machine, stored, key, ahead)
+            || needs_takeover(machine, own_id, stored, now)
+    };
+    if machine.stored_entry(&note.key()).map_or(has_room, |stored| is_outdated(stored)) {
         note.write(machine, now);
     }
+}
+
+/// Whether a note ties its instance to another agent, or to a previous run of this agent.
+fn needs_takeover(machine: &Machine, own_id: &str, note: &Entry, now: Now) -> bool {
+    now.wall.saturating_sub(note.timestamp) >= TAKEOVER_AGE
+        && (note.timestamp < machine.started() || note.source_node != own_id)
 }
 
 #[cfg(test)]
@@ -177,7 +191,14 @@ mod tests {
         for port in 1..=5_001 {
             let address = Address::parse(&format!("a:{port}")).unwrap();
             let failure = Failure { cause: Cause::Exit, address };
-            record_failure(&mut machine, at(2_000), "loop/1", failure, index.has_room("loop/1"));
+            record_failure(
+                &mut machine,
+                "a",
+                at(2_000),
+                "loop/1",
+                failure,
+                index.has_room("loop/1"),
+            );
             for (entry, is_stored) in machine.take_journal() {
                 index.apply(&entry, is_stored);
             }
@@ -193,11 +214,25 @@ mod tests {
         let noted_at = [(2_000, false), (3_000, true), (4_000, false)].map(|(time, has_room)| {
             machine.register(at(time), "api/1", &"a:1".into()).unwrap();
             let failure = Failure { cause: Cause::Exit, address: Address::parse("a:1").unwrap() };
-            record_failure(&mut machine, at(time + 10), "api/1", failure, has_room);
+            record_failure(&mut machine, "a", at(time + 10), "api/1", failure, has_room);
             assert_eq!(machine.get("api/1"), None);
             machine.stored_entry(".note/failed/exit/a:1/api/1").map(|note| note.timestamp / 1_000)
         });
         assert_eq!(noted_at, [None, Some(3), Some(4)]);
+    }
+
+    #[test]
+    fn an_agent_takes_over_an_old_note_of_another_agent_or_run() {
+        let config = Config::new("a", "127.0.0.1:1".parse().unwrap());
+        let mut machine = Machine::new(config, at(1_000), 1).unwrap();
+        Note::Healed.write(&mut machine, at(2_000));
+        let own = machine.stored_entry(&Note::Healed.key()).unwrap();
+        let taken =
+            [("a", 2_000), ("a", 500), ("b", 2_000), ("b", 8_000)].map(|(id, timestamp)| {
+                let note = Entry { source_node: id.into(), timestamp, ..Entry::clone(own) };
+                needs_takeover(&machine, "a", &note, at(9_000))
+            });
+        assert_eq!(taken, [false, true, true, false]);
     }
 
     #[test]
@@ -207,7 +242,7 @@ mod tests {
             let mut machine = Machine::new(config, at(1_000), 1).unwrap();
             machine.register(at(registered_at), "api/1", &"a:1".into()).unwrap();
             let failure = Failure { cause: Cause::Exit, address: Address::parse("a:1").unwrap() };
-            record_failure(&mut machine, at(2_000), "api/1", failure, true);
+            record_failure(&mut machine, "a", at(2_000), "api/1", failure, true);
             let mut index = NoteIndex::default();
             let mut failures = |machine: &mut Machine| {
                 for (entry, is_stored) in machine.take_journal() {

@@ -3,6 +3,7 @@
 mod check;
 mod child;
 mod claim;
+mod first_agent;
 mod headers;
 mod http_check;
 mod registration;

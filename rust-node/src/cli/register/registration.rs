@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
+use futures_util::future::join;
 use hyper::Method;
 use serde_json::Value;
 use tokio::sync::watch;
@@ -10,6 +11,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::check::Condition;
 use super::claim::{Claim, Holder};
+use super::first_agent::FirstAgent;
 use super::status::Publisher;
 use crate::cli::error::CliError;
 use crate::client::{Client, ClientError, SIDE_REQUEST, as_stored, encoded, path};
@@ -26,6 +28,7 @@ const CRASH_STATUS_TTL: u32 = 3_600;
 
 pub(super) struct Registration {
     client: Client,
+    first_agent: FirstAgent,
     /// An agent that was left because it is cut off. Its side of the partition still needs the key.
     left_behind: Option<Client>,
     publisher: Option<Publisher>,
@@ -47,6 +50,7 @@ pub(super) enum Ending {
 impl Registration {
     pub(super) fn new(client: Client, key: String, value: Value, ttl: u32) -> Self {
         Self {
+            first_agent: FirstAgent::of(&client),
             client,
             left_behind: None,
             publisher: None,
@@ -88,7 +92,14 @@ impl Registration {
         &mut self,
         mut health: watch::Receiver<Condition>,
     ) -> Result<Infallible, CliError> {
+        // An agent that is passed over from the start has no callers that need the key.
+        self.client.prefer_connected().await;
         loop {
+            // The next write replaces the fallback's entry, so the key never disappears.
+            if let Some(first) = self.first_agent.take_if_settled() {
+                report(&format!("returning from the node at {} to {first}", self.client.agent()));
+                self.client.switch_to(first);
+            }
             self.choose_agent().await;
             let condition = health.borrow_and_update().clone();
             match condition {
@@ -105,9 +116,9 @@ impl Registration {
                     self.end(Ending::Failed(Cause::Check)).await;
                 }
             }
-            let has_callers = self.has_callers();
+            let (has_callers, in_use) = (self.has_callers(), self.client.agent().to_owned());
             tokio::select! {
-                () = sleep(RENEWAL) => {}
+                _ = join(sleep(RENEWAL), self.first_agent.observe(&in_use)) => {}
                 Ok(()) = health.changed() => {}
                 // An agent that restarts without peers has forgotten the service.
                 () = self.client.disconnected(), if has_callers => sleep(RETRY).await,
