@@ -21,8 +21,10 @@ pub(super) struct NoteIndex {
     lost: BTreeMap<String, u64>,
     healed: u64,
     retired: BTreeMap<String, u64>,
-    /// The time and the host of each retirement that was canceled.
-    returned: BTreeSet<(u64, String)>,
+    /// The time and the host of each retirement that was canceled, and when it was canceled.
+    returned: BTreeMap<(u64, String), u64>,
+    /// The start of the latest run that has taken each retired host's id.
+    pub(super) replaced: BTreeMap<String, u64>,
 }
 
 impl NoteIndex {
@@ -39,10 +41,15 @@ impl NoteIndex {
             Note::Healed => self.healed = time.unwrap_or(0),
             Note::Retired(host) => set(&mut self.retired, host, time),
             Note::Returned { host, retired_at } if is_stored => {
-                self.returned.insert((retired_at, host.to_owned()));
+                self.returned.insert((retired_at, host.to_owned()), note.timestamp);
             }
             Note::Returned { host, retired_at } => {
                 self.returned.remove(&(retired_at, host.to_owned()));
+            }
+            Note::Replaced { host, started } => {
+                if self.replaced.get(host).is_none_or(|latest| *latest <= started) {
+                    set(&mut self.replaced, host, is_stored.then_some(started));
+                }
             }
         }
         None
@@ -87,11 +94,25 @@ impl NoteIndex {
     pub(super) fn retired_hosts(&self) -> BTreeMap<String, u64> {
         let mut retired = self.retired.clone();
         for (_, host) in
-            self.returned.iter().filter(|(at, host)| self.retired.get(host) == Some(at))
+            self.returned.keys().filter(|(at, host)| self.retired.get(host) == Some(at))
         {
             retired.remove(host);
         }
         retired
+    }
+
+    /// Records a run of a host if it started while the host was retired. Returns whether that is
+    /// news, which other agents need a note about.
+    pub(super) fn record_replacement(&mut self, host: &str, started: u64) -> bool {
+        let Some(&retired_at) = self.retired.get(host) else { return false };
+        let canceled_at = self.returned.get(&(retired_at, host.to_owned()));
+        let is_news = retired_at < started
+            && canceled_at.is_none_or(|at| started <= *at)
+            && self.replaced.get(host).is_none_or(|latest| *latest < retired_at);
+        if is_news {
+            self.replaced.insert(host.to_owned(), started);
+        }
+        is_news
     }
 
     /// The hosts that an agent lost in a partition that has not healed, and when.
@@ -105,4 +126,42 @@ fn set(times: &mut BTreeMap<String, u64>, host: &str, time: Option<u64>) {
         Some(time) => times.insert(host.to_owned(), time),
         None => times.remove(host),
     };
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use mumbai_gossip::wire::CanonicalJson;
+
+    fn index(notes: &[(Note, u64)]) -> NoteIndex {
+        let mut index = NoteIndex::default();
+        for (note, timestamp) in notes {
+            let entry = Entry {
+                key: note.key(),
+                value: CanonicalJson::null(),
+                timestamp: *timestamp,
+                source_node: "z".into(),
+                deleted: true,
+                registered: false,
+            };
+            index.apply(&Arc::new(entry), true);
+        }
+        index
+    }
+
+    #[test]
+    fn only_a_run_that_starts_during_a_retirement_replaces_the_host() {
+        let notes = [(Note::Retired("a"), 10), (Note::Returned { host: "a", retired_at: 10 }, 20)];
+        let replaces = [5, 15, 25].map(|started| index(&notes).record_replacement("a", started));
+        assert_eq!(replaces, [false, true, false]);
+    }
+
+    #[test]
+    fn a_host_is_replaced_once_for_each_retirement() {
+        let replaces = [10, 20].map(|retired_at| {
+            let replaced = Note::Replaced { host: "a", started: 15 };
+            index(&[(Note::Retired("a"), retired_at), (replaced, 16)]).record_replacement("a", 25)
+        });
+        assert_eq!(replaces, [false, true]);
+    }
 }

@@ -81,6 +81,9 @@ pub(super) enum Note<'a> {
     /// The host is not gone, which cancels the `Retired` note with this timestamp. Comparing the
     /// timestamps of the two notes instead would depend on their writers' clocks.
     Returned { host: &'a str, retired_at: u64 },
+    /// A run that started at this time has taken the id of a retired host, so the instances of
+    /// earlier runs stay retired.
+    Replaced { host: &'a str, started: u64 },
 }
 
 impl<'a> Note<'a> {
@@ -104,6 +107,10 @@ impl<'a> Note<'a> {
                 let (retired_at, host) = rest.split_once('/')?;
                 Some(Self::Returned { host, retired_at: retired_at.parse().ok()? })
             }
+            Some(("replaced", rest)) => {
+                let (started, host) = rest.split_once('/')?;
+                Some(Self::Replaced { host, started: started.parse().ok()? })
+            }
             _ => (text == "healed").then_some(Self::Healed),
         }
     }
@@ -115,6 +122,7 @@ impl<'a> Note<'a> {
                 format!("{NOTE_PREFIX}failed/{}{ahead}/{address}/{key}", cause.name())
             }
             Self::Lost(host) => format!("{NOTE_PREFIX}lost/{host}"),
+            Self::Replaced { host, started } => format!("{NOTE_PREFIX}replaced/{started}/{host}"),
             Self::Healed => format!("{NOTE_PREFIX}healed"),
             Self::Retired(host) => format!("{NOTE_PREFIX}retired/{host}"),
             Self::Returned { host, retired_at } => {

@@ -182,9 +182,9 @@ impl Tracker {
         let read = self.node.call(move |machine, now| {
             // Advance the clock first, so that the silences are current.
             machine.tick(now);
-            (Peer::list(machine, timeouts), machine.take_journal())
+            (Peer::list(machine, timeouts), machine.take_journal(), machine.started())
         });
-        let (mut peers, journal) = read.await?;
+        let (mut peers, journal, started) = read.await?;
         self.apply_journal(journal);
         self.is_loaded = is_loaded;
         // An agent that is cut off cannot tell on which side of a link the fault is.
@@ -192,6 +192,7 @@ impl Tracker {
             peers.iter_mut().for_each(|peer| peer.is_one_way = false);
         }
         let kind = mem::discriminant(&self.connectivity);
+        self.follow_replacements(&peers, started).await?;
         let retired = self.follow_retirements(&peers).await?;
         self.follow_connectivity(&peers, &retired).await?;
         let is_partitioned = self.connectivity.is_cut_off();
@@ -213,6 +214,27 @@ impl Tracker {
         let questions = self.notes.questions(self.catalog.take_questions());
         let remains = self.node.call(|machine, _| Remains::read(machine, questions)).await?;
         self.catalog.explain_absences(&remains);
+        Ok(())
+    }
+
+    /// Notes each run that has taken the id of a retired host, including this agent's own run.
+    async fn follow_replacements(
+        &mut self,
+        peers: &[Peer],
+        own_start: u64,
+    ) -> Result<(), NodeError> {
+        let live = peers.iter().filter(|peer| peer.state != State::Dead);
+        for (host, started) in live.map(|it| (&it.id, it.started)).chain([(&self.id, own_start)]) {
+            // A starting agent may still lack the note that cancels a retirement.
+            if self.is_loaded && self.notes.record_replacement(host, started) {
+                let host = host.clone();
+                let write = move |machine: &mut Machine, now| {
+                    Note::Replaced { host: &host, started }.write(machine, now);
+                };
+                self.node.call(write).await?;
+            }
+        }
+        self.catalog.set_replaced(&self.notes.replaced);
         Ok(())
     }
 

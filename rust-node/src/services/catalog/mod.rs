@@ -91,6 +91,12 @@ impl Record {
         (*registered || *is_note).then_some(source_node)
     }
 
+    /// Whether the instance is from before a new run took the id of its retired host.
+    fn predates(&self, replaced: &BTreeMap<String, u64>) -> bool {
+        let started = self.host_id().and_then(|id| replaced.get(id));
+        started.is_some_and(|started| self.about.entry.timestamp < *started)
+    }
+
     fn is_served(&self) -> bool {
         self.verdict.is_some_and(|verdict| verdict.is_served)
     }
@@ -131,6 +137,8 @@ pub(super) struct Catalog {
     /// The hosts of the current outage.
     lost: BTreeSet<String>,
     retired: BTreeSet<String>,
+    /// When a new run took the id of each retired host, in Unix milliseconds by that run's clock.
+    replaced: BTreeMap<String, u64>,
     overrides: Overrides,
     outdated: Outdated,
 }
@@ -147,6 +155,7 @@ impl Catalog {
             starts: BTreeMap::new(),
             lost: BTreeSet::new(),
             retired: BTreeSet::new(),
+            replaced: BTreeMap::new(),
             overrides: Overrides::new(),
             outdated: Outdated::All,
         }
@@ -265,6 +274,12 @@ impl Catalog {
         }
         let before = mem::replace(&mut self.retired, retired);
         self.reconsider(&(&before ^ &self.retired));
+    }
+
+    pub(super) fn set_replaced(&mut self, replaced: &BTreeMap<String, u64>) {
+        if self.replaced != *replaced {
+            (self.replaced, self.outdated) = (replaced.clone(), Outdated::All);
+        }
     }
 
     /// What retiring a host affects.
@@ -403,6 +418,11 @@ impl Catalog {
             let event = self.records.get(key).map(|record| self.host_event(record));
             if let Some((record, event)) = self.records.get_mut(key).zip(event) {
                 record.phase = record.phase.after(event);
+                if matches!(record.phase, Phase::Failing | Phase::Down)
+                    && record.predates(&self.replaced)
+                {
+                    (record.phase, record.is_memory) = (record.phase.after(Event::Deleted), true);
+                }
             }
         }
         let needs_cover = !keys.is_empty() && !self.lost.is_empty();
@@ -485,6 +505,9 @@ impl Catalog {
             }
             (Phase::Maintenance, Some(by), _) => {
                 format!("{} set the key to {:.80}", by.source_node, by.value.as_str())
+            }
+            (Phase::Stopped, ..) if record.predates(&self.replaced) => {
+                "its host was retired".to_owned()
             }
             (Phase::Stopped, ..) => "the key was deleted".to_owned(),
             (.., Host::Live) => {

@@ -196,6 +196,24 @@ fn the_instances_of_a_retired_host_do_not_come_back_when_the_note_expires() {
 }
 
 #[test]
+fn a_retired_instance_stays_deregistered_when_a_new_machine_takes_the_name() {
+    let mut agent = Agent::with("api/a");
+    agent.catalog.set_retired(["a".to_owned()].into());
+    agent.sees(30, "a30 b0 c0", "api/a");
+    agent.catalog.set_replaced(&[("a".to_owned(), 2_000)].into());
+    agent.catalog.set_retired([].into());
+    let retired = "api/a on a is deregistered: its host was retired";
+    for (second, members) in [(40, "a0 b0 c0"), (50, "a7 b0 c0"), (60, "a0 b0 c0")] {
+        agent.sees(second, members, "api/a");
+        assert_eq!(agent.explains("api/a"), retired);
+    }
+    agent.finds(&[tombstone(&service("api/a"), 1)]);
+    assert_eq!(agent.explains("api/a"), retired);
+    agent.finds(&[Arc::new(Entry { timestamp: 3_000, ..Entry::clone(&service("api/a")) })]);
+    assert!(agent.explains("api/a").contains("failing"), "the new machine's outages count");
+}
+
+#[test]
 fn deleting_instances_empties_their_hosts_only_once_the_outage_has_no_other_instance() {
     let mut agent = Agent::with("api/a api/b");
     agent.sees(7, "a7 b7 c7", "api/a api/b");
