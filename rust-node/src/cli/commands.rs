@@ -11,7 +11,7 @@ use super::error::CliError;
 use super::{follow, register, table};
 use crate::client::{Client, ClientError, encoded, path};
 use crate::services::Retirement;
-use crate::terminal::printable;
+use crate::terminal::{printable, report};
 use crate::text::json_or_text;
 use crate::token::Token;
 
@@ -171,9 +171,17 @@ async fn execute(
 }
 
 async fn retire(client: &mut Client, host: &str) -> Result<String, CliError> {
-    let body = client.request(Method::DELETE, &format!("/hosts/{}", encoded(host)), "").await?;
-    let Retirement { instances, live } =
+    let body =
+        client.request(Method::DELETE, &format!("/hosts/{}?hints", encoded(host)), "").await?;
+    let Retirement { instances, live, unknown, similar } =
         serde_json::from_slice(&body).map_err(CliError::failure)?;
+    if unknown {
+        let advice = similar.map_or_else(
+            || "use the node id, as in the HOST column of `services`".to_owned(),
+            |id| format!("did you mean {id}?"),
+        );
+        report(&format!("the node at {} knows no host {host}; {advice}", client.agent()));
+    }
     let effect = if live { "instances to remove once it stops" } else { "instances removed" };
     Ok(format!("retired {host}; {effect}: {instances}"))
 }

@@ -282,7 +282,12 @@ async fn retire(State(shared): State<Arc<Shared>>, uri: Uri) -> Result<Response,
         Failure::new(StatusCode::BAD_REQUEST, error)
     })?;
     shared.loaded().await?;
-    Ok(json(&shared.directory.retire(&host).await?))
+    let mut retirement = shared.directory.retire(&host).await?;
+    // Scripts may compare the whole response, so the hints come only on request.
+    if parameter(&uri, "hints").is_none_or(|value| value == "false") {
+        (retirement.unknown, retirement.similar) = (false, None);
+    }
+    Ok(json(&retirement))
 }
 
 /// The failure that a deletion reports with `failed` and `address`.

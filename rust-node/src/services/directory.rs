@@ -148,7 +148,11 @@ impl Directory {
 
     /// Tells all agents that a host is gone for good.
     pub(crate) async fn retire(&self, host: &str) -> Result<Retirement, NodeError> {
-        let retirement = self.surveyed().await?.catalog.retirement(host);
+        let status = self.node.status().await?;
+        let members = status.members.into_iter().chain([(status.address, status.own)]);
+        let members: Vec<_> =
+            members.map(|(at, member)| (member.id, at.ip().to_string())).collect();
+        let retirement = self.surveyed().await?.catalog.retirement(host, &members);
         let note = Note::Retired(host).key();
         self.node.write(move |machine, now| machine.write_tombstone(now, &note)).await?;
         self.tracker.lock().await.require(Need::Survey);

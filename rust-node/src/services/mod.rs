@@ -9,6 +9,7 @@ mod notes;
 mod partition;
 mod remains;
 mod retirement;
+mod similar_host;
 mod status;
 mod tracker;
 

@@ -170,3 +170,20 @@ async fn a_client_that_leaks_event_streams_does_not_lock_out_follow() {
     let _follow = list.follow(&agent, &[]);
     list.becomes("[a:1]").await;
 }
+
+#[test]
+fn retiring_an_unknown_host_succeeds_but_warns_every_time_and_names_a_similar_host() {
+    let agent = Agent::new();
+    let _node = Process::spawn(agent.command("run", &["--id=web-1"]));
+    let similar = "did you mean web-1?";
+    for (name, advice) in
+        [("WEB-1", similar), ("WEB-1", similar), ("127.0.0.1", similar), ("db", "use the node id")]
+    {
+        let output = agent.command("retire", &[name]).output().unwrap();
+        assert!(output.status.success());
+        assert_eq!(output.stdout, format!("retired {name}; instances removed: 0\n").as_bytes());
+        let warning = String::from_utf8(output.stderr).unwrap();
+        assert!(warning.contains(&format!("knows no host {name}; {advice}")), "{warning}");
+    }
+    assert!(!agent.says("retire", &["web-1"]).contains("knows no host"));
+}

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use super::instance::{Instance, InstanceState, Retirement, duration_text, is_maintenance, names};
 use super::partition::{Outage, Peer};
-use super::{Address, Cause, CheckStatus};
+use super::{Address, Cause, CheckStatus, similar_host};
 use lifecycle::{Event, Phase};
 use mumbai_gossip::State;
 use mumbai_gossip::wire::Entry;
@@ -282,16 +282,35 @@ impl Catalog {
         }
     }
 
-    /// What retiring a host affects.
-    pub(super) fn retirement(&self, id: &str) -> Retirement {
+    /// What retiring a host affects. `members` has the id and the IP address of each member.
+    pub(super) fn retirement(&self, id: &str, members: &[(String, String)]) -> Retirement {
         let own = self.records.values().filter(|it| it.host_id().is_some_and(|host| host == id));
         let is_left_alone = |record: &Record| {
             record.is_in(InstanceState::Deregistered) || record.is_in(InstanceState::Maintenance)
         };
+        let hosts = self.known_hosts(members);
+        let unknown = hosts.iter().all(|(known, _)| *known != id);
         Retirement {
             instances: own.filter(|it| !is_left_alone(it)).count(),
             live: self.is_live(id),
+            unknown,
+            similar: unknown.then(|| similar_host::find(id, &hosts)).flatten().map(str::to_owned),
         }
+    }
+
+    /// Each host with each of its addresses. Lost hosts come first, as the likelier ones to retire.
+    fn known_hosts<'a>(
+        &'a self,
+        members: &'a [(String, String)],
+    ) -> Vec<(&'a str, Option<&'a str>)> {
+        let members = members.iter().map(|(id, ip)| (id.as_str(), Some(ip.as_str())));
+        let writers = self.records.values().filter_map(|record| {
+            Some((record.host_id()?.as_str(), record.about.address.as_ref().map(Address::host)))
+        });
+        let others = self.hosts.keys().chain(&self.lost).map(|id| (id.as_str(), None));
+        let mut hosts: Vec<_> = members.chain(writers).chain(others).collect();
+        hosts.sort_by_cached_key(|(id, _)| self.is_live(id));
+        hosts
     }
 
     /// The hosts of the outage whose instances were deleted, once the outage has no instance left.
