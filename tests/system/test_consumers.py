@@ -14,6 +14,7 @@ import urllib.request
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from itertools import accumulate, islice, repeat
 from random import Random
 
 import pytest
@@ -172,30 +173,40 @@ def test_a_consumer_follows_instances_down_to_zero(site: Site, instances: list[I
     wait_until("it uses a new instance", lambda: hosts(request) == {FIRST})
 
 
+def steady_gaps() -> Iterator[float]:
+    """The traffic of a poller, which can keep a proxy's retries in step with its round robin."""
+    return repeat(1 / RATE)
+
+
+def random_gaps() -> Iterator[float]:
+    return map(Random(1).expovariate, repeat(RATE))
+
+
+@pytest.mark.parametrize("gaps", [steady_gaps, random_gaps])
 @pytest.mark.parametrize("consumer", [traefik, nginx, nginx_dns, haproxy, haproxy_dns, coredns])
 def test_no_request_fails_while_a_dead_host_is_listed(
-    site: Site, instances: list[Instance], consumer: Consumer
+    site: Site, instances: list[Instance], consumer: Consumer, gaps: Callable[[], Iterator[float]]
 ) -> None:
     request = consumer(site)
     wait_until("it uses both instances", lambda: hosts(request) == {FIRST, SECOND})
-    random = Random(1)
+    # Sleeping for each gap instead would let the rate drift.
+    schedule = accumulate(gaps(), initial=time.monotonic())
     sent: list[Future[set[str]]] = []
     with ThreadPoolExecutor(100) as pool:
 
         def send_for_a_second() -> None:
-            for _ in range(RATE):
+            for due in islice(schedule, RATE):
+                time.sleep(max(0, due - time.monotonic()))
                 sent.append(pool.submit(request))
-                # Regular gaps could keep the retries in step with a round robin.
-                time.sleep(random.expovariate(RATE))
-
-        def is_dropped() -> bool:
-            send_for_a_second()
-            return "api/2" not in site.keys(0)
 
         send_for_a_second()
         instances[1].lose_power()
         site.stop("agent-2", signal.SIGKILL)
-        wait_until("the dead host leaves the list", is_dropped, 2 * PATIENCE)
+        # Another thread waits, so that polling does not disturb the schedule.
+        dropped = pool.submit(wait_until, "the dead host is dropped", lambda: "api/2" not in site.keys(0), 2 * PATIENCE)
+        while not dropped.done():
+            send_for_a_second()
+        dropped.result()
         for _ in range(3):
             send_for_a_second()
     failures = [it.exception() or it.result() for it in sent if it.exception() or not it.result() & {FIRST, SECOND}]
