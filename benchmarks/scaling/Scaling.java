@@ -2,11 +2,13 @@ import com.fasterxml.jackson.databind.node.IntNode;
 import com.fasterxml.jackson.databind.node.JsonNodeFactory;
 import java.lang.management.ManagementFactory;
 import java.util.ArrayDeque;
+import java.util.ArrayList;
 import java.util.Deque;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.stream.Stream;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.protocol.Config;
 import mumbai.gossip.protocol.Effects;
@@ -19,7 +21,8 @@ import mumbai.gossip.protocol.Now;
  * <pre>java -cp java-node/target/mumbai-gossip.jar benchmarks/scaling/Scaling.java [REGISTRATIONS...]</pre>
  *
  * Nodes run on one thread and in virtual time, and their datagrams arrive at once. The times exclude the JVM's
- * compiler and garbage collector threads. scaling.py measures the same for the Python node.
+ * compiler and garbage collector threads. The sizes take turns, so that each meets the same compiled code, and each
+ * result is the median of the rounds after the warm-up. scaling.py measures the same for the Python node.
  */
 public final class Scaling {
     private static final int IDLE_SECONDS = 100;
@@ -27,7 +30,10 @@ public final class Scaling {
     private static final int DELETIONS = 1_000;
     private static final int STEP_MS = 250;
     private static final int SETTLE_STEPS = 20;
-    private static final int WARM_UP_SIZE = 20_000;
+    private static final int ROUNDS = 5;
+    // The JIT compiles by the number of calls, and many small runs make the most ticks and joins.
+    private static final int WARM_UP_RUNS = 200;
+    private static final int WARM_UP_SIZE = 500;
 
     private final Map<String, Machine> nodes = new LinkedHashMap<>();
     private final int size;
@@ -42,16 +48,31 @@ public final class Scaling {
     }
 
     public static void main(String[] args) throws Exception {
-        new Scaling(WARM_UP_SIZE).measure();
+        Map<Integer, List<List<Double>>> results = new LinkedHashMap<>();
+        (args.length > 0 ? Stream.of(args).map(Integer::valueOf) : Stream.of(6_000, 60_000))
+                .forEach(size -> results.put(size, new ArrayList<>()));
+        for (int run = 0; run < WARM_UP_RUNS; run++) {
+            new Scaling(WARM_UP_SIZE).measure();
+        }
+        for (int round = 0; round < ROUNDS; round++) {
+            for (int size : results.keySet()) {
+                results.get(size).add(new Scaling(size).measure());
+            }
+        }
         System.out.println("CPU time in microseconds\n");
         System.out.println("| Registrations | Register one | Idle second | Load one | A member joins | Write and delete |");
         System.out.println("|---|---|---|---|---|---|");
-        for (String argument : args.length > 0 ? List.of(args) : List.of("6000", "60000")) {
-            int size = Integer.parseInt(argument);
+        results.forEach((size, rounds) -> {
             System.out.printf(Locale.ROOT, "| %,d |", size);
-            new Scaling(size).measure().forEach(value -> System.out.printf(Locale.ROOT, " %,.0f |", value));
+            for (int column = 0; column < rounds.get(0).size(); column++) {
+                System.out.printf(Locale.ROOT, " %,.1f |", median(rounds, column));
+            }
             System.out.println();
-        }
+        });
+    }
+
+    private static double median(List<List<Double>> rounds, int column) {
+        return rounds.stream().map(round -> round.get(column)).sorted().toList().get(rounds.size() / 2);
     }
 
     private List<Double> measure() throws Exception {

@@ -3,7 +3,8 @@
 
     python3 benchmarks/scaling/scaling.py [REGISTRATIONS...]
 
-Nodes run in one process and in virtual time. Scaling.java measures the same for the Java node.
+Nodes run in one process and in virtual time. The sizes take turns, and each result is the median of the rounds.
+Scaling.java measures the same for the Java node.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 from random import Random
+from statistics import median
 
 sys.path.append(str(Path(__file__).resolve().parents[2] / "python-node"))
 
@@ -26,6 +28,7 @@ JOINS = 50
 DELETIONS = 1_000
 STEP_MS = 250
 SETTLE_STEPS = 20
+ROUNDS = 5
 
 
 class Network:
@@ -99,8 +102,11 @@ def measure(size: int) -> list[float]:
 
 
 if __name__ == "__main__":
+    sizes = [int(argument) for argument in sys.argv[1:]] or [6_000, 60_000]
+    rounds = [{size: measure(size) for size in sizes} for _ in range(ROUNDS)]
     print("CPU time in microseconds\n")
     print("| Registrations | Register one | Idle second | Load one | A member joins | Write and delete |")
     print("|---|---|---|---|---|---|")
-    for registrations in map(int, sys.argv[1:] or ["6000", "60000"]):
-        print(f"| {registrations:,} |", *(f"{value:,.0f} |" for value in measure(registrations)))
+    for size in sizes:
+        columns = zip(*(results[size] for results in rounds), strict=True)
+        print(f"| {size:,} |", *(f"{median(column):,.1f} |" for column in columns))
