@@ -100,6 +100,28 @@ class UnacknowledgedWrites(unittest.TestCase):
         self.assert_warns_at_stop(cluster, 1, warns=False)
 
 
+class WritesDuringAStop(unittest.TestCase):
+    def setUp(self) -> None:
+        self.cluster = joined(2)
+        self.cluster.write(1, "before")
+        self.cluster.do(1, Machine.limit_late_writes)
+        self.cluster.do(1, Machine.confirm_entries)
+
+    def test_a_write_after_the_first_second_reaches_a_peer_but_is_not_waited_for(self) -> None:
+        self.cluster.run(1_000)
+        self.cluster.is_cut = lambda _source, to: to == address(1)
+        self.cluster.write(1, "late")
+        self.cluster.run(50)
+        self.assertFalse(self.cluster[1].has_unsent_entries)
+        self.assertIsNotNone(self.cluster[0].read("late"))
+
+    def test_writes_that_outpace_the_broadcasts_are_stored_with_a_warning(self) -> None:
+        for number in range(2_000):
+            self.cluster.write(1, f"k{number}")
+        self.assertIsNotNone(self.cluster[1].read("k1999"))
+        self.assertIn("recent writes may be lost", self.cluster[1].take_warnings()[0])
+
+
 class AfterLeaving(unittest.TestCase):
     def test_a_write_is_kept_locally_with_a_warning(self) -> None:
         cluster = joined(2)

@@ -305,6 +305,7 @@ class ProductionGossipProtocol:
         """Leaves the cluster, closes the port and ends all subscriptions.
 
         Does nothing if the node is not running. Other threads can use the node while it is stopping.
+        The node waits for a peer to acknowledge their writes only if they come in the first second.
         Listeners get up to one more second to handle their remaining events.
 
         Do not call this from a signal handler, which may have interrupted a call to this node.

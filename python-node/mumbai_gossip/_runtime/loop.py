@@ -65,6 +65,7 @@ class Runtime:
         self._blocked_until = 0.0
         self._has_reported_sync = False
         self._was_loaded = machine.is_loaded
+        self._is_handing_over = False
         self._is_leave_cancelled = False
         # The deadline of each call of `stop`. The earliest one applies.
         self._leave_deadlines: list[float] = []
@@ -114,17 +115,27 @@ class Runtime:
 
         def begin(machine: Machine) -> None:
             machine.end_registrations(read_clocks())
+            machine.limit_late_writes(read_clocks())
             machine.confirm_entries(read_clocks())
+            self._is_handing_over = True
 
         self.limit_leave(seconds)
         self.call(begin)
-        while not self._is_leave_cancelled and time.monotonic() < min(self._leave_deadlines):
-            with self._lock:
-                if not self.machine.has_unsent_entries:
-                    break
+        while not self.call(lambda _: self._leave_if_due()):
             time.sleep(0.005)
-        if not self._is_leave_cancelled:
-            self.call(lambda machine: machine.leave(read_clocks()))
+
+    def _leave_if_due(self) -> bool:
+        """Leaves if the handover is complete or out of time. Returns whether nothing is left to wait for.
+
+        Each tick calls this too, because a busy writer refills the broadcast queue as soon as the lock is free.
+        """
+        if self._is_leave_cancelled or not self._is_handing_over:
+            return True
+        if self.machine.has_unsent_entries and time.monotonic() < min(self._leave_deadlines):
+            return False
+        self._is_handing_over = False
+        self.machine.leave(read_clocks())
+        return True
 
     def limit_leave(self, seconds: float) -> None:
         """Makes `leave` wait for at most `seconds` from now, even if it is already waiting."""
@@ -285,6 +296,7 @@ class Runtime:
                 now = read_clocks()
                 if now.mono >= self.machine.wake:
                     self.machine.tick(now)
+                    self._leave_if_due()
                     self._flush()
                 elif not self._receive(now):
                     break

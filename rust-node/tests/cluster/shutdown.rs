@@ -106,3 +106,46 @@ fn a_write_after_leaving_stays_local_and_causes_a_warning() {
         ["a write will not be sent because this node has already left the cluster"]
     );
 }
+
+/// Stops node 0 while it gets a write every 10 ms. Returns the time taken and the writes made.
+fn stop_under_writes(net: &mut Network) -> (u64, usize) {
+    net.set(host(0), "before", 1);
+    must_wait(net, 0);
+    let (began, mut written) = (net.now, 1);
+    while net.machine(host(0)).has_unsent_entries() && net.now - began < 5_000 {
+        net.call(host(0), |machine, now| {
+            machine.admit_write(now);
+            machine.set(now, &format!("k{written}"), &json!(1)).unwrap();
+        });
+        written += 1;
+        net.run(10);
+    }
+    (net.now - began, written)
+}
+
+#[test]
+fn steady_writes_during_a_stop_reach_a_peer_without_using_up_the_wait() {
+    let mut net = Network::cluster(2, 1, |_| {});
+    let (took, written) = stop_under_writes(&mut net);
+    assert!(took < 2_500, "{took}");
+    net.call(host(0), Machine::leave);
+    net.run(20);
+    assert_eq!(net.machine(host(1)).entry_count(), written);
+}
+
+#[test]
+fn writes_that_outpace_the_broadcasts_of_a_stopping_node_are_stored_with_a_warning() {
+    let mut net = Network::cluster(2, 1, |_| {});
+    must_wait(&mut net, 0);
+    let warnings = net.call(host(0), |machine, now| {
+        for number in 0..2_000 {
+            machine.admit_write(now);
+            machine.set(now, &format!("k{number}"), &json!(1)).unwrap();
+        }
+        assert!(!machine.admit_write(now));
+        assert_eq!(machine.entry_count(), 2_000);
+        machine.take_warnings()
+    });
+    assert!(warnings[0].starts_with("recent writes may be lost"), "{warnings:?}");
+    net.until(2_500, |net| !net.machine(host(0)).has_unsent_entries());
+}

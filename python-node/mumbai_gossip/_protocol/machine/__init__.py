@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from random import Random
 from typing import Any, NamedTuple, cast
 
-from ..._time import Clocks, Now, Wall
+from ..._time import Clocks, Mono, Now, Wall
 from ..._wire.entry import Entry
 from ..._wire.message import Skip
 from ...errors import Rejected
@@ -128,6 +128,10 @@ class Machine:
         """Deletes the registrations that end with this node."""
         shutdown.end_registrations(self._begin_step(now))
         self._finish_step()
+
+    def limit_late_writes(self, now: Now) -> None:
+        """Keeps further writes from prolonging the handover. Call it just before `confirm_entries`."""
+        self._node.late_writes.limit(Mono(now.mono), self._node.broadcast.queued)
 
     def confirm_entries(self, now: Now) -> None:
         """Retransmits this node's last writes until a peer acknowledges them."""

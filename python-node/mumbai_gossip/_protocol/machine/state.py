@@ -14,6 +14,7 @@ from ..broadcast import Broadcast
 from ..clock_repair import ClockRepair
 from ..config import Config
 from ..handover import Handover, PendingWrites
+from ..late_writes import LateWrites
 from ..leases import Leases
 from ..lifecycle import Bootstrap, Discovering, HandingOver, Join, Loading, Probing, Ready, Run, Running, Shutdown
 from ..members import Members
@@ -83,6 +84,7 @@ class State:
         self.registrations = Registrations(config.node_id, limits.tombstone_retention // 2)
         self.broadcast = Broadcast(limits.broadcast_interval, 3 * limits.gossip_interval)
         self.pending_writes = PendingWrites()
+        self.late_writes = LateWrites()
         self.sync = Sync(limits, random)
 
     def random_token(self) -> str:

@@ -9,6 +9,7 @@ from ..._wire.entry import local_entry
 from ...errors import Refused
 from ..broadcast import Source
 from ..handover import Stakes
+from ..late_writes import Delivery
 from ..leases import registration_time
 from ..lifecycle import Left
 from ..warnings import WarningKind
@@ -57,8 +58,13 @@ def write_at(
     if isinstance(node.shutdown, Left):
         node.warnings.warn(WarningKind.WRITE_AFTER_LEAVE, node.now.mono)
     node.registrations.wrote(entry)
+    delivery = node.late_writes.admit(node.now.mono, node.broadcast.queued)
+    if delivery is not Delivery.UNSENT:
+        node.broadcast.add(entry, node.now.mono, Source.GOSSIP)
+    if delivery is not Delivery.CONFIRMED:
+        node.warnings.warn(WarningKind.UNACKNOWLEDGED_WRITES, node.now.mono)
+        return
     node.pending_writes.record(entry, stakes, node.now.mono)
-    node.broadcast.add(entry, node.now.mono, Source.GOSSIP)
 
 
 def renew_registrations(node: State) -> None:

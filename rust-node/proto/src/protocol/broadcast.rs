@@ -77,6 +77,11 @@ impl Broadcasts {
         self.waiting.is_empty()
     }
 
+    /// The number of entries that wait for their broadcast.
+    pub(super) fn len(&self) -> usize {
+        self.waiting.len()
+    }
+
     /// Takes the entries of the next message, the oldest first.
     pub(super) fn take(&mut self) -> Vec<Arc<Entry>> {
         let many = self.waiting.len().min(MAX_IN_MESSAGE);

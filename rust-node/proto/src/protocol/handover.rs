@@ -3,6 +3,7 @@
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 
+use super::late_writes::LateWrites;
 use super::time::{Millis, Mono};
 use crate::prelude::*;
 use crate::wire::Entry;
@@ -92,13 +93,15 @@ pub(super) struct Handover {
     /// When the probes of each unanswered round were sent.
     probed: Vec<Mono>,
     pause: Millis,
+    pub(super) late_writes: LateWrites,
 }
 
 impl Handover {
     /// Creates a handover that waits for `pause` between rounds. It has nothing to do until
-    /// [`cover`](Self::cover) is called.
-    pub(super) fn new(pause: Millis, now: Mono) -> Self {
-        Self { rounds_needed: 0, round: Round::Due(now), probed: Vec::new(), pause }
+    /// [`cover`](Self::cover) is called. `queued` entries are already waiting for their broadcast.
+    pub(super) fn new(pause: Millis, now: Mono, queued: usize) -> Self {
+        let late_writes = LateWrites::new(now, queued);
+        Self { rounds_needed: 0, round: Round::Due(now), probed: Vec::new(), pause, late_writes }
     }
 
     /// Requires as many answered rounds as these writes need.
@@ -161,7 +164,7 @@ mod tests {
 
     /// Runs rounds that are all answered, and returns how many were needed.
     fn rounds_for(writes: &PendingWrites) -> u64 {
-        let mut handover = Handover::new(Millis(500), Mono(0));
+        let mut handover = Handover::new(Millis(500), Mono(0), 0);
         handover.cover(writes);
         let mut rounds = 0;
         while let Some(due) = handover.next_round() {
@@ -197,7 +200,7 @@ mod tests {
 
     #[test]
     fn an_unanswered_round_is_repeated_after_a_pause() {
-        let mut handover = Handover::new(Millis(500), Mono(0));
+        let mut handover = Handover::new(Millis(500), Mono(0), 0);
         handover.cover(&writes(1));
         assert!(handover.begin_round(Mono(0)) && handover.end_round(Mono(20)));
         handover.answered(Mono(10));

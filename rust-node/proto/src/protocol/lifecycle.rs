@@ -272,7 +272,7 @@ mod tests {
     fn leaving_ends_the_rounds_of_a_handover_but_does_not_finish_it() {
         let mut writes = PendingWrites::default();
         writes.record(entry("k", 0, "own"), Stakes::Data, Mono(0));
-        let mut handover = Handover::new(Millis(500), Mono(0));
+        let mut handover = Handover::new(Millis(500), Mono(0), 0);
         handover.cover(&writes);
         let mut shutdown = Shutdown::HandingOver(handover);
         assert_eq!(shutdown.next_round(), Some(Mono(0)));

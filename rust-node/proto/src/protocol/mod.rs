@@ -8,6 +8,7 @@ mod broadcast;
 mod candidates;
 mod clock_repair;
 mod handover;
+mod late_writes;
 mod leases;
 mod lifecycle;
 mod machine;

@@ -1,11 +1,15 @@
 //! A clean shutdown: end the registrations, hand over the last writes, and leave (MGP1-REC-002,
 //! MGP1-REC-010, MGP1-LIV-019).
 
+use core::time::Duration;
+
 use super::Machine;
+use super::tick::MAX_BURST;
 use crate::prelude::*;
 use crate::protocol::Now;
 use crate::protocol::broadcast::Source;
 use crate::protocol::handover::Handover;
+use crate::protocol::late_writes::Delivery;
 use crate::protocol::lifecycle::Shutdown;
 use crate::protocol::time::Mono;
 use crate::protocol::warnings::Warning;
@@ -35,12 +39,41 @@ impl Machine {
         self.step(now, |machine| {
             if matches!(machine.shutdown, Shutdown::Running) {
                 let pause = machine.config.parameters.half_interval();
-                machine.shutdown = Shutdown::HandingOver(Handover::new(pause, machine.now.mono));
+                let handover = Handover::new(pause, machine.now.mono, machine.broadcasts.len());
+                machine.shutdown = Shutdown::HandingOver(handover);
             }
             if let Shutdown::HandingOver(handover) = &mut machine.shutdown {
                 handover.cover(&machine.pending_writes);
             }
         });
+    }
+
+    /// Call this before a write, to keep the write from prolonging a handover. Returns whether the
+    /// node will still wait for a peer to acknowledge the write.
+    #[doc(hidden)]
+    pub fn admit_write(&mut self, now: Now) -> bool {
+        if let Shutdown::HandingOver(handover) = &mut self.shutdown {
+            handover.late_writes.admit(Mono(now.mono), self.broadcasts.len());
+        }
+        self.delivery() == Delivery::Confirmed
+    }
+
+    pub(super) fn delivery(&self) -> Delivery {
+        match &self.shutdown {
+            Shutdown::HandingOver(handover) => handover.late_writes.delivery,
+            _ => Delivery::Confirmed,
+        }
+    }
+
+    /// How long the queued broadcasts take if each entry needs a datagram of its own. Zero if there
+    /// is no member to send them to.
+    #[doc(hidden)]
+    pub fn broadcast_backlog(&self) -> Duration {
+        if !self.members.has_staying_live_member() {
+            return Duration::ZERO;
+        }
+        let bursts = (self.broadcasts.len() / MAX_BURST) as u64;
+        Duration::from_millis(bursts.saturating_mul(self.config.parameters.broadcast_interval))
     }
 
     /// Returns whether leaving now could lose entries that waiting might still deliver. Peers that

@@ -13,7 +13,7 @@ use crate::protocol::{Event, Now, Parameters};
 use crate::wire::{Data, Type};
 
 /// The number of broadcast messages that are sent in one `broadcastInterval`.
-const MAX_BURST: usize = 4;
+pub(super) const MAX_BURST: usize = 4;
 
 /// Timers that are due at the same time run in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

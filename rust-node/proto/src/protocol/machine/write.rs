@@ -9,6 +9,7 @@ use crate::prelude::*;
 use crate::protocol::Now;
 use crate::protocol::broadcast::Source;
 use crate::protocol::handover::Stakes;
+use crate::protocol::late_writes::Delivery;
 use crate::protocol::registrations::Repair;
 use crate::protocol::time::{Millis, Wall};
 use crate::protocol::warnings::Warning;
@@ -135,8 +136,14 @@ impl Machine {
         }
         self.registrations.wrote(&entry);
         let stakes = if kind == EntryKind::Retracted { Stakes::Cleanup } else { Stakes::Data };
-        self.pending_writes.record(Arc::clone(&entry), stakes, self.now.mono);
-        self.spread(entry, Source::Gossip);
+        if self.delivery() == Delivery::Confirmed {
+            self.pending_writes.record(Arc::clone(&entry), stakes, self.now.mono);
+        } else if stakes == Stakes::Data {
+            self.warnings.raise(Warning::UnacknowledgedWrites, self.now.mono);
+        }
+        if self.delivery() != Delivery::Unsent {
+            self.spread(entry, Source::Gossip);
+        }
         Ok(())
     }
 

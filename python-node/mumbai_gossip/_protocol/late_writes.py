@@ -1,0 +1,45 @@
+"""Keeps writes that arrive during a handover from prolonging it."""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+
+from .._time import NEVER, Mono
+
+# For how long a handover still takes on new writes.
+_WINDOW_MS = 1_000
+# By how much the broadcast queue may grow during a handover. A round adds up to 1,000 entries.
+_MAX_GROWTH = 1_500
+
+
+class Delivery(Enum):
+    """How a local write reaches the peers. During a handover, it only moves down this list."""
+
+    # The node waits for a peer to acknowledge the write.
+    CONFIRMED = auto()
+    # The write is broadcast, but the node does not wait for an answer.
+    UNCONFIRMED = auto()
+    # The write is only stored, because writes have arrived faster than the node can send them.
+    UNSENT = auto()
+
+
+class LateWrites:
+    """Decides how each write is delivered. All writes are confirmed until `limit` is called."""
+
+    def __init__(self) -> None:
+        self._delivery = Delivery.CONFIRMED
+        self._window_end = NEVER
+        self._max_queued: int | None = None
+
+    def limit(self, mono: Mono, queued: int) -> None:
+        """Notes that a handover begins, with `queued` entries waiting for their broadcast."""
+        self._window_end = mono + _WINDOW_MS
+        self._max_queued = queued + _MAX_GROWTH
+
+    def admit(self, mono: Mono, queued: int) -> Delivery:
+        """Returns how a write is delivered now."""
+        if self._max_queued is not None and queued >= self._max_queued:
+            self._delivery = Delivery.UNSENT
+        elif mono >= self._window_end and self._delivery is Delivery.CONFIRMED:
+            self._delivery = Delivery.UNCONFIRMED
+        return self._delivery
