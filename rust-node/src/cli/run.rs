@@ -68,18 +68,18 @@ async fn run_node(settings: &Settings, listen: SocketAddr, config: Config) -> Re
         () = async { systemd::report_start(&node).await; pending().await } => {}
     }
     systemd::report_stop();
-    if let Some(server) = &server {
-        if settings.http_drain().is_none() {
-            server.await_deregistrations().await;
-        }
-        server.drain();
-        drain(&node, settings.http_drain().unwrap_or_default()).await;
+    let Some(server) = server else {
+        node.stop().await;
+        return Ok(());
+    };
+    if settings.http_drain().is_none() {
+        server.await_deregistrations().await;
     }
+    server.drain();
+    drain(&node, settings.http_drain().unwrap_or_default()).await;
     // Peers learn of the shutdown before any client does.
-    node.stop().await;
-    if let Some(server) = server {
-        server.stop().await;
-    }
+    node.stop_as_agent().await;
+    server.stop().await;
     Ok(())
 }
 

@@ -30,7 +30,8 @@ impl Failure {
 impl From<NodeError> for Failure {
     fn from(why: NodeError) -> Self {
         let NodeError::Refused(reason) = why else {
-            return Self::new(StatusCode::SERVICE_UNAVAILABLE, why.to_string());
+            let error = "the node is shutting down; use another node, or retry after its restart";
+            return Self::new(StatusCode::SERVICE_UNAVAILABLE, error);
         };
         let status = match reason {
             Reason::EntryUnknown => StatusCode::NOT_FOUND,

@@ -625,6 +625,31 @@ fn a_node_serves_until_its_clients_have_left() {
 }
 
 #[test]
+fn a_stopping_agent_hands_over_every_write_that_it_accepts_and_refuses_the_rest() {
+    let a = Node::start("a", &[]);
+    let mut b = Node::join("b", &a);
+    b.until("/ready", &json!("ready"));
+    // The handover lasts for as long as the peer is paused.
+    a.signal("-STOP");
+    b.put("/keys/before", "1");
+    b.signal("-TERM");
+    let mut accepted = serde_json::Map::new();
+    until("it refuses a write", || {
+        let key = format!("k{}", accepted.len());
+        let status = b.request(&format!("PUT /keys/{key}"), &[], "1").status;
+        accepted.extend((status == 204).then_some((key, json!(1))));
+        status == 503
+    });
+    assert!(!accepted.is_empty());
+    let accepted = Value::Object(accepted);
+    assert_eq!(b.request("DELETE /keys/k0", &[], "").status, 503);
+    assert_eq!(b.get("/keys?prefix=k"), accepted);
+    a.signal("-CONT");
+    assert!(b.process.wait().unwrap().success());
+    a.until("/keys?prefix=k", &accepted);
+}
+
+#[test]
 fn a_node_leaves_before_it_ends_its_connections() {
     let a = Node::start("a", &[]);
     let mut b = Node::join("b", &a);
