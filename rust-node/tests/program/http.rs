@@ -504,21 +504,26 @@ fn connect_from(host: [u8; 4], to: SocketAddr) -> TcpStream {
     socket.into()
 }
 
-/// Kubernetes restarts a node that does not answer `/health`.
+/// The probe of Kubernetes gives `/health` one second, and restarts the node at the third miss.
 #[cfg(target_os = "linux")]
 #[test]
 fn no_client_keeps_others_out() {
     let node = Node::start("a", &[]);
-    let is_healthy = || {
+    let is_late = || {
         let mut probe = connect_from([127, 0, 0, 2], node.http);
-        // Shorter than the five seconds after which the node closes a silent connection.
-        probe.set_read_timeout(Some(Duration::from_secs(4))).unwrap();
+        probe.set_read_timeout(Some(Duration::from_secs(1))).unwrap();
         write!(probe, "GET /health HTTP/1.1\r\nhost: localhost\r\n\r\n").unwrap();
         let mut status = [0; 12];
-        probe.read_exact(&mut status).is_ok() && status == *b"HTTP/1.1 200"
+        match probe.read_exact(&mut status) {
+            Ok(()) => status != *b"HTTP/1.1 200",
+            Err(why) if why.kind() == std::io::ErrorKind::WouldBlock => true,
+            Err(why) => panic!("the node has refused the probe: {why}"),
+        }
     };
+    // A busy machine can delay a probe. Waiting for other clients to time out would delay more.
+    let is_healthy = || (0..12).filter(|_| is_late()).count() < 3;
     let idle: Vec<_> = (0..300).map(|_| TcpStream::connect(node.http).unwrap()).collect();
-    assert!((0..12).all(|_| is_healthy()), "with idle connections");
+    assert!(is_healthy(), "with idle connections");
     drop(idle);
     let unfinished = "PUT /keys/a HTTP/1.1\r\nhost: localhost\r\ncontent-length: 9\r\n\r\n";
     let slow = (0..300).map(|_| {
@@ -528,7 +533,7 @@ fn no_client_keeps_others_out() {
         stream
     });
     let slow: Vec<_> = slow.collect();
-    assert!((0..12).all(|_| is_healthy()), "with requests that do not end");
+    assert!(is_healthy(), "with requests that do not end");
     drop(slow);
 }
 
