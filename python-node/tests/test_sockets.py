@@ -16,7 +16,7 @@ def test_on_windows_only_a_socket_for_one_address_is_exclusive() -> None:
     main.getsockname.return_value = ("0.0.0.0", 9100)
     with (
         mock.patch.object(sockets, "_IS_WINDOWS", True),
-        mock.patch.object(sockets, "_is_own", return_value=True),
+        mock.patch.object(sockets, "is_own", return_value=True),
         mock.patch.object(socket, "SO_EXCLUSIVEADDRUSE", EXCLUSIVE, create=True),
         mock.patch.object(socket, "socket", side_effect=[main, second]),
     ):

@@ -202,8 +202,8 @@ def sources_other_than(expected: str, own: str) -> list[str]:
         return wait_for(wrong_source)
 
 
-def late_address(cluster: Cluster, languages: list[str]) -> list[str]:
-    """--host :: with a floating address that arrives after the start, and leaves again"""
+def neighbor() -> Host:
+    """A host at 10.0.0.2 and fd00::2, linked to the test's own namespace at 10.0.0.1 and fd00::1."""
     host = Host("a")
     run("ip", "link", "add", "peer", "type", "veth", "peer", "name", "eth0", "netns", host.space)
     run("ip", "link", "set", "peer", "up")
@@ -211,6 +211,27 @@ def late_address(cluster: Cluster, languages: list[str]) -> list[str]:
     for own, primary in (("10.0.0.1/24", "10.0.0.2/24"), ("fd00::1/64", "fd00::2/64")):
         run("ip", "address", "add", own, "dev", "peer", "nodad")
         host.ip("address", "add", primary, "dev", "eth0", "nodad")
+    return host
+
+
+def loopback_advertised(cluster: Cluster, languages: list[str]) -> list[str]:
+    """a container that advertises a forwarded port on its host's loopback address"""
+    cluster.start("a", neighbor(), languages[0], "--host", "::", "--advertise", "::1", "--seed", "[fd00::1]:9200")
+    return sources_other_than("fd00::2", "fd00::1")
+
+
+def local_route(cluster: Cluster, languages: list[str]) -> list[str]:
+    """an IPv6 address that the host has from a local route instead of an interface"""
+    host = neighbor()
+    host.ip("route", "add", "local", "fd01::/96", "dev", "eth0")
+    host.call("sysctl", "-qw", "net.ipv6.ip_nonlocal_bind=1")
+    cluster.start("a", host, languages[0], "--host", "::", "--advertise", "fd01::50", "--seed", "[fd00::1]:9200")
+    return sources_other_than("fd01::50", "fd00::1")
+
+
+def late_address(cluster: Cluster, languages: list[str]) -> list[str]:
+    """--host :: with a floating address that arrives after the start, and leaves again"""
+    host = neighbor()
     for own, primary, floating in (("10.0.0.1", "10.0.0.2", "10.0.0.99"), ("fd00::1", "fd00::2", "fd00::99")):
         seed = f"[{own}]:9200" if ":" in own else f"{own}:9200"
         cluster.start("a", host, languages[0], "--host", "::", "--advertise", floating, "--seed", seed)
@@ -247,6 +268,8 @@ def nonlocal_bind(cluster: Cluster, languages: list[str]) -> list[str]:
     host.connect(inner, "eth0", "fd01::2/64")
     host.ip("route", "add", "default", "via", "fd01::1")
     host.call("sysctl", "-qw", "net.ipv6.ip_nonlocal_bind=1")
+    # A transparent proxy has this route, which does not make every address the host's own.
+    host.ip("route", "add", "local", "::/0", "dev", "lo", "table", "100")
     router.call("sysctl", "-qw", "net.ipv6.conf.all.forwarding=1")
     # Clouds drop datagrams with a source that the host was not given.
     router.call("ip6tables", "-A", "FORWARD", "-i", "eth1", "!", "-s", "fd01::2", "-j", "DROP")
@@ -373,7 +396,7 @@ def entries_lost(cluster: Cluster, languages: list[str]) -> list[str]:
 NETWORKS = (
     published_port, published_port_with_keys, nat_on_both_sides, several_addresses, ipv6_only, small_packets,
     link_returns, nobody_reaches_it, host_forgotten, no_route, firewall,
-    address_gone, entries_lost, late_address, floating_address_gone, nonlocal_bind,
+    address_gone, entries_lost, late_address, floating_address_gone, nonlocal_bind, loopback_advertised, local_route,
 )  # fmt: skip
 
 

@@ -9,6 +9,7 @@ import sys
 import time
 
 from .._wire.identifiers import address_of, socket_address
+from .own_address import is_own
 
 # A larger buffer would only keep old datagrams.
 _RECEIVE_BUFFER = 1024 * 1024
@@ -61,7 +62,7 @@ class Sockets:
         if host is None or time.monotonic() < self._next_check:
             return
         self._next_check = time.monotonic() + _CHECK_INTERVAL_SECONDS
-        self._has_source = _is_own(host)
+        self._has_source = is_own(host)
         if not self._has_source or self._advertised is not None:
             return
         with contextlib.suppress(OSError):
@@ -111,7 +112,7 @@ class Sockets:
         """Sends a datagram; raises OSError."""
         host, port = socket_address(to)
         second = self._advertised if self._has_source and to != self._other else None
-        if second is not None and (second.family == socket.AF_INET6) == (":" in host):
+        if second is not None and self._source is not None and _can_reach(self._source, host):
             try:
                 second.sendto(datagram, (host, port))
                 return
@@ -140,21 +141,9 @@ def _is_loopback(host: str) -> bool:
     return host == "::1" or host.startswith("127.")
 
 
-def _is_own(host: str) -> bool:
-    """Whether this host has the address. Connecting a UDP socket sends nothing.
-
-    Binding alone does not show that, because `ip_nonlocal_bind` lets a socket bind to any address.
-    """
-    # IPv4 refuses to connect from a foreign source. IPv6 allows that, but chooses the destination as the source exactly
-    # if the host has it (RFC 6724).
-    family, source = (socket.AF_INET6, "::") if ":" in host else (socket.AF_INET, host)
-    try:
-        with socket.socket(family, socket.SOCK_DGRAM) as probe:
-            probe.bind((source, 0))
-            probe.connect((host, probe.getsockname()[1]))
-            return socket.inet_pton(family, probe.getsockname()[0]) == socket.inet_pton(family, host)
-    except OSError:
-        return False
+def _can_reach(source: str, to: str) -> bool:
+    """Linux can accept a datagram from loopback to another host, which then drops it."""
+    return (":" in source) == (":" in to) and (_is_loopback(to) or not _is_loopback(source))
 
 
 def _open(address: str, *, shares_port: bool) -> socket.socket:

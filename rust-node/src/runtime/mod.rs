@@ -4,6 +4,7 @@ mod calls;
 mod error;
 mod log;
 mod node;
+mod own_address;
 mod rate_limit;
 mod seeds;
 mod socket;

@@ -57,7 +57,7 @@ final class Sockets implements Closeable {
         }
     }
 
-    private static DatagramChannel open(InetAddress address) throws IOException {
+    static DatagramChannel open(InetAddress address) throws IOException {
         DatagramChannel channel = DatagramChannel.open(
                 address instanceof Inet4Address ? StandardProtocolFamily.INET : StandardProtocolFamily.INET6);
         channel.setOption(StandardSocketOptions.SO_RCVBUF, RECEIVE_BUFFER);
@@ -82,7 +82,7 @@ final class Sockets implements Closeable {
             return;
         }
         nextCheck = System.nanoTime() + CHECK_INTERVAL_NANOS;
-        hasSource = isOwn(source);
+        hasSource = OwnAddress.isOwn(source);
         if (!hasSource || advertised != null) {
             return;
         }
@@ -107,20 +107,9 @@ final class Sockets implements Closeable {
         }
     }
 
-    /**
-     * Whether this host has the address. Binding alone does not show that, because {@code
-     * ip_nonlocal_bind} lets a socket bind to any address. Connecting a UDP socket sends nothing.
-     */
-    private static boolean isOwn(InetAddress address) {
-        // IPv4 refuses to connect from a foreign source. IPv6 allows that, but chooses the destination as
-        // the source exactly if the host has it (RFC 6724).
-        try (DatagramChannel probe = open(address)) {
-            probe.bind(address instanceof Inet4Address ? new InetSocketAddress(address, 0) : null);
-            probe.connect(new InetSocketAddress(address, probe.socket().getLocalPort()));
-            return ((InetSocketAddress) probe.getLocalAddress()).getAddress().equals(address);
-        } catch (IOException | UnsupportedOperationException e) {
-            return false;
-        }
+    /** Linux can accept a datagram from loopback to another host, which then drops it. */
+    private static boolean canReach(InetAddress source, InetAddress to) {
+        return source.getClass() == to.getClass() && (to.isLoopbackAddress() || !source.isLoopbackAddress());
     }
 
     private static void share(DatagramChannel channel, boolean isShared) throws IOException {
@@ -148,10 +137,7 @@ final class Sockets implements Closeable {
     /** Sends a datagram; returns the number of its bytes, or 0 if there was no room. */
     int send(byte[] datagram, InetSocketAddress to) throws IOException {
         checkSource();
-        if (advertised != null
-                && hasSource
-                && !to.equals(other)
-                && source.getClass() == to.getAddress().getClass()) {
+        if (advertised != null && hasSource && !to.equals(other) && canReach(source, to.getAddress())) {
             try {
                 return advertised.send(ByteBuffer.wrap(datagram), to);
             } catch (IOException e) {
