@@ -84,6 +84,10 @@ impl Log {
     }
 }
 
+pub(super) fn warn(message: &str) {
+    tracing::warn!("{message}");
+}
+
 impl Write for Log {
     /// Takes one line.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {

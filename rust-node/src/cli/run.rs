@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::error::CliError;
-use super::log::Log;
+use super::log::{Log, warn};
 use super::settings::{Settings, with_flags};
 use super::{flag_names, signals, systemd};
 use crate::dns::Sockets;
@@ -119,6 +119,7 @@ impl Listeners {
         }
         let directory = Directory::start(Arc::clone(node), id, timeouts);
         if let Some((listener, access)) = self.http {
+            access.follow_files(warn);
             let started =
                 Server::start(listener, Arc::clone(node), directory.clone(), access, lease);
             let started = server.insert(started.await.map_err(CliError::failure)?);

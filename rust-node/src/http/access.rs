@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
 use super::failure::Failure;
-use crate::token::{Token, without_comment};
+use crate::token::{self, Token, Warn, without_comment};
 
 /// Probes cannot send a token, and a browser gets the page before its user can enter one. None of
 /// these responses tells anything about the cluster.
@@ -21,7 +21,7 @@ const PUBLIC: [&str; 4] = ["/health", "/ready", "/", "/openapi.json"];
 #[derive(Debug, Clone)]
 pub(crate) enum Access {
     /// Those that have a token.
-    Tokens { full: Secret, read_only: Option<Secret> },
+    Tokens { full: Token, read_only: Option<Token> },
     /// Those of this host. A web page of a stranger can send requests to this host too: once its
     /// name resolves to 127.0.0.1, the browser also shows it the answers. Only the Host header
     /// tells them apart.
@@ -29,8 +29,7 @@ pub(crate) enum Access {
 }
 
 /// The SHA-256 of a token, so that a comparison does not depend on the token's length.
-#[derive(Debug, Clone)]
-pub(crate) struct Secret([u8; 32]);
+struct Secret([u8; 32]);
 
 impl Secret {
     fn of(token: &str) -> Self {
@@ -44,14 +43,21 @@ impl Secret {
 
 impl Access {
     pub(crate) fn new(full: Option<&Token>, read_only: Option<&Token>) -> Result<Self, String> {
-        match (full.map(Token::as_str), read_only.map(Token::as_str)) {
+        match (full, read_only) {
             (None, None) => Ok(Self::Local),
-            (Some(full), read_only) if read_only != Some(full) => {
-                Ok(Self::Tokens { full: Secret::of(full), read_only: read_only.map(Secret::of) })
+            (Some(full), read_only) if read_only.map(Token::as_str) != Some(full.as_str()) => {
+                Ok(Self::Tokens { full: full.clone(), read_only: read_only.cloned() })
             }
             _ => Err("a read-only token needs a different token for writing; generate one with \
                       `mumbai-gossip token`, and pass it with --http-token-file"
                 .to_owned()),
+        }
+    }
+
+    /// Reloads the tokens whenever their files change.
+    pub(crate) fn follow_files(&self, warn: Warn) {
+        if let Self::Tokens { full, read_only } = self {
+            token::follow(read_only.iter().chain([full]).cloned().collect(), warn);
         }
     }
 
@@ -63,7 +69,10 @@ impl Access {
                     .and_then(|value| value.split_once(' '))
                     .unwrap_or_default();
                 let given = Secret::of(without_comment(given));
-                let has = |it: &Secret| scheme.eq_ignore_ascii_case("bearer") && it.matches(&given);
+                let has = |it: &Token| {
+                    scheme.eq_ignore_ascii_case("bearer")
+                        && Secret::of(&it.as_str()).matches(&given)
+                };
                 let may_read = read_only.as_ref().is_some_and(has);
                 // The method decides, so that a new route is closed to the read-only token too.
                 if has(full) || (may_read && matches!(*method, Method::GET | Method::HEAD)) {

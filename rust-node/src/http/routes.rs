@@ -411,7 +411,7 @@ mod tests {
     fn token(text: &str) -> Token {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, text).unwrap();
-        Token::find(file.path().to_str()).unwrap().unwrap()
+        Token::read(file.path().to_str(), "", |_| {}).unwrap().unwrap()
     }
 
     #[tokio::test]

@@ -19,6 +19,8 @@ mod register;
 mod restart;
 #[cfg(target_os = "linux")]
 mod terminal;
+#[cfg(unix)]
+mod tokens;
 
 use std::time::{Duration, Instant};
 

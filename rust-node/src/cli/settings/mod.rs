@@ -15,10 +15,10 @@ use tracing::level_filters::LevelFilter;
 use self::file::{Misplaced, find_misplaced};
 use super::arguments::host_and_port;
 use super::error::CliError;
-use super::log::Format;
+use super::log::{Format, warn};
 use crate::http::Access;
 use crate::text::json_or_text;
-use crate::token::Token;
+use crate::token::{READ_VARIABLE, Token, VARIABLE};
 use mumbai_gossip::protocol::{Config, ParameterError, Parameters};
 use mumbai_gossip::sealed::Keyring;
 use mumbai_gossip::wire::CanonicalJson;
@@ -74,7 +74,7 @@ pub(super) struct Settings {
     #[arg(long, value_name = "ADDRESS")]
     http: Option<String>,
     /// File with the token that HTTP clients must send (see `token`); required unless --http is a
-    /// loopback address [default: the value of MUMBAI_GOSSIP_HTTP_TOKEN]
+    /// loopback address; reloaded when it changes [default: the value of MUMBAI_GOSSIP_HTTP_TOKEN]
     #[arg(long, value_name = "FILE")]
     http_token_file: Option<String>,
     /// File with a second token that can only read, for monitoring and `follow`
@@ -251,14 +251,15 @@ impl Settings {
         let Some(http) = &self.http else {
             return Ok(None);
         };
-        let token = Token::find(self.http_token_file.as_deref()).map_err(CliError::usage)?;
+        let token = Token::read(self.http_token_file.as_deref(), VARIABLE, warn)
+            .map_err(CliError::usage)?;
         let address = listen_address(http)?;
         if token.is_none() && !address.ip().is_loopback() {
             return Err(CliError::usage(format!(
                 "other hosts can connect to {address}; set a token with --http-token-file"
             )));
         }
-        let read_only = Token::find_read_only(self.http_read_token_file.as_deref());
+        let read_only = Token::read(self.http_read_token_file.as_deref(), READ_VARIABLE, warn);
         let access =
             read_only.and_then(|read_only| Access::new(token.as_ref(), read_only.as_ref()));
         Ok(Some((address, access.map_err(CliError::usage)?)))

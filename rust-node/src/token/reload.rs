@@ -1,0 +1,120 @@
+//! Replaces tokens when their files change.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use super::parse::{Doubt, parse};
+use super::{Token, Warn};
+
+/// The time between two reads. An agent and its clients can disagree on the token for this long.
+const INTERVAL: Duration = Duration::from_millis(250);
+
+/// Keeps tokens current, and different from each other, until the process exits.
+pub(crate) fn follow(tokens: Vec<Token>, warn: Warn) {
+    let mut files: Vec<_> = tokens.iter().filter_map(TokenFile::of).collect();
+    if files.is_empty() {
+        return;
+    }
+    // A file system can block, and requests must not wait for it.
+    let started = thread::Builder::new().name("tokens".to_owned()).spawn(move || {
+        loop {
+            thread::sleep(INTERVAL);
+            files.iter_mut().filter_map(|file| file.check(&tokens)).for_each(|why| warn(&why));
+        }
+    });
+    if let Err(why) = started {
+        warn(&format!("cannot watch the token file: {why}; restart after you change it"));
+    }
+}
+
+struct TokenFile {
+    path: Arc<str>,
+    token: Token,
+    last_read: Option<Result<String, String>>,
+    last_warning: Option<String>,
+}
+
+impl TokenFile {
+    /// `None` for a token from the environment or from a pipe, which can be read only once.
+    fn of(token: &Token) -> Option<Self> {
+        let path = token.file.clone().filter(|path| Path::new(&**path).is_file())?;
+        Some(Self { path, token: token.clone(), last_read: None, last_warning: None })
+    }
+
+    /// Reads the file, and returns a warning if there is a new one. A text counts once two reads in
+    /// a row have found it, because the file could be half written.
+    fn check(&mut self, all: &[Token]) -> Option<String> {
+        let read = crate::text::read(&self.path);
+        if self.last_read.replace(read.clone())? != read {
+            return None;
+        }
+        let path = &self.path;
+        let adopt = |text: String| self.adopt(&text, all).map_err(|why| format!("{path}: {why}"));
+        let warning = match read.and_then(adopt) {
+            Ok(doubt) => doubt.map(|doubt| format!("{path}: {doubt}")),
+            Err(why) => Some(format!("{why}; keeping the current token")),
+        };
+        let previous = std::mem::replace(&mut self.last_warning, warning.clone());
+        warning.filter(|_| previous != self.last_warning)
+    }
+
+    fn adopt(&self, text: &str, all: &[Token]) -> Result<Option<Doubt>, String> {
+        let (secret, doubt) = parse(text)?;
+        if *self.token.as_str() == *secret {
+            return Ok(None);
+        }
+        // A template that has lost its secret must not open the API to whoever knows the template.
+        if let Some(doubt @ (Doubt::Comment | Doubt::Variable)) = doubt {
+            return Err(doubt.to_string());
+        }
+        if all.iter().any(|other| *other.as_str() == *secret) {
+            return Err("the read-only token must differ from the token for writing".to_owned());
+        }
+        *self.token.lock() = secret.into();
+        tracing::info!(file = %self.path, "loaded a new token");
+        Ok(doubt)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use tempfile::NamedTempFile;
+
+    use super::*;
+
+    const OLD: &str = "the-old-token-of-ours";
+    const NEW: &str = "the-new-token-of-ours";
+
+    fn file_with(secret: &str) -> (NamedTempFile, TokenFile) {
+        let path = NamedTempFile::new().unwrap();
+        fs::write(&path, secret).unwrap();
+        let token = Token::read(path.path().to_str(), "", |_| {}).unwrap().unwrap();
+        (path, TokenFile::of(&token).unwrap())
+    }
+
+    #[test]
+    fn a_half_written_token_is_not_used() {
+        let (path, mut file) = file_with(OLD);
+        for (text, used) in [(&NEW[..16], OLD), (NEW, OLD), (NEW, NEW)] {
+            fs::write(&path, text).unwrap();
+            assert_eq!((file.check(&[]), &*file.token.as_str()), (None, used));
+        }
+    }
+
+    #[test]
+    fn an_unusable_file_keeps_the_token_and_warns_once() {
+        let others = [file_with(NEW).1.token];
+        for text in
+            [None, Some(""), Some("#managed-by-ansible"), Some("${THE_HTTP_TOKEN}"), Some(NEW)]
+        {
+            let (path, mut file) = file_with(OLD);
+            text.map_or_else(|| fs::remove_file(&path), |text| fs::write(&path, text)).unwrap();
+            let warnings = (0..4).filter_map(|_| file.check(&others)).count();
+            assert_eq!((warnings, &*file.token.as_str()), (1, OLD), "{text:?}");
+        }
+    }
+}
