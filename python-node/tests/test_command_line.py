@@ -149,6 +149,7 @@ class Run(unittest.TestCase):
                 status, log = process.end(number)
                 self.assertEqual(status, 0, log)
                 self.assertIn("there: stopped", log)
+                self.assertIn(f"received {number.name}", log)
                 self.expect_value(here, "t", None)
 
     def test_the_log_names_members_and_silent_seeds(self) -> None:

@@ -19,6 +19,9 @@ check_service() {
   systemctl kill --signal KILL mumbai-gossip
   until [[ $(systemctl show --property NRestarts --value mumbai-gossip) == 1 ]] && systemctl is-active --quiet mumbai-gossip; do sleep 0.1; done
   [[ $(mumbai-gossip get city) == '"mumbai"' ]]
+  echo "it starts again after SIGHUP"
+  systemctl kill --signal HUP mumbai-gossip
+  until [[ $(systemctl show --property NRestarts --value mumbai-gossip) == 2 ]] && systemctl is-active --quiet mumbai-gossip; do sleep 0.1; done
   echo "it stops without an error"
   systemctl stop mumbai-gossip
   [[ $(systemctl show --property Result --value mumbai-gossip) == success ]]

@@ -34,6 +34,11 @@ _LEVEL_NAMES = {number: name for name, number in _LEVELS.items()}
 class _StandaloneNode(ProductionGossipProtocol):
     _logs_flags = True
 
+    def log(self, text: str) -> None:
+        """Logs in the background, because a blocked standard error must not keep the node from leaving."""
+        if self._runtime is not None:
+            self._runtime.log(text)
+
 
 def run(options: dict[str, Any]) -> None:
     """Runs a node until SIGINT, SIGTERM or SIGHUP, then leaves; raises StartError, OSError or ValueError."""
@@ -96,13 +101,13 @@ def run(options: dict[str, Any]) -> None:
     # A closed output does not stop the node.
     with contextlib.suppress(OSError):
         print(f"mumbai-gossip {node.node_id} listening on {node.address}", flush=True)
-    _wait(node, signals)
+    node.log(f"received {_wait(node, signals).name}; leaving the cluster")
     signal.set_wakeup_fd(-1)
     notify("STOPPING=1")
     node.stop()
 
 
-def _wait(node: ProductionGossipProtocol, signals: socket.socket) -> None:
+def _wait(node: ProductionGossipProtocol, signals: socket.socket) -> signal.Signals:
     """Waits for a signal. Reports the start when the node has loaded the entries of the cluster, or after 5 seconds.
 
     A host that boots first, or alone, would otherwise be restarted forever.
@@ -114,11 +119,10 @@ def _wait(node: ProductionGossipProtocol, signals: socket.socket) -> None:
             pause = 1.0
         signals.settimeout(pause)
         with contextlib.suppress(TimeoutError):
-            signals.recv(1)
-            return
+            return signal.Signals(signals.recv(1)[0])
     notify("READY=1\nSTATUS=running")
     signals.settimeout(None)
-    signals.recv(1)
+    return signal.Signals(signals.recv(1)[0])
 
 
 class JsonLines(logging.Formatter):

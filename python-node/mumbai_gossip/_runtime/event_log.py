@@ -83,6 +83,10 @@ class EventLog:
             self._refused.clear()
             self._add(logging.WARNING, f"rejected datagrams or skipped items: {counts}; the last came from {source}")
 
+    def info(self, text: str) -> None:
+        """Logs a line at the level INFO."""
+        self._add(logging.INFO, text)
+
     def warn(self, text: str) -> None:
         """Logs a warning, but the same one only once per minute."""
         if self._may_log(text):

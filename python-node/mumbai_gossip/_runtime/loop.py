@@ -172,6 +172,10 @@ class Runtime:
 
         self.call(add)
 
+    def log(self, text: str) -> None:
+        """Adds a line to the node's log, without waiting for a handler."""
+        self._event_log.info(text)
+
     def abandon(self) -> None:
         """Closes the sockets in the child process after a fork, which has no thread of the node."""
         self.is_running = False

@@ -63,7 +63,7 @@ async fn run_node(settings: &Settings, listen: SocketAddr, config: Config) -> Re
     let _ =
         write!(io::stdout(), "mumbai-gossip {id} listening on {}\n{addresses}", node.local_addr());
     tokio::select! {
-        () = shutdown => {}
+        signal = shutdown => tracing::info!("received {signal}; leaving the cluster"),
         () = node.stopped() => return Err(CliError::failure("the node stopped after an error")),
         () = async { systemd::report_start(&node).await; pending().await } => {}
     }
@@ -194,7 +194,7 @@ async fn drain(node: &Node, time: Duration) {
     tokio::select! {
         () = tokio::time::sleep(time) => {}
         () = node.stopped() => {}
-        () = second_signal => {}
+        _ = second_signal => {}
     }
 }
 

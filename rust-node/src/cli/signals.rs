@@ -6,12 +6,17 @@ use std::io;
 pub(super) use system::hangup;
 pub(super) use system::{Signal, Signals, die_of, stop_signal};
 
-/// Returns a future that completes when the process is asked to exit. Signals are caught from
-/// this call on.
-pub(super) fn shutdown() -> io::Result<impl Future<Output = ()>> {
+/// Returns a future that completes with the signal's name when the process is asked to exit.
+/// Signals are caught from this call on.
+pub(super) fn shutdown() -> io::Result<impl Future<Output = &'static str>> {
     let mut signals = Signals::shutdown()?;
     Ok(async move {
-        signals.next().await;
+        match signals.next().await {
+            Signal::INT => "SIGINT",
+            #[cfg(unix)]
+            Signal::HUP => "SIGHUP",
+            _ => "SIGTERM",
+        }
     })
 }
 

@@ -63,6 +63,7 @@ async fn a_node_leaves_on_signals() {
         until("it is a member", async || is(State::Alive).await).await;
         process.signal(signal);
         assert!(process.0.wait().unwrap().success(), "{signal}");
+        assert!(process.log().contains(&format!("received SIG{signal}")));
         until("the other node knows that it has left", async || is(State::Dead).await).await;
     }
 }

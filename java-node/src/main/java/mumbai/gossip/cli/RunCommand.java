@@ -20,6 +20,7 @@ import mumbai.gossip.MumbaiGossipProtocol.GossipConfig;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.config.Plain;
 import mumbai.gossip.protocol.Config;
+import mumbai.gossip.runtime.BackgroundLogger;
 import mumbai.gossip.wire.Address;
 
 /** {@code run}: one node until SIGINT or SIGTERM. */
@@ -76,10 +77,13 @@ final class RunCommand {
             }
             throw new UsageException(e.getMessage());
         }
+        System.Logger background = new BackgroundLogger(RunCommand.class);
         AtomicBoolean hasStarted = new AtomicBoolean();
         AtomicBoolean isLeaving = new AtomicBoolean();
         Thread leave = new Thread(() -> {
             isLeaving.set(true);
+            // A blocked standard error must not keep the node from leaving.
+            background.log(System.Logger.Level.INFO, "received " + signalName() + "; leaving the cluster");
             boolean hasFailed = hasStarted.get() && !node.isRunning();
             node.stop();
             // The JVM would report the signal; a node that has left reports success (MGP1-LIV-020).
@@ -103,6 +107,16 @@ final class RunCommand {
         }
     }
 
+    /** Java has no supported API for signals, but OpenJDK names the thread that handles one after it. */
+    private static String signalName() {
+        return Thread.getAllStackTraces().keySet().stream()
+                .map(Thread::getName)
+                .filter(name -> name.matches("SIG[A-Z]+ handler"))
+                .map(name -> name.substring(0, name.indexOf(' ')))
+                .findFirst()
+                .orElse("a signal");
+    }
+
     private static int port(Options options) throws UsageException {
         long port = options.number("port", 0);
         if (port < 0 || port > MAX_PORT) {
@@ -121,8 +135,12 @@ final class RunCommand {
     }
 
     /** The logger is no constant, because the log starts after this class loads. */
+    private static void log(System.Logger.Level level, String text) {
+        System.getLogger(RunCommand.class.getName()).log(level, text);
+    }
+
     private static void warn(String text) {
-        System.getLogger(RunCommand.class.getName()).log(System.Logger.Level.WARNING, text);
+        log(System.Logger.Level.WARNING, text);
     }
 
     private static void start(MumbaiGossipProtocol node) throws UsageException, IOException {
