@@ -148,6 +148,7 @@ class Run(unittest.TestCase):
                 self.expect_value(here, "t", "text")
                 status, log = process.end(number)
                 self.assertEqual(status, 0, log)
+                self.assertIn("gossip is not encrypted", log)
                 self.assertIn("there: stopped", log)
                 self.assertIn(f"received {number.name}", log)
                 self.expect_value(here, "t", None)

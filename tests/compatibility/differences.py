@@ -3,7 +3,7 @@
 Only the exceptions in CONTRIBUTING.md are reasons. A program that stops working is a bug, and does not belong here.
 """
 
-FIRST, SECOND, THIRD, FOURTH, FIFTH = "217b640", "a2bc8c2", "a638fad", "eda15fc", "90cd4bb"
+FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH = "217b640", "a2bc8c2", "a638fad", "eda15fc", "90cd4bb", "1af734e"
 
 # Removing these overloads would break the programs of a638fad. docs/upgrading.md has the workaround.
 OVERLOADED_JAVA_METHODS = {"MumbaiGossipProtocol.stop", "MumbaiGossipProtocol.getAll", "MumbaiGossipProtocol.watchKeys"}
@@ -143,6 +143,12 @@ REWORDED = [
 
 # Single assertions that no longer hold, in the same form. The rest of each test still runs.
 OUTDATED = [
+    # The test takes the first line of the log for its warning. That line now says whether gossip is encrypted.
+    (
+        [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH],
+        "program/operation.rs",
+        {'&closed, "--log-format", "json"]': '&closed, "--log-format", "json", "--log=warn"]'},
+    ),
     # The test expects exactly the released routes and statuses, and the API has gained more.
     (
         [FIRST, SECOND, THIRD, FOURTH, FIFTH],

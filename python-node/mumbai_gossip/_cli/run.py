@@ -98,6 +98,7 @@ def run(options: dict[str, Any]) -> None:
         raise ValueError(f"{why} ({why.reason})") from why
     except ConfigError as why:
         raise ConfigError(with_flags(str(why))) from why
+    node.log(describe_encryption(settings))
     # A closed output does not stop the node.
     with contextlib.suppress(OSError):
         print(f"mumbai-gossip {node.node_id} listening on {node.address}", flush=True)
@@ -105,6 +106,16 @@ def run(options: dict[str, Any]) -> None:
     signal.set_wakeup_fd(-1)
     notify("STOPPING=1")
     node.stop()
+
+
+def describe_encryption(settings: dict[str, Any]) -> str:
+    """Says whether a node with these settings encrypts its datagrams."""
+    if "key_file" not in settings:
+        return "gossip is not encrypted, because no key file is set"
+    return {
+        "send": "gossip is not encrypted, because `plain` is `send`",
+        "accept": "gossip is encrypted, but plaintext is accepted too",
+    }.get(settings.get("plain", "refuse"), "gossip is encrypted")
 
 
 def _wait(node: ProductionGossipProtocol, signals: socket.socket) -> signal.Signals:

@@ -15,6 +15,7 @@ use crate::dns::Sockets;
 use crate::http::{Access, Server};
 use crate::services::{Directory, Timeouts};
 use mumbai_gossip::protocol::ConfigError;
+use mumbai_gossip::sealed::Plain;
 use mumbai_gossip::wire::Reason;
 use mumbai_gossip::{Config, Node, NodeError, StartError, StateError, WriteError};
 
@@ -55,10 +56,11 @@ async fn run_node(settings: &Settings, listen: SocketAddr, config: Config) -> Re
     // Bind first, so that a port in use is reported before the node joins the cluster.
     let listeners = Listeners::bind(settings).await?;
     let shutdown = signals::shutdown().map_err(CliError::failure)?;
-    let id = config.node_id.clone();
+    let (id, encryption) = (config.node_id.clone(), describe_encryption(&config));
     let timeouts = Timeouts::new(settings.isolation_timeout(), &config.parameters);
     let node = Arc::new(start(settings, listen, config).await?);
     let (server, addresses) = listeners.serve(&node, &id, timeouts, settings.lease()).await?;
+    tracing::info!("{encryption}");
     // The node keeps running if standard output is closed.
     let _ =
         write!(io::stdout(), "mumbai-gossip {id} listening on {}\n{addresses}", node.local_addr());
@@ -81,6 +83,15 @@ async fn run_node(settings: &Settings, listen: SocketAddr, config: Config) -> Re
     node.stop_as_agent().await;
     server.stop().await;
     Ok(())
+}
+
+pub(super) fn describe_encryption(config: &Config) -> &'static str {
+    match config.keyring.as_ref().map(|_| config.plain) {
+        None => "gossip is not encrypted, because no key file is set",
+        Some(Plain::Send) => "gossip is not encrypted, because `plain` is `send`",
+        Some(Plain::Accept) => "gossip is encrypted, but plaintext is accepted too",
+        Some(Plain::Refuse) => "gossip is encrypted",
+    }
 }
 
 /// The sockets of the optional servers.

@@ -44,6 +44,7 @@ async fn running_nodes_follow_their_key_file() {
     .await;
     let log = process.log();
     assert!(log.contains(&new_id.to_string()), "{log}");
+    assert!(log.contains("gossip is encrypted"), "{log}");
     for line in [&old, &new] {
         assert!(!log.contains(&line[..64]), "the log shows a key");
     }

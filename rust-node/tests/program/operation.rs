@@ -14,7 +14,7 @@ use crate::{DEADLINE, until};
 #[test]
 fn a_seed_that_never_answers_is_a_warning() {
     let closed = UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
-    let mut process = Process::start(&["--seed", &closed, "--log-format", "json"]);
+    let mut process = Process::start(&["--seed", &closed, "--log-format", "json", "--log=warn"]);
     let line = process.log_lines().recv_timeout(DEADLINE).unwrap();
     let line: Value = serde_json::from_str(&line).unwrap();
     assert_eq!((&line["level"], &line["node"]), (&json!("warn"), &json!("b")));
@@ -63,7 +63,9 @@ async fn a_node_leaves_on_signals() {
         until("it is a member", async || is(State::Alive).await).await;
         process.signal(signal);
         assert!(process.0.wait().unwrap().success(), "{signal}");
-        assert!(process.log().contains(&format!("received SIG{signal}")));
+        let log = process.log();
+        assert!(log.contains("gossip is not encrypted"), "{log}");
+        assert!(log.contains(&format!("received SIG{signal}")), "{log}");
         until("the other node knows that it has left", async || is(State::Dead).await).await;
     }
 }

@@ -94,6 +94,7 @@ final class RunCommand {
         try {
             start(node);
             hasStarted.set(true);
+            background.log(System.Logger.Level.INFO, describeEncryption(options));
             out.println("mumbai-gossip " + id + " listening on " + Address.of(node.getLocalAddress()));
             out.flush();
             while (node.isRunning() || isLeaving.get()) {
@@ -115,6 +116,17 @@ final class RunCommand {
                 .map(name -> name.substring(0, name.indexOf(' ')))
                 .findFirst()
                 .orElse("a signal");
+    }
+
+    static String describeEncryption(Options options) throws UsageException {
+        if (!options.has("key-file")) {
+            return "gossip is not encrypted, because no key file is set";
+        }
+        return switch (plain(options.text("plain", "refuse"))) {
+            case SEND -> "gossip is not encrypted, because `plain` is `send`";
+            case ACCEPT -> "gossip is encrypted, but plaintext is accepted too";
+            case REFUSE -> "gossip is encrypted";
+        };
     }
 
     private static int port(Options options) throws UsageException {

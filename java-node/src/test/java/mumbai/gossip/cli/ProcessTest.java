@@ -122,6 +122,7 @@ class ProcessTest {
                         .waitFor());
         assertTrue(there.waitFor(10, TimeUnit.SECONDS), "it ends");
         assertEquals(0, there.exitValue());
+        assertTrue(logged().toString().contains("gossip is not encrypted"), () -> logged().toString());
         assertTrue(logged().toString().contains("received SIG" + signal), () -> logged().toString());
         // Others take six seconds to notice a crash.
         long left = System.nanoTime();
