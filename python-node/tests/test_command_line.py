@@ -16,7 +16,8 @@ from process import ADAPTER, COMMAND, ENVIRONMENT, OTHERS, NodeProcess, run
 from support import eventually
 
 from mumbai_gossip import ProductionGossipProtocol
-from mumbai_gossip._cli.options import OPTIONS, Misplaced, gather
+from mumbai_gossip._cli.misplaced import Misplaced
+from mumbai_gossip._cli.options import OPTIONS, gather
 from mumbai_gossip._cli.run import JsonLines
 
 

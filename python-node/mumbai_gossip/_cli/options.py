@@ -15,6 +15,7 @@ from .._runtime import text_file
 from .._wire.json_text import canonical, parse
 from ..errors import Rejected
 from ..parameters import RANGES, ConfigError, Parameters
+from .misplaced import find_misplaced
 
 _KINDS = {
     str: "a string in quotes",
@@ -45,23 +46,6 @@ class Option(NamedTuple):
         else:
             action = "append" if self.kind in (list, dict) else "store"
             parser.add_argument(flag, metavar=self.metavar, action=action, help=self.help)
-
-
-class Misplaced(NamedTuple):
-    """A key that has the name of a setting, but that TOML assigns to the `[section]` above it."""
-
-    place: str
-    """The file and the line."""
-    key: str
-
-    def describe(self, *, is_encrypted: bool) -> str:
-        """Says what the key does instead, and what to do."""
-        is_open = self.key in ("key_file", "key-file") and not is_encrypted
-        effect = ", and this node is unencrypted" if is_open else ""
-        return (
-            f"{self.place}: `{self.key}` is below a [section], so it is data and not a setting{effect}; "
-            "move it above the first [section], or write the table inline if it is data"
-        )
 
 
 def _number(text: str) -> int:
@@ -214,32 +198,7 @@ def _read_file(path: str) -> dict[str, Any]:
         for key, entry in value.items() if isinstance(value, dict) else ():
             if _has_no_json(entry):
                 raise ValueError(f"{place(key)}: write `{key}` in quotes: JSON has no dates, inf or nan")
-    return {**settings, "misplaced": _find_misplaced(path, text, tomllib.loads)}
-
-
-def _find_misplaced(path: str, text: str, parse_toml: Callable[[str], dict[str, Any]]) -> list[Misplaced]:
-    """The keys of a file that look like settings but are in a table.
-
-    A key counts only if it starts its line, because appending a line cannot put a key into an inline table. The parser
-    reports no positions, so each candidate is renamed after its line and then looked up in the parsed tables.
-    """
-    lines, candidates = text.split("\n"), {}
-    for number, line in enumerate(lines, 1):
-        start = re.match(r"""[ \t]*(["']?)([\w-]+)\1[ \t]*[=.]""", line)
-        if start and start[2].replace("-", "_") in OPTIONS:
-            marker = f"{start[2]}--line-{number}"
-            lines[number - 1] = line.replace(start[2], marker, 1)
-            candidates[marker] = Misplaced(f"{path}: line {number}", start[2])
-    nested = {key for value in parse_toml("\n".join(lines)).values() for key in _keys_in(value)}
-    return [candidate for marker, candidate in candidates.items() if marker in nested]
-
-
-def _keys_in(value: Any) -> Iterator[str]:
-    if isinstance(value, dict):
-        yield from value
-    if isinstance(value, (dict, list)):
-        for part in value.values() if isinstance(value, dict) else value:
-            yield from _keys_in(part)
+    return {**settings, "misplaced": find_misplaced(path, text, OPTIONS, tomllib.loads)}
 
 
 def _advice(unknown: str, value: Any) -> str:

@@ -1,6 +1,7 @@
 //! The settings of a node, from flags and from a file with the same names.
 
 mod file;
+mod misplaced;
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -12,7 +13,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 use tracing::level_filters::LevelFilter;
 
-use self::file::{Misplaced, find_misplaced};
+use self::misplaced::{Misplaced, find_misplaced};
 use super::arguments::host_and_port;
 use super::error::CliError;
 use super::log::{Format, warn};
