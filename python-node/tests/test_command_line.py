@@ -118,8 +118,21 @@ class MisplacedSettings(unittest.TestCase):
         below = "api = {port = 1}\n# port = 1\ntext = '''\nport = 1\n'''\n[set.seed]"
         self.assertEqual(self.misplaced(f"{above}[set]\n{below}"), [])
 
+    def test_a_correct_file_has_no_misplaced_setting(self) -> None:
+        for text in (
+            "[register.'api/1']\nhost = 'h'\nport = 1",
+            "[metadata]\ncluster = 'c'\nkey_field = 1",
+            "port = 1\n[metadata]\nport = 2",
+        ):
+            self.assertEqual(self.misplaced(text), [])
+
+    def test_a_misspelled_key_file_is_recognized(self) -> None:
+        for key in ("keyfile", "Key-File", "key_flie", "keys_file", "key_fil"):
+            [found] = self.misplaced(f"[metadata]\n{key} = 'k'")
+            self.assertTrue(found.disables_encryption(is_encrypted=False))
+
     def test_a_node_starts_and_warns_that_it_is_unencrypted(self) -> None:
-        process = NodeProcess("a", "--config", self.file("[metadata]\nkey_file = 'k'"))
+        process = NodeProcess("a", "--log", "off", "--config", self.file("[metadata]\nkey_file = 'k'"))
         self.addCleanup(process.close)
         self.assertIn("line 2: `key_file`", process.read_log("this node is unencrypted")[-1])
 

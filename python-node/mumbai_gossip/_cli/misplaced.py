@@ -6,6 +6,8 @@ import re
 from collections.abc import Callable, Container, Iterator
 from typing import Any, NamedTuple
 
+_Parser = Callable[[str], dict[str, Any]]
+
 
 class Misplaced(NamedTuple):
     """A key that has the name of a setting, but that TOML assigns to the `[section]` above it."""
@@ -14,38 +16,74 @@ class Misplaced(NamedTuple):
     """The file and the line."""
     key: str
 
+    def disables_encryption(self, *, is_encrypted: bool) -> bool:
+        """Whether the node would be encrypted if this key were a setting."""
+        return not is_encrypted and _setting_name(self.key) == "key_file"
+
     def describe(self, *, is_encrypted: bool) -> str:
         """Says what the key does instead, and what to do."""
-        is_open = self.key in ("key_file", "key-file") and not is_encrypted
-        effect = ", and this node is unencrypted" if is_open else ""
+        effect = ", and this node is unencrypted" if self.disables_encryption(is_encrypted=is_encrypted) else ""
         return (
             f"{self.place}: `{self.key}` is below a [section], so it is data and not a setting{effect}; "
-            "move it above the first [section], or write the table inline if it is data"
+            f"move it above the first [section] as `{_setting_name(self.key)}`, or write the table inline if it is data"
         )
 
 
-def find_misplaced(
-    path: str, text: str, names: Container[str], parse_toml: Callable[[str], dict[str, Any]]
-) -> list[Misplaced]:
-    """The keys of a file that look like settings but are in a table.
+def find_misplaced(path: str, text: str, unset: Container[str], parse_toml: _Parser) -> list[Misplaced]:
+    """The keys in sections that look like one of the `unset` settings.
 
-    A key counts only if it starts its line, because appending a line cannot put a key into an inline table. The parser
-    reports no positions, so each candidate is renamed after its line and then looked up in the parsed tables.
+    A key counts only if appending a line could have put it there. The parser reports no positions, so each candidate is
+    renamed after its line and then looked up in the parsed tables.
     """
     lines, candidates = text.split("\n"), {}
-    for number, line in enumerate(lines, 1):
+    for index, line in enumerate(lines):
         start = re.match(r"""[ \t]*(["']?)([\w-]+)\1[ \t]*[=.]""", line)
-        if start and start[2].replace("-", "_") in names:
-            marker = f"{start[2]}--line-{number}"
-            lines[number - 1] = line.replace(start[2], marker, 1)
-            candidates[marker] = Misplaced(f"{path}: line {number}", start[2])
-    nested = {key for value in parse_toml("\n".join(lines)).values() for key in _keys_in(value)}
-    return [candidate for marker, candidate in candidates.items() if marker in nested]
+        if start and _setting_name(start[2]) in unset:
+            marker = f"{start[2]}--line-{index}"
+            lines[index] = line.replace(start[2], marker, 1)
+            candidates[marker] = index, start[2]
+    sections = dict(_sections(parse_toml("\n".join(lines)), ()))
+    return [
+        Misplaced(f"{path}: line {index + 1}", key)
+        for marker, (index, key) in candidates.items()
+        if marker in sections and not _is_usual_data(sections[marker], key) and _is_whole(lines[:index], parse_toml)
+    ]
 
 
-def _keys_in(value: Any) -> Iterator[str]:
+def _sections(value: Any, section: tuple[str, ...]) -> Iterator[tuple[str, tuple[str, ...]]]:
+    """Each key in a value, with the section that holds it."""
     if isinstance(value, dict):
-        yield from value
-    if isinstance(value, (dict, list)):
-        for part in value.values() if isinstance(value, dict) else value:
-            yield from _keys_in(part)
+        for key, part in value.items():
+            yield key, section
+            yield from _sections(part, (*section, key))
+    elif isinstance(value, list):
+        for part in value:
+            yield from _sections(part, section)
+
+
+def _is_whole(lines: list[str], parse_toml: _Parser) -> bool:
+    """False if the lines end within an inline table, which can span lines in TOML 1.1."""
+    try:
+        parse_toml("\n".join([*lines, ""]))
+    except ValueError:
+        return False
+    return True
+
+
+def _is_usual_data(section: tuple[str, ...], key: str) -> bool:
+    """Whether a key is usual at this place: as a field of a service, or as a label of the node."""
+    if len(section) > 1:
+        return key in ("host", "port", "cluster", "metadata")
+    return section == ("metadata",) and key == "cluster"
+
+
+def _setting_name(key: str) -> str:
+    """The setting that a key stands for. `key_file` may have a typo, because its loss opens the node."""
+    letters = re.sub("[_-]", "", key.lower())
+    is_similar = len(letters) <= len("keyfile") + 1 and _shortenings(letters) & _shortenings("keyfile")
+    return "key_file" if is_similar else key.replace("-", "_")
+
+
+def _shortenings(word: str) -> set[str]:
+    """The word with up to one letter left out. Two words share one of these if they differ by a typo."""
+    return {word[:at] + word[at + 1 :] for at in range(len(word) + 1)}

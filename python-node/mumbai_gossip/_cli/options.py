@@ -198,7 +198,7 @@ def _read_file(path: str) -> dict[str, Any]:
         for key, entry in value.items() if isinstance(value, dict) else ():
             if _has_no_json(entry):
                 raise ValueError(f"{place(key)}: write `{key}` in quotes: JSON has no dates, inf or nan")
-    return {**settings, "misplaced": find_misplaced(path, text, OPTIONS, tomllib.loads)}
+    return {**settings, "misplaced": find_misplaced(path, text, OPTIONS.keys() - settings.keys(), tomllib.loads)}
 
 
 def _advice(unknown: str, value: Any) -> str:

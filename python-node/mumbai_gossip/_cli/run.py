@@ -18,6 +18,8 @@ from ..parameters import ConfigError
 from .options import gather, nearly_json, with_flags
 
 _log = logging.getLogger("mumbai_gossip")
+# This logger has a level of its own, so that --log cannot hide its lines.
+_alerts = _log.getChild("alerts")
 _LEVELS = {
     "off": logging.CRITICAL + 1,
     "error": logging.ERROR,
@@ -44,9 +46,10 @@ def run(options: dict[str, Any]) -> None:
     """Runs a node until SIGINT, SIGTERM or SIGHUP, then leaves; raises StartError, OSError or ValueError."""
     settings = gather(options)
     level = str(settings.get("log", "info")).lower()
-    misplaced = [(it.key, it.describe(is_encrypted="key_file" in settings)) for it in settings["misplaced"]]
+    is_encrypted = "key_file" in settings
     if "id" not in settings:
-        raise ValueError(dict(misplaced).get("id", "--id is missing, and MUMBAI_GOSSIP_ID is not set; see --help"))
+        misplaced = (it.describe(is_encrypted=is_encrypted) for it in settings["misplaced"] if it.key == "id")
+        raise ValueError(next(misplaced, "--id is missing, and MUMBAI_GOSSIP_ID is not set; see --help"))
     node_id = socket.gethostname() if settings["id"] == "@hostname" else settings["id"]
     if level not in _LEVELS:
         raise ValueError(f"--log takes {', '.join(_LEVELS)}, not `{level}`")
@@ -72,7 +75,13 @@ def run(options: dict[str, Any]) -> None:
     logging.basicConfig(level=_LEVELS[level], format="%(asctime)s %(levelname)-7s %(message)s")
     if log_format == "json":
         logging.root.handlers[0].setFormatter(JsonLines(node.node_id))
-    for warning in [text for _, text in misplaced] + [_several_seeds(seed) for seed in seeds if "," in seed]:
+    _alerts.setLevel(logging.ERROR)
+    for it in settings["misplaced"]:
+        # A node that starts has its id from elsewhere.
+        if it.key != "id":
+            report = _alerts.error if it.disables_encryption(is_encrypted=is_encrypted) else _log.warning
+            report("%s: %s", node.node_id, it.describe(is_encrypted=is_encrypted))
+    for warning in [_several_seeds(seed) for seed in seeds if "," in seed]:
         _log.warning("%s: %s", node.node_id, warning)
     for text in nearly_json(options):
         _log.warning("%s: %r is not JSON, so it is stored as a string", node.node_id, text)

@@ -12,13 +12,17 @@ use serde_json::{Value, json};
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
 use tracing::{Event, Subscriber};
+use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
+use tracing_subscriber::prelude::*;
 use tracing_subscriber::registry::LookupSpan;
 
 use super::flag_names;
 
+/// The target of lines that no log level hides.
+const ALERT: &str = "alert";
 /// Lines that can wait.
 const CAPACITY: usize = 10_000;
 /// How long the last lines may take.
@@ -65,12 +69,19 @@ impl Log {
         thread::spawn(move || write(&waiting, &missed));
         let writer = log.clone();
         let ansi = io::stderr().is_terminal();
-        let lines =
-            tracing_subscriber::fmt().with_max_level(level).with_target(false).with_ansi(ansi);
+        let lines = tracing_subscriber::fmt()
+            .with_max_level(LevelFilter::TRACE)
+            .with_target(false)
+            .with_ansi(ansi);
         let lines = lines.with_writer(move || writer.clone());
+        let filter = Targets::new().with_default(level).with_target(ALERT, LevelFilter::ERROR);
         match format {
-            Format::Text => lines.init(),
-            Format::Json => lines.event_format(JsonLines { node: node_id.to_owned() }).init(),
+            Format::Text => lines.finish().with(filter).init(),
+            Format::Json => lines
+                .event_format(JsonLines { node: node_id.to_owned() })
+                .finish()
+                .with(filter)
+                .init(),
         }
         log
     }
@@ -82,6 +93,11 @@ impl Log {
             let _ = wait.recv_timeout(LAST_LINES);
         }
     }
+}
+
+/// Logs an error, even if the log is off.
+pub(super) fn alert(message: &str) {
+    tracing::error!(target: ALERT, "{message}");
 }
 
 pub(super) fn warn(message: &str) {

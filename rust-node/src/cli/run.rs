@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::error::CliError;
-use super::log::{Log, warn};
+use super::log::{Log, alert, warn};
 use super::settings::{Settings, with_flags};
 use super::{flag_names, signals, systemd};
 use crate::dns::Sockets;
@@ -31,7 +31,8 @@ pub(super) fn run(settings: Settings) -> Result<(), CliError> {
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime = runtime.map_err(CliError::failure)?;
     let log = Log::start(level, format, &config.node_id);
-    settings.warnings().for_each(|warning| tracing::warn!("{warning}"));
+    settings.alerts().for_each(|line| alert(&line));
+    settings.warnings().for_each(|line| warn(&line));
     let result = runtime.block_on(run_node(&settings, listen, config));
     drop(runtime);
     log.flush();

@@ -71,7 +71,7 @@ fn a_node_warns_about_a_key_in_a_comment_without_showing_it() {
 fn a_key_file_below_a_section_gets_the_warning_that_the_node_is_unencrypted() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("config.toml");
-    fs::write(&path, "[metadata]\nkey_file = 'keys'").unwrap();
+    fs::write(&path, "log = 'off'\n[metadata]\nkey_file = 'keys'").unwrap();
     let mut process = Process::start(&["--config", path.to_str().unwrap()]);
     let lines = process.log_lines();
     while !lines.recv_timeout(DEADLINE).expect("a warning").contains("is unencrypted") {}

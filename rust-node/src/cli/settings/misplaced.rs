@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use clap::Command;
+use clap::{Arg, Command};
 use toml::de::DeTable;
 
 use super::Settings;
@@ -16,38 +16,70 @@ pub(super) struct Misplaced {
 }
 
 impl Misplaced {
-    pub(super) fn describe(&self, is_encrypted: bool) -> String {
+    pub(super) fn disables_encryption(&self, has_key_file: bool) -> bool {
+        !has_key_file && setting_name(&self.key) == "key_file"
+    }
+
+    pub(super) fn describe(&self, has_key_file: bool) -> String {
         let Self { place, key } = self;
-        let effect = match key.as_str() {
-            "key_file" | "key-file" if !is_encrypted => ", and this node is unencrypted",
-            _ => "",
+        let effect = if self.disables_encryption(has_key_file) {
+            ", and this node is unencrypted"
+        } else {
+            ""
         };
         format!(
             "{place}: `{key}` is below a [section], so it is data and not a setting{effect}; \
-             move it above the first [section], or write the table inline if it is data"
+             move it above the first [section] as `{}`, or write the table inline if it is data",
+            setting_name(key)
         )
     }
 }
 
-/// The keys of a file that look like settings but are in a table. A key counts only if it starts
-/// its line, because appending a line cannot put a key into an inline table.
+/// The setting that a key stands for. `key_file` may have a typo, because its loss opens the node.
+fn setting_name(key: &str) -> String {
+    let letters = key.to_ascii_lowercase().replace(['_', '-'], "");
+    match strsim::osa_distance(&letters, "keyfile") {
+        0 | 1 => "key_file".to_owned(),
+        _ => key.replace('-', "_"),
+    }
+}
+
+/// Whether a key is usual at this place: as a field of a service, or as a label of the node.
+fn is_usual_data(section: &[&str], key: &str) -> bool {
+    match section {
+        ["metadata"] => key == "cluster",
+        [_] => false,
+        _ => ["host", "port", "cluster", "metadata"].contains(&key),
+    }
+}
+
+/// The keys in sections that look like a setting which the file lacks. A key counts only if
+/// appending a line could have put it there, so it starts its line and is not in an inline table.
 pub(super) fn find_misplaced(path: &str, text: &str) -> Vec<Misplaced> {
     let Ok(file) = DeTable::parse(text) else { return Vec::new() };
     let command = Settings::arguments(Command::new(""));
-    let is_setting = |key: &str| {
-        let flag = key.replace('_', "-");
-        key != "config" && command.get_arguments().any(|it| it.get_long() == Some(&flag))
-    };
+    let flags = command.get_arguments().filter_map(Arg::get_long).filter(|flag| *flag != "config");
+    let mut unset: Vec<_> = flags.map(|flag| flag.replace('-', "_")).collect();
+    unset.retain(|name| file.get_ref().keys().all(|key| key.get_ref() != name));
     let mut found = BTreeMap::new();
-    let mut values: Vec<_> = file.get_ref().values().collect();
-    while let Some(value) = values.pop() {
-        values.extend(value.get_ref().as_array().into_iter().flat_map(|items| items.iter()));
+    let mut values: Vec<_> =
+        file.get_ref().iter().map(|(key, value)| (vec![&**key.get_ref()], value)).collect();
+    while let Some((section, value)) = values.pop() {
+        if text[value.span()].starts_with('{') {
+            continue;
+        }
+        let items = value.get_ref().as_array().into_iter().flat_map(|items| items.iter());
+        values.extend(items.map(|item| (section.clone(), item)));
         for (key, value) in value.get_ref().as_table().into_iter().flatten() {
             let before = text[..key.span().start].trim_end_matches([' ', '\t']);
-            if before.ends_with('\n') && is_setting(key.get_ref()) {
-                found.insert(before.lines().count() + 1, key.get_ref().to_string());
+            let key = &**key.get_ref();
+            if before.ends_with('\n')
+                && unset.contains(&setting_name(key))
+                && !is_usual_data(&section, key)
+            {
+                found.insert(before.lines().count() + 1, key.to_owned());
             }
-            values.push(value);
+            values.push(([&section[..], &[key]].concat(), value));
         }
     }
     let place = |line| format!("{path}: line {line}");
@@ -57,6 +89,12 @@ pub(super) fn find_misplaced(path: &str, text: &str) -> Vec<Misplaced> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    impl Settings {
+        fn problems(&self) -> impl Iterator<Item = String> {
+            self.alerts().chain(self.warnings())
+        }
+    }
 
     fn with_file(flags: Settings, text: &str) -> Settings {
         let file = tempfile::NamedTempFile::new().unwrap();
@@ -70,7 +108,7 @@ mod tests {
         for section in ["[metadata]", "[set]", "[register.'api/1']", "[[set.list]]"] {
             let text =
                 format!("port = 1\n{section}\nzone = 'a'\n\n key_file = 'k'\r\n'fanout' = 2");
-            let warnings: Vec<_> = with_file(Settings::default(), &text).warnings().collect();
+            let warnings: Vec<_> = with_file(Settings::default(), &text).problems().collect();
             let [key_file, fanout] = &warnings[..] else { panic!("{warnings:?}") };
             assert!(key_file.contains("line 5: `key_file`") && key_file.contains("unencrypted"));
             assert!(fanout.contains("line 6: `fanout`") && !fanout.contains("unencrypted"));
@@ -95,5 +133,26 @@ mod tests {
     fn an_id_below_a_section_is_named_instead_of_reported_missing() {
         let error = with_file(Settings::default(), "[set]\nid = 'a'").node().unwrap_err().line;
         assert!(error.contains("line 2: `id` is below a [section]"), "{error}");
+    }
+
+    #[test]
+    fn a_correct_file_gets_no_warning() {
+        for text in [
+            "[register.'api/1']\nhost = 'h'\nport = 1",
+            "[metadata]\ncluster = 'c'\nkey_field = 1",
+            "port = 1\n[metadata]\nport = 2",
+            "[set.a]\nid = 1",
+            "set = {\nport = 1,\na = {\nlog = 1}}",
+        ] {
+            assert_eq!(with_file(Settings::default(), text).problems().next(), None);
+        }
+    }
+
+    #[test]
+    fn a_misspelled_key_file_is_recognized() {
+        for key in ["keyfile", "Key-File", "key_flie", "keys_file", "key_fil"] {
+            let settings = with_file(Settings::default(), &format!("[metadata]\n{key} = 'k'"));
+            assert!(settings.alerts().any(|alert| alert.contains("as `key_file`")), "{key}");
+        }
     }
 }

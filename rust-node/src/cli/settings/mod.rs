@@ -195,9 +195,21 @@ impl Settings {
         Ok(Self { misplaced: find_misplaced(&path, &text), ..self.over(file) })
     }
 
-    /// The likely mistakes that do not keep the node from starting.
+    /// The likely mistakes that leave the node unencrypted.
+    pub(super) fn alerts(&self) -> impl Iterator<Item = String> {
+        let lost =
+            self.misplaced.iter().filter(|it| it.disables_encryption(self.key_file.is_some()));
+        lost.map(|it| it.describe(false))
+    }
+
+    /// The other likely mistakes that do not keep the node from starting.
     pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
-        let misplaced = self.misplaced.iter().map(|it| it.describe(self.key_file.is_some()));
+        let has_key_file = self.key_file.is_some();
+        // A node that starts has its id from elsewhere.
+        let is_relevant =
+            move |it: &&Misplaced| it.key != "id" && !it.disables_encryption(has_key_file);
+        let misplaced =
+            self.misplaced.iter().filter(is_relevant).map(move |it| it.describe(has_key_file));
         let lists = self.seed.iter().filter(|seed| seed.contains(','));
         misplaced.chain(lists.map(|list| several_seeds(list)))
     }

@@ -3,14 +3,18 @@ package mumbai.gossip.cli;
 import com.fasterxml.jackson.core.JsonProcessingException;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.dataformat.toml.TomlMapper;
-import java.util.HashSet;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
+import java.util.Locale;
 import java.util.Map;
 import java.util.Set;
 import java.util.function.Predicate;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import java.util.stream.IntStream;
 
 /**
  * A key that has the name of a setting, but that TOML assigns to the {@code [section]} above it.
@@ -21,38 +25,74 @@ record Misplaced(String place, String key) {
     private static final Pattern KEY = Pattern.compile("[ \t]*([\"']?)([\\w-]+)\\1[ \t]*[=.]");
 
     /**
-     * The keys of a file that look like settings but are in a table. A key counts only if it starts
+     * The keys in sections that look like a setting which is unset. A key counts only if it starts
      * its line, because appending a line cannot put a key into an inline table. The parser reports no
      * positions, so each candidate is renamed after its line and then looked up in the parsed tables.
      */
-    static List<Misplaced> find(String path, String text, TomlMapper toml, Predicate<String> isSetting)
+    static List<Misplaced> find(String path, String text, TomlMapper toml, Predicate<String> isUnset)
             throws JsonProcessingException {
         String[] lines = text.split("\n", -1);
         Map<String, Misplaced> candidates = new LinkedHashMap<>();
         for (int i = 0; i < lines.length; i++) {
             Matcher start = KEY.matcher(lines[i]);
-            if (start.lookingAt() && isSetting.test(start.group(2))) {
+            if (start.lookingAt() && isUnset.test(settingName(start.group(2)))) {
                 String marker = start.group(2) + "--line-" + (i + 1);
                 candidates.put(marker, new Misplaced(path + ": line " + (i + 1), start.group(2)));
                 lines[i] = lines[i].substring(0, start.start(2)) + marker + lines[i].substring(start.end(2));
             }
         }
-        Set<String> nested = new HashSet<>();
-        toml.readTree(String.join("\n", lines)).forEach(value -> addKeys(value, nested));
-        candidates.keySet().retainAll(nested);
+        Map<String, List<String>> sections = new HashMap<>();
+        addSections(toml.readTree(String.join("\n", lines)), List.of(), sections);
+        candidates.keySet().retainAll(sections.keySet());
+        candidates.entrySet().removeIf(found -> found.getValue().isUsualData(sections.get(found.getKey())));
         return List.copyOf(candidates.values());
     }
 
-    private static void addKeys(JsonNode value, Set<String> keys) {
-        value.properties().forEach(field -> keys.add(field.getKey()));
-        value.forEach(part -> addKeys(part, keys));
+    /** Adds each key in a value, with the section that holds it. */
+    private static void addSections(JsonNode value, List<String> section, Map<String, List<String>> sections) {
+        if (value.isArray()) {
+            value.forEach(item -> addSections(item, section, sections));
+        }
+        for (Map.Entry<String, JsonNode> field : value.properties()) {
+            sections.put(field.getKey(), section);
+            List<String> inner = new ArrayList<>(section);
+            inner.add(field.getKey());
+            addSections(field.getValue(), inner, sections);
+        }
+    }
+
+    /** Whether the key is usual at this place: as a field of a service, or as a label of the node. */
+    private boolean isUsualData(List<String> section) {
+        if (section.size() > 1) {
+            return Set.of("host", "port", "cluster", "metadata").contains(key);
+        }
+        return section.equals(List.of("metadata")) && key.equals("cluster");
+    }
+
+    /** The setting that a key stands for. {@code key_file} may have a typo, because its loss opens the node. */
+    private static String settingName(String key) {
+        String letters = key.toLowerCase(Locale.ROOT).replaceAll("[_-]", "");
+        boolean isSimilar = letters.length() <= "keyfile".length() + 1
+                && !Collections.disjoint(shortenings(letters), shortenings("keyfile"));
+        return isSimilar ? "key_file" : key.replace('-', '_');
+    }
+
+    /** The word with up to one letter left out. Two words share one of these if they differ by a typo. */
+    private static List<String> shortenings(String word) {
+        return IntStream.rangeClosed(0, word.length())
+                .mapToObj(at -> new StringBuilder(word).delete(at, at + 1).toString())
+                .toList();
+    }
+
+    boolean disablesEncryption(boolean isEncrypted) {
+        return !isEncrypted && settingName(key).equals("key_file");
     }
 
     /** Says what the key does instead, and what to do. */
     String describe(boolean isEncrypted) {
-        boolean isOpen = (key.equals("key_file") || key.equals("key-file")) && !isEncrypted;
         return place + ": `" + key + "` is below a [section], so it is data and not a setting"
-                + (isOpen ? ", and this node is unencrypted" : "")
-                + "; move it above the first [section], or write the table inline if it is data";
+                + (disablesEncryption(isEncrypted) ? ", and this node is unencrypted" : "")
+                + "; move it above the first [section] as `" + settingName(key)
+                + "`, or write the table inline if it is data";
     }
 }

@@ -190,7 +190,8 @@ final class Options {
         String text = "";
         try {
             text = TextFile.decode(TextFile.read(path));
-            for (Map.Entry<String, JsonNode> setting : toml.readTree(text).properties()) {
+            JsonNode settings = toml.readTree(text);
+            for (Map.Entry<String, JsonNode> setting : settings.properties()) {
                 String name = setting.getKey().replace('_', '-');
                 JsonNode value = setting.getValue();
                 boolean known = isSetting(name) && setting.getKey().indexOf('-') < 0;
@@ -220,7 +221,7 @@ final class Options {
                     }
                 }
             }
-            options.misplaced = Misplaced.find(path, text, toml, Options::isSetting);
+            options.misplaced = Misplaced.find(path, text, toml, name -> isSetting(name) && !settings.has(name));
             return options;
         } catch (JsonProcessingException e) {
             int line = e.getLocation() == null ? 0 : e.getLocation().getLineNr();

@@ -44,7 +44,7 @@ public final class ProcessLog {
         Logger root = Logger.getLogger("");
         root.setLevel(level);
         for (Handler handler : root.getHandlers()) {
-            handler.setLevel(level);
+            handler.setLevel(level.equals(Level.OFF) ? Level.SEVERE : level);
             handler.setFilter(line -> {
                 line.setMessage(FlagNames.translate(line.getMessage()));
                 return true;
@@ -55,6 +55,13 @@ public final class ProcessLog {
             }
         }
         isStarted = true;
+    }
+
+    /** Logs an error, even if the log is off. */
+    static void alert(Class<?> source, String text) {
+        Logger alerts = Logger.getLogger(source.getName() + ".alerts");
+        alerts.setLevel(Level.SEVERE);
+        alerts.severe(text);
     }
 
     /** Keeps the log open while the node leaves. The usual manager closes it at the first signal. */

@@ -64,7 +64,14 @@ final class RunCommand {
         }
         String id = given.equals("@hostname") ? hostname() : given;
         ProcessLog.start(id, options.text("log", "info"), options.text("log-format", "text"));
-        options.misplaced().forEach(misplaced -> warn(misplaced.describe(isEncrypted)));
+        for (Misplaced misplaced : options.misplaced()) {
+            if (misplaced.disablesEncryption(isEncrypted)) {
+                ProcessLog.alert(RunCommand.class, misplaced.describe(isEncrypted));
+            } else if (!misplaced.key().equals("id")) {
+                // A node that starts has its id from elsewhere.
+                warn(misplaced.describe(isEncrypted));
+            }
+        }
         MumbaiGossipProtocol node;
         try {
             node = new MumbaiGossipProtocol(id, options.text("host", "127.0.0.1"), port(options), config(options));

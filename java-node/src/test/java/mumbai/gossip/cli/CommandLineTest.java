@@ -353,6 +353,18 @@ class CommandLineTest {
         assertEquals(List.of(), misplaced(folder, above + "[set]\n" + below));
     }
 
+    @ParameterizedTest
+    @ValueSource(strings = {"[register.'api/1']\nhost = 'h'\nport = 1", "[metadata]\ncluster = 'c'\nkey_field = 1", "port = 1\n[metadata]\nport = 2"})
+    void aCorrectFileHasNoMisplacedSetting(String text, @TempDir Path folder) throws Exception {
+        assertEquals(List.of(), misplaced(folder, text));
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"keyfile", "Key-File", "key_flie", "keys_file", "key_fil"})
+    void aMisspelledKeyFileIsRecognized(String key, @TempDir Path folder) throws Exception {
+        assertTrue(misplaced(folder, "[metadata]\n" + key + " = 'k'").get(0).disablesEncryption(false));
+    }
+
     @Test
     void onlyANodeWithoutAnotherKeyFileIsCalledUnencrypted(@TempDir Path folder) throws IOException {
         Path file = Files.writeString(folder.resolve("config.toml"), "[metadata]\nkey_file = 'k'");

@@ -219,4 +219,12 @@ class ProcessTest {
                     messages::toString);
         }
     }
+
+    @Test
+    void aMisplacedKeyFileIsReportedEvenIfTheLogIsOff() throws IOException {
+        Path file = Files.writeString(folder.resolve("config.toml"), "[metadata]\nkey_file = 'k'");
+        run("there", "--log", "off", "--config", file.toString());
+        assertEquals(1, logged().size(), () -> logged().toString());
+        assertTrue(logged().get(0).contains("this node is unencrypted"));
+    }
 }
