@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant, SystemTime};
 
-use mumbai_gossip_proto::internal::{Json, parse_value, parts, read_address};
+use mumbai_gossip_proto::internal::{Json, parse_value, parts, read_address, shell_advice};
 use thiserror::Error;
 
 use crate::atomic_file::Replacement;
@@ -83,6 +83,7 @@ impl StateFile {
     /// Creates the directory if it is missing, and keeps other nodes from using it.
     pub(crate) fn open(directory: &Path, cluster: &str) -> Result<Self, StateError> {
         let access = |why| StateError::Access { path: directory.to_owned(), why };
+        warn_if_unexpanded(directory);
         fs::create_dir_all(directory).map_err(access)?;
         let lock = directory.join("lock");
         let last_run = fs::metadata(&lock).and_then(|file| file.modified()).ok();
@@ -216,6 +217,12 @@ impl StateFile {
             snapshot.members.iter().map(|address| format!("\"{address}\"")).collect();
         let (members, updated) = (members.join(","), snapshot.updated);
         writeln!(file, r#"}},"members":[{members}],"updated":{updated},"version":{VERSION}}}"#)
+    }
+}
+
+fn warn_if_unexpanded(directory: &Path) {
+    if let Some(advice) = shell_advice(&directory.to_string_lossy()) {
+        tracing::warn!("the state directory is literally {}{advice}", directory.display());
     }
 }
 

@@ -7,6 +7,7 @@ use std::io::Read;
 
 use crate::terminal::report;
 use mumbai_gossip::wire::{CanonicalJson, changed_integer};
+use mumbai_gossip_proto::internal::shell_advice;
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value};
 
@@ -17,7 +18,8 @@ const MAX_FILE: u64 = 1 << 20;
 pub(crate) fn read(path: &str) -> Result<String, String> {
     let fault = |why: &dyn fmt::Display| format!("cannot read {path}: {why}");
     let mut bytes = Vec::new();
-    let file = File::open(path).map_err(|why| fault(&why))?;
+    let file =
+        File::open(path).map_err(|why| fault(&why) + shell_advice(path).unwrap_or_default())?;
     file.take(MAX_FILE + 1).read_to_end(&mut bytes).map_err(|why| fault(&why))?;
     if bytes.len() as u64 > MAX_FILE {
         return Err(fault(&"it is larger than 1 MiB; check the path"));

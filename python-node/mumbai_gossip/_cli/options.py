@@ -12,6 +12,7 @@ from math import isfinite
 from typing import Any, NamedTuple
 
 from .._runtime import text_file
+from .._runtime.literal_path import shell_advice
 from .._wire.json_text import canonical, parse
 from ..errors import Rejected
 from ..parameters import RANGES, ConfigError, Parameters
@@ -175,7 +176,7 @@ def _read_file(path: str) -> dict[str, Any]:
         settings = tomllib.loads(text)
     except OSError as why:
         error = OSError if text_file.is_transient_error(path, why) else ValueError
-        raise error(f"cannot read {path}: {why.strerror}") from None
+        raise error(f"cannot read {path}: {why.strerror}{shell_advice(path)}") from None
     except UnicodeError:
         raise ValueError(f"cannot read {path}: it is neither UTF-8 nor UTF-16; save it as UTF-8") from None
     except ValueError as why:

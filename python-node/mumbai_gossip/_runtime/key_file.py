@@ -9,6 +9,7 @@ from collections.abc import Callable
 from .._wire.sealed import Keyring
 from ..parameters import ConfigError
 from . import text_file
+from .literal_path import shell_advice
 
 # The key with which a line starts. A key that directly follows `#` was commented out on purpose.
 _LEADING_KEY = re.compile(r"^[# \t]*[0-9a-fA-F]{64}(?![0-9a-fA-F])")
@@ -68,7 +69,8 @@ class KeyFile:
             self._check_access(os.stat(self._path).st_mode)
         except OSError as why:
             error = OSError if text_file.is_transient_error(self._path, why) else ConfigError
-            raise error(f"{self._path}: {why.strerror}; check that the key file exists and is readable") from why
+            advice = shell_advice(self._path) or "; check that the key file exists and is readable"
+            raise error(f"{self._path}: {why.strerror}{advice}") from why
         if text_file.has_mark(data):
             raise ConfigError(
                 f"{self._path}: the file is UTF-16 or starts with a byte-order mark; save it as plain UTF-8"

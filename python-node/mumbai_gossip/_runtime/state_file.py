@@ -17,6 +17,7 @@ from .._wire.identifiers import is_address, is_integer
 from .._wire.json_text import NOT_JSON, canonical, parse
 from ..errors import Refused, Rejected
 from ..parameters import ConfigError
+from .literal_path import shell_advice
 
 try:
     import fcntl
@@ -97,6 +98,11 @@ def _replace(path: str, temporary: str, data: bytes) -> None:
             os.close(directory)
 
 
+def _warn_if_unexpanded(directory: str, warn: Callable[[str], None]) -> None:
+    if advice := shell_advice(directory):
+        warn(f"the state directory is literally {directory}{advice}")
+
+
 class StateFile:
     """`state.json` in a directory of this node. A crash leaves the last complete file."""
 
@@ -111,6 +117,7 @@ class StateFile:
         self._written: Snapshot | None = None
         self.failed_saves = 0
         self._touched = time.monotonic()
+        _warn_if_unexpanded(directory, warn)
         try:
             os.makedirs(directory, exist_ok=True)
             # The system releases the lock when the process ends. The time of the file says until

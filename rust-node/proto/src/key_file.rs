@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
+use crate::literal_path::shell_advice;
 use crate::prelude::*;
 use crate::sealed::{Keyring, KeyringError};
 
@@ -19,7 +20,7 @@ const MAX_FILE: u64 = 1 << 16;
 #[derive(Debug, Error)]
 pub enum KeyFileError {
     /// The file cannot be read.
-    #[error("{}: {why}{}", path.display(), remedy(why))]
+    #[error("{}: {why}{}", path.display(), remedy(path, why))]
     Read {
         /// The file.
         path: PathBuf,
@@ -41,11 +42,12 @@ pub enum KeyFileError {
     },
 }
 
-fn remedy(why: &io::Error) -> &'static str {
+fn remedy(path: &Path, why: &io::Error) -> &'static str {
     match why.kind() {
         // It names its own.
         io::ErrorKind::InvalidData => "",
-        _ => "; check that the key file exists and is readable",
+        _ => shell_advice(&path.to_string_lossy())
+            .unwrap_or("; check that the key file exists and is readable"),
     }
 }
 

@@ -22,6 +22,7 @@ import java.util.Map;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import mumbai.gossip.config.Parameter;
+import mumbai.gossip.runtime.LiteralPath;
 import mumbai.gossip.runtime.TextFile;
 import mumbai.gossip.wire.CanonicalJson;
 import mumbai.gossip.wire.Json;
@@ -241,7 +242,8 @@ final class Options {
             if (Files.isRegularFile(Path.of(path))) {
                 throw new IOException("cannot read " + path + ": " + e.getMessage(), e);
             }
-            throw new UsageException(path + " is not a file");
+            throw new UsageException(
+                    path + " is not a file" + LiteralPath.shellAdvice(path).orElse(""));
         }
     }
 

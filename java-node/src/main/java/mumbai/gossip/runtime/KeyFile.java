@@ -127,7 +127,7 @@ public final class KeyFile {
 
     private String describe(Exception e) {
         return e instanceof IOException
-                ? e.getMessage() + "; check that the key file exists and is readable"
+                ? e.getMessage() + LiteralPath.shellAdvice(path.toString()).orElse("; check that the key file exists and is readable")
                 : path + ": " + e.getMessage();
     }
 

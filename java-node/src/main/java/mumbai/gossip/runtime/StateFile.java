@@ -78,6 +78,7 @@ public final class StateFile implements Closeable {
     public StateFile(Path directory, String cluster) throws IOException {
         this.path = directory.resolve("state.json");
         this.cluster = cluster;
+        warnIfUnexpanded(directory);
         try {
             Files.createDirectories(directory);
         } catch (FileAlreadyExistsException e) {
@@ -99,6 +100,11 @@ public final class StateFile implements Closeable {
         }
         away = lastRun == 0 ? 0 : System.currentTimeMillis() - lastRun;
         touch();
+    }
+
+    private static void warnIfUnexpanded(Path directory) {
+        LiteralPath.shellAdvice(directory.toString())
+                .ifPresent(advice -> LOGGER.log(System.Logger.Level.WARNING, "the state directory is literally " + directory + advice));
     }
 
     /** Notes in the time of the lock file that the node runs. */

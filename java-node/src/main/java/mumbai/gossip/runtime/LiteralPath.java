@@ -1,0 +1,18 @@
+package mumbai.gossip.runtime;
+
+import java.util.Optional;
+import java.util.regex.Pattern;
+
+/** Recognizes paths that were written for a shell. */
+public final class LiteralPath {
+    private static final Pattern FOR_SHELL = Pattern.compile("(^|[/\\\\])~|\\$[A-Za-z_{(]");
+
+    private LiteralPath() {}
+
+    /** The advice to append to a message about a path, if a shell would have expanded a part of it. */
+    public static Optional<String> shellAdvice(String path) {
+        return FOR_SHELL.matcher(path).find()
+                ? Optional.of("; `~` and `$` are not expanded, so write the full path")
+                : Optional.empty();
+    }
+}
