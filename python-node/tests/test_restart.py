@@ -169,6 +169,14 @@ class Restarts(unittest.TestCase):
                 self.assertIn("state.json.invalid", logs.output[0])
             self.assertEqual((self.folder / "a" / "state.json.invalid").read_text(), text)
 
+    def test_a_node_names_an_unexpanded_directory_and_the_line_at_which_its_state_is_damaged(self) -> None:
+        warnings: list[str] = []
+        file = StateFile(str(self.folder / "~"), "", warnings.append)
+        self.addCleanup(file.close)
+        (self.folder / "~" / "state.json").write_text('{\n"version":1,}')
+        self.assertIsNone(file.read())
+        self.assertRegex(" ".join(warnings), "are not expanded.*line 2")
+
     def test_the_file_of_a_later_version_stays(self) -> None:
         path = self.folder / "state.json"
         for text in ('{"version":2}', '{"entries":[{"a":1,"a":2}],"version":2}\n'):

@@ -80,7 +80,7 @@ impl KeyFile {
         if let Some(line) = key_in_comment(&String::from_utf8_lossy(&text)) {
             let path = self.path.display();
             tracing::warn!(
-                "{path}: line {line} has a key in its comment, so that key is not used; move it to a line of its own"
+                "{path}: line {line} has a key in its comment, so that key is not used; move it to a line of its own, or delete it if it is retired"
             );
         }
         Ok(Some(keyring))

@@ -130,7 +130,10 @@ impl StateFile {
         let (path, kept) = (self.path.display(), invalid.display());
         let Some(content) = file.as_ref().and_then(Fields::content) else {
             fs::rename(&self.path, &invalid).map_err(|why| self.access(why))?;
-            tracing::warn!("{path} is invalid; renamed it to {kept} and starting without it");
+            let cause = describe_damage(&text);
+            tracing::warn!(
+                "{path} is invalid; renamed it to {kept} and starting without it: {cause}"
+            );
             return Ok(None);
         };
         let Content { cluster, snapshot, skipped } = content;
@@ -217,6 +220,13 @@ impl StateFile {
             snapshot.members.iter().map(|address| format!("\"{address}\"")).collect();
         let (members, updated) = (members.join(","), snapshot.updated);
         writeln!(file, r#"}},"members":[{members}],"updated":{updated},"version":{VERSION}}}"#)
+    }
+}
+
+fn describe_damage(text: &[u8]) -> String {
+    match serde_json::from_slice::<serde_json::Value>(text) {
+        Err(why) => why.to_string(),
+        Ok(_) => "it needs the fields version, cluster, updated, members and entries, each once and valid".to_owned(),
     }
 }
 

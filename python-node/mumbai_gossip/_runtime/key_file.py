@@ -59,7 +59,7 @@ class KeyFile:
             if _KEY.search(_LEADING_KEY.sub("", line)):
                 self._warn(
                     f"{self._path}: line {number} has a key in its comment, so that key is not used; "
-                    "move it to a line of its own"
+                    "move it to a line of its own, or delete it if it is retired"
                 )
                 return
 

@@ -61,6 +61,14 @@ def _parse(data: bytes) -> dict[str, Any]:
     return found if type(found) is dict else {}
 
 
+def _describe_damage(data: bytes) -> str:
+    try:
+        _DECODER.decode(data.decode())
+    except (ValueError, RecursionError) as why:
+        return str(why)
+    return "it needs the fields version, cluster, updated, members and entries, each once and valid"
+
+
 def _entries(items: Iterable[tuple[str, Any]]) -> tuple[list[Entry], list[tuple[Any, str]]]:
     """The valid entries, and the keys of the others with the reasons."""
     valid: dict[str, Entry] = {}
@@ -204,7 +212,8 @@ class StateFile:
             or not isinstance(entries, (dict, _Repeating))
         ):
             os.replace(self._path, self._path + ".invalid")
-            self._warn(f"{self._path} is invalid; renamed it to {self._path}.invalid and starting without it")
+            cause = _describe_damage(data)
+            self._warn(f"{self._path} is invalid; renamed it to {self._path}.invalid and starting without it: {cause}")
             return None
         if cluster != self._cluster:
             raise ConfigError(f"{self._path}: the state belongs to cluster `{cluster}`; use another state directory")

@@ -278,3 +278,17 @@ async fn a_node_that_cannot_save_starts_from_its_state_and_counts_the_failures()
     let state = || fs::read_to_string(directory.path().join("state.json")).unwrap();
     until("a save succeeds", async || state().contains("later")).await;
 }
+
+#[test]
+fn a_node_names_an_unexpanded_directory_and_the_line_at_which_its_state_is_damaged() {
+    let folder = tempfile::tempdir().unwrap();
+    let directory = folder.path().join("~");
+    fs::create_dir(&directory).unwrap();
+    fs::write(directory.join("state.json"), "{\n\"version\":1,}").unwrap();
+    let mut process = Process::start(&["--state-dir", directory.to_str().unwrap()]);
+    let log = process.log_lines();
+    for expected in ["are not expanded", "trailing comma at line 2"] {
+        let line = log.recv_timeout(DEADLINE).unwrap();
+        assert!(line.contains(expected), "{line}");
+    }
+}

@@ -78,6 +78,7 @@ fn other_kind(key: &str, value: &toml::Value) -> Option<&'static str> {
     }
     let kinds = [
         ("".into(), "a quoted string"),
+        (65_536.into(), "a number of 0 or more"),
         (0.into(), "a number from 0 to 65535"),
         (true.into(), "true or false"),
         (toml::Table::new().into(), "a table such as {key = 1}"),
@@ -106,6 +107,7 @@ mod tests {
             ("http = 7100", "`http` must be a quoted string, not 7100"),
             ("seed = 'x:1'", r#"`seed` must be a list such as ["HOST:PORT"]"#),
             ("port = '1'", "`port` must be a number from 0 to 65535"),
+            ("lease_ms = '15s'", "`lease_ms` must be a number of 0 or more"),
             ("legacy = 1", "`legacy` must be true or false"),
             ("set = ['a=1']", "`set` must be a table"),
             ("[set]\na = 1234567890123456789", "`a`: 1234567890123456789 has more digits"),

@@ -127,7 +127,9 @@ public final class KeyFile {
 
     private String describe(Exception e) {
         return e instanceof IOException
-                ? e.getMessage() + LiteralPath.shellAdvice(path.toString()).orElse("; check that the key file exists and is readable")
+                ? e.getMessage()
+                        + LiteralPath.shellAdvice(path.toString())
+                                .orElse("; check that the key file exists and is readable")
                 : path + ": " + e.getMessage();
     }
 
@@ -141,7 +143,7 @@ public final class KeyFile {
                 LOGGER.log(
                         System.Logger.Level.WARNING,
                         path + ": line " + (i + 1) + " has a key in its comment, so that key is not used; "
-                                + "move it to a line of its own");
+                                + "move it to a line of its own, or delete it if it is retired");
                 return;
             }
         }

@@ -196,9 +196,11 @@ public final class StateFile implements Closeable {
             return null;
         }
         List<String> skipped = new ArrayList<>();
-        Snapshot snapshot = parse(skipped);
-        if (snapshot == null) {
-            return setAside();
+        Snapshot snapshot;
+        try {
+            snapshot = parse(path, cluster, skipped);
+        } catch (RefusedException e) {
+            return setAside(e.explanation());
         }
         if (!skipped.isEmpty()) {
             keepCopy(skipped);
@@ -207,11 +209,12 @@ public final class StateFile implements Closeable {
     }
 
     /**
-     * The state, or null where the file is invalid.
+     * The state in a file.
      *
      * @param skipped gets the invalid entries and members, each with the reason
+     * @throws RefusedException when the file is invalid
      */
-    private Snapshot parse(List<String> skipped) throws IOException {
+    private static Snapshot parse(Path path, String cluster, List<String> skipped) throws IOException, RefusedException {
         // Unlike Files, this class says in words why it fails.
         try (Reader in = new BufferedReader(
                 new InputStreamReader(new FileInputStream(path.toFile()), StandardCharsets.UTF_8.newDecoder()))) {
@@ -239,7 +242,7 @@ public final class StateFile implements Closeable {
                     && json.path("entries").isObject()
                     && found != null;
             if (!isValid) {
-                return null;
+                throw new RefusedException(Reason.JSON_SYNTAX, "it needs the fields version, cluster, updated, members and entries, each once and valid");
             }
             if (!found.equals(cluster)) {
                 throw new IllegalArgumentException(
@@ -254,8 +257,8 @@ public final class StateFile implements Closeable {
                 }
             }
             return new Snapshot(json.path("updated").longValue(), members, List.copyOf(entries.values()));
-        } catch (RefusedException | CharacterCodingException e) {
-            return null;
+        } catch (CharacterCodingException e) {
+            throw new RefusedException(Reason.JSON_ENCODING, "it is not UTF-8");
         } catch (IOException e) {
             throw new IOException("cannot read " + e.getMessage() + "; check its owner and mode", e);
         }
@@ -282,7 +285,7 @@ public final class StateFile implements Closeable {
                         + skipped.get(0) + "; saved a copy of the file as " + copy);
     }
 
-    private Snapshot setAside() throws IOException {
+    private Snapshot setAside(String cause) throws IOException {
         Path invalid = path.resolveSibling("state.json.invalid");
         try {
             Files.move(path, invalid, StandardCopyOption.REPLACE_EXISTING);
@@ -291,7 +294,7 @@ public final class StateFile implements Closeable {
         }
         LOGGER.log(
                 System.Logger.Level.WARNING,
-                path + " is invalid; renamed it to " + invalid + " and starting without it");
+                path + " is invalid; renamed it to " + invalid + " and starting without it: " + cause);
         return null;
     }
 

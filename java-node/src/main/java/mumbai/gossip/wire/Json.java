@@ -1,6 +1,7 @@
 package mumbai.gossip.wire;
 
 import com.fasterxml.jackson.core.JsonFactory;
+import com.fasterxml.jackson.core.JsonLocation;
 import com.fasterxml.jackson.core.JsonParser;
 import com.fasterxml.jackson.core.JsonProcessingException;
 import com.fasterxml.jackson.core.JsonStreamContext;
@@ -121,11 +122,13 @@ public final class Json {
                 }
             }
             if (parser.nextToken() != null) {
-                throw new RefusedException(Reason.JSON_SYNTAX);
+                throw new RefusedException(Reason.JSON_SYNTAX, "text follows the end of the object");
             }
             return object;
         } catch (JsonProcessingException e) {
-            throw new RefusedException(Reason.JSON_SYNTAX);
+            JsonLocation at = e.getLocation();
+            String place = at == null ? "" : " at line " + at.getLineNr() + " column " + at.getColumnNr();
+            throw new RefusedException(Reason.JSON_SYNTAX, e.getOriginalMessage() + place);
         }
     }
 

@@ -254,4 +254,14 @@ class StateFileTest {
                 .getMessage();
         assertEquals(taken + " is not a directory; use a writable state directory", error);
     }
+
+    @Test
+    void aNodeNamesAnUnexpandedDirectoryAndTheLineAtWhichItsStateIsDamaged() throws IOException {
+        try (RecordedLog log = new RecordedLog(StateFile.class);
+                StateFile file = new StateFile(folder.resolve("~"), "")) {
+            Files.writeString(folder.resolve("~/state.json"), "{\n\"version\":1,}");
+            assertNull(file.read());
+            assertTrue(log.contains("are not expanded") && log.contains("at line 2"));
+        }
+    }
 }
