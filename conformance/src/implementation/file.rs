@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 use toml::Spanned;
+use toml::de::DeTable;
 
 use super::command::shell_syntax;
 use super::{Implementation, KnownFailure, Transport, check_profiles, misplaced};
@@ -113,6 +114,11 @@ pub(super) fn parse(
     let newlines = text.match_indices('\n').map(|(offset, _)| offset).collect();
     let source = Source { newlines, file };
     let fields: Fields = toml::from_str(text).map_err(|error| {
+        if let Some(span) = misshapen_known_failures(text) {
+            let what = "`known_failures` must be a list of tables; start each entry with \
+                        [[known_failures]] in double brackets, followed by `case` and `reason`";
+            return source.mistake(span, what.to_owned());
+        }
         let what = error.message().to_owned();
         match error.span() {
             Some(span) => source.mistake(span, what),
@@ -120,6 +126,14 @@ pub(super) fn parse(
         }
     })?;
     source.implementation(fields, folder, arguments, is_own)
+}
+
+/// The place of `known_failures`, if it is anything but a list of tables.
+fn misshapen_known_failures(text: &str) -> Option<Range<usize>> {
+    let file = DeTable::parse(text).ok()?;
+    let list = file.get_ref().get("known_failures")?;
+    let Some(entries) = list.get_ref().as_array() else { return Some(list.span()) };
+    entries.iter().find(|entry| !entry.get_ref().is_table()).map(Spanned::span)
 }
 
 /// Turns byte offsets in a file into line numbers.
@@ -384,6 +398,15 @@ mod tests {
         assert!(line.contains("{port}"), "{line}");
         let line = parsed("name = \"n\"").expect_err("nothing to run");
         assert!(line.contains("`wire` or `adapter`"), "{line}");
+    }
+
+    #[test]
+    fn known_failures_of_another_shape_get_the_right_one_as_advice() {
+        for text in ["known_failures = ['ID']", "[known_failures]\ncase = 'x'\nreason = 'y'"] {
+            let line = mistake(text);
+            assert!(line.starts_with("n.toml:3: "), "{line}");
+            assert!(line.contains("[[known_failures]]"), "{line}");
+        }
     }
 
     #[test]

@@ -30,21 +30,22 @@ pub(crate) fn has_warned(about: &str) -> bool {
     lock(&WARNED).iter().any(|warning| warning.contains(about))
 }
 
-/// Returns the misplaced keys by line number. A key counts only if it starts its line, because
-/// appending a line cannot put a key into an inline table.
+/// Returns the misplaced keys by line number. A key counts only if appending a line could have put
+/// it there, so it starts its line and is not in an inline table.
 fn find(text: &str, fields: &[&str], free_form: &[&str]) -> BTreeMap<usize, String> {
     let mut found = BTreeMap::new();
     let Ok(file) = DeTable::parse(text) else { return found };
     let mut tables = vec![(file.get_ref(), false)];
     while let Some((table, is_free_form)) = tables.pop() {
         for (key, value) in table {
-            let (name, value) = (key.get_ref().as_ref(), value.get_ref());
+            let name = key.get_ref().as_ref();
             let before = text[..key.span().start].trim_end_matches([' ', '\t']);
             if is_free_form && before.ends_with('\n') && fields.contains(&name) {
                 found.insert(before.lines().count() + 1, name.to_owned());
             }
-            let items = value.as_array().into_iter().flat_map(|items| items.iter());
-            let inner = items.filter_map(|item| item.get_ref().as_table()).chain(value.as_table());
+            let items = value.get_ref().as_array().into_iter().flat_map(|items| items.iter());
+            let sections = items.chain([value]).filter(|it| !text[it.span()].starts_with('{'));
+            let inner = sections.filter_map(|it| it.get_ref().as_table());
             tables.extend(inner.map(|inner| (inner, is_free_form || free_form.contains(&name))));
         }
     }
@@ -88,6 +89,7 @@ mod tests {
 
     #[test]
     fn other_tables_inline_tables_and_strings_may_have_the_name_of_a_field() {
+        assert!(lines("value = {\nloss = 1,\n}\nevents = [{ value = {\nloss = 1 } }]").is_empty());
         assert!(lines("value = { loss = 1 }\n[[events]]\nloss = 1").is_empty());
         assert!(lines("[value]\ntext = '''\nloss = 1\n'''\n# loss = 1").is_empty());
     }
