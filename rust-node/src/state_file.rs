@@ -112,23 +112,11 @@ impl StateFile {
     /// The last state, if there is one. An invalid file is renamed. Invalid entries and members are
     /// skipped, and a copy of their file is kept.
     pub(crate) fn read(&self) -> Result<Option<Snapshot>, StateError> {
-        let text = match fs::read(&self.path) {
-            Ok(text) => text,
-            Err(why) if why.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(why) => return Err(self.access(why)),
-        };
-        let file = Fields::read(&text);
-        if let Some(later) =
-            file.as_ref().and_then(Fields::version).filter(|version| *version > VERSION)
-        {
-            let why = format!(
-                "the file has format version {later}, but this node reads only version {VERSION}"
-            );
-            return Err(self.access(io::Error::new(io::ErrorKind::InvalidData, why)));
-        }
+        let Some(text) = read_text(&self.path)? else { return Ok(None) };
         let invalid = self.path.with_extension("json.invalid");
         let (path, kept) = (self.path.display(), invalid.display());
-        let Some(content) = file.as_ref().and_then(Fields::content) else {
+        let Some(Content { snapshot, skipped, .. }) = parse(&self.path, &text, &self.cluster)?
+        else {
             fs::rename(&self.path, &invalid).map_err(|why| self.access(why))?;
             let cause = describe_damage(&text);
             tracing::warn!(
@@ -136,10 +124,6 @@ impl StateFile {
             );
             return Ok(None);
         };
-        let Content { cluster, snapshot, skipped } = content;
-        if cluster != self.cluster {
-            return Err(StateError::Cluster { path: self.path.clone(), cluster });
-        }
         if let Some((name, reason)) = skipped.first() {
             // The next write loses them.
             self.replace(&invalid, |file| file.write_all(&text)).map_err(|why| self.access(why))?;
@@ -220,6 +204,37 @@ impl StateFile {
             snapshot.members.iter().map(|address| format!("\"{address}\"")).collect();
         let (members, updated) = (members.join(","), snapshot.updated);
         writeln!(file, r#"}},"members":[{members}],"updated":{updated},"version":{VERSION}}}"#)
+    }
+}
+
+/// `None` if there is no file.
+fn read_text(path: &Path) -> Result<Option<Vec<u8>>, StateError> {
+    match fs::read(path) {
+        Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(None),
+        read => read.map(Some).map_err(|why| StateError::Access { path: path.to_owned(), why }),
+    }
+}
+
+/// `None` if the text is damaged. Fails for the state of a later version or of another cluster.
+fn parse<'a>(
+    path: &Path,
+    text: &'a [u8],
+    own_cluster: &str,
+) -> Result<Option<Content<'a>>, StateError> {
+    let Some(file) = Fields::read(text) else { return Ok(None) };
+    let path = path.to_owned();
+    if let Some(later) = file.version().filter(|version| *version > VERSION) {
+        let why = format!(
+            "the file has format version {later}, but this node reads only version {VERSION}"
+        );
+        let why = io::Error::new(io::ErrorKind::InvalidData, why);
+        return Err(StateError::Access { path, why });
+    }
+    match file.content() {
+        Some(Content { cluster, .. }) if cluster != own_cluster => {
+            Err(StateError::Cluster { path, cluster })
+        }
+        content => Ok(content),
     }
 }
 

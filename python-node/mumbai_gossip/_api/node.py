@@ -198,18 +198,8 @@ class ProductionGossipProtocol:
             event_log = EventLog(self.node_id, names_flags=self._logs_flags)
             on_failure.callback(event_log.close)
             key_file = self._open_key_file(key_path, event_log)
-            host, advertised_port = self._advertise or (self.host, 0)
-            address = resolve(host, advertised_port or sockets.port)
-            sockets.advertise(address)
-            config = Config(
-                self.node_id,
-                address,
-                seeds=None if self._seeds else (),
-                metadata=self._metadata.read(event_log.warn),
-                parameters=self._tuning.checked_parameters(),
-                keyring=key_file.keyring if key_file else None,
-                **self._options,
-            )
+            config = self._config(sockets.port, key_file, event_log)
+            sockets.advertise(config.address)
             state_file = self._open_state_file(state_path, event_log)
             if state_file is not None:
                 on_failure.callback(state_file.close)
@@ -219,7 +209,7 @@ class ProductionGossipProtocol:
                 state_file.write_first(machine.snapshot())
             self._apply_queued_writes(machine)
             on_failure.pop_all()
-        event_log.started(address)
+        event_log.started(config.address)
         self.port = sockets.port
         self._key_file, self._state_dir = key_path, state_path
         self._is_forked = False
@@ -235,6 +225,18 @@ class ProductionGossipProtocol:
         # Cleared last, because `get_cluster_data` does not take the lock.
         self._queued = {}
         _running.add(self)
+
+    def _config(self, port: int, key_file: KeyFile | None, event_log: EventLog) -> Config:
+        host, advertised_port = self._advertise or (self.host, 0)
+        return Config(
+            self.node_id,
+            resolve(host, advertised_port or port),
+            seeds=None if self._seeds else (),
+            metadata=self._metadata.read(event_log.warn),
+            parameters=self._tuning.checked_parameters(),
+            keyring=key_file.keyring if key_file else None,
+            **self._options,
+        )
 
     def _listen(self) -> Sockets:
         local = resolve(self.host, self.port)

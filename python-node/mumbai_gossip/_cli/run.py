@@ -9,6 +9,7 @@ import os
 import signal
 import socket
 import time
+from collections.abc import Iterator
 from typing import Any
 
 from .._api.arguments import split_address
@@ -33,7 +34,9 @@ _LOADING_SECONDS = 5.0
 _LEVEL_NAMES = {number: name for name, number in _LEVELS.items()}
 
 
-class _StandaloneNode(ProductionGossipProtocol):
+class StandaloneNode(ProductionGossipProtocol):
+    """The node of the command line."""
+
     _logs_flags = True
 
     def log(self, text: str) -> None:
@@ -42,9 +45,8 @@ class _StandaloneNode(ProductionGossipProtocol):
             self._runtime.log(text)
 
 
-def run(options: dict[str, Any]) -> None:
-    """Runs a node until SIGINT, SIGTERM or SIGHUP, then leaves; raises StartError, OSError or ValueError."""
-    settings = gather(options)
+def prepare(options: dict[str, Any], settings: dict[str, Any]) -> StandaloneNode:
+    """Starts the log, and returns a node with its writes queued; raises OSError or ValueError."""
     level = str(settings.get("log", "info")).lower()
     is_encrypted = "key_file" in settings
     if "id" not in settings:
@@ -57,7 +59,7 @@ def run(options: dict[str, Any]) -> None:
     if log_format not in ("text", "json"):
         raise ValueError(f"--log-format takes text or json, not `{log_format}`")
     advertise, seeds = settings.get("advertise"), [str(seed) for seed in settings.get("seed", ())]
-    node = _StandaloneNode(
+    node = StandaloneNode(
         node_id,
         settings.get("host", "127.0.0.1"),
         settings.get("port", 0),
@@ -85,6 +87,30 @@ def run(options: dict[str, Any]) -> None:
         _log.warning("%s: %s", node.node_id, warning)
     for text in nearly_json(options):
         _log.warning("%s: %r is not JSON, so it is stored as a string", node.node_id, text)
+    with naming_flags():
+        for key, value in settings.get("set", {}).items():
+            node.set_local_data(key, value)
+        for key, value in settings.get("register", {}).items():
+            node.register(key, value)
+    return node
+
+
+@contextlib.contextmanager
+def naming_flags() -> Iterator[None]:
+    """Rewords the library's refusals for users of the command line."""
+    try:
+        yield
+    except Refused as why:
+        why.advice = with_flags(why.advice)
+        raise ValueError(f"{why} ({why.reason})") from why
+    except ConfigError as why:
+        raise ConfigError(with_flags(str(why))) from why
+
+
+def run(options: dict[str, Any]) -> None:
+    """Runs a node until SIGINT, SIGTERM or SIGHUP, then leaves; raises StartError, OSError or ValueError."""
+    settings = gather(options)
+    node = prepare(options, settings)
     # Installed before the node starts, so that no signal is missed. Each writes a byte, because
     # `Event.wait` would miss one that comes just before it blocks.
     signals, sender = socket.socketpair()
@@ -96,17 +122,8 @@ def run(options: dict[str, Any]) -> None:
         is_wanted = name != "SIGHUP" or signal.getsignal(signal.SIGHUP) != signal.SIG_IGN
         if number is not None and is_wanted:
             signal.signal(number, lambda _number, _frame: None)
-    try:
-        for key, value in settings.get("set", {}).items():
-            node.set_local_data(key, value)
-        for key, value in settings.get("register", {}).items():
-            node.register(key, value)
+    with naming_flags():
         node.start()
-    except Refused as why:
-        why.advice = with_flags(why.advice)
-        raise ValueError(f"{why} ({why.reason})") from why
-    except ConfigError as why:
-        raise ConfigError(with_flags(str(why))) from why
     node.log(describe_encryption(settings))
     # A closed output does not stop the node.
     with contextlib.suppress(OSError):

@@ -61,6 +61,41 @@ def _parse(data: bytes) -> dict[str, Any]:
     return found if type(found) is dict else {}
 
 
+def _read(path: str) -> bytes | None:
+    """None if there is no file."""
+    try:
+        with open(path, "rb") as file:
+            return file.read()
+    except FileNotFoundError:
+        return None
+    except OSError as why:
+        raise OSError(f"cannot read {path}: {why.strerror}; check its owner and mode") from why
+
+
+def _checked_fields(path: str, data: bytes, own_cluster: str) -> dict[str, Any] | None:
+    """None if the file is damaged. Raises ConfigError for the state of a later version or of another cluster."""
+    found = _parse(data)
+    version, cluster, updated = found.get("version"), found.get("cluster"), found.get("updated")
+    if is_integer(version) and version > _VERSION:
+        raise ConfigError(
+            f"{path}: the file has format version {version}, but this node reads only version {_VERSION}; "
+            "upgrade the node, or use another state directory"
+        )
+    members, entries = found.get("members"), found.get("entries")
+    if (
+        not is_integer(version)
+        or version != _VERSION
+        or type(cluster) is not str
+        or not is_integer(updated)
+        or type(members) is not list
+        or not isinstance(entries, (dict, _Repeating))
+    ):
+        return None
+    if cluster != own_cluster:
+        raise ConfigError(f"{path}: the state belongs to cluster `{cluster}`; use another state directory")
+    return found
+
+
 def _describe_damage(data: bytes) -> str:
     try:
         _DECODER.decode(data.decode())
@@ -188,35 +223,16 @@ class StateFile:
         Invalid entries and members are skipped, and a copy of their file is kept. Raises OSError if the file cannot be
         read, and ConfigError if it belongs to another cluster or a later version of the node wrote it.
         """
-        try:
-            with open(self._path, "rb") as file:
-                data = file.read()
-        except FileNotFoundError:
+        data = _read(self._path)
+        if data is None:
             return None
-        except OSError as why:
-            raise OSError(f"cannot read {self._path}: {why.strerror}; check its owner and mode") from why
-        found = _parse(data)
-        version, cluster, updated = found.get("version"), found.get("cluster"), found.get("updated")
-        if is_integer(version) and version > _VERSION:
-            raise ConfigError(
-                f"{self._path}: the file has format version {version}, but this node reads only version {_VERSION}; "
-                "upgrade the node, or use another state directory"
-            )
-        members, entries = found.get("members"), found.get("entries")
-        if (
-            not is_integer(version)
-            or version != _VERSION
-            or type(cluster) is not str
-            or not is_integer(updated)
-            or type(members) is not list
-            or not isinstance(entries, (dict, _Repeating))
-        ):
+        found = _checked_fields(self._path, data, self._cluster)
+        if found is None:
             os.replace(self._path, self._path + ".invalid")
             cause = _describe_damage(data)
             self._warn(f"{self._path} is invalid; renamed it to {self._path}.invalid and starting without it: {cause}")
             return None
-        if cluster != self._cluster:
-            raise ConfigError(f"{self._path}: the state belongs to cluster `{cluster}`; use another state directory")
+        updated, members, entries = found["updated"], found["members"], found["entries"]
         valid, skipped = _entries(entries.items())
         skipped += [(member, "envelope.address") for member in members if not is_address(member)]
         if skipped:

@@ -17,7 +17,7 @@ use crate::services::{Directory, Timeouts};
 use mumbai_gossip::protocol::ConfigError;
 use mumbai_gossip::sealed::Plain;
 use mumbai_gossip::wire::Reason;
-use mumbai_gossip::{Config, Node, NodeError, StartError, StateError, WriteError};
+use mumbai_gossip::{Config, Node, NodeBuilder, NodeError, StartError, StateError, WriteError};
 
 /// Runs a node until a signal tells it to leave (MGP1-LIV-020).
 pub(super) fn run(settings: Settings) -> Result<(), CliError> {
@@ -40,7 +40,7 @@ pub(super) fn run(settings: Settings) -> Result<(), CliError> {
 }
 
 /// Fails if the keys of `--set` and `--register` would not fit even into an empty store.
-fn check_key_count(settings: &Settings, max_entries: u64) -> Result<(), CliError> {
+pub(super) fn check_key_count(settings: &Settings, max_entries: u64) -> Result<(), CliError> {
     let keys = settings.set.iter().chain(&settings.register).map(|(key, _)| key);
     let count = keys.collect::<BTreeSet<_>>().len();
     // A limit of 0 is invalid by itself, and gets its own error.
@@ -157,8 +157,7 @@ fn bind_tcp(address: SocketAddr) -> io::Result<TcpListener> {
     }
 }
 
-async fn start(settings: &Settings, listen: SocketAddr, config: Config) -> Result<Node, CliError> {
-    let max_entries = config.parameters.max_entries;
+pub(super) fn builder(settings: &Settings, listen: SocketAddr, config: Config) -> NodeBuilder {
     let mut builder = Node::builder(config).listen(listen).lease(settings.lease());
     for seed in &settings.seed {
         builder = builder.seed(seed);
@@ -166,7 +165,12 @@ async fn start(settings: &Settings, listen: SocketAddr, config: Config) -> Resul
     if let Some(directory) = &settings.state_dir {
         builder = builder.state_dir(directory);
     }
-    let node = builder.start().await.map_err(start_error)?;
+    builder
+}
+
+async fn start(settings: &Settings, listen: SocketAddr, config: Config) -> Result<Node, CliError> {
+    let max_entries = config.parameters.max_entries;
+    let node = builder(settings, listen, config).start().await.map_err(start_error)?;
     if let Some(path) = &settings.key_file {
         node.follow_key_file(path).map_err(CliError::usage)?;
     }
@@ -177,7 +181,7 @@ async fn start(settings: &Settings, listen: SocketAddr, config: Config) -> Resul
     Ok(node)
 }
 
-fn start_error(error: StartError) -> CliError {
+pub(super) fn start_error(error: StartError) -> CliError {
     match &error {
         StartError::Config(ConfigError::Parameter(parameter)) => with_flags(parameter),
         StartError::Config(_) | StartError::State(StateError::Cluster { .. }) => {
@@ -212,24 +216,23 @@ async fn drain(node: &Node, time: Duration) {
 
 /// Writes the entries of `--set` and `--register`.
 async fn write(node: &Node, settings: &Settings) -> Result<(), CliError> {
-    let error = |error: WriteError| {
-        let mut line = flag_names::translate(&error.to_string());
-        if let NodeError::Refused(reason) = error.kind {
-            line += &format!(" ({reason})");
-        }
-        match error.kind {
-            // A later start can succeed if keys are deleted in the meantime.
-            NodeError::Stopped | NodeError::Refused(Reason::EntryCapacity) => {
-                CliError::failure(line)
-            }
-            NodeError::Refused(_) => CliError::usage(line),
-        }
-    };
     for (key, value) in &settings.set {
-        node.try_set(key.as_str(), value.clone()).await.map_err(error)?;
+        node.try_set(key.as_str(), value.clone()).await.map_err(write_error)?;
     }
     for (key, value) in &settings.register {
-        node.try_register(key.as_str(), value.clone()).await.map_err(error)?;
+        node.try_register(key.as_str(), value.clone()).await.map_err(write_error)?;
     }
     Ok(())
+}
+
+pub(super) fn write_error(error: WriteError) -> CliError {
+    let mut line = flag_names::translate(&error.to_string());
+    if let NodeError::Refused(reason) = error.kind {
+        line += &format!(" ({reason})");
+    }
+    match error.kind {
+        // A later start can succeed if keys are deleted in the meantime.
+        NodeError::Stopped | NodeError::Refused(Reason::EntryCapacity) => CliError::failure(line),
+        NodeError::Refused(_) => CliError::usage(line),
+    }
 }

@@ -52,7 +52,7 @@ final class RunCommand {
         }
     }
 
-    static void run(Options options, PrintStream out) throws UsageException, IOException, InterruptedException {
+    static String id(Options options) throws UsageException {
         String given = options.text("id", null);
         boolean isEncrypted = options.has("key-file");
         if (given == null) {
@@ -62,7 +62,12 @@ final class RunCommand {
                     .findFirst()
                     .orElse("--id is missing, and MUMBAI_GOSSIP_ID is not set; see --help"));
         }
-        String id = given.equals("@hostname") ? hostname() : given;
+        return given.equals("@hostname") ? hostname() : given;
+    }
+
+    /** Starts the log, and returns a node with its writes queued. */
+    static MumbaiGossipProtocol prepare(String id, Options options) throws UsageException, IOException {
+        boolean isEncrypted = options.has("key-file");
         ProcessLog.start(id, options.text("log", "info"), options.text("log-format", "text"));
         for (Misplaced misplaced : options.misplaced()) {
             if (misplaced.disablesEncryption(isEncrypted)) {
@@ -84,6 +89,12 @@ final class RunCommand {
             }
             throw new UsageException(e.getMessage());
         }
+        return node;
+    }
+
+    static void run(Options options, PrintStream out) throws UsageException, IOException, InterruptedException {
+        String id = id(options);
+        MumbaiGossipProtocol node = prepare(id, options);
         System.Logger background = new BackgroundLogger(RunCommand.class);
         AtomicBoolean hasStarted = new AtomicBoolean();
         AtomicBoolean isLeaving = new AtomicBoolean();
@@ -154,12 +165,8 @@ final class RunCommand {
     }
 
     /** The logger is no constant, because the log starts after this class loads. */
-    private static void log(System.Logger.Level level, String text) {
-        System.getLogger(RunCommand.class.getName()).log(level, text);
-    }
-
     private static void warn(String text) {
-        log(System.Logger.Level.WARNING, text);
+        System.getLogger(RunCommand.class.getName()).log(System.Logger.Level.WARNING, text);
     }
 
     private static void start(MumbaiGossipProtocol node) throws UsageException, IOException {
@@ -203,14 +210,12 @@ final class RunCommand {
             address(seed, (host, port) -> seed(config, host, port));
         }
         if (options.has("advertise")) {
-            String advertised = options.text("advertise", null);
-            boolean isHost = advertised.endsWith("]") || advertised.indexOf(':') < 0 || isV6(advertised);
-            address(isHost ? advertised + ":0" : advertised, config::advertise);
+            advertised(options.text("advertise", null), config::advertise);
         }
         return config.build();
     }
 
-    private static Map<Parameter, Long> parameters(Options options) throws UsageException {
+    static Map<Parameter, Long> parameters(Options options) throws UsageException {
         Map<Parameter, Long> parameters = new EnumMap<>(Parameter.class);
         for (Parameter parameter : Parameter.values()) {
             parameters.put(parameter, options.number(parameter.flag(), parameter.defaultValue()));
@@ -226,7 +231,7 @@ final class RunCommand {
         }
     }
 
-    private static Plain plain(String name) throws UsageException {
+    static Plain plain(String name) throws UsageException {
         for (Plain plain : Plain.values()) {
             if (plain.name().toLowerCase(Locale.ROOT).equals(name)) {
                 return plain;
@@ -240,14 +245,20 @@ final class RunCommand {
         return !text.startsWith("[") && text.indexOf(':') != text.lastIndexOf(':');
     }
 
-    private static void address(String text, BiFunction<String, Integer, Object> use) throws UsageException {
+    /** Reads an address whose port is optional. */
+    static <T> T advertised(String text, BiFunction<String, Integer, T> use) throws UsageException {
+        boolean isHost = text.endsWith("]") || text.indexOf(':') < 0 || isV6(text);
+        return address(isHost ? text + ":0" : text, use);
+    }
+
+    private static <T> T address(String text, BiFunction<String, Integer, T> use) throws UsageException {
         int colon = text.lastIndexOf(':');
         try {
             String host = text.substring(0, colon);
             if (!HOST.matcher(host).matches()) {
                 throw new NumberFormatException();
             }
-            use.apply(host, Integer.parseInt(text.substring(colon + 1)));
+            return use.apply(host, Integer.parseInt(text.substring(colon + 1)));
         } catch (IndexOutOfBoundsException | NumberFormatException e) {
             throw new UsageException(text + " is not HOST:PORT such as 127.0.0.1:9100 or [::1]:9100");
         }
