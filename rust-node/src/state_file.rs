@@ -207,6 +207,20 @@ impl StateFile {
     }
 }
 
+/// Reports what a start would find in a directory, without changing or locking it.
+#[cfg(feature = "cli")]
+pub(crate) fn inspect(directory: &Path, cluster: &str) -> Result<(), StateError> {
+    warn_if_unexpanded(directory);
+    let path = directory.join("state.json");
+    if let Some(text) = read_text(&path)?
+        && parse(&path, &text, cluster)?.is_none()
+    {
+        let (path, cause) = (path.display(), describe_damage(&text));
+        tracing::warn!("{path} is invalid, so the node would start without it: {cause}");
+    }
+    Ok(())
+}
+
 /// `None` if there is no file.
 fn read_text(path: &Path) -> Result<Option<Vec<u8>>, StateError> {
     match fs::read(path) {

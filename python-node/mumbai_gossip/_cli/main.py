@@ -1,4 +1,4 @@
-"""The command line: `run`, `keygen`, `decode` and `demo`.
+"""The command line: `run`, `validate`, `keygen`, `decode` and `demo`.
 
 Exit status: 0 for success, 1 for an error of this host, 2 for wrong usage. Errors are one line.
 """
@@ -18,6 +18,7 @@ from .decode import decode_lines
 from .demo import mumbai_distributed_system_demo
 from .options import OPTIONS
 from .run import run
+from .validate import validate
 
 
 class _Parser(argparse.ArgumentParser):
@@ -41,6 +42,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
         command = options.pop("command")
         if command == "run":
             run(options)
+        elif command == "validate":
+            validate(options)
         elif command == "keygen":
             from .._wire.sealed import new_key
 
@@ -67,11 +70,16 @@ def _parser() -> argparse.ArgumentParser:
     )
     top.add_argument("--version", action="version", version=f"mumbai-gossip {__version__} (Python)")
     commands = top.add_subparsers(dest="command", required=True, metavar="COMMAND", parser_class=_Parser)
-    about = "run a node; on SIGINT, SIGTERM or SIGHUP, leave the cluster and exit"
-    run = commands.add_parser("run", help=about, description=about)
-    run.add_argument("--config", metavar="FILE", help="TOML file with these settings in snake_case; flags override it")
-    for name, option in OPTIONS.items():
-        option.add_to(run, name)
+    for command, about in (
+        ("run", "run a node; on SIGINT, SIGTERM or SIGHUP, leave the cluster and exit"),
+        ("validate", "check the settings of `run` and print them, without starting a node"),
+    ):
+        flags = commands.add_parser(command, help=about, description=about)
+        flags.add_argument(
+            "--config", metavar="FILE", help="TOML file with these settings in snake_case; flags override it"
+        )
+        for name, option in OPTIONS.items():
+            option.add_to(flags, name)
     commands.add_parser("keygen", help="print a new encryption key, as a line for `run --key-file`")
     decode = commands.add_parser("decode", help="read one hexadecimal datagram per line, and print each as JSON")
     OPTIONS["legacy"].add_to(decode, "legacy")

@@ -73,7 +73,7 @@ def _flag_name(parameter: str) -> str:
     return parameter + ("_ms" if is_time else "")
 
 
-_PARAMETERS = {_flag_name(name): name for name in RANGES}
+PARAMETERS = {_flag_name(name): name for name in RANGES}
 _VALUE = "anything but JSON is a string; may be repeated"
 OPTIONS = {
     "id": Option(
@@ -102,7 +102,7 @@ OPTIONS = {
     "log_format": Option(str, "FORMAT", "log format: text, or json for one object per line [default: text]"),
     **{
         flag: Option(int, "N", f"{RANGES[name][2]} [default: {Parameters._field_defaults[name]}]", _number)
-        for flag, name in _PARAMETERS.items()
+        for flag, name in PARAMETERS.items()
     },
 }
 
@@ -126,7 +126,7 @@ def gather(options: dict[str, Any]) -> dict[str, Any]:
                 settings[name] = _read_flag(option, given, settings.get(name))
             except ValueError as why:
                 raise ValueError(f"--{name.replace('_', '-')} {why}") from None
-    parameters = {name: settings.pop(flag) for flag, name in _PARAMETERS.items() if flag in settings}
+    parameters = {name: settings.pop(flag) for flag, name in PARAMETERS.items() if flag in settings}
     try:
         return {**settings, "parameters": Parameters(**parameters)}
     except ConfigError as why:
@@ -135,7 +135,7 @@ def gather(options: dict[str, Any]) -> dict[str, Any]:
 
 def with_flags(message: str) -> str:
     """Replaces the parameter names in a library error with the flags that set them."""
-    for flag, name in _PARAMETERS.items():
+    for flag, name in PARAMETERS.items():
         message = re.sub(rf"(?<!\S){name}(?!\S)", "--" + flag.replace("_", "-"), message)
     return message
 

@@ -14,6 +14,8 @@ from typing import Any
 
 from .._api.arguments import split_address
 from .._api.node import ProductionGossipProtocol
+from .._runtime.event_log import EventLog
+from .._runtime.seeds import resolve
 from ..errors import Refused
 from ..parameters import ConfigError
 from .options import gather, nearly_json, with_flags
@@ -38,6 +40,16 @@ class StandaloneNode(ProductionGossipProtocol):
     """The node of the command line."""
 
     _logs_flags = True
+
+    def check(self) -> None:
+        """Raises what `start` would raise for these settings, without opening a port or changing a file."""
+        from .._runtime.state_file import inspect
+
+        with contextlib.closing(EventLog(self.node_id, names_flags=True)) as event_log:
+            resolve(self.host, self.port)
+            config = self._config(self.port or 1, self._open_key_file(self._key_file, event_log), event_log)
+            if self._state_dir is not None:
+                inspect(self._state_dir, config.cluster, event_log.warn)
 
     def log(self, text: str) -> None:
         """Logs in the background, because a blocked standard error must not keep the node from leaving."""

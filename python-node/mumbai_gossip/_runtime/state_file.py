@@ -146,6 +146,17 @@ def _warn_if_unexpanded(directory: str, warn: Callable[[str], None]) -> None:
         warn(f"the state directory is literally {directory}{advice}")
 
 
+def inspect(directory: str, cluster: str, warn: Callable[[str], None]) -> None:
+    """Reports what a start would find in a directory, without changing or locking it."""
+    _warn_if_unexpanded(directory, warn)
+    if os.path.isfile(directory):
+        raise ConfigError(f"{directory} is not a directory; use another state directory")
+    path = os.path.join(directory, "state.json")
+    data = _read(path)
+    if data is not None and _checked_fields(path, data, cluster) is None:
+        warn(f"{path} is invalid, so the node would start without it: {_describe_damage(data)}")
+
+
 class StateFile:
     """`state.json` in a directory of this node. A crash leaves the last complete file."""
 

@@ -22,12 +22,13 @@ mod systemd;
 mod table;
 #[cfg(unix)]
 mod tty;
+mod validate;
 
 use std::ffi::OsString;
 use std::io::{self, BufWriter, IsTerminal, Write};
 use std::process::ExitCode;
 
-use clap::{Arg, Command, FromArgMatches, value_parser};
+use clap::{Arg, ArgMatches, Command, FromArgMatches, value_parser};
 use clap_complete::Shell;
 
 use crate::terminal::report;
@@ -71,6 +72,11 @@ fn command() -> Command {
         .subcommand(
             Settings::arguments(Command::new("run"))
                 .about("Run a node; on SIGINT, SIGTERM or SIGHUP, leave the cluster and exit")
+                .long_about(None),
+        )
+        .subcommand(
+            Settings::arguments(Command::new("validate"))
+                .about("Check the settings of `run` and print them, without starting a node")
                 .long_about(None),
         )
         .subcommand(
@@ -118,8 +124,11 @@ fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Result<(), CliErro
         }
         Some(("run", arguments)) => {
             drop(output);
-            let flags = Settings::from_arg_matches(arguments).map_err(CliError::usage)?;
-            return run::run(flags.with_parameters(arguments).with_file()?);
+            return run::run(settings(arguments)?);
+        }
+        Some(("validate", arguments)) => {
+            let effective = validate::validate(&settings(arguments)?)?;
+            writeln!(output, "{effective:#}").and_then(|()| output.flush())
         }
         _ => commands::run(&matches, output)?,
     };
@@ -128,6 +137,11 @@ fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Result<(), CliErro
         Err(why) if why.kind() != io::ErrorKind::BrokenPipe => Err(CliError::failure(why)),
         _ => Ok(()),
     }
+}
+
+fn settings(arguments: &ArgMatches) -> Result<Settings, CliError> {
+    let flags = Settings::from_arg_matches(arguments).map_err(CliError::usage)?;
+    flags.with_parameters(arguments).with_file()
 }
 
 /// Reduces one of clap's messages to its first paragraph and its first tip.

@@ -71,15 +71,15 @@ fn shorten(key: &str) -> String {
 }
 
 /// A write, as far as its error message needs to know it.
-pub(super) struct Attempt<'a> {
-    pub(super) key: String,
-    pub(super) value: &'a Value,
-    pub(super) node_id: &'a str,
-    pub(super) is_registration: bool,
+pub(crate) struct Attempt<'a> {
+    pub(crate) key: String,
+    pub(crate) value: &'a Value,
+    pub(crate) node_id: &'a str,
+    pub(crate) is_registration: bool,
 }
 
 impl Attempt<'_> {
-    pub(super) fn failed(self, kind: NodeError) -> WriteError {
+    pub(crate) fn failed(self, kind: NodeError) -> WriteError {
         let problem = match kind {
             NodeError::Stopped => kind.to_string(),
             NodeError::Refused(reason) => {

@@ -13,6 +13,8 @@ mod task;
 mod traffic;
 mod workers;
 
+#[cfg(feature = "cli")]
+pub(crate) use error::Attempt;
 pub(crate) use rate_limit::Interval;
 pub(crate) use workers::Worker;
 

@@ -21,6 +21,7 @@ mod restart;
 mod terminal;
 #[cfg(unix)]
 mod tokens;
+mod validate;
 
 use std::time::{Duration, Instant};
 

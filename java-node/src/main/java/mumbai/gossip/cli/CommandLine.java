@@ -26,6 +26,7 @@ public final class CommandLine {
             usage: java -jar mumbai-gossip.jar COMMAND
 
               run        run a node; on SIGINT, SIGTERM or SIGHUP, leave the cluster and exit
+              validate   check the settings of run and print them, without starting a node
               keygen     print a new encryption key, as a line for run --key-file
               decode     read one hexadecimal datagram per line, and print each as JSON;
                          with --legacy, also accept version 0 messages
@@ -33,7 +34,7 @@ public final class CommandLine {
               --version  print the version
               --help     print this help
 
-            Flags of run, with defaults in brackets:
+            Flags of run and validate, with defaults in brackets:
 
             """;
 
@@ -74,11 +75,12 @@ public final class CommandLine {
         String command = wantsHelp ? "--help" : arguments.isEmpty() ? "" : arguments.get(0);
         List<String> rest = arguments.isEmpty() ? arguments : arguments.subList(1, arguments.size());
         boolean legacy = command.equals("decode") && rest.equals(List.of("--legacy"));
-        if (!rest.isEmpty() && !legacy && !command.equals("run") && !command.equals("--help")) {
+        if (!rest.isEmpty() && !legacy && !List.of("run", "validate", "--help").contains(command)) {
             throw new UsageException(command + " takes no argument " + rest.get(0) + "; see --help");
         }
         switch (command) {
             case "run" -> RunCommand.run(Options.parse(rest, System.getenv()), out);
+            case "validate" -> ValidateCommand.run(Options.parse(rest, System.getenv()), out);
             case "decode" -> decode(in, out, new Codec(null, legacy));
             case "keygen" -> out.println(Keyring.generate());
             case "demo" -> MumbaiGossipProtocol.mumbaiEnterpriseDemo();

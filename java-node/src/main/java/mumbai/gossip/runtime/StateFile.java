@@ -102,9 +102,28 @@ public final class StateFile implements Closeable {
         touch();
     }
 
+    /** Reports what a start would find in a directory, without changing or locking it. */
+    public static void inspect(Path directory, String cluster) throws IOException {
+        warnIfUnexpanded(directory);
+        if (Files.isRegularFile(directory)) {
+            throw new IllegalArgumentException(directory + " is not a directory; use a writable state directory");
+        }
+        Path path = directory.resolve("state.json");
+        try {
+            if (Files.exists(path)) {
+                parse(path, cluster, new ArrayList<>());
+            }
+        } catch (RefusedException e) {
+            LOGGER.log(
+                    System.Logger.Level.WARNING,
+                    path + " is invalid, so the node would start without it: " + e.explanation());
+        }
+    }
+
     private static void warnIfUnexpanded(Path directory) {
         LiteralPath.shellAdvice(directory.toString())
-                .ifPresent(advice -> LOGGER.log(System.Logger.Level.WARNING, "the state directory is literally " + directory + advice));
+                .ifPresent(advice -> LOGGER.log(
+                        System.Logger.Level.WARNING, "the state directory is literally " + directory + advice));
     }
 
     /** Notes in the time of the lock file that the node runs. */
@@ -214,7 +233,8 @@ public final class StateFile implements Closeable {
      * @param skipped gets the invalid entries and members, each with the reason
      * @throws RefusedException when the file is invalid
      */
-    private static Snapshot parse(Path path, String cluster, List<String> skipped) throws IOException, RefusedException {
+    private static Snapshot parse(Path path, String cluster, List<String> skipped)
+            throws IOException, RefusedException {
         // Unlike Files, this class says in words why it fails.
         try (Reader in = new BufferedReader(
                 new InputStreamReader(new FileInputStream(path.toFile()), StandardCharsets.UTF_8.newDecoder()))) {
@@ -242,7 +262,9 @@ public final class StateFile implements Closeable {
                     && json.path("entries").isObject()
                     && found != null;
             if (!isValid) {
-                throw new RefusedException(Reason.JSON_SYNTAX, "it needs the fields version, cluster, updated, members and entries, each once and valid");
+                throw new RefusedException(
+                        Reason.JSON_SYNTAX,
+                        "it needs the fields version, cluster, updated, members and entries, each once and valid");
             }
             if (!found.equals(cluster)) {
                 throw new IllegalArgumentException(

@@ -354,7 +354,12 @@ class CommandLineTest {
     }
 
     @ParameterizedTest
-    @ValueSource(strings = {"[register.'api/1']\nhost = 'h'\nport = 1", "[metadata]\ncluster = 'c'\nkey_field = 1", "port = 1\n[metadata]\nport = 2"})
+    @ValueSource(
+            strings = {
+                "[register.'api/1']\nhost = 'h'\nport = 1",
+                "[metadata]\ncluster = 'c'\nkey_field = 1",
+                "port = 1\n[metadata]\nport = 2"
+            })
     void aCorrectFileHasNoMisplacedSetting(String text, @TempDir Path folder) throws Exception {
         assertEquals(List.of(), misplaced(folder, text));
     }
@@ -387,6 +392,33 @@ class CommandLineTest {
     @Test
     void seedsWithCommasGetTheAdviceToRepeatTheFlag() {
         assertAdvises("repeat --seed", "--seed", "127.0.0.1:1,127.0.0.1:2");
+    }
+
+    @Test
+    void validSettingsArePrintedWithoutSecretsAndWithoutUsingThePortOrTheDirectory(@TempDir Path folder)
+            throws IOException {
+        Path state = folder.resolve("state");
+        try (DatagramSocket taken = new DatagramSocket(0, InetAddress.getLoopbackAddress())) {
+            String port = "--port=" + taken.getLocalPort();
+            assertEquals(0, run("", "validate", "--id=a", port, "--set=k=secret", "--state-dir=" + state));
+        }
+        assertTrue(answers().contains("  \"set\" : [ \"k\" ],"), answers()::toString);
+        assertFalse(Files.exists(state));
+    }
+
+    @Test
+    void validateRefusesWhatRunRefuses(@TempDir Path folder) throws IOException {
+        Files.writeString(folder.resolve("state.json"), "{\"version\":2}");
+        for (String flag : List.of(
+                "--host=0.0.0.0",
+                "--fanout=0",
+                "--seed=x",
+                "--key-file=~/none",
+                "--plain=send",
+                "--state-dir=" + folder)) {
+            assertEquals(2, run("", "validate", "--id=a", flag), flag);
+        }
+        assertEquals(List.of(), answers());
     }
 
     @Test
