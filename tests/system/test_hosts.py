@@ -65,8 +65,7 @@ def test_register_returns_to_its_first_agent_without_a_gap(cluster: Site, outage
     agent.send_signal(outage)
     try:
         until_listed(cluster, "passing", FALLBACK)
-        if outage != signal.SIGSTOP:
-            wait_until("the agent is DEAD", lambda: "DEAD" in get(cluster.url(OBSERVER, "/members")))
+        wait_until("the agent is DEAD", lambda: "DEAD" in get(cluster.url(OBSERVER, "/members")))
     finally:
         agent.send_signal(signal.SIGCONT)
     if outage != signal.SIGSTOP:

@@ -49,7 +49,14 @@ impl Renewals {
     /// Deletes the registrations that were not renewed in time.
     pub(super) async fn expire(&self, directory: &Directory, own_id: &str) {
         loop {
+            let wake = Instant::now() + INTERVAL;
             sleep(INTERVAL).await;
+            // A frozen agent could take no renewals, and may not know yet that a key has moved to
+            // a fallback agent.
+            let pause = wake.elapsed();
+            if pause > INTERVAL {
+                self.lock().values_mut().for_each(|end| *end += pause);
+            }
             for key in self.due() {
                 // A renewal may have come meanwhile. One that comes later finds the key deleted.
                 if self.take(&key) {
