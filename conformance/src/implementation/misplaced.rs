@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Mutex;
 
+use mumbai_gossip::cli::sections::section_keys;
 use serde::de::DeserializeOwned;
 use toml::de::DeTable;
 
@@ -30,26 +31,16 @@ pub(crate) fn has_warned(about: &str) -> bool {
     lock(&WARNED).iter().any(|warning| warning.contains(about))
 }
 
-/// Returns the misplaced keys by line number. A key counts only if appending a line could have put
-/// it there, so it starts its line and is not in an inline table.
+/// Returns the misplaced keys by line number.
 fn find(text: &str, fields: &[&str], free_form: &[&str]) -> BTreeMap<usize, String> {
-    let mut found = BTreeMap::new();
-    let Ok(file) = DeTable::parse(text) else { return found };
-    let mut tables = vec![(file.get_ref(), false)];
-    while let Some((table, is_free_form)) = tables.pop() {
-        for (key, value) in table {
-            let name = key.get_ref().as_ref();
-            let before = text[..key.span().start].trim_end_matches([' ', '\t']);
-            if is_free_form && before.ends_with('\n') && fields.contains(&name) {
-                found.insert(before.lines().count() + 1, name.to_owned());
-            }
-            let items = value.get_ref().as_array().into_iter().flat_map(|items| items.iter());
-            let sections = items.chain([value]).filter(|it| !text[it.span()].starts_with('{'));
-            let inner = sections.filter_map(|it| it.get_ref().as_table());
-            tables.extend(inner.map(|inner| (inner, is_free_form || free_form.contains(&name))));
-        }
-    }
-    found
+    let Ok(file) = DeTable::parse(text) else { return BTreeMap::new() };
+    section_keys(text, file.get_ref())
+        .into_iter()
+        .filter(|it| {
+            fields.contains(&it.key) && it.section.iter().any(|name| free_form.contains(name))
+        })
+        .map(|it| (it.line, it.key.to_owned()))
+        .collect()
 }
 
 /// An error that keeps the field names which serde offers instead of an unknown field.
@@ -88,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn other_tables_inline_tables_and_strings_may_have_the_name_of_a_field() {
+    fn a_field_name_in_an_inline_table_a_fixed_table_or_a_string_gets_no_warning() {
         assert!(lines("value = {\nloss = 1,\n}\nevents = [{ value = {\nloss = 1 } }]").is_empty());
         assert!(lines("value = { loss = 1 }\n[[events]]\nloss = 1").is_empty());
         assert!(lines("[value]\ntext = '''\nloss = 1\n'''\n# loss = 1").is_empty());

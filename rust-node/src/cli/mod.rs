@@ -15,6 +15,7 @@ mod init;
 mod log;
 mod register;
 mod run;
+pub mod sections;
 mod settings;
 mod shell;
 mod signals;

@@ -1,11 +1,10 @@
 //! Finds settings that stand below a `[section]`, where TOML takes them for data.
 
-use std::collections::BTreeMap;
-
 use clap::{Arg, Command};
 use toml::de::DeTable;
 
 use super::Settings;
+use crate::cli::sections::section_keys;
 
 /// A key that has the name of a setting, but that TOML assigns to the `[section]` above it.
 #[derive(Debug)]
@@ -53,37 +52,18 @@ fn is_usual_data(section: &[&str], key: &str) -> bool {
     }
 }
 
-/// The keys in sections that look like a setting which the file lacks. A key counts only if
-/// appending a line could have put it there, so it starts its line and is not in an inline table.
+/// The keys in sections that look like a setting which the file lacks.
 pub(super) fn find_misplaced(path: &str, text: &str) -> Vec<Misplaced> {
     let Ok(file) = DeTable::parse(text) else { return Vec::new() };
     let command = Settings::arguments(Command::new(""));
     let flags = command.get_arguments().filter_map(Arg::get_long).filter(|flag| *flag != "config");
     let mut unset: Vec<_> = flags.map(|flag| flag.replace('-', "_")).collect();
     unset.retain(|name| file.get_ref().keys().all(|key| key.get_ref() != name));
-    let mut found = BTreeMap::new();
-    let mut values: Vec<_> =
-        file.get_ref().iter().map(|(key, value)| (vec![&**key.get_ref()], value)).collect();
-    while let Some((section, value)) = values.pop() {
-        if text[value.span()].starts_with('{') {
-            continue;
-        }
-        let items = value.get_ref().as_array().into_iter().flat_map(|items| items.iter());
-        values.extend(items.map(|item| (section.clone(), item)));
-        for (key, value) in value.get_ref().as_table().into_iter().flatten() {
-            let before = text[..key.span().start].trim_end_matches([' ', '\t']);
-            let key = &**key.get_ref();
-            if before.ends_with('\n')
-                && unset.contains(&setting_name(key))
-                && !is_usual_data(&section, key)
-            {
-                found.insert(before.lines().count() + 1, key.to_owned());
-            }
-            values.push(([&section[..], &[key]].concat(), value));
-        }
-    }
-    let place = |line| format!("{path}: line {line}");
-    found.into_iter().map(|(line, key)| Misplaced { place: place(line), key }).collect()
+    section_keys(text, file.get_ref())
+        .into_iter()
+        .filter(|it| unset.contains(&setting_name(it.key)) && !is_usual_data(&it.section, it.key))
+        .map(|it| Misplaced { place: format!("{path}: line {}", it.line), key: it.key.to_owned() })
+        .collect()
 }
 
 #[cfg(test)]
