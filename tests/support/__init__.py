@@ -83,7 +83,10 @@ def run(
     return result
 
 
-_PORTS = iter(random.sample(range(10_000, 30_000), 20_000))
+# Each pytest worker has its own ports, because a port looks free until its node has started.
+_WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
+_OWN_PORTS = range(10_000 + _WORKER, 30_000, int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1")))
+_PORTS = iter(random.sample(_OWN_PORTS, len(_OWN_PORTS)))
 
 
 def free_port() -> int:
