@@ -1,4 +1,4 @@
--- A Wireshark dissector for the Mumbai Gossip Protocol. docs/observe.md lists its fields and its limits.
+-- A Wireshark dissector for the Mumbai Gossip Protocol. README.md lists its fields and its limits.
 --
 --     wireshark -X lua_script:mumbai-gossip.lua capture.pcap
 --

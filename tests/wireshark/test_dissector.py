@@ -17,6 +17,7 @@ from support import ROOT, SUITE, built, require, run
 
 DISSECTOR = "spec/wireshark/mumbai-gossip.lua"
 MANUAL = (ROOT / "docs/observe.md").read_text("utf-8").partition("## Read a capture in Wireshark")[2].split("\n## ")[0]
+REFERENCE = (ROOT / "spec/wireshark/README.md").read_text("utf-8")
 NOW_MS = 1_760_000_000_000
 PORT = 9100
 DECODE_AS = ("-d", f"udp.port=={PORT},mgp")
@@ -278,7 +279,7 @@ def test_the_manual_lists_every_field_and_its_filters_select_what_it_says(direct
         b'{"type":"GOSSIP","senderId":"old","timestamp":1,"data":{}}',
         message(data={"localData": {"k": None}}),
     ])  # fmt: skip
-    filters = re.findall(r"^\| `(mgp\..*?)` \|", MANUAL, re.MULTILINE)
+    filters = re.findall(r"^\| `(mgp\..*?)` \|", REFERENCE, re.MULTILINE)
     # Starting tshark is slow, so one expression checks that each filter matches its own datagram and no other.
     own = [f"(frame.number == {number} && ({it}))" for number, it in enumerate(filters, 1)]
     foreign = [f"(frame.number != {number} && ({it}))" for number, it in enumerate(filters, 1)]
@@ -286,7 +287,7 @@ def test_the_manual_lists_every_field_and_its_filters_select_what_it_says(direct
     assert tshark(directory, "-Y", expression, "-T", "fields", "-e", "frame.number").split() == list("1234567")
     fields = re.findall(r'^  \{ "([\w.]+)", ', (ROOT / DISSECTOR).read_text("utf-8"), re.MULTILINE)
     assert fields
-    assert [field for field in fields if f"`{field}`" not in MANUAL] == []
+    assert [field for field in fields if f"`{field}`" not in REFERENCE] == []
 
 
 def test_the_commands_of_the_manual_show_every_datagram_of_an_interop_capture(directory):

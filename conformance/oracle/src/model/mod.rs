@@ -11,7 +11,7 @@
 //! | `freedoms` | each choice that the model leaves to the node, with the sentence that grants it |
 //! | `steps` | the order in which one request is applied to the state and checked |
 //!
-//! Each rule is a [`Check`], named after its requirement. `CONTRIBUTING.md` explains how to add
+//! Each rule is a [`Check`], named after its requirement. The crate's README explains how to add
 //! one.
 
 mod checks;

@@ -1,7 +1,7 @@
 //! The checks that may fail a run.
 
 /// The checks about a MUST that fire for a planted fault, and that raise no false alarm on the
-/// reference nodes or on the permitted variants. Every other check only warns, and `docs/model.md`
+/// reference nodes or on the permitted variants. Every other check only warns, and the README
 /// says why.
 ///
 /// Before you list a check or make a listed one stricter, run `sequences --time 5m` and
