@@ -596,7 +596,7 @@ fn faults_of_the_python_node_that_show_in_traffic_are_named() {
     assert_none("faults are not named", &wrong.into_iter().flatten().collect::<Vec<_>>());
 }
 
-/// Prints a line for each fault. It takes minutes; docs/observe.md has the command.
+/// Prints a line for each fault. It takes minutes; audit/README.md has the command.
 #[test]
 #[ignore = "a measurement of all faults"]
 fn all_faults() {
