@@ -90,7 +90,7 @@ jobs:
       matrix:
         cases: ["MGP1-FRM-*", "MGP1-LIV-00*"]
     steps:
-      # As docs/ci.md shows it: a copy at one commit, beside the node.
+      # As docs/test-your-node.md shows it: a copy at one commit, beside the node.
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false, ref: "${{ github.sha }}", path: mumbai-gossip }
       - name: Rust, and a node

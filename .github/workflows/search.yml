@@ -1,6 +1,6 @@
 name: search
 
-# Random schedules of faults (docs/scenarios.md) and generated sequences (docs/model.md), with new random seeds each day.
+# Random schedules of faults and generated sequences (docs/search.md), with new random seeds each day.
 on:
   schedule:
     - cron: "47 4 * * *"

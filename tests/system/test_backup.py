@@ -1,4 +1,4 @@
-"""Runs the backup and restore commands of docs/operating.md."""
+"""Runs the backup and restore commands of docs/deploy.md."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ ENTRIES = {"a b/é?": 'two "quoted"\nlines \\', "object": {"port": [80, None]}}
 def test_a_backup_restores_a_running_cluster_and_a_lost_one(site: Site) -> None:
     require("jq", "curl")
     port = site.agents[0][1]
-    section = (ROOT / "docs/operating.md").read_text().split("\n## Back up and restore\n")[1].split("\n## ")[0]
+    section = (ROOT / "docs/deploy.md").read_text().split("\n## Back up and restore\n")[1].split("\n## ")[0]
     section = section.replace("/var/lib/mumbai-gossip", "state").replace("localhost:7100", f"127.0.0.1:{port}")
     back_up, roll_back = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
 

@@ -24,9 +24,17 @@ fn the_command_reference_is_current() {
 }
 
 #[test]
+fn the_options_of_the_audit_are_current() {
+    let mut suite = Cli::command();
+    suite.build();
+    let rows = option_rows(suite.find_subcommand("audit").unwrap());
+    check_page("conformance/audit/README.md", &[("options", table(&["Option", "Effect"], rows))]);
+}
+
+#[test]
 fn the_placeholder_reference_is_current() {
     check_page(
-        "docs/placeholders.md",
+        "docs/implementation-file.md",
         &[("placeholders", placeholder_table()), ("expansions", expansion_table())],
     );
 }
@@ -92,8 +100,11 @@ fn commands() -> String {
     blocks.join("\n\n")
 }
 
+/// Returns the commands for users. `audit` is for contributors, and has its own page.
 fn subcommands(command: &Command) -> impl Iterator<Item = &Command> {
-    command.get_subcommands().filter(|inner| inner.get_name() != "help" && !inner.is_hide_set())
+    command
+        .get_subcommands()
+        .filter(|inner| !matches!(inner.get_name(), "help" | "audit") && !inner.is_hide_set())
 }
 
 /// Returns the Markdown blocks that describe a command and its subcommands.
@@ -120,7 +131,7 @@ fn section(command: &Command, name: &str, shared: &[SharedOptions]) -> Vec<Strin
     if !links.is_empty() {
         blocks.push(format!("Shared options: {}.", links.join(", ")));
     }
-    // The placeholders have their own page.
+    // The placeholders are listed with the implementation file.
     let notes = command.get_after_help().map(ToString::to_string).unwrap_or_default();
     let notes = notes.replace(&placeholders::help(), "");
     if !notes.trim().is_empty() {

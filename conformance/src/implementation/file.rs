@@ -465,7 +465,8 @@ mod tests {
 
     #[test]
     fn the_manual_documents_every_field_of_an_implementation_file() {
-        let rows = REFERENCE.lines().filter_map(|line| line.strip_prefix("| `")?.split_once('`'));
+        let (fields, _) = REFERENCE.split_once("## Placeholders").unwrap();
+        let rows = fields.lines().filter_map(|line| line.strip_prefix("| `")?.split_once('`'));
         assert_eq!(
             rows.map(|(name, _)| name).collect::<Vec<_>>(),
             [field_names::<Fields>(), field_names::<Known>()].concat(),

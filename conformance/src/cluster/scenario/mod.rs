@@ -1,4 +1,4 @@
-//! The format of scenario files (docs/scenarios.md): a cluster, and the events that happen to it.
+//! The format of scenario files (docs/search.md): a cluster, and the events that happen to it.
 
 mod result;
 mod runner;
