@@ -45,6 +45,11 @@ const NOT_OVER_UDP: &[&str] = &[
     "MGP1-NET-002/probe-is-closed",
 ];
 
+/// The timelines of these requirements need `{dead_retention_ms}`, because no written case would
+/// notice that a node has another default.
+const ABOUT_DEAD_MEMBERS: [&str; 4] =
+    ["MGP1-LIV-016", "MGP1-LIV-024", "MGP1-REC-001", "MGP1-REC-008"];
+
 /// Returns the timelines that can be played over UDP.
 pub(crate) fn playable() -> Vec<Vector<Script>> {
     let mut vectors = load::<Script>().0;
@@ -92,9 +97,14 @@ impl Layout {
         observer: Option<SocketAddr>,
     ) -> Result<(Self, Script, NodeSettings), CaseError> {
         let (script, node) = (vector.data.at_addresses(moved), moved[&script::NODE]);
-        let settings = script
+        let mut settings = script
             .settings(node)
             .ok_or_else(|| CaseError::Invalid("an unknown parameter".to_owned()))?;
+        if let Some(timing) = settings.exact_timing
+            && ABOUT_DEAD_MEMBERS.contains(&vector.requirements[0].as_str())
+        {
+            settings.limits.push(("dead_retention_ms", timing.dead_retention));
+        }
         let seeds = Vec::from_iter(settings.seeds.iter().copied().filter(|seed| *seed != node));
         let has_leases =
             requirements::find(&vector.requirements[0]).is_some_and(|it| it.profile == "leases");
@@ -138,7 +148,9 @@ pub(crate) fn attempt(
     })?;
     match play.result {
         Ok(()) | Err(CaseError::Violated(_)) if play.lateness > MAX_LATENESS => {
-            Err(CaseError::disturbed(format!("delays of at most {MAX_LATENESS} ms")))
+            Err(CaseError::disturbed(format!(
+                "the node's datagrams within {MAX_LATENESS} ms; use an idle machine, or lower --jobs"
+            )))
         }
         Ok(()) if play.checks == 0 => Err(CaseError::Skipped(
             "no peer could see the state that the timeline expects".to_owned(),

@@ -133,7 +133,8 @@ impl Player<'_> {
         }
         for index in 0..self.vector.waits.len() {
             self.step = index;
-            self.play_step(index)?;
+            let result = self.play_step(index);
+            self.stage.check_answered().and(result)?;
             self.check_windows()?;
         }
         if let Some(last) = self.windows.last() {
@@ -141,6 +142,7 @@ impl Player<'_> {
             // A node that has been paused must first send what is overdue.
             self.stage.settle();
         }
+        self.stage.check_answered()?;
         self.check_windows()
     }
 
@@ -303,6 +305,12 @@ impl Player<'_> {
     ) -> Result<u64, CaseError> {
         // Without a visible sign, the step has to allow for the slowest correct node.
         let has_sign = is_visible(&Expect { not_sent: Vec::new(), ..expect.clone() });
+        // A slow reply must not be taken for a reply to the next input.
+        let reply_time = if self.vector.timeline.steps[self.step].receive.is_some() {
+            self.slack_after()
+        } else {
+            0
+        };
         let mut time = at;
         loop {
             let findings = self.look(&mut pending);
@@ -311,7 +319,8 @@ impl Player<'_> {
                 let expect = Expect { sent: expect.sent.clone(), ..Expect::default() };
                 self.check_window(&Window { step: self.step, expect, places, times }).is_ok()
             };
-            let is_waiting = time < at + within && !(has_sign && pending.is_empty() && is_sent());
+            let is_waiting = time < at + within && !(has_sign && pending.is_empty() && is_sent())
+                || time < at + reply_time && !is_sent();
             let is_over = time >= at + within + self.slack_after();
             if !is_waiting {
                 keep_contradicted(&mut pending, &findings);

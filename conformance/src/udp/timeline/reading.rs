@@ -112,7 +112,9 @@ pub(super) fn read(
         let Some((possible, evidence)) = reading.possible_values(stage, subject) else {
             return Finding::Invisible;
         };
-        let is_match = |value: &Value| pattern::matches(wanted, Some(value), "").is_ok();
+        let is_match = |value: &Value| {
+            pattern::matches(wanted, Some(value).filter(|it| !it.is_null()), "").is_ok()
+        };
         // Nothing shows whether a member that gets no GOSSIP is still listed.
         let is_exact = possible
             .iter()

@@ -6,17 +6,17 @@ use std::net::SocketAddr;
 
 use serde_json::{Value, json};
 
-use super::{Layout, Link};
+use super::{Layout, Link, MAX_LATENESS};
 use crate::oracle::{self, Decoded, Extensions, frame};
 use crate::spec::message::{envelope, with};
 use crate::udp::order::{HANDLING_TIME, barrier_address};
-use crate::verdict::{Direction, LoggedDatagram};
+use crate::verdict::{CaseError, Direction, LoggedDatagram, Violation};
 use crate::virtual_time::{SentDatagram, TimelinePeers};
 
 /// [`HANDLING_TIME`] in milliseconds.
 pub(super) const HANDLING: u64 = HANDLING_TIME.as_millis() as u64;
 /// How long the stage waits for the reply to one of its own questions, in milliseconds.
-const REPLY_TIMEOUT: u64 = 1_500;
+const REPLY_TIMEOUT: u64 = 5_000;
 /// After this many milliseconds, a question is sent again.
 const REPEAT_AFTER: u64 = 100;
 
@@ -57,7 +57,9 @@ pub(super) struct Stage<'a> {
     pub(super) planned: u64,
     /// The longest delay so far that was not planned.
     pub(super) lateness: u64,
-    /// The inputs and the replies to questions, which explain a failure.
+    /// A probe that the node never answered, although nothing had been late until then.
+    unanswered: Option<LoggedDatagram>,
+    /// The inputs, which explain a failure.
     pub(super) evidence: Vec<LoggedDatagram>,
 }
 
@@ -92,6 +94,7 @@ impl<'a> Stage<'a> {
             last_reply: None,
             planned: 0,
             lateness: 0,
+            unanswered: None,
             evidence: Vec::new(),
         }
     }
@@ -240,23 +243,39 @@ impl<'a> Stage<'a> {
         let (question, datagram) = ((source, id), message.to_string().into_bytes());
         self.link.send(source, &datagram);
         self.questions.insert(question.clone(), None);
-        Asked { question, datagram }
+        Asked { question, datagram, is_probe: kind != "SYNC" }
     }
 
     /// Waits for the replies to questions that must get one.
     pub(super) fn wait_for_replies(&mut self, asked: &[Asked]) {
-        let end = self.now() + REPLY_TIMEOUT;
+        let (asked_at, mut is_on_time) = (self.now(), self.lateness <= MAX_LATENESS);
         let is_open = |stage: &Self, it: &Asked| stage.reply(it).is_none();
-        loop {
-            self.run_until(self.now() + REPEAT_AFTER, |stage| {
-                !asked.iter().any(|it| is_open(stage, it))
-            });
+        while self.unanswered.is_none() {
+            let next = self.now() + REPEAT_AFTER;
+            self.run_until(next, |stage| !asked.iter().any(|it| is_open(stage, it)));
+            is_on_time &= self.now() <= next + MAX_LATENESS;
             let open = Vec::from_iter(asked.iter().filter(|it| is_open(self, it)));
-            if open.is_empty() || self.now() >= end {
+            if open.is_empty() || self.now() >= asked_at + REPLY_TIMEOUT {
+                let probe = open.iter().find(|it| it.is_probe && is_on_time);
+                self.unanswered = probe.map(|it| LoggedDatagram {
+                    at_ms: asked_at,
+                    direction: Direction::Received,
+                    peer: Some(it.question.0),
+                    bytes: it.datagram.clone(),
+                });
                 return;
             }
             open.into_iter().for_each(|it| self.link.send(it.question.0, &it.datagram));
         }
+    }
+
+    /// Fails if the node has ignored a probe. The wait for its answer then does not count as lateness.
+    pub(super) fn check_answered(&mut self) -> Result<(), CaseError> {
+        let Some(probe) = self.unanswered.take() else { return Ok(()) };
+        self.lateness = 0;
+        let actual = format!("none, although the probe was repeated for {REPLY_TIMEOUT} ms");
+        let violation = Violation::new("MGP1-LIV-001", "an answer to each probe", actual);
+        Err(Violation { evidence: vec![probe], ..violation }.into())
     }
 
     pub(super) fn reply(&self, asked: &Asked) -> Option<&SentDatagram> {
@@ -277,6 +296,7 @@ const QUESTION_PREFIX: &str = "ffffffffffff";
 pub(super) struct Asked {
     question: Question,
     datagram: Vec<u8>,
+    is_probe: bool,
 }
 
 impl Layout {

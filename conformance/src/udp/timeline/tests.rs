@@ -5,15 +5,16 @@ use std::net::SocketAddr;
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{Layout, Link, MAX_LATENESS, Play, Script, player};
-use crate::implementation::Adapter;
 use crate::implementation::adapter::in_process::RustInProcess;
+use crate::implementation::{Adapter, AdapterError};
 use crate::oracle::frame;
 use crate::spec::fixtures::Vector;
 use crate::spec::message::with;
 use crate::udp::timeline::playable;
+use crate::verdict::CaseError;
 use crate::virtual_time::{AdapterNode, Effects, Now};
 
 /// The wall clock at the node's start. It differs from that of the timelines, as in a real run.
@@ -146,4 +147,26 @@ fn a_correct_node_passes_every_playable_timeline_in_spite_of_delays() {
         problems.extend(problem.map(|problem| format!("{}: {problem}", vector.id)));
     }
     assert!(problems.is_empty(), "{}", problems.join("\n"));
+}
+
+/// The Rust node, which stops receiving after a second.
+struct Hanging(RustInProcess);
+
+impl Adapter for Hanging {
+    fn request(&mut self, mut body: Value) -> Result<Value, AdapterError> {
+        if body.get("datagram").is_some() && body["now"]["mono"].as_u64() >= Some(1_000) {
+            body["datagram"] = json!("");
+        }
+        self.0.request(body)
+    }
+}
+
+#[test]
+fn a_node_that_hangs_fails_instead_of_counting_as_late() {
+    let vector = playable().into_iter().find(|it| it.id == "MGP1-LIV-008/suspect").unwrap();
+    let play = play(&mut Hanging(RustInProcess::default()), &vector, 0, 0);
+    assert!(
+        matches!(play.result, Err(CaseError::Violated(it)) if it.requirement == "MGP1-LIV-001")
+    );
+    assert!(play.lateness <= MAX_LATENESS);
 }
