@@ -1,8 +1,13 @@
 //! Patterns that select cases.
 
 /// Whether the id of a case matches a pattern. `*` stands for any characters, and the id of a
-/// requirement matches all its cases.
+/// requirement matches all its cases. A pattern for a timeline also matches its case over UDP.
 pub fn matches(pattern: &str, id: &str) -> bool {
+    matches_id(pattern, id)
+        || id.strip_suffix(super::OVER_UDP).is_some_and(|it| matches_id(pattern, it))
+}
+
+fn matches_id(pattern: &str, id: &str) -> bool {
     let Some((first, rest)) = pattern.split_once('*') else {
         return id
             .strip_prefix(pattern)
@@ -30,6 +35,7 @@ mod tests {
     #[test]
     fn a_pattern_selects_by_stars_and_by_requirement() {
         assert!(matches("MGP1-FRM-*", "MGP1-FRM-010/leading-newline"));
+        assert!(matches("*/ping", "MGP1-LIV-001/ping/over-udp"));
         assert!(matches("*bomb*", "MGP1-FRM-010/bomb-1400"));
         assert!(matches("MGP1-FRM-010", "MGP1-FRM-010/leading-newline"));
         assert!(!matches("MGP1-FRM-01", "MGP1-FRM-010/leading-newline"));
