@@ -106,8 +106,12 @@ impl Row {
         let own = Vec::from_iter(all.iter().copied().filter(|case| fault.is_own_case(case)));
         let over_udp = fault.udp.is_none().then_some((Way::Udp(Base::Python), &own[..]));
         let slower = [(Way::Clusters, &own[..]), (Way::Adapter, &all)];
-        let trials = over_udp.into_iter().chain(slower.into_iter().filter(|_| !self.is_caught()));
-        let other_case = first_failure(repository, fault, trials)?.or(self.other_case);
+        let other_case = if self.is_caught() {
+            // A fault can keep the process from ever answering, which counts as a miss.
+            first_failure(repository, fault, over_udp).unwrap_or_default().or(self.other_case)
+        } else {
+            first_failure(repository, fault, over_udp.into_iter().chain(slower))?
+        };
         Ok(Self { other_case, ..self })
     }
 

@@ -40,8 +40,11 @@ fn outdated(repository: &Path, suite: &[Case]) -> Result<Vec<(&'static str, Stri
 
 /// Adds the unlisted ids to the list that ends the history, which is `added` of the last revision.
 fn with_new_cases<'a>(history: &str, ids: impl Iterator<Item = &'a str>) -> Result<String, String> {
+    let is_added =
+        history.rsplit_once(" = [").is_some_and(|(before, _)| before.ends_with("\nadded"));
+    let head = history.strip_suffix("]\n").filter(|head| is_added && head.ends_with('\n'));
     let head =
-        history.strip_suffix("]\n").ok_or(format!("{HISTORY} must end with the list `added`"))?;
+        head.ok_or(format!("{HISTORY} must end with `added`, with the `]` on a line of its own"))?;
     let listed = BTreeSet::from_iter(history.split('"'));
     let new = ids.filter(|id| !listed.contains(id)).map(|id| format!("    {id:?},\n"));
     Ok(format!("{head}{}]\n", String::from_iter(new)))

@@ -178,7 +178,7 @@ fn try_faults(audit: &Audit, repository: &Path) -> Result<Report, String> {
     }
     let rows = faults.iter().enumerate().map(|(index, fault)| row(index, fault, &findings));
     let mut misses = detection::read(repository)?;
-    misses.retain(|row| !audit.adapter && !row.is_caught_over_udp(&cases));
+    misses.retain(|row| !row.is_caught_over_udp(&cases));
     let problems = problems(&faults, &findings, &misses);
     Ok(Report {
         text: render(&faults, &findings, &problems),
@@ -270,9 +270,13 @@ fn results_of(findings: &Findings, index: usize) -> impl Iterator<Item = &FirstF
 
 /// Why the audit fails, in one line each.
 fn problems(faults: &[Fault], findings: &Findings, known_misses: &[Row]) -> Vec<String> {
+    let is_known_miss = |fault| known_misses.iter().any(|row| row.is_about(fault));
     let mut problems = Vec::new();
+    let has_adapter = findings.contains_key(&(Way::Adapter, None));
     for ((way, fault), found) in findings {
         match (fault, found) {
+            (Some(index), Err(_))
+                if *way == Way::Udp(Base::Python) && is_known_miss(&faults[*index]) => {}
             (_, Err(why)) => {
                 let name = fault.map_or("no fault", |index| &faults[index].name);
                 problems
@@ -286,7 +290,7 @@ fn problems(faults: &[Fault], findings: &Findings, known_misses: &[Row]) -> Vec<
     }
     for (index, fault @ Fault { name, survives, .. }) in faults.iter().enumerate() {
         let is_missed = results_of(findings, index).any(|found| !found.is_partial)
-            && !known_misses.iter().any(|row| row.is_about(fault));
+            && (has_adapter || !is_known_miss(fault));
         match (is_found(findings, index), survives) {
             (true, Some(_)) => problems.push(format!("`{name}` is found: remove its `survives`")),
             (false, None) if is_missed => problems.push(format!(

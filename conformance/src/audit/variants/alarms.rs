@@ -123,6 +123,11 @@ impl Alarm {
     fn of(outcome: &Outcome, effect: &str) -> Self {
         let violated = outcome.violated().iter().fold(String::new(), |text, id| text + ", " + id);
         let summary = format!("{effect}{violated}: {}", outcome.summary());
+        let retry = outcome
+            .retry
+            .as_ref()
+            .map(|it| format!(", but the first attempt {}", it.first_failure));
+        let summary = summary + &retry.unwrap_or_default();
         Self { case: Some(outcome.case.clone()), summary }
     }
 }
@@ -130,6 +135,9 @@ impl Alarm {
 fn is_alarm(outcome: &Outcome, group: &[&Variant]) -> bool {
     let is_ignored = |id: &&str| group.iter().any(|it| it.ignores.iter().any(|own| own == id));
     match outcome.status() {
+        // A retry would hide a race between a case and a concurrent variant. Larger groups run beside
+        // each other, so load causes their retries.
+        OutcomeStatus::Pass if group.len() == 1 => outcome.retry.is_some(),
         // The verdicts show whether a skipped case matters.
         OutcomeStatus::Pass | OutcomeStatus::Skipped => false,
         OutcomeStatus::Warning => !outcome.violated().iter().all(is_ignored),
