@@ -414,8 +414,10 @@ fn compresses() -> Case {
             let long =
                 |index: usize| entry(json!("x".repeat(500 + index)), wall_ms(), "compresses");
             let entries = (0..20).map(|index| (format!("long-{half}-{index}"), long(index)));
-            peer.send_entries(entries.collect());
+            harness.in_any_order(|| peer.send_entries(entries.collect()));
         }
+        // The entries may no longer be recent once they have settled.
+        harness.in_any_order(|| peer.probe("GOSSIP", json!({})))?;
         peer.probe("GOSSIP", json!({}))?;
         let advice = oracle::check_datagram(&long.bytes, &Sender::default(), None)?.advice;
         let (expected, actual) = advice.map(|it| (it.expected, it.actual)).unzip();

@@ -71,7 +71,7 @@ fn send_errors() -> Case {
             (SocketAddr::from((Ipv4Addr::new(127, 255, 255, 255), 9)), "[::1]:9");
         let check = |seeds: &[SocketAddr], named: &[&str]| {
             let listen = harness.free_address()?;
-            let seed = harness.peer("seed", listen)?;
+            let seed = harness.silent_peer("seed", listen)?;
             // The node keeps probing the addresses in these answers as candidates.
             seed.change(|it| it.heartbeats = named.iter().map(|address| (*address, 1)).collect());
             let seeds = [seeds, &[seed.address()]].concat();
@@ -81,8 +81,10 @@ fn send_errors() -> Case {
                 ..NodeSettings::default()
             })?;
             let Some(node) = node else { return Ok(None) };
-            expect("MGP1-LIV-014", "a probe to each seed")
-                .some(seed.wait_since(0, ReceivedDatagram::is_probe), "none")?;
+            expect("MGP1-LIV-014", "repeated probes to each silent seed")
+                .some(seed.wait_since(2, ReceivedDatagram::is_probe), "fewer than three")?;
+            seed.change(|it| it.answers = true);
+            harness.join(&seed)?;
             for address in named {
                 let ping = seed.message("PING", json!({"pingId": "unreachable"}));
                 seed.send_bytes(with(ping, "address", json!(address)).to_string().as_bytes());
@@ -179,16 +181,23 @@ fn each_start() -> Case {
         "does not seed its random generator, so that each start repeats the same `pingId`s",
     );
     case.conditional().over_udp(|harness| {
-        let first_probes = || -> Result<Vec<ReceivedDatagram>, CaseError> {
+        let start = || -> Result<UdpPeer, CaseError> {
             let listen = harness.free_address()?;
             let seed = harness.silent_peer("seed", listen)?;
             let seeds = vec![seed.address()];
-            harness.start_node(NodeSettings { listen, seeds, ..NodeSettings::default() })?;
-            expect("MGP1-LIV-014", "repeated probes to a silent seed")
-                .some(seed.wait_since(2, ReceivedDatagram::is_probe), "fewer than three")?;
-            Ok(seed.probes_since(0))
+            harness
+                .start_node(NodeSettings { listen, seeds, ..NodeSettings::default() })
+                .map(|_| seed)
         };
-        let (first, second) = (first_probes()?, first_probes()?);
+        let first_probes = |seed: UdpPeer| {
+            expect("MGP1-LIV-014", "repeated probes to a silent seed")
+                .some(seed.wait_since(2, ReceivedDatagram::is_probe), "fewer than three")
+                .map(|_| seed.probes_since(0))
+        };
+        // If both nodes start within one second, a random seed such as `time(NULL)` shows too.
+        harness.sleep_until(wall_ms().next_multiple_of(1_000) + 10);
+        let (first, second) = (start()?, start()?);
+        let (first, second) = (first_probes(first)?, first_probes(second)?);
         let id = |probe: &ReceivedDatagram| probe.get("data/pingId").to_string();
         let repeated = second.iter().find(|probe| first.iter().any(|it| id(it) == id(probe)));
         expect("MGP1-ENV-007", "other `pingId`s after each start")

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{Case, declare};
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
-use crate::spec::message::{entry, wall_ms};
+use crate::spec::message::{entry, wall_ms, with};
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
@@ -83,9 +83,11 @@ fn check_answer_has_newer_heartbeats(
         expect("MGP1-LIV-002", expected).that(is_right, data.to_string())?;
     }
     // No heartbeat is less than 1, so the traffic checker reports the member's heartbeat in the
-    // answer to this probe, although the probe seems to have been in transit for a second.
-    member.change(|behaviour| behaviour.clock -= 1_000);
-    member.probe("GOSSIP", json!({"heartbeats": {&address: 1}})).map(drop)
+    // answer to this probe, although the probe seems to have been in transit for ten seconds.
+    other.send("GOSSIP", json!({}));
+    let probe = member.message("GOSSIP", json!({"pingId": "delayed", "heartbeats": {&address: 1}}));
+    member.send_bytes(with(probe, "timestamp", json!(wall_ms() - 10_000)).to_string().as_bytes());
+    member.answer("delayed").map(drop)
 }
 
 fn unsolicited_answers() -> Case {
