@@ -233,7 +233,7 @@ impl Client {
         let mut request = Request::builder().method(method).uri(path).header(header::HOST, host);
         request = request.header(header::USER_AGENT, "mumbai-gossip");
         if let Some(token) = &self.token {
-            request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.as_str()));
+            request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.current()));
         }
         let request = request.body(Body::from(body.to_owned())).map_err(std::io::Error::other)?;
         let limit = if self.can_fail_over() { FAILOVER_TIMEOUT } else { RESPONSE_TIMEOUT };

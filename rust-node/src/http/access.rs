@@ -45,7 +45,7 @@ impl Access {
     pub(crate) fn new(full: Option<&Token>, read_only: Option<&Token>) -> Result<Self, String> {
         match (full, read_only) {
             (None, None) => Ok(Self::Local),
-            (Some(full), read_only) if read_only.map(Token::as_str) != Some(full.as_str()) => {
+            (Some(full), read_only) if read_only.map(Token::current) != Some(full.current()) => {
                 Ok(Self::Tokens { full: full.clone(), read_only: read_only.cloned() })
             }
             _ => Err("a read-only token needs a different token for writing; generate one with \
@@ -71,7 +71,7 @@ impl Access {
                 let given = Secret::of(without_comment(given));
                 let has = |it: &Token| {
                     scheme.eq_ignore_ascii_case("bearer")
-                        && Secret::of(&it.as_str()).matches(&given)
+                        && Secret::of(&it.current()).matches(&given)
                 };
                 let may_read = read_only.as_ref().is_some_and(has);
                 // The method decides, so that a new route is closed to the read-only token too.

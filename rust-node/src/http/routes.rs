@@ -427,7 +427,7 @@ mod tests {
         let status = async |method: &str, route: &str, token: &Token| {
             let path = route.split_once('{').map_or(route.into(), |(start, _)| format!("{start}x"));
             let request = hyper::Request::builder().method(method).uri(path);
-            let request = request.header("authorization", format!("Bearer {}", token.as_str()));
+            let request = request.header("authorization", format!("Bearer {}", token.current()));
             let request = request.extension(IpAddr::from([127, 0, 0, 1])).body(Body::from("2"));
             router.call(request.unwrap()).await.unwrap().status().as_u16()
         };

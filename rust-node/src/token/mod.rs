@@ -52,7 +52,7 @@ impl Token {
     }
 
     /// The current secret.
-    pub(crate) fn as_str(&self) -> Arc<str> {
+    pub(crate) fn current(&self) -> Arc<str> {
         Arc::clone(&self.lock())
     }
 

@@ -62,14 +62,14 @@ impl TokenFile {
 
     fn adopt(&self, text: &str, all: &[Token]) -> Result<Option<Doubt>, String> {
         let (secret, doubt) = parse(text)?;
-        if *self.token.as_str() == *secret {
+        if *self.token.current() == *secret {
             return Ok(None);
         }
         // A template that has lost its secret must not open the API to whoever knows the template.
         if let Some(doubt @ (Doubt::Comment | Doubt::Variable)) = doubt {
             return Err(doubt.to_string());
         }
-        if all.iter().any(|other| *other.as_str() == *secret) {
+        if all.iter().any(|other| *other.current() == *secret) {
             return Err("the read-only token must differ from the token for writing".to_owned());
         }
         *self.token.lock() = secret.into();
@@ -101,7 +101,7 @@ mod tests {
         let (path, mut file) = file_with(OLD);
         for (text, used) in [(&NEW[..16], OLD), (NEW, OLD), (NEW, NEW)] {
             fs::write(&path, text).unwrap();
-            assert_eq!((file.check(&[]), &*file.token.as_str()), (None, used));
+            assert_eq!((file.check(&[]), &*file.token.current()), (None, used));
         }
     }
 
@@ -114,7 +114,7 @@ mod tests {
             let (path, mut file) = file_with(OLD);
             text.map_or_else(|| fs::remove_file(&path), |text| fs::write(&path, text)).unwrap();
             let warnings = (0..4).filter_map(|_| file.check(&others)).count();
-            assert_eq!((warnings, &*file.token.as_str()), (1, OLD), "{text:?}");
+            assert_eq!((warnings, &*file.token.current()), (1, OLD), "{text:?}");
         }
     }
 }
