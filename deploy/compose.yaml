@@ -15,6 +15,8 @@ x-node: &node
     - --state-dir=/state
     - --http=[::]:7100
   restart: on-failure
+  # After a burst of writes, the handoff can take 20 seconds.
+  stop_grace_period: 25s
   # All nodes have this name, too, so each finds the others by it.
   networks: {default: {aliases: [gossip]}}
 

@@ -85,8 +85,8 @@ spec:
             matchLabels: *labels
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # A node ends within six seconds after --http-drain.
-      terminationGracePeriodSeconds: 15
+      # After a burst of writes, the handoff can take 20 seconds on top of --http-drain.
+      terminationGracePeriodSeconds: 30
   volumeClaimTemplates:
     - metadata:
         name: state
