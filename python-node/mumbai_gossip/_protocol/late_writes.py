@@ -30,6 +30,7 @@ class LateWrites:
         self._delivery = Delivery.CONFIRMED
         self._window_end = NEVER
         self._max_queued: int | None = None
+        self._has_late_write = False
 
     def limit(self, mono: Mono, queued: int) -> None:
         """Notes that a handover begins, with `queued` entries waiting for their broadcast."""
@@ -38,8 +39,13 @@ class LateWrites:
 
     def admit(self, mono: Mono, queued: int) -> Delivery:
         """Returns how a write is delivered now."""
+        self._has_late_write = self._max_queued is not None
         if self._max_queued is not None and queued >= self._max_queued:
             self._delivery = Delivery.UNSENT
         elif mono >= self._window_end and self._delivery is Delivery.CONFIRMED:
             self._delivery = Delivery.UNCONFIRMED
         return self._delivery
+
+    def expects_more(self, mono: Mono) -> bool:
+        """Returns whether a write has arrived during the handover, and there is still time for another."""
+        return self._has_late_write and mono < self._window_end

@@ -131,7 +131,8 @@ class Runtime:
         """
         if self._is_leave_cancelled or not self._is_handing_over:
             return True
-        if self.machine.has_unsent_entries and time.monotonic() < min(self._leave_deadlines):
+        must_wait = self.machine.has_unsent_entries or self.machine.expects_late_writes(read_clocks())
+        if must_wait and time.monotonic() < min(self._leave_deadlines):
             return False
         self._is_handing_over = False
         self.machine.leave(read_clocks())

@@ -143,6 +143,10 @@ class Machine:
         """Whether leaving now could lose entries that the peers lack."""
         return shutdown.has_unsent_entries(self._node)
 
+    def expects_late_writes(self, now: Now) -> bool:
+        """Returns whether leaving now could cut off a writer whose next writes a peer would still get."""
+        return self._node.late_writes.expects_more(Mono(now.mono)) and self.members.has_staying_live_member()
+
     def leave(self, now: Now) -> None:
         """Sends the leave message to all live members. The node sends nothing afterwards.
 
