@@ -18,7 +18,8 @@ pub(super) enum Doubt {
     FurtherLines,
 }
 
-/// Returns the first word that is not in a comment. Failing that, a token may start with `#`.
+/// Returns the first word that is not in a comment. A token may start with `#` only if
+/// nothing follows it but a `# comment` on the same line.
 pub(super) fn parse(text: &str) -> Result<(&str, Option<Doubt>), String> {
     let words = text.lines().map(without_comment);
     let mut words = words.filter(|word| !word.is_empty() && !word.starts_with('#'));
@@ -28,7 +29,9 @@ pub(super) fn parse(text: &str) -> Result<(&str, Option<Doubt>), String> {
     }
     let first = without_comment(text);
     let is_banner = !first.contains(char::is_alphanumeric) && text.split_whitespace().count() > 1;
-    if is_valid(first) && !is_banner {
+    let is_alone = text.trim_start_matches('\u{feff}').trim().lines().count() == 1
+        && text.split_whitespace().nth(1).is_none_or(|word| word.starts_with('#'));
+    if is_valid(first) && is_alone && !is_banner {
         return Ok((first, Some(Doubt::Comment)));
     }
     Err(format!(
@@ -57,6 +60,13 @@ mod tests {
     #[test]
     fn a_banner_is_no_token() {
         assert!(parse(BANNER).is_err() && parse(&format!("{BANNER}short")).is_err());
+    }
+
+    #[test]
+    fn a_comment_with_further_words_is_no_token() {
+        for rest in ["\nshort", "\n#end-of-managed-block", "\n# end", " do not edit"] {
+            assert!(parse(&format!("#managed-by-ansible{rest}")).is_err(), "{rest}");
+        }
     }
 
     #[test]
