@@ -29,7 +29,11 @@ impl Client {
         if !self.can_fail_over() {
             return self.request(method, &path, &body).await.map(drop);
         }
-        let (before, after) = (self.value_of(key).await?, value.map(as_stored));
+        let session = self.connect().await?;
+        // An agent that is not ready accepts writes, but makes reads wait.
+        let is_ready = self.session.insert(session).is_ready;
+        let before = if is_ready { self.value_of(key).await? } else { None };
+        let after = value.map(as_stored);
         let (mut remaining, mut doubt) = (self.agents.len(), None);
         loop {
             remaining -= 1;

@@ -102,3 +102,9 @@ fn an_unanswered_deletion_succeeds_if_the_key_is_gone_and_spares_a_later_value()
     assert!(delete().contains("may have applied the write"));
     assert_eq!(next.value(), "later:1");
 }
+
+#[test]
+fn a_write_needs_no_read_if_no_agent_is_ready() {
+    let [first, second] = [(); 2].map(|()| mock("GET", Some(503)));
+    assert_eq!(first.says("set", &["api/1", "b:1", "--http", &second.port]), "");
+}
