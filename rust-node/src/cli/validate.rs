@@ -37,7 +37,7 @@ fn check(settings: &Settings, listen: SocketAddr, config: &Config) -> Result<(),
         state_file::inspect(directory, &config.cluster).map_err(|why| start_error(why.into()))?;
     }
     // Keys that a state directory restores can be written again even if they exceed the limit.
-    if !directory.is_some_and(Path::exists) {
+    if !directory.is_some_and(|directory| directory.join("state.json").exists()) {
         check_key_count(settings, config.parameters.max_entries)?;
     }
     check_writes(settings, &config)?;

@@ -44,3 +44,11 @@ fn invalid_settings_get_the_error_and_the_status_of_run() {
         assert_eq!(checked, run, "{flag}");
     }
 }
+
+#[test]
+fn an_empty_state_directory_does_not_excuse_too_many_keys() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut command = program(&["validate", "--id=a", "--max-entries=1", "--set=a=1", "--set=b=2"]);
+    let output = command.arg("--state-dir").arg(folder.path()).output().unwrap();
+    assert_eq!(output.status.code(), Some(2), "{output:?}");
+}
