@@ -185,9 +185,10 @@ impl Directory {
             Ok(())
         });
         delete.await?;
-        let emptied = self.surveyed().await?.catalog.emptied_hosts();
+        // The deletion has succeeded, even if the node stops now or has no room for the notes.
+        let emptied =
+            self.surveyed().await.map(|it| it.catalog.emptied_hosts()).unwrap_or_default();
         for host in emptied.iter().filter(|_| is_missing && is_in_outage) {
-            // The deletion has succeeded, even if a full store has no room for this note.
             let _ = self.retire(host).await;
         }
         Ok(())
