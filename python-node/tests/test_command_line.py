@@ -122,9 +122,18 @@ class MisplacedSettings(unittest.TestCase):
         for text in (
             "[register.'api/1']\nhost = 'h'\nport = 1",
             "[metadata]\ncluster = 'c'\nkey_field = 1",
+            "[set.tls]\ncert_file = 'c'\nkeyfile = 'k'",
+            "[register.'api/1']\nhttp = true",
+            "# Example: key_file = 'k'\n# key_file = 'k'",
+            "set.a = '''\n# endkey_file = 'k'\n'''",
             "port = 1\n[metadata]\nport = 2",
         ):
             self.assertEqual(self.misplaced(text), [])
+
+    def test_a_key_file_that_was_appended_to_a_comment_is_found(self) -> None:
+        for text in ("port = 1 # endkey_file = 'k'\nfanout = 2", "# end key_file='k'\n"):
+            [found] = self.misplaced(text)
+            self.assertIn("line 1: `key_file` is part of a comment", found.describe(is_encrypted=False))
 
     def test_a_misspelled_key_file_is_recognized(self) -> None:
         for key in ("keyfile", "Key-File", "key_flie", "keys_file", "key_fil"):

@@ -1,4 +1,4 @@
-"""Finds settings that stand below a `[section]`, where TOML takes them for data."""
+"""Finds settings that stand below a `[section]`, where TOML takes them for data, or in a comment."""
 
 from __future__ import annotations
 
@@ -15,6 +15,8 @@ class Misplaced(NamedTuple):
     place: str
     """The file and the line."""
     key: str
+    is_in_comment: bool = False
+    """Whether the key is at the end of a comment instead."""
 
     def disables_encryption(self, *, is_encrypted: bool) -> bool:
         """Whether the node would be encrypted if this key were a setting."""
@@ -22,6 +24,11 @@ class Misplaced(NamedTuple):
 
     def describe(self, *, is_encrypted: bool) -> str:
         """Says what the key does instead, and what to do."""
+        if self.is_in_comment:
+            return (
+                f"{self.place}: `{self.key}` is part of a comment, so this node is unencrypted; "
+                "move it to a line of its own above the first [section]"
+            )
         effect = ", and this node is unencrypted" if self.disables_encryption(is_encrypted=is_encrypted) else ""
         return (
             f"{self.place}: `{self.key}` is below a [section], so it is data and not a setting{effect}; "
@@ -30,7 +37,7 @@ class Misplaced(NamedTuple):
 
 
 def find_misplaced(path: str, text: str, unset: Container[str], parse_toml: _Parser) -> list[Misplaced]:
-    """The keys in sections that look like one of the `unset` settings.
+    """The keys in sections and comments that look like one of the `unset` settings.
 
     A key counts only if appending a line could have put it there. The parser reports no positions, so each candidate is
     renamed after its line and then looked up in the parsed tables.
@@ -42,12 +49,33 @@ def find_misplaced(path: str, text: str, unset: Container[str], parse_toml: _Par
             marker = f"{start[2]}--line-{index}"
             lines[index] = line.replace(start[2], marker, 1)
             candidates[marker] = index, start[2]
-    sections = dict(_sections(parse_toml("\n".join(lines)), ()))
-    return [
+    keys = list(_sections(parse_toml("\n".join(lines)), ()))
+    sections = dict(keys)
+    # In a value that has a certificate, a key file is the certificate's private key.
+    tls = {section for key, section in keys if len(section) > 1 and "cert" in key.lower()}
+    found = [
         Misplaced(f"{path}: line {index + 1}", key)
         for marker, (index, key) in candidates.items()
-        if marker in sections and not _is_usual_data(sections[marker], key) and _is_whole(lines[:index], parse_toml)
+        if marker in sections
+        and not _is_usual_data(sections[marker], key)
+        and _is_whole(lines[:index], parse_toml)
+        and not (sections[marker] in tls and _setting_name(key) == "key_file")
     ]
+    commented = _commented_key_files(text, parse_toml)
+    return found + [Misplaced(f"{path}: line {line}", "key_file", is_in_comment=True) for line in commented]
+
+
+def _commented_key_files(text: str, parse_toml: _Parser) -> Iterator[int]:
+    """The numbers of the lines in which `key_file` was appended to a comment that had no line break."""
+    lines = text.rstrip().split("\n")
+    for index, line in enumerate(lines):
+        # After a space, the setting is probably an example, unless it ends the file.
+        gap = r"\s*" if index == len(lines) - 1 else ""
+        if re.fullmatch(rf"""[^#]*#.*[^#_\s]{gap}key_file\s*=.*["']\s*""", line):
+            # Unlike a string, a comment can change without changing the parsed file.
+            renamed = [*lines[:index], line.replace("key_file", "key_file--renamed"), *lines[index + 1 :]]
+            if parse_toml("\n".join(renamed)) == parse_toml(text):
+                yield index + 1
 
 
 def _sections(value: Any, section: tuple[str, ...]) -> Iterator[tuple[str, tuple[str, ...]]]:

@@ -92,7 +92,7 @@ def prepare(options: dict[str, Any], settings: dict[str, Any]) -> StandaloneNode
     _alerts.setLevel(logging.ERROR)
     for it in settings["misplaced"]:
         # A node that starts has its id from elsewhere.
-        if it.key != "id":
+        if it.key != "id" and not (it.is_in_comment and is_encrypted):
             report = _alerts.error if it.disables_encryption(is_encrypted=is_encrypted) else _log.warning
             report("%s: %s", node.node_id, it.describe(is_encrypted=is_encrypted))
     for warning in [_several_seeds(seed) for seed in seeds if "," in seed]:

@@ -1,10 +1,10 @@
-//! Finds settings that stand below a `[section]`, where TOML takes them for data.
+//! Finds settings that stand below a `[section]`, where TOML takes them for data, or in a comment.
 
 use clap::{Arg, Command};
 use toml::de::DeTable;
 
 use super::Settings;
-use crate::cli::sections::section_keys;
+use crate::cli::sections::{SectionKey, section_keys};
 
 /// A key that has the name of a setting, but that TOML assigns to the `[section]` above it.
 #[derive(Debug)]
@@ -12,6 +12,8 @@ pub(super) struct Misplaced {
     /// The file and the line.
     place: String,
     pub(super) key: String,
+    /// Whether the key is at the end of a comment instead.
+    pub(super) is_in_comment: bool,
 }
 
 impl Misplaced {
@@ -20,7 +22,13 @@ impl Misplaced {
     }
 
     pub(super) fn describe(&self, has_key_file: bool) -> String {
-        let Self { place, key } = self;
+        let Self { place, key, is_in_comment } = self;
+        if *is_in_comment {
+            return format!(
+                "{place}: `{key}` is part of a comment, so this node is unencrypted; \
+                 move it to a line of its own above the first [section]"
+            );
+        }
         let effect = if self.disables_encryption(has_key_file) {
             ", and this node is unencrypted"
         } else {
@@ -48,21 +56,62 @@ fn is_usual_data(section: &[&str], key: &str) -> bool {
     match section {
         ["metadata"] => key == "cluster",
         [_] => false,
-        _ => ["host", "port", "cluster", "metadata"].contains(&key),
+        _ => ["host", "port", "cluster", "metadata", "http"].contains(&key),
     }
 }
 
-/// The keys in sections that look like a setting which the file lacks.
+/// Whether a key names the private key of a certificate in the same value.
+fn is_tls_key(key: &SectionKey<'_>, all: &[SectionKey<'_>]) -> bool {
+    let mut fields = all.iter().filter(|it| it.section.len() > 1 && it.section == key.section);
+    setting_name(key.key) == "key_file"
+        && fields.any(|it| it.key.to_ascii_lowercase().contains("cert"))
+}
+
+/// Whether a line looks as if `key_file = "…"` was appended to a comment that had no line break.
+/// After a space, the setting is probably an example, unless it ends the file.
+fn has_appended_key_file(line: &str, is_last: bool) -> bool {
+    let parts = line.split_once('#').and_then(|(_, comment)| comment.split_once("key_file"));
+    let Some((before, after)) = parts else { return false };
+    let before = if is_last { before.trim_end() } else { before };
+    before.ends_with(|last: char| !last.is_whitespace() && !"#_".contains(last))
+        && after.trim_start().starts_with('=')
+        && after.trim_end().ends_with(['"', '\''])
+}
+
+/// The numbers of the lines in which a comment has swallowed `key_file`.
+fn commented_key_files(text: &str) -> Vec<usize> {
+    let lines: Vec<_> = text.trim_end().lines().collect();
+    let parse = |lines: &[&str]| lines.join("\n").parse::<toml::Table>().ok();
+    // Unlike a string, a comment can change without changing the parsed file.
+    let is_comment = |at: usize| {
+        let renamed = lines[at].replace("key_file", "key_file--renamed");
+        parse(&[&lines[..at], &[renamed.as_str()], &lines[at + 1..]].concat()) == parse(&lines)
+    };
+    (1..=lines.len())
+        .filter(|&line| {
+            has_appended_key_file(lines[line - 1], line == lines.len()) && is_comment(line - 1)
+        })
+        .collect()
+}
+
+/// The keys in sections and comments that look like a setting which the file lacks.
 pub(super) fn find_misplaced(path: &str, text: &str) -> Vec<Misplaced> {
     let Ok(file) = DeTable::parse(text) else { return Vec::new() };
     let command = Settings::arguments(Command::new(""));
     let flags = command.get_arguments().filter_map(Arg::get_long).filter(|flag| *flag != "config");
     let mut unset: Vec<_> = flags.map(|flag| flag.replace('-', "_")).collect();
     unset.retain(|name| file.get_ref().keys().all(|key| key.get_ref() != name));
-    section_keys(text, file.get_ref())
-        .into_iter()
+    let found = |line: usize, key: &str, is_in_comment| Misplaced {
+        place: format!("{path}: line {line}"),
+        key: key.to_owned(),
+        is_in_comment,
+    };
+    let keys = section_keys(text, file.get_ref());
+    keys.iter()
         .filter(|it| unset.contains(&setting_name(it.key)) && !is_usual_data(&it.section, it.key))
-        .map(|it| Misplaced { place: format!("{path}: line {}", it.line), key: it.key.to_owned() })
+        .filter(|it| !is_tls_key(it, &keys))
+        .map(|it| found(it.line, it.key, false))
+        .chain(commented_key_files(text).into_iter().map(|line| found(line, "key_file", true)))
         .collect()
 }
 
@@ -122,9 +171,22 @@ mod tests {
             "[metadata]\ncluster = 'c'\nkey_field = 1",
             "port = 1\n[metadata]\nport = 2",
             "[set.a]\nid = 1",
+            "[set.tls]\ncert_file = 'c'\nkeyfile = 'k'",
+            "[register.'api/1']\nhttp = true",
+            "# Example: key_file = 'k'\n# key_file = 'k'",
+            "key_file = 'k'\n# endkey_file = 'k'",
+            "set.a = '''\n# endkey_file = 'k'\n'''",
             "set = {\nport = 1,\na = {\nlog = 1}}",
         ] {
             assert_eq!(with_file(Settings::default(), text).problems().next(), None);
+        }
+    }
+
+    #[test]
+    fn a_key_file_that_was_appended_to_a_comment_raises_the_alert() {
+        for text in ["port = 1 # endkey_file = 'k'\nfanout = 2", "# end key_file='k'\n"] {
+            let alert = with_file(Settings::default(), text).alerts().next().unwrap();
+            assert!(alert.contains("line 1: `key_file` is part of a comment"), "{alert}");
         }
     }
 

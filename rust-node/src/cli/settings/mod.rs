@@ -207,8 +207,9 @@ impl Settings {
     pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
         let has_key_file = self.key_file.is_some();
         // A node that starts has its id from elsewhere.
-        let is_relevant =
-            move |it: &&Misplaced| it.key != "id" && !it.disables_encryption(has_key_file);
+        let is_relevant = move |it: &&Misplaced| {
+            it.key != "id" && !it.is_in_comment && !it.disables_encryption(has_key_file)
+        };
         let misplaced =
             self.misplaced.iter().filter(is_relevant).map(move |it| it.describe(has_key_file));
         let lists = self.seed.iter().filter(|seed| seed.contains(','));

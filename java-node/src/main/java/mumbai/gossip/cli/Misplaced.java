@@ -20,9 +20,12 @@ import java.util.stream.IntStream;
  * A key that has the name of a setting, but that TOML assigns to the {@code [section]} above it.
  *
  * @param place the file and the line
+ * @param isInComment whether the key is at the end of a comment instead
  */
-record Misplaced(String place, String key) {
+record Misplaced(String place, String key, boolean isInComment) {
     private static final Pattern KEY = Pattern.compile("[ \t]*([\"']?)([\\w-]+)\\1[ \t]*[=.]");
+
+    private record Section(List<String> name, boolean hasCertificate) {}
 
     /**
      * The keys in sections that look like a setting which is unset. A key counts only if it starts
@@ -37,24 +40,48 @@ record Misplaced(String place, String key) {
             Matcher start = KEY.matcher(lines[i]);
             if (start.lookingAt() && isUnset.test(settingName(start.group(2)))) {
                 String marker = start.group(2) + "--line-" + (i + 1);
-                candidates.put(marker, new Misplaced(path + ": line " + (i + 1), start.group(2)));
+                candidates.put(marker, new Misplaced(path + ": line " + (i + 1), start.group(2), false));
                 lines[i] = lines[i].substring(0, start.start(2)) + marker + lines[i].substring(start.end(2));
             }
         }
-        Map<String, List<String>> sections = new HashMap<>();
+        Map<String, Section> sections = new HashMap<>();
         addSections(toml.readTree(String.join("\n", lines)), List.of(), sections);
         candidates.keySet().retainAll(sections.keySet());
         candidates.entrySet().removeIf(found -> found.getValue().isUsualData(sections.get(found.getKey())));
-        return List.copyOf(candidates.values());
+        List<Misplaced> all = new ArrayList<>(candidates.values());
+        all.addAll(commentedKeyFiles(path, text, toml));
+        return List.copyOf(all);
+    }
+
+    /** Finds each {@code key_file} that was appended to a comment that had no line break. */
+    private static List<Misplaced> commentedKeyFiles(String path, String text, TomlMapper toml)
+            throws JsonProcessingException {
+        String[] lines = text.stripTrailing().split("\n", -1);
+        List<Misplaced> found = new ArrayList<>();
+        for (int i = 0; i < lines.length; i++) {
+            // After a space, the setting is probably an example, unless it ends the file.
+            String gap = i == lines.length - 1 ? "\\s*" : "";
+            if (lines[i].matches("[^#]*#.*[^#_\\s]" + gap + "key_file\\s*=.*[\"']\\s*")) {
+                // Unlike a string, a comment can change without changing the parsed file.
+                String[] renamed = lines.clone();
+                renamed[i] = lines[i].replace("key_file", "key_file--renamed");
+                if (toml.readTree(String.join("\n", renamed)).equals(toml.readTree(text))) {
+                    found.add(new Misplaced(path + ": line " + (i + 1), "key_file", true));
+                }
+            }
+        }
+        return found;
     }
 
     /** Adds each key in a value, with the section that holds it. */
-    private static void addSections(JsonNode value, List<String> section, Map<String, List<String>> sections) {
+    private static void addSections(JsonNode value, List<String> section, Map<String, Section> sections) {
         if (value.isArray()) {
             value.forEach(item -> addSections(item, section, sections));
         }
+        boolean hasCertificate = value.properties().stream()
+                .anyMatch(field -> field.getKey().toLowerCase(Locale.ROOT).contains("cert"));
         for (Map.Entry<String, JsonNode> field : value.properties()) {
-            sections.put(field.getKey(), section);
+            sections.put(field.getKey(), new Section(section, hasCertificate));
             List<String> inner = new ArrayList<>(section);
             inner.add(field.getKey());
             addSections(field.getValue(), inner, sections);
@@ -62,11 +89,12 @@ record Misplaced(String place, String key) {
     }
 
     /** Whether the key is usual at this place: as a field of a service, or as a label of the node. */
-    private boolean isUsualData(List<String> section) {
-        if (section.size() > 1) {
-            return Set.of("host", "port", "cluster", "metadata").contains(key);
+    private boolean isUsualData(Section section) {
+        if (section.name().size() > 1) {
+            return Set.of("host", "port", "cluster", "metadata").contains(key)
+                    || (section.hasCertificate() && settingName(key).equals("key_file"));
         }
-        return section.equals(List.of("metadata")) && key.equals("cluster");
+        return section.name().equals(List.of("metadata")) && key.equals("cluster");
     }
 
     /** The setting that a key stands for. {@code key_file} may have a typo, because its loss opens the node. */
@@ -90,6 +118,10 @@ record Misplaced(String place, String key) {
 
     /** Says what the key does instead, and what to do. */
     String describe(boolean isEncrypted) {
+        if (isInComment) {
+            return place + ": `" + key + "` is part of a comment, so this node is unencrypted; "
+                    + "move it to a line of its own above the first [section]";
+        }
         return place + ": `" + key + "` is below a [section], so it is data and not a setting"
                 + (disablesEncryption(isEncrypted) ? ", and this node is unencrypted" : "")
                 + "; move it above the first [section] as `" + settingName(key)

@@ -72,7 +72,7 @@ final class RunCommand {
         for (Misplaced misplaced : options.misplaced()) {
             if (misplaced.disablesEncryption(isEncrypted)) {
                 ProcessLog.alert(RunCommand.class, misplaced.describe(isEncrypted));
-            } else if (!misplaced.key().equals("id")) {
+            } else if (!misplaced.key().equals("id") && !misplaced.isInComment()) {
                 // A node that starts has its id from elsewhere.
                 warn(misplaced.describe(isEncrypted));
             }

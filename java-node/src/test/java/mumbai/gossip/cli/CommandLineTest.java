@@ -342,7 +342,7 @@ class CommandLineTest {
     void aSettingBelowASectionIsFoundWithItsLine(String section, @TempDir Path folder) throws Exception {
         String line = folder.resolve("config.toml") + ": line ";
         assertEquals(
-                List.of(new Misplaced(line + 5, "key_file"), new Misplaced(line + 6, "fanout")),
+                List.of(new Misplaced(line + 5, "key_file", false), new Misplaced(line + 6, "fanout", false)),
                 misplaced(folder, "port = 1\n" + section + "\nzone = 'a'\n\n key_file = 'k'\r\n'fanout' = 2"));
     }
 
@@ -358,6 +358,10 @@ class CommandLineTest {
             strings = {
                 "[register.'api/1']\nhost = 'h'\nport = 1",
                 "[metadata]\ncluster = 'c'\nkey_field = 1",
+                "[set.tls]\ncert_file = 'c'\nkeyfile = 'k'",
+                "[register.'api/1']\nhttp = true",
+                "# Example: key_file = 'k'\n# key_file = 'k'",
+                "set.a = '''\n# endkey_file = 'k'\n'''",
                 "port = 1\n[metadata]\nport = 2"
             })
     void aCorrectFileHasNoMisplacedSetting(String text, @TempDir Path folder) throws Exception {
@@ -368,6 +372,12 @@ class CommandLineTest {
     @ValueSource(strings = {"keyfile", "Key-File", "key_flie", "keys_file", "key_fil"})
     void aMisspelledKeyFileIsRecognized(String key, @TempDir Path folder) throws Exception {
         assertTrue(misplaced(folder, "[metadata]\n" + key + " = 'k'").get(0).disablesEncryption(false));
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"port = 1 # endkey_file = 'k'\nfanout = 2", "# end key_file='k'\n"})
+    void aKeyFileThatWasAppendedToACommentIsFound(String text, @TempDir Path folder) throws Exception {
+        assertTrue(misplaced(folder, text).get(0).describe(false).contains("line 1: `key_file` is part of a comment"));
     }
 
     @Test
