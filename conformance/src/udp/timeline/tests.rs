@@ -5,11 +5,11 @@ use std::net::SocketAddr;
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{Layout, Link, MAX_LATENESS, Play, Script, player};
+use crate::implementation::Adapter;
 use crate::implementation::adapter::in_process::RustInProcess;
-use crate::implementation::{Adapter, AdapterError};
 use crate::oracle::frame;
 use crate::spec::fixtures::Vector;
 use crate::spec::message::with;
@@ -35,6 +35,8 @@ struct VirtualLink<'a> {
     max_delay: u64,
     /// No datagram arrives before this time.
     warm_up: u64,
+    /// The node receives nothing that is sent from this time on.
+    hangs_at: u64,
     /// The datagrams on their way, by their time of arrival and their number.
     queue: BTreeMap<(u64, usize), Event>,
     sent: usize,
@@ -62,7 +64,9 @@ impl Link for VirtualLink<'_> {
     }
 
     fn send(&mut self, from: SocketAddr, datagram: &[u8]) {
-        self.post(Event::ToNode(from, datagram.to_vec()));
+        if self.mono < self.hangs_at {
+            self.post(Event::ToNode(from, datagram.to_vec()));
+        }
     }
 
     fn receive(&mut self, until: u64) -> Option<(SocketAddr, Vec<u8>)> {
@@ -89,7 +93,8 @@ impl Link for VirtualLink<'_> {
     }
 }
 
-fn play(adapter: &mut dyn Adapter, vector: &Vector<Script>, max_delay: u64, seed: u64) -> Play {
+fn play(vector: &Vector<Script>, max_delay: u64, seed: u64, hangs_at: u64) -> Play {
+    let adapter = &mut RustInProcess::default();
     let moved = BTreeMap::from_iter(vector.data.addresses().into_iter().map(|it| (it, it)));
     let [barrier, observer] =
         ["127.0.0.1:50000", "127.0.0.253:50000"].map(|it| it.parse().unwrap());
@@ -114,6 +119,7 @@ fn play(adapter: &mut dyn Adapter, vector: &Vector<Script>, max_delay: u64, seed
         random,
         max_delay,
         warm_up: [0, 0, 150, 350][seed as usize % 4],
+        hangs_at,
         queue: BTreeMap::new(),
         sent: 0,
     };
@@ -132,7 +138,7 @@ fn a_correct_node_passes_every_playable_timeline_in_spite_of_delays() {
     let mut problems = Vec::new();
     for vector in playable() {
         let problem = [(0, 0), (8, 1), (2, 3)].into_iter().find_map(|(max_delay, seed)| {
-            let play = play(&mut RustInProcess::default(), &vector, max_delay, seed);
+            let play = play(&vector, max_delay, seed, u64::MAX);
             match play.result {
                 Err(error) if play.lateness <= MAX_LATENESS || max_delay == 0 => {
                     Some(format!("with delays of {max_delay} ms: {error}"))
@@ -149,22 +155,10 @@ fn a_correct_node_passes_every_playable_timeline_in_spite_of_delays() {
     assert!(problems.is_empty(), "{}", problems.join("\n"));
 }
 
-/// The Rust node, which stops receiving after a second.
-struct Hanging(RustInProcess);
-
-impl Adapter for Hanging {
-    fn request(&mut self, mut body: Value) -> Result<Value, AdapterError> {
-        if body.get("datagram").is_some() && body["now"]["mono"].as_u64() >= Some(1_000) {
-            body["datagram"] = json!("");
-        }
-        self.0.request(body)
-    }
-}
-
 #[test]
 fn a_node_that_hangs_fails_instead_of_counting_as_late() {
     let vector = playable().into_iter().find(|it| it.id == "MGP1-LIV-008/suspect").unwrap();
-    let play = play(&mut Hanging(RustInProcess::default()), &vector, 0, 0);
+    let play = play(&vector, 0, 0, 1_000);
     assert!(
         matches!(play.result, Err(CaseError::Violated(it)) if it.requirement == "MGP1-LIV-001")
     );
