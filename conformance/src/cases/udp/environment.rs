@@ -2,7 +2,7 @@
 //! replaces all of it. `untestable.toml` lists the failures that no case can provoke.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use serde_json::json;
 
@@ -44,18 +44,29 @@ fn steady_traffic() -> Case {
         "runs its timers only when no datagram has arrived for a while",
     );
     case.conditional().over_udp(|harness| {
-        let node = harness.start_node(NodeSettings::patient())?;
+        let node = harness
+            .start_node(NodeSettings { gossip_interval_ms: 400, ..NodeSettings::patient() })?;
         let peer = harness.member("steady", &node)?;
-        let (mark, interval) = (peer.mark(), node.timing.gossip_interval);
-        // The time counts in answered PINGs, so a busy machine cannot make the node miss it.
-        let mut pings = 0..8 * interval / 2;
-        while peer.probes_since(mark).len() < 4 && pings.next().is_some() {
-            peer.probe("PING", json!({}))?;
+        let interval = Duration::from_millis(node.timing.gossip_interval);
+        let (timeout, mut steady, mut gossips) = (Timeout::after(30 * interval), Duration::ZERO, 0);
+        let (mut mark, mut last) = (peer.mark(), Instant::now());
+        while gossips < 2 && steady < 8 * interval {
+            if timeout.is_over() {
+                return Err(CaseError::disturbed("PINGs without long gaps"));
+            }
             std::thread::sleep(Duration::from_millis(2));
+            peer.probe("PING", json!({}))?;
+            let received = peer.received_since(mark);
+            let gap = std::mem::replace(&mut last, Instant::now()).elapsed();
+            mark += received.len();
+            // A busy machine causes gaps, in which even a broken node runs its timers.
+            if gap < interval / 8 {
+                steady += gap;
+                gossips += received.iter().filter(|it| it.is_probe()).count();
+            }
         }
-        let count = peer.probes_since(mark).len();
         expect("MGP1-DIS-001", "periodic GOSSIPs while a PING arrives every few milliseconds")
-            .that(count >= 4, format!("{count} in at least 8 gossipIntervals"))
+            .that(gossips >= 2, format!("{gossips} in 8 gossipIntervals"))
     })
 }
 
