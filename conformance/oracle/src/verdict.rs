@@ -77,8 +77,8 @@ pub struct Violation {
     pub steps: Vec<String>,
     /// The datagrams that show the violation, the most telling first. Empty if the case names none.
     pub evidence: Vec<LoggedDatagram>,
-    /// Preconditions whose violation would have this same result, according to the test case.
-    pub suspects: &'static [&'static str],
+    /// Whether the test case says that a broken precondition would have this same result.
+    pub may_be_symptom: bool,
     /// Whether the node only departs from a default that the requirement relies on.
     pub is_about_default: bool,
     /// Whether it comes from a check of the model that has not been tried on enough nodes.
@@ -100,7 +100,7 @@ impl Violation {
             actual: actual.into(),
             steps: Vec::new(),
             evidence: Vec::new(),
-            suspects: &[],
+            may_be_symptom: false,
             is_about_default: false,
             is_unproven: false,
             symptom: None,

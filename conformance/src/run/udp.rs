@@ -282,10 +282,7 @@ impl UdpRunner<'_> {
         };
         let (outcome, doubt) = self.attempt_with(case, nodes, procedure);
         let run_control = |control: &Case| self.attempt(control, nodes).0.verdict;
-        (
-            Outcome { verdict: blame_suspect(outcome.verdict, Part::Udp, run_control), ..outcome },
-            doubt,
-        )
+        (Outcome { verdict: blame_suspect(outcome.verdict, case, run_control), ..outcome }, doubt)
     }
 
     fn attempt_with(

@@ -219,17 +219,6 @@ fn oldest_is_fast() -> Case {
     })
 }
 
-/// What a cluster needs in order to keep the writes of a node that stops.
-const SAVING_WRITES: [&str; 7] = [
-    "MGP1-REC-002",
-    "MGP1-REC-010",
-    "MGP1-REC-001",
-    "MGP1-REC-009",
-    "MGP1-REC-008",
-    "MGP1-REC-014",
-    "MGP1-SYN-008",
-];
-
 /// Runs a scenario, which must violate no invariant.
 fn replay(
     adapter: &mut dyn Adapter,
@@ -244,7 +233,7 @@ fn replay(
     if let Some(mut violation) = result.violation() {
         if violation.requirement == "MGP1-REC-002" && !own.requirement().keyword.is_absolute() {
             // The checker blames MGP1-REC-002 for any write that a stopping node takes with it.
-            (violation.requirement, violation.suspects) = (own, &SAVING_WRITES);
+            (violation.requirement, violation.may_be_symptom) = (own, true);
         }
         return Err(violation.into());
     }

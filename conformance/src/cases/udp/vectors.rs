@@ -437,7 +437,7 @@ impl<'a> VectorSender<'a> {
             match sent.check_entry(key, self.read_entry(key, &before, &wanted)?, wanted) {
                 Err(CaseError::Violated(symptom)) if before.is_some() => {
                     // The vectors share their keys, so a newer entry has to replace an older one.
-                    return Err(Violation { suspects: &["MGP1-STO-006"], ..*symptom }.into());
+                    return Err(Violation { may_be_symptom: true, ..*symptom }.into());
                 }
                 result => result?,
             }

@@ -5,7 +5,8 @@
 //! independent signs agree:
 //!
 //! 1. When the case runs again under the model, the first violation is about the precondition.
-//!    The model cannot replay a cluster or a case over UDP, so such a case names its own *suspects*.
+//!    The model cannot replay a cluster or a case over UDP, so such a case marks the failures
+//!    that may be symptoms, and the table names the case as a *dependent*.
 //! 2. The node also fails a *control*, which is a plain test case of that precondition.
 //!
 //! The first sign alone would blame a timer for a message that wrongly counted as a sign of life. The
@@ -29,10 +30,18 @@ struct Precondition {
     symptoms: &'static [&'static str],
     /// Patterns for the test cases that show a violation with nothing else involved.
     controls: &'static [&'static str],
+    /// A pattern for the cases that rely on the requirement, and that the model cannot replay.
+    dependents: Option<&'static str>,
 }
 
 const fn precondition(requirement: &'static str, controls: &'static [&str]) -> Precondition {
-    Precondition { requirement, symptoms: &[], controls }
+    Precondition { requirement, symptoms: &[], controls, dependents: None }
+}
+
+/// One of the SHOULDs that work together to save the writes of a node that stops. Its own cases are
+/// its controls.
+const fn saves_writes(requirement: &'static [&str; 1]) -> Precondition {
+    Precondition { dependents: Some("MGP1-REC-*"), ..precondition(requirement[0], requirement) }
 }
 
 const PRECONDITIONS: &[Precondition] = &[
@@ -56,19 +65,21 @@ const PRECONDITIONS: &[Precondition] = &[
     },
     precondition("MGP1-LIV-012", &["MGP1-LIV-012/healthy"]),
     precondition("MGP1-LIV-016", &["MGP1-LIV-016/removed"]),
-    precondition(
-        "MGP1-STO-006",
-        &["MGP1-STO-006/timestamp", "MGP1-STO-006/tie-*", "MGP1-STO-006/newer-entry"],
-    ),
+    Precondition {
+        dependents: Some("*/datagrams"),
+        ..precondition(
+            "MGP1-STO-006",
+            &["MGP1-STO-006/timestamp", "MGP1-STO-006/tie-*", "MGP1-STO-006/newer-entry"],
+        )
+    },
     precondition("MGP1-STO-008", &["MGP1-STO-008/clock", "MGP1-STO-008/ahead"]),
-    // These SHOULDs work together to save the writes of a node that stops.
-    precondition("MGP1-REC-002", &["MGP1-REC-002"]),
-    precondition("MGP1-REC-010", &["MGP1-REC-010"]),
-    precondition("MGP1-REC-001", &["MGP1-REC-001"]),
-    precondition("MGP1-REC-009", &["MGP1-REC-009"]),
-    precondition("MGP1-REC-008", &["MGP1-REC-008"]),
-    precondition("MGP1-REC-014", &["MGP1-REC-014"]),
-    precondition("MGP1-SYN-008", &["MGP1-SYN-008"]),
+    saves_writes(&["MGP1-REC-002"]),
+    saves_writes(&["MGP1-REC-010"]),
+    saves_writes(&["MGP1-REC-001"]),
+    saves_writes(&["MGP1-REC-009"]),
+    saves_writes(&["MGP1-REC-008"]),
+    saves_writes(&["MGP1-REC-014"]),
+    saves_writes(&["MGP1-SYN-008"]),
 ];
 
 static CONTROLS: LazyLock<Vec<Case>> = LazyLock::new(|| {
@@ -85,8 +96,8 @@ pub(in crate::run) fn blame_precondition(
     adapter: &mut dyn Adapter,
 ) -> Verdict {
     let Verdict::Fail(symptom) = &verdict else { return verdict };
-    if !symptom.suspects.is_empty() {
-        return blame_suspect(verdict, Part::Adapter, |control| run(control, adapter));
+    if symptom.may_be_symptom {
+        return blame_suspect(verdict, case, |control| run(control, adapter));
     }
     // The findings of sequences already come from the model, and a crash needs no other cause.
     let is_final = case.needs == Needs::Codec
@@ -113,20 +124,20 @@ pub(in crate::run) fn blame_precondition(
     }
 }
 
-/// Blames the first of a failure's suspects whose control fails too. `run` runs a control of `part`.
+/// Blames a dependent's failure on the first of its preconditions whose control fails too.
 pub(in crate::run) fn blame_suspect(
     verdict: Verdict,
-    part: Part,
+    case: &Case,
     mut run: impl FnMut(&Case) -> Verdict,
 ) -> Verdict {
     let Verdict::Fail(symptom) = verdict else { return verdict };
-    let mut suspects = Vec::from_iter(
-        PRECONDITIONS.iter().filter(|it| symptom.suspects.contains(&it.requirement)),
-    );
+    let mut suspects = Vec::from_iter(PRECONDITIONS.iter().filter(|it| {
+        symptom.may_be_symptom && it.dependents.is_some_and(|it| matches(it, &case.id))
+    }));
     suspects.sort_by_key(|it| symptom.requirement != it.requirement);
     for suspect in suspects {
         let requirement = RequirementId::new(suspect.requirement);
-        for control in suspect.controls(part) {
+        for control in suspect.controls(Part::of(case.needs)) {
             let blamed = match run(control) {
                 Verdict::Fail(_) if symptom.is_warning() => Violation { requirement, ..*symptom },
                 Verdict::Fail(cause) if cause.requirement == requirement => {
@@ -313,14 +324,12 @@ mod tests {
 
     #[test]
     fn a_suspect_is_blamed_only_if_its_control_fails_too() {
+        let case =
+            cases::quick(1).into_iter().find(|it| it.id == "MGP1-JSN-014/datagrams").unwrap();
         let blame = |control: Verdict| {
-            let failure = Violation {
-                suspects: &["MGP1-STO-006"],
-                ..Violation::new("MGP1-JSN-014", "x", "y")
-            };
-            blamed(&[blame_suspect(Verdict::Fail(Box::new(failure)), Part::Udp, |_| {
-                control.clone()
-            })])
+            let failure =
+                Violation { may_be_symptom: true, ..Violation::new("MGP1-JSN-014", "x", "y") };
+            blamed(&[blame_suspect(Verdict::Fail(Box::new(failure)), &case, |_| control.clone())])
         };
         assert_eq!(blame(Verdict::Pass), [("MGP1-JSN-014", None)].into());
         assert_eq!(
