@@ -93,11 +93,13 @@ fn full_store() -> Case {
             return Err(CaseError::Skipped(reason.to_owned()));
         }
         let half = Duration::from_millis(retention / 2);
-        let is_renewed = harness.wait_longer(half, || Ok(registered_at(&peer)? > first_written))?;
+        // A renewal that barely raises the timestamp would not keep the registration from expiring.
+        let is_renewed = harness
+            .wait_longer(half, || Ok(registered_at(&peer)? > first_written + retention / 4))?;
         let expected = format!(
             "a registration to be written again after {half:?}, half of tombstoneRetention"
         );
-        expect("MGP1-STO-017", expected).that(is_renewed, "the first one")
+        expect("MGP1-STO-017", expected).that(is_renewed, "no such timestamp")
     })
 }
 
