@@ -198,8 +198,7 @@ impl<'a> Entry<'a> {
     fn covers_added_case(&self, outcome: &Outcome, file_revision: Revision) -> bool {
         self.history.added(&outcome.case) > file_revision
             && outcome.status() == OutcomeStatus::Fail
-            && self.allows_crash(outcome)
-            && (!self.has_passed || outcome.case.ends_with(OVER_UDP))
+            && (outcome.case.ends_with(OVER_UDP) || self.allows_crash(outcome) && !self.has_passed)
     }
 
     fn mark_own_case(&self, outcome: &mut Outcome) {
