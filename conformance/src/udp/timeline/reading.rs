@@ -123,7 +123,10 @@ pub(super) fn read(
             true if is_exact => Finding::Holds,
             true => Finding::Open,
             false => Finding::Contradicts {
-                expected: format!("{} to be {}", subject.name(), pattern::describe(wanted)),
+                expected: match wanted["state"].as_str() {
+                    Some(state) => format!("{} to be {state}", subject.name()),
+                    None => format!("{} to be {}", subject.name(), pattern::describe(wanted)),
+                },
                 actual: describe(subject, &possible),
                 evidence,
             },
@@ -316,15 +319,21 @@ impl Subject {
 fn describe(subject: &Subject, possible: &[Value]) -> String {
     let first = possible.first().unwrap_or(&Value::Null);
     match (subject, first["state"].as_str(), possible.len()) {
-        (Subject::Member(_), Some("ALIVE"), 1) => "a heartbeat of it, so it is ALIVE".to_owned(),
-        (Subject::Member(_), Some("ALIVE"), _) => "a SYNC response to it, so it is live".to_owned(),
+        (Subject::Member(_), Some("ALIVE"), 1) => {
+            "ALIVE, because the node sends its heartbeat".to_owned()
+        }
+        (Subject::Member(_), Some("ALIVE"), _) => {
+            "live, because its SYNC request gets a response".to_owned()
+        }
         (Subject::Member(_), Some("SUSPECT"), 1) => {
-            "a SYNC response to it but no heartbeat of it, so it is SUSPECT".to_owned()
+            "SUSPECT, because it gets a SYNC response but is not among the heartbeats".to_owned()
         }
         (Subject::Member(_), Some("SUSPECT"), _) => {
-            "no heartbeat of it, so it is not ALIVE".to_owned()
+            "not ALIVE, because it is not among the heartbeats".to_owned()
         }
-        (Subject::Member(_), ..) => "no SYNC response to it, so it is not a live member".to_owned(),
+        (Subject::Member(_), ..) => {
+            "not a live member, because its SYNC request gets no response".to_owned()
+        }
         (Subject::MemberCount, ..) => format!("{first} heartbeats"),
         (Subject::VisibleEntry(_), ..) if first.is_null() => {
             "a SYNC response by which readers see no entry".to_owned()
