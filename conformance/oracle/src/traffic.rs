@@ -299,7 +299,8 @@ impl TrafficChecker {
     fn check_broadcast(&mut self, at: u64, message: &Value) -> Result<(), Violation> {
         let Some(interval) = self.broadcast_interval else { return Ok(()) };
         let newest = entries(message).filter_map(|entry| self.arrivals.get(&entry)).max();
-        if newest.is_none_or(|arrival| *arrival <= self.last_broadcast) {
+        // A node can read its clock just before an entry arrives.
+        if newest.is_none_or(|arrival| at.min(*arrival) <= self.last_broadcast) {
             self.last_broadcast = self.last_broadcast.min(at);
             return Ok(());
         }
