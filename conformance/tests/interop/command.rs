@@ -65,7 +65,8 @@ fn a_node_that_does_not_start_is_an_error() {
 fn a_failure_is_in_every_report_with_logs_a_capture_and_a_command_that_repeats_it() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
-    let script = format!("echo '<script>```' >&2; {EXITS_WITH_3}");
+    // A report shows only the end of a log.
+    let script = format!("last() {{ echo '<script>```' >&2; }}; trap last EXIT; {EXITS_WITH_3}");
     std::fs::write(directory.join("node.sh"), script).unwrap();
     let output = interop(
         directory,
