@@ -140,6 +140,6 @@ fn the_replay_command_includes_the_case_that_spoiled_a_python_adapter() {
         "{report}"
     );
     let replay = report.lines().find(|line| line.trim_start().starts_with("replay")).unwrap();
-    let (_, arguments) = replay.split_once(" run ").unwrap();
+    let (_, arguments) = replay.rsplit_once(" run ").unwrap();
     assert_eq!(run(&format!("run {arguments}")).status.code(), Some(1));
 }

@@ -152,7 +152,7 @@ fn sequences_that_did_not_run_make_each_profile_of_the_model_partial() {
         results.outcomes.extend(outcome);
         results = crate::verdicts::assessed(results);
         let complete = results.profiles.iter().filter(|it| it.verdict != Conformance::Partial);
-        assert_eq!(Vec::from_iter(complete.map(|it| &it.profile)), ["legacy"]);
+        assert_eq!(Vec::from_iter(complete.map(|it| &it.profile)), ["legacy", "sealed"]);
         assert_eq!(results.exit_status(), 0);
     }
     assert!(results.profiles[1].detail.contains("--case-timeout"));
