@@ -101,7 +101,7 @@ fn full_store() -> Case {
             let is_stale = held > before && held + retention / 4 < earliest;
             expect("MGP1-STO-008", "the wall clock as the timestamp of a renewal")
                 .that(!is_stale, format!("{held}, written after {earliest}"))?;
-            Ok(held > first_written + retention / 4)
+            Ok(held > before.max(first_written + retention / 4))
         })?;
         let expected = format!(
             "a registration to be written again after {half:?}, half of tombstoneRetention"
