@@ -157,7 +157,7 @@ struct PeerState {
 
 /// A scripted peer of one node. It receives on a thread of its own until it is dropped.
 ///
-/// The peers of a test case let the earlier inputs [settle](Self::settle) before they send or read.
+/// The peers of a test case let the earlier inputs settle before they send or read.
 pub struct UdpPeer {
     shared: Arc<PeerState>,
     receiver: Option<JoinHandle<()>>,
