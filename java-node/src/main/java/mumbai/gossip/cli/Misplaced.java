@@ -27,6 +27,11 @@ record Misplaced(String place, String key, boolean isInComment) {
 
     private record Section(List<String> name, boolean hasCertificate) {}
 
+    /** A setting below a section. */
+    Misplaced(String place, String key) {
+        this(place, key, false);
+    }
+
     /**
      * The keys in sections that look like a setting which is unset. A key counts only if it starts
      * its line, because appending a line cannot put a key into an inline table. The parser reports no
@@ -40,7 +45,7 @@ record Misplaced(String place, String key, boolean isInComment) {
             Matcher start = KEY.matcher(lines[i]);
             if (start.lookingAt() && isUnset.test(settingName(start.group(2)))) {
                 String marker = start.group(2) + "--line-" + (i + 1);
-                candidates.put(marker, new Misplaced(path + ": line " + (i + 1), start.group(2), false));
+                candidates.put(marker, new Misplaced(path + ": line " + (i + 1), start.group(2)));
                 lines[i] = lines[i].substring(0, start.start(2)) + marker + lines[i].substring(start.end(2));
             }
         }
