@@ -62,7 +62,8 @@ fn steady_traffic() -> Case {
             // A busy machine causes gaps, in which even a broken node runs its timers.
             if gap < interval / 8 {
                 steady += gap;
-                gossips += received.iter().filter(|it| it.is_probe()).count();
+                gossips +=
+                    received.iter().filter(|it| it.is_probe() && it.kind() == "GOSSIP").count();
             }
         }
         expect("MGP1-DIS-001", "periodic GOSSIPs while a PING arrives every few milliseconds")
@@ -182,7 +183,7 @@ fn restored_key_file() -> Case {
 }
 
 fn wait_for_gossip(peer: &UdpPeer) -> Result<(), CaseError> {
-    let gossip = peer.wait_since(peer.mark(), ReceivedDatagram::is_probe);
+    let gossip = peer.wait_since(peer.mark(), |it| it.is_probe() && it.kind() == "GOSSIP");
     expect("MGP1-DIS-001", "a GOSSIP to the only member").some(gossip, "none").map(drop)
 }
 
@@ -202,8 +203,10 @@ fn each_start() -> Case {
         };
         let first_probes = |seed: UdpPeer| {
             expect("MGP1-LIV-014", "repeated probes to a silent seed")
-                .some(seed.wait_since(2, ReceivedDatagram::is_probe), "fewer than three")
-                .map(|_| seed.probes_since(0))
+                .some(seed.wait_since(2, ReceivedDatagram::is_probe), "fewer than three")?;
+            // The probes to a member may get their ids elsewhere.
+            seed.change(|it| it.answers = true);
+            wait_for_gossip(&seed).map(|()| seed.probes_since(0))
         };
         // If both nodes start within one second, a random seed such as `time(NULL)` shows too.
         harness.sleep_until(wall_ms().next_multiple_of(1_000) + 10);
