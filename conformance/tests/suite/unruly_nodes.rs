@@ -25,7 +25,7 @@ socket.socket.recvfrom = recvfrom
 runpy.run_module('mumbai_gossip', run_name='__main__')
 ";
 
-/// Accepts a text with something after its object, which violates MGP1-JSN-003 in several vectors.
+/// Accepts trailing bytes after the JSON object, which violates MGP1-JSN-003 in several vectors.
 const TRIMS: &str = "def change(it): return it[:it.rfind(b'}') + 1] if it[:1] == b'{' else it";
 
 struct Project(TempDir);
@@ -116,7 +116,7 @@ def change(it):
     }
 }
 
-/// Once it has rejected a text that is too big, it gives the wrong reason for the next such text.
+/// An adapter that gives the wrong reason for every oversized message after the first.
 const STALE_ADAPTER: &str = r#"
 import json, sys
 from adapter import Adapter

@@ -227,7 +227,7 @@ impl<'a> Stage<'a> {
         self.ask(source, "SYNC", prefix.clone(), json!({"prefix": prefix, "digests": {}}))
     }
 
-    /// Returns a new `pingId`, which is also a prefix below which there is no entry.
+    /// Returns a new `pingId`, which also serves as a SYNC prefix that matches no entry.
     pub(super) fn new_id(&mut self) -> String {
         self.asked += 1;
         format!("{QUESTION_PREFIX}{:x}", self.asked)
