@@ -194,7 +194,8 @@ impl<'a> Entry<'a> {
     }
 
     /// Returns whether a test case that the file cannot know has failed, possibly because of the
-    /// entry's bug.
+    /// entry's bug. A failing timeline over UDP is always covered, because hundreds of them reach
+    /// states in which the file's cases have never seen the node.
     fn covers_added_case(&self, outcome: &Outcome, file_revision: Revision) -> bool {
         self.history.added(&outcome.case) > file_revision
             && outcome.status() == OutcomeStatus::Fail

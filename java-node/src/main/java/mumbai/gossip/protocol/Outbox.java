@@ -54,7 +54,7 @@ final class Outbox {
         return encode(type, body, Map.of(), config.packetSize());
     }
 
-    /** An upper bound on the text of a message with entries, which is not compressed with keys (MGP1-SEA-002). */
+    /** The longest text of a message with entries. A node that encrypts must not compress it (MGP1-SEA-002). */
     long maxText() {
         return config.keyring() == null ? Codec.MAX_TEXT : Math.min(Codec.MAX_TEXT, config.packetSize());
     }
