@@ -60,10 +60,13 @@ pub(super) fn shares(faults: &[Fault], rows: &[Row], suite: &[Case]) -> String {
     let over_udp = rows.iter().filter(|row| row.is_caught_over_udp(suite)).count();
     let caught = rows.iter().filter(|row| row.is_caught()).count();
     let excused = faults.iter().filter(|fault| fault.udp.is_some()).count();
-    let share = |count: usize| format!("{count} ({}%)", 100 * count / faults.len().max(1));
+    let share = |count: usize| {
+        format!("{count} ({:.1}%)", 100.0 * count as f64 / faults.len().max(1) as f64)
+    };
     format!(
         "Of {} planted faults, the suite finds {} over UDP alone, and {} with an adapter as well.\n\
-         UDP misses {excused} faults that no peer can see or that need a local write or a wrong clock, and {} more.\n",
+         Of the faults that UDP misses, {excused} are invisible to peers, or need a local write or a wrong clock.\n\
+         The other {} are gaps in the UDP cases.\n",
         faults.len(),
         share(over_udp),
         share(caught),
