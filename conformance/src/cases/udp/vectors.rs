@@ -138,7 +138,8 @@ fn vectors_node(harness: &UdpHarness<'_>) -> Result<Arc<Node>, CaseError> {
 
 /// Vectors that are sent without waiting for answers in between.
 const BATCH: usize = 6;
-/// How many further failing vectors a failure names. It counts the rest.
+/// How many further failing vectors a failure names. The case ends there, because each
+/// failure can take a timeout.
 const MAX_NAMED: usize = 20;
 
 /// What remains to be done once a vector was sent.
@@ -187,7 +188,7 @@ impl VectorRun<'_> {
         send: SendVector<D>,
     ) -> Result<(), CaseError> {
         for vector in vectors {
-            if self.has_lost_node {
+            if self.has_lost_node || self.failures.len() > MAX_NAMED {
                 break;
             }
             let reads = if self.failures.is_empty() { Reads::UntilDeadline } else { Reads::Once };
@@ -209,12 +210,12 @@ impl VectorRun<'_> {
         let mut failures = self.failures.into_iter();
         let Some((_, mut first)) = failures.next() else { return Ok(()) };
         let count = failures.len();
-        let names = Vec::from_iter(failures.take(MAX_NAMED).map(|(id, _)| id)).join(", ");
+        let names = Vec::from_iter(failures.map(|(id, _)| id)).join(", ");
         first.actual += &match count {
             0 => String::new(),
             1 => format!("; 1 more vector fails: {names}"),
-            2..=MAX_NAMED => format!("; {count} more vectors fail: {names}"),
-            _ => format!("; {count} more vectors fail, starting with {names}"),
+            2..MAX_NAMED => format!("; {count} more vectors fail: {names}"),
+            _ => format!("; at least {count} more vectors fail: {names}"),
         };
         Err(CaseError::Violated(first))
     }
