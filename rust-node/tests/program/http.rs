@@ -515,7 +515,10 @@ fn no_client_keeps_others_out() {
         write!(probe, "GET /health HTTP/1.1\r\nhost: localhost\r\n\r\n").unwrap();
         let mut status = [0; 12];
         match probe.read_exact(&mut status) {
-            Ok(()) => status != *b"HTTP/1.1 200",
+            Ok(()) => {
+                assert_eq!(&status, b"HTTP/1.1 200");
+                false
+            }
             Err(why) if why.kind() == std::io::ErrorKind::WouldBlock => true,
             Err(why) => panic!("the node has refused the probe: {why}"),
         }
