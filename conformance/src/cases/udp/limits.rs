@@ -93,11 +93,20 @@ fn full_store() -> Case {
             return Err(CaseError::Skipped(reason.to_owned()));
         }
         let half = Duration::from_millis(retention / 2);
-        let is_renewed = harness.wait_longer(half, || Ok(registered_at(&peer)? > first_written))?;
+        let (mut asked, mut held) = (wall_ms(), registered_at(&peer)?);
+        let is_renewed = harness.wait_longer(half, || {
+            let (earliest, before) = (asked, held);
+            (asked, held) = (wall_ms(), registered_at(&peer)?);
+            // A node may work with the time at which a long step began.
+            let is_stale = held > before && held + retention / 4 < earliest;
+            expect("MGP1-STO-008", "the wall clock as the timestamp of a renewal")
+                .that(!is_stale, format!("{held}, written after {earliest}"))?;
+            Ok(held > before.max(first_written + retention / 4))
+        })?;
         let expected = format!(
             "a registration to be written again after {half:?}, half of tombstoneRetention"
         );
-        expect("MGP1-STO-017", expected).that(is_renewed, "the first one")
+        expect("MGP1-STO-017", expected).that(is_renewed, "no such timestamp")
     })
 }
 
