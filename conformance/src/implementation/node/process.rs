@@ -211,15 +211,35 @@ impl Process {
         Some(status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or(0)))
     }
 
+    /// Sends SIGSTOP to the group, and returns whether the node has stopped answering.
+    #[cfg(unix)]
+    fn pause(&mut self) -> bool {
+        if !self.is_running() || !signal_group(&self.child, rustix::process::Signal::STOP) {
+            return false;
+        }
+        // On a busy machine, a process takes a while to stop. A node outside the group, such as one
+        // in a container, never stops.
+        let began = Instant::now();
+        while answers_now(&self.settings) {
+            if began.elapsed() > PAUSE_TIMEOUT {
+                return false;
+            }
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        true
+    }
+
     /// Finds out how signals reach the node, unless an earlier node has shown it. The test is
-    /// SIGSTOP, which no client can relay either, but which can be undone. May leave the node paused.
+    /// SIGSTOP, which no client can relay either, but which can be undone.
+    ///
+    /// The group stays paused, because a client in Python can miss a SIGTERM right after SIGCONT.
     #[cfg(unix)]
     fn find_reach(&mut self) -> Reach {
         let known = *lock(&self.reach);
         if known != Reach::Unknown || !self.is_running() || !answers_now(&self.settings) {
             return known;
         }
-        let found = match self.stop() {
+        let found = match self.pause() {
             true => Reach::Direct,
             false if self.is_running() => Reach::Relayed,
             false => return known,
@@ -303,20 +323,11 @@ impl NodeProcess for Process {
 
     #[cfg(unix)]
     fn stop(&mut self) -> bool {
-        if !self.is_running() || !signal_group(&self.child, rustix::process::Signal::STOP) {
-            return false;
+        let is_paused = self.pause();
+        if !is_paused {
+            self.go_on();
         }
-        // On a busy machine, a process takes a while to stop. A node outside the group, such as one
-        // in a container, never stops.
-        let began = Instant::now();
-        while answers_now(&self.settings) {
-            if began.elapsed() > PAUSE_TIMEOUT {
-                self.go_on();
-                return false;
-            }
-            std::thread::sleep(Duration::from_millis(20));
-        }
-        true
+        is_paused
     }
 
     #[cfg(unix)]
