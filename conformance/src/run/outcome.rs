@@ -16,7 +16,7 @@ use crate::text::shorten;
 use crate::udp::{Attempt, RATE_LIMITS};
 use crate::verdict::{CaseError, LoggedDatagram, Verdict, Violation, verdict_of};
 
-pub(super) use precondition::{blame_precondition, blame_suspect};
+pub(super) use precondition::{blame_dependent, blame_precondition};
 
 /// Requirements about answers. A test case explains a wrong answer better than the traffic checker.
 const ANSWER_RULES: [&str; 3] = ["MGP1-LIV-001", "MGP1-LIV-002", "MGP1-DIS-007"];

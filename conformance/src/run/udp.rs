@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, OnceLock, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::outcome::{attempt_verdict, blame_suspect, crash};
+use super::outcome::{attempt_verdict, blame_dependent, crash};
 use super::retry::confirm_timeline;
 use super::{
     CHECKED_REPLAYS, Doubt, History, NotRun, Outcome, OutcomeStatus, Part, Phase, Progress,
@@ -282,7 +282,7 @@ impl UdpRunner<'_> {
         };
         let (outcome, doubt) = self.attempt_with(case, nodes, procedure);
         let run_control = |control: &Case| self.attempt(control, nodes).0.verdict;
-        (Outcome { verdict: blame_suspect(outcome.verdict, case, run_control), ..outcome }, doubt)
+        (Outcome { verdict: blame_dependent(outcome.verdict, case, run_control), ..outcome }, doubt)
     }
 
     fn attempt_with(

@@ -32,8 +32,8 @@ pub use recording::{check_known_failures, write_known_failures};
 
 /// The first revision in which a case of sequences reports all its findings.
 const ALL_FINDINGS: Revision = 5;
-/// Every file counts as knowing the cases of this revision, which introduced the field `revision`.
-/// Otherwise one handwritten entry without that field would excuse a large part of the suite.
+/// A file is treated as recorded at this revision or later. Otherwise one handwritten entry without
+/// the field `revision`, which this revision introduced, would excuse a large part of the suite.
 const OLDEST_FILE: Revision = 5;
 
 /// A known failure that matches no case, or one that passes.
@@ -193,9 +193,9 @@ impl<'a> Entry<'a> {
             && is_same_bug()
     }
 
-    /// Returns whether a test case that the file cannot know has failed, possibly because of the
-    /// entry's bug. A failing timeline over UDP is always covered, because hundreds of them reach
-    /// states in which the file's cases have never seen the node.
+    /// Returns whether a test case that was added after the file was recorded has failed, possibly
+    /// because of the entry's bug. A failing timeline over UDP is always covered, because those
+    /// timelines reach hundreds of states that no older case over UDP tests.
     fn covers_added_case(&self, outcome: &Outcome, file_revision: Revision) -> bool {
         self.history.added(&outcome.case) > file_revision
             && outcome.status() == OutcomeStatus::Fail

@@ -97,7 +97,7 @@ pub(in crate::run) fn blame_precondition(
 ) -> Verdict {
     let Verdict::Fail(symptom) = &verdict else { return verdict };
     if symptom.may_be_symptom {
-        return blame_suspect(verdict, case, |control| run(control, adapter));
+        return blame_dependent(verdict, case, |control| run(control, adapter));
     }
     // The findings of sequences already come from the model, and a crash needs no other cause.
     let is_final = case.needs == Needs::Codec
@@ -125,20 +125,22 @@ pub(in crate::run) fn blame_precondition(
 }
 
 /// Blames a dependent's failure on the first of its preconditions whose control fails too.
-pub(in crate::run) fn blame_suspect(
+pub(in crate::run) fn blame_dependent(
     verdict: Verdict,
     case: &Case,
     mut run: impl FnMut(&Case) -> Verdict,
 ) -> Verdict {
     let Verdict::Fail(symptom) = verdict else { return verdict };
-    let mut suspects = Vec::from_iter(PRECONDITIONS.iter().filter(|it| {
+    let mut candidates = Vec::from_iter(PRECONDITIONS.iter().filter(|it| {
         symptom.may_be_symptom && it.dependents.is_some_and(|it| matches(it, &case.id))
     }));
-    suspects.sort_by_key(|it| symptom.requirement != it.requirement);
-    for suspect in suspects {
-        let requirement = RequirementId::new(suspect.requirement);
-        for control in suspect.controls(Part::of(case.needs)) {
+    // If the requirement that the case itself reported is a candidate, it is the likeliest cause.
+    candidates.sort_by_key(|it| symptom.requirement != it.requirement);
+    for candidate in candidates {
+        let requirement = RequirementId::new(candidate.requirement);
+        for control in candidate.controls(Part::of(case.needs)) {
             let blamed = match run(control) {
+                // A warning keeps its own evidence, and changes only its requirement.
                 Verdict::Fail(_) if symptom.is_warning() => Violation { requirement, ..*symptom },
                 Verdict::Fail(cause) if cause.requirement == requirement => {
                     Violation { symptom: Some(symptom.requirement), ..*cause }
@@ -170,7 +172,7 @@ fn cause(case: &Case, profiles: &[String], adapter: &mut dyn Adapter) -> Option<
         return Some(cause);
     }
     // If the model cannot show the violation in the case itself, it may show it in a control.
-    let is_suspected = |it: &&Precondition| match &seen {
+    let is_candidate = |it: &&Precondition| match &seen {
         Replay::Violated(Finding { check, symptom, .. }) => {
             it.symptoms.contains(&&*check.to_string())
                 || symptom.is_some_and(|first| first.requirement() == it.requirement)
@@ -178,7 +180,7 @@ fn cause(case: &Case, profiles: &[String], adapter: &mut dyn Adapter) -> Option<
         Replay::NotCovered => case.requirements.iter().any(|id| id == it.requirement),
         Replay::NothingFound => false,
     };
-    musts().filter(is_suspected).flat_map(|it| it.controls(Part::Adapter)).find_map(|control| {
+    musts().filter(is_candidate).flat_map(|it| it.controls(Part::Adapter)).find_map(|control| {
         let cause = confirmed(&replay(control, adapter), adapter)?;
         Some(Violation { actual: format!("in {}, {}", control.id, cause.actual), ..cause })
     })
@@ -323,13 +325,13 @@ mod tests {
     }
 
     #[test]
-    fn a_suspect_is_blamed_only_if_its_control_fails_too() {
+    fn a_dependents_failure_is_blamed_on_a_precondition_only_if_the_control_fails_too() {
         let case =
             cases::quick(1).into_iter().find(|it| it.id == "MGP1-JSN-014/datagrams").unwrap();
         let blame = |control: Verdict| {
             let failure =
                 Violation { may_be_symptom: true, ..Violation::new("MGP1-JSN-014", "x", "y") };
-            blamed(&[blame_suspect(Verdict::Fail(Box::new(failure)), &case, |_| control.clone())])
+            blamed(&[blame_dependent(Verdict::Fail(Box::new(failure)), &case, |_| control.clone())])
         };
         assert_eq!(blame(Verdict::Pass), [("MGP1-JSN-014", None)].into());
         assert_eq!(
