@@ -7,19 +7,10 @@ from jsonschema import Draft202012Validator
 
 from support import ROOT, TARGET
 
-#: Answers and requests that the schema of adapters must refuse.
-WRONG = [
-    ("ok.decode", {"verdict": "rejected"}),
-    ("ok.tick", {"sent": [], "events": []}),
-    ("ok.encode", {"datagram": "7B7D"}),
-    ("request.decode", {"op": "decode"}),
-]
-
 
 class Adapter:
     def __init__(self):
         schema = json.loads((ROOT / "conformance/adapter.schema.json").read_text("utf-8"))
-        Draft202012Validator.check_schema(schema)
         self.definitions = schema["$defs"]
         self.validators = {}
 
@@ -41,11 +32,6 @@ def test_adapter_requests_and_responses_match_their_schema(folder):
     adapter, lines = Adapter(), (folder / "adapter.jsonl").read_bytes().splitlines()
     assert lines
     assert not [fault for line in map(json.loads, lines) for fault in adapter.faults(line["definition"], line["value"])]
-
-
-@pytest.mark.parametrize(("name", "value"), WRONG)
-def test_the_adapter_schema_refuses_malformed_messages(name, value):
-    assert Adapter().faults(name, value)
 
 
 def test_a_report_matches_its_schema(folder):

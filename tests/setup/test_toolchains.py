@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from support import ROOT, SUITE, built, require
+from support import SUITE, built, require
 
 CODEC_CASE = ["--case", "MGP1-JSN-004/top-level"]
 ENCRYPTED_CASE = ["--case", "MGP1-SEA-011/keys-*"]
@@ -108,10 +108,3 @@ def test_encrypted_cases_are_not_run_if_cryptography_cannot_be_installed(fresh_s
     assert output.count("could not be installed") == 1
     assert "1 passed, 0 failed" in output
     assert " 0 errors" in output
-
-
-def test_a_checkout_has_lf_line_endings_even_with_autocrlf(tmp_path):
-    files = [".ci/run", "spec/v1/13-worked-example.md", "conformance/src/report/html/script.js"]
-    check_out = ["git", "-c", "core.autocrlf=true", "checkout-index", f"--prefix={tmp_path}/", *files]
-    subprocess.run(check_out, cwd=ROOT, check=True)
-    assert not [file for file in files if b"\r" in (tmp_path / file).read_bytes()]

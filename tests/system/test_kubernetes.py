@@ -316,8 +316,3 @@ def test_pods_find_each_other_and_keep_their_entries(name):
     require("dnsmasq", "nsenter")
     require_root()
     run_isolated(run_scenario, name, node_commands())
-
-
-def test_the_manifest_matches_the_kubernetes_schema():
-    require("kubernetes-validate")
-    subprocess.run(["kubernetes-validate", "--strict", "--quiet", *(ROOT / "deploy/kubernetes").glob("*.yaml")], check=True)

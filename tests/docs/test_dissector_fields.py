@@ -1,0 +1,13 @@
+"""The page of the Wireshark dissector is complete."""
+
+import re
+
+from support import ROOT
+
+
+def test_the_page_lists_every_field_of_the_dissector():
+    source = (ROOT / "spec/wireshark/mumbai-gossip.lua").read_text("utf-8")
+    page = (ROOT / "spec/wireshark/README.md").read_text("utf-8")
+    fields = re.findall(r'^  \{ "([\w.]+)", ', source, re.MULTILINE)
+    assert fields
+    assert [field for field in fields if f"`{field}`" not in page] == []
