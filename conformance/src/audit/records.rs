@@ -83,7 +83,7 @@ mod tests {
     fn the_history_lists_every_case_and_the_manual_has_the_current_totals() {
         let files = outdated(&checkout().unwrap(), &crate::cases::quick(1)).unwrap();
         let files = Vec::from_iter(files.iter().map(|(file, _)| file));
-        assert!(files.is_empty(), "run conformance/record to update {files:?}");
+        assert!(files.is_empty(), "run `conformance/record REQUIREMENT` to update {files:?}");
     }
 
     #[test]

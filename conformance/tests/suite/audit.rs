@@ -28,15 +28,19 @@ fn every_fault_applies_to_its_nodes_and_breaks_a_requirement_that_exists() {
 }
 
 #[test]
-fn every_must_that_can_be_tested_on_the_python_node_has_a_fault() {
+fn the_file_of_the_audited_node_claims_every_profile() {
+    let file = checkout().expect("a checkout").join("implementations/python.toml");
+    let claimed = implementation::read(&file).expect("the file of the Python node").profiles;
+    assert_eq!(BTreeSet::from_iter(claimed), BTreeSet::from_iter(requirements::profiles()));
+}
+
+#[test]
+fn every_testable_must_has_a_fault() {
     let faults = audit::read(&checkout().expect("a checkout")).expect("a collection of faults");
     let broken: BTreeSet<&str> = faults.iter().map(|fault| fault.breaks.as_str()).collect();
-    let node = checkout().expect("a checkout").join("implementations/python.toml");
-    let python = implementation::read(&node).expect("the file of the Python node");
     let missing: Vec<String> = requirements::all()
         .iter()
         .filter(|requirement| requirement.keyword.is_absolute())
-        .filter(|requirement| python.profiles.contains(&requirement.profile))
         .filter(|requirement| requirements::untested_reason(&requirement.id).is_none())
         .filter(|requirement| !broken.contains(requirement.id.as_str()))
         .map(|requirement| requirement.id.clone())
