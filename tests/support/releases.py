@@ -17,7 +17,7 @@ from collections.abc import Callable
 from functools import cached_property
 from pathlib import Path
 
-from support import JAR, NODE, ROOT, SUITE
+from support import JAR, NODE, ROOT, SUITE, TARGET
 
 # Oldest first. To add a release, add its commit here.
 COMMITS = (
@@ -81,6 +81,17 @@ def java() -> list[str]:
     return ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
 
 
+def reuse_dependencies(target: Path) -> None:
+    """Copies the checkout's compiled libraries into a new target directory, because a release shares most of them."""
+    if (target / "debug").exists() or not (TARGET / "debug/deps").exists():
+        return
+    for directory in (".fingerprint", "build"):
+        shutil.copytree(TARGET / "debug" / directory, target / "debug" / directory)
+    (target / "debug/deps").mkdir()
+    for library in (TARGET / "debug/deps").glob("lib*"):
+        shutil.copy2(library, target / "debug/deps")
+
+
 class Release(Version):
     """A commit of the history."""
 
@@ -117,11 +128,14 @@ class Release(Version):
 
         def build() -> None:
             print(f"building release {self} in {source}; this takes a few minutes", file=sys.stderr, flush=True)
-            # Cargo would take the previous release's crates for up to date, unless these files are newer.
+            reuse_dependencies(target)
+            # Cargo would take another version's crates for up to date, unless these files are newer.
             for file in source.rglob("*.rs"):
                 file.touch()
             packages = ["-p", "mumbai-gossip", "-p", "conformance"]
-            subprocess.run(["cargo", "build", "--quiet", "--target-dir", target, *packages], cwd=source, check=True)
+            settings = ["--config", "profile.dev.debug=false", "--config", "profile.dev.incremental=false"]
+            command = ["cargo", "build", "--quiet", "--target-dir", str(target), *packages, *settings]
+            subprocess.run(command, cwd=source, check=True)
             for binary in (NODE, SUITE):
                 shutil.copy(target / "debug" / binary.name, source / "bin")
 
