@@ -13,15 +13,15 @@ from support.site import Site
 ENTRIES = {"a b/é?": 'two "quoted"\nlines \\', "object": {"port": [80, None]}}
 
 
-def test_a_backup_restores_a_running_cluster_and_a_lost_one(site: Site) -> None:
+def test_a_backup_restores_a_running_cluster_a_lost_one_and_a_separate_one(site: Site) -> None:
     require("jq", "curl")
     port = site.agents[0][1]
     section = (ROOT / "docs/deploy.md").read_text().split("\n## Back up and restore\n")[1].split("\n## ")[0]
     section = section.replace("/var/lib/mumbai-gossip", "state").replace("localhost:7100", f"127.0.0.1:{port}")
-    back_up, roll_back = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
+    back_up, separate, roll_back = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
 
-    def start(state: str) -> None:
-        site.start("agent", site.node, "run", "--id=a", f"--http={port}", f"--state-dir={state}")
+    def start(state: str, *options: str) -> None:
+        site.start("agent", site.node, "run", "--id=a", f"--http={port}", f"--state-dir={state}", *options)
         wait_until("the agent is ready", lambda: get(site.url(0, "/ready")))
 
     def run(*arguments: str) -> None:
@@ -46,4 +46,11 @@ def test_a_backup_restores_a_running_cluster_and_a_lost_one(site: Site) -> None:
     (site.directory / "restored").mkdir()
     shutil.copy(site.directory / "backup.json", site.directory / "restored/state.json")
     start("restored")
+    assert json.loads(get(site.url(0, "/keys"))) == ENTRIES
+
+    site.stop("agent")
+    (site.directory / "staging").mkdir()
+    subprocess.run(["sh", "-ec", separate], cwd=site.directory, check=True)
+    shutil.move(site.directory / "state.json", site.directory / "staging")
+    start("staging", "--cluster=staging")
     assert json.loads(get(site.url(0, "/keys"))) == ENTRIES
