@@ -129,7 +129,7 @@ class Release(Version):
         def build() -> None:
             print(f"building release {self} in {source}; this takes a few minutes", file=sys.stderr, flush=True)
             reuse_dependencies(target)
-            # Cargo would take another version's crates for up to date, unless these files are newer.
+            # Cargo would reuse another version's crates unless these files are newer.
             for file in source.rglob("*.rs"):
                 file.touch()
             packages = ["-p", "mumbai-gossip", "-p", "conformance"]
