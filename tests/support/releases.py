@@ -27,6 +27,7 @@ COMMITS = (
     "eda15fc403eb61758deb896ef8bda3f3f435ba08",
     "90cd4bb42add9f7801554c7027ba68c6e4c24a9e",
     "1af734e1945bb21c2c49197f9d94e8405204a358",
+    "7e7b3e0f1e4893c5bf177788181309bd9863b70e",
 )
 
 _USER_CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
