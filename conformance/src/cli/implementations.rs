@@ -70,7 +70,8 @@ pub(super) struct ImplementationOptions {
     #[arg(long, value_name = "SECONDS", default_value_t = Limits::default().case.as_secs(),
         value_parser = value_parser!(u64).range(1..=3600))]
     case_timeout: u64,
-    /// Start no more test cases on an implementation after this long, and exit with status 3
+    /// Start no more test cases on an implementation after this long, not even
+    /// retries. Exit with status 3 unless only timelines over UDP were left
     #[arg(long, value_name = "SECONDS", default_value_t = Limits::default().run.as_secs(),
         value_parser = value_parser!(u64).range(1..=86_400))]
     run_timeout: u64,
@@ -78,8 +79,8 @@ pub(super) struct ImplementationOptions {
     #[arg(long, value_name = "N")]
     max_failures: Option<usize>,
     /// Run at most N implementations at once. For each, run at most N UDP test cases, and at most N
-    /// processes of an adapter with the capability `parallel`. UDP cases mostly wait, so N can be far
-    /// above the number of CPUs
+    /// processes of an adapter with the capability `parallel`. The suite runs fewer if the
+    /// machine needs that
     #[arg(long, value_name = "N", default_value_t = Limits::default().jobs as u64,
         value_parser = value_parser!(u64).range(1..=1024))]
     jobs: u64,

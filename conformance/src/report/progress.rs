@@ -110,7 +110,9 @@ impl RunningGroups {
         let counts: Vec<String> = unfinished
             .map(|(name, group)| format!("{name} {}/{}", group.done, group.total))
             .collect();
-        let caveat = if elapsed < LONG_RUN { "" } else { "; a few cases take most of the time" };
+        let is_near_end = |group: &CaseGroup| 10 * group.done >= 9 * group.total;
+        let has_slow_rest = elapsed >= LONG_RUN && self.groups.values().all(is_near_end);
+        let caveat = if has_slow_rest { "; the last cases are the slowest" } else { "" };
         (!counts.is_empty()).then(|| format!("  {}{caveat}", counts.join(", ")))
     }
 }
@@ -150,6 +152,6 @@ mod tests {
         ticker.begin("java", "UDP", 2);
         ticker.begin("java", "JNI", 100);
         let status = lock(&ticker.running).status(LONG_RUN);
-        assert_eq!(status.as_deref(), Some("  java 0/102; a few cases take most of the time"));
+        assert_eq!(status.as_deref(), Some("  java 0/102"));
     }
 }

@@ -11,6 +11,7 @@ use crate::cases::{Case, Level, Needs};
 use crate::checks::{CheckedRequirements, Shortfall};
 use crate::implementation::Implementation;
 use crate::implementation::command::quote;
+use crate::implementation::shortage::Shortage;
 use crate::spec::{groups, requirements};
 use crate::text::shorten;
 use crate::udp::{Attempt, RATE_LIMITS};
@@ -41,11 +42,9 @@ pub struct Outcome {
     pub requirements: Vec<String>,
     /// The requirements that the test case really checked.
     pub checked: CheckedRequirements,
-    /// Whether the test case was skipped because it relies on a profile that is not claimed.
-    pub relies_on_unclaimed: bool,
     /// The verdict.
     pub verdict: Verdict,
-    /// How long the test case took, including retries.
+    /// How long the test case took, including retries, but not the starts of its nodes.
     pub took: Duration,
     /// The datagrams that were exchanged, oldest first. Long cases omit the middle.
     pub transcript: Vec<LoggedDatagram>,
@@ -53,8 +52,8 @@ pub struct Outcome {
     pub log: Option<String>,
     /// Whether a node exited on its own, or its adapter reported an internal error.
     pub has_crashed: bool,
-    /// Whether the test case was skipped because other cases had failed.
-    pub is_blocked: bool,
+    /// Why the test case was skipped, unless the node or the system lacks something that it needs.
+    pub omission: Option<Omission>,
     /// How the test case passed, if it passed only after a retry.
     pub retry: Option<Retry>,
     /// The first attempt with all its evidence, if a later attempt decided.
@@ -69,6 +68,19 @@ pub struct Outcome {
     pub history: History,
     /// The arguments that select the implementation or the cluster, quoted for a shell.
     pub arguments: String,
+}
+
+/// Why a test case was skipped although the node and the system support it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Omission {
+    /// The case relies on a profile that is not claimed.
+    Unclaimed,
+    /// Other cases have failed.
+    Blocked,
+    /// The time limit of the run left no time for the case, or for its retry.
+    OutOfTime,
+    /// No attempt at the timeline gave a reliable result.
+    Unmeasured,
 }
 
 /// The earlier test cases on which a failure depends, because they used the same process.
@@ -118,13 +130,12 @@ impl Outcome {
             level: Level::Behaviour,
             requirements: Vec::new(),
             checked: CheckedRequirements::default(),
-            relies_on_unclaimed: false,
             verdict,
             took,
             transcript: Vec::new(),
             log: None,
             has_crashed: false,
-            is_blocked: false,
+            omission: None,
             retry: None,
             first_attempt: None,
             cluster: None,
@@ -135,9 +146,24 @@ impl Outcome {
         }
     }
 
+    /// Skips a test case that the node and the system support.
+    pub(super) fn omitted(omission: Omission, reason: String) -> Self {
+        Self { omission: Some(omission), ..Verdict::Skipped(reason).into() }
+    }
+
     /// Skips a test case because other cases have failed.
     pub(super) fn blocked(reason: String) -> Self {
-        Self { is_blocked: true, ..Verdict::Skipped(reason).into() }
+        Self::omitted(Omission::Blocked, reason)
+    }
+
+    /// Reports a test case for which the machine has too little, even if the case runs alone.
+    pub(super) fn lacking(shortage: Shortage) -> Self {
+        Verdict::Error(shortage.to_string()).into()
+    }
+
+    /// Returns whether the test case was skipped because other cases had failed.
+    pub fn is_blocked(&self) -> bool {
+        self.omission == Some(Omission::Blocked)
     }
 
     /// Returns how the outcome counts in reports and in the exit status.
@@ -292,7 +318,7 @@ pub fn run_case<R: Into<Outcome>>(
             .is_some()
     {
         let id = failure.requirement;
-        run.relies_on_unclaimed = true;
+        run.omission = Some(Omission::Unclaimed);
         run.verdict = Verdict::Skipped(format!("the case relies on {id}, which does not apply"));
     }
     let mut outcome = Outcome {
@@ -302,7 +328,8 @@ pub fn run_case<R: Into<Outcome>>(
         needs: case.needs,
         level: case.level,
         requirements: case.requirements.clone(),
-        took: began.elapsed(),
+        // A procedure that waits for nodes to start measures its own time.
+        took: if run.took.is_zero() { began.elapsed() } else { run.took },
         log: run.log.take().filter(|_| run.is_problem()),
         ..run
     };

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Serialize, Serializer};
 
-use super::{Outcome, OutcomeStatus, Part, Results};
+use super::{Omission, Outcome, OutcomeStatus, Part, Results};
 use crate::cases::Case;
 use crate::checks::Shortfall;
 use crate::sequences;
@@ -217,13 +217,16 @@ fn completion_of(case: &Case, outcome: &Outcome) -> Option<Completion> {
         Verdict::Fail(_) => Completion::Warned,
         Verdict::Inconclusive(_) => undecided("was inconclusive"),
         Verdict::Error(_) | Verdict::ClusterFailed(_) => undecided("had an error"),
-        Verdict::Skipped(reason) if outcome.is_blocked => Completion::Undecided(reason.clone()),
-        Verdict::Skipped(_)
-            if case.is_optional || case.is_conditional || outcome.relies_on_unclaimed =>
-        {
-            return None;
-        }
-        Verdict::Skipped(reason) => Completion::Skipped(reason.clone()),
+        Verdict::Skipped(reason) => match outcome.omission {
+            Some(Omission::Blocked) => Completion::Undecided(reason.clone()),
+            Some(Omission::OutOfTime) if case.timeline().is_none() => {
+                Completion::Undecided(reason.clone())
+            }
+            None if !case.is_optional && !case.is_conditional => {
+                Completion::Skipped(reason.clone())
+            }
+            _ => return None,
+        },
     })
 }
 

@@ -4,11 +4,12 @@
 //! slower nodes. A retry never erases anything: the outcome keeps the first attempt, and every
 //! report marks a pass that needed a retry.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Outcome, OutcomeStatus};
+use super::{Omission, Outcome, OutcomeStatus};
+use crate::implementation::shortage::Shortage;
 use crate::lock;
 use crate::oracle::pattern::excerpt;
 pub use crate::retry_policy::RetryPolicy;
@@ -18,8 +19,8 @@ use crate::verdict::Verdict;
 const MAX_CONFIRMED: usize = 3;
 /// How many retries may be disturbed before the policy gives up.
 const MAX_DISTURBED: usize = 5;
-/// How often a timeline is played over UDP before it counts as not run.
-const MAX_TIMELINE_ATTEMPTS: usize = 6;
+/// How often a timeline may fail at different steps before it counts as not played.
+const MAX_TIMELINE_FAILURES: usize = 6;
 /// The largest factor by which a retry lengthens the nodes' timers.
 const MAX_SLOWDOWN: u64 = 8;
 
@@ -65,7 +66,6 @@ impl RetryPolicy {
         mut slowdown: u64,
         mut attempt: impl FnMut(Option<u64>) -> (Outcome, Doubt),
     ) -> Outcome {
-        let began = Instant::now();
         let (first, first_doubt) = attempt(None);
         if first_doubt == Doubt::None
             || matches!(
@@ -79,13 +79,22 @@ impl RetryPolicy {
         if *confirmed >= MAX_CONFIRMED && matches!(first_doubt, Doubt::Timing | Doubt::Load) {
             return first;
         }
-        let (mut latest, mut disturbed) = (None, 0);
+        let (mut latest, mut disturbed, mut took) = (None, 0, first.took);
         while disturbed < MAX_DISTURBED {
+            if self.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+                // A warning does not fail the run, so the lack of time must not either.
+                if first.status() != OutcomeStatus::Warning {
+                    latest = Some(first.out_of_time());
+                }
+                break;
+            }
             slowdown = MAX_SLOWDOWN.min(2 * slowdown);
             let (mut retry, mut doubt) = attempt(Some(slowdown));
+            took += retry.took;
             // Load did not cause the first failure, so the node may fail intermittently.
             if retry.status() == OutcomeStatus::Pass && first_doubt == Doubt::Timing {
                 (retry, doubt) = attempt(Some(slowdown));
+                took += retry.took;
             }
             match (retry.status(), doubt) {
                 (OutcomeStatus::Pass, _) => {
@@ -109,50 +118,99 @@ impl RetryPolicy {
             Some(latest) => Outcome { first_attempt: Some(Box::new(first)), ..latest },
             None => first,
         };
-        Outcome { took: began.elapsed(), ..outcome }
+        Outcome { took, ..outcome }
     }
 }
 
-/// Makes attempts at a timeline over UDP until they decide, and returns the outcome. A timeline cannot
-/// be slowed down, so it fails only if undisturbed attempts fail repeatedly at the same step.
-///
-/// `attempt` gets the step that has failed before, or 0, and replaces it by the step that fails now.
-pub(super) fn confirm_timeline(mut attempt: impl FnMut(&mut usize) -> (Outcome, Doubt)) -> Outcome {
-    let began = Instant::now();
-    let (mut first, mut step, mut failures) = (None, 0, Vec::new());
-    let mut reason = "no failure occurred twice".to_owned();
-    for count in 0..MAX_TIMELINE_ATTEMPTS {
-        // Hundreds of timelines must not make a run on a busy machine six times as long.
-        if count == MAX_TIMELINE_ATTEMPTS / 2 && failures.is_empty() {
-            break;
-        }
-        let (outcome, doubt) = attempt(&mut step);
-        let is_final = match (&outcome.verdict, doubt) {
-            (Verdict::Pass | Verdict::Skipped(_), _) | (Verdict::Fail(_), Doubt::None) => true,
-            (Verdict::Fail(_), _) => {
-                failures.push(step);
-                // The player cannot see every delay of the node's own timers on a busy machine.
-                let needed = if doubt == Doubt::Load { 3 } else { 2 };
-                failures.iter().filter(|earlier| **earlier == step).count() >= needed
-            }
-            _ => false,
-        };
-        if is_final {
-            let first_failure = first.as_deref().map(|first| excerpt(&what_went_wrong(first)));
-            let retry = first_failure.filter(|_| outcome.verdict == Verdict::Pass);
-            let retry = retry.map(|first_failure| Retry { slowdown: 1, first_failure });
-            return Outcome { retry, first_attempt: first, took: began.elapsed(), ..outcome };
-        }
-        if !matches!(outcome.verdict, Verdict::Fail(_)) {
-            reason = format!("an attempt {}", what_went_wrong(&outcome));
-        }
-        // Only a failure without any sign of load can point to a race in the node.
-        if doubt == Doubt::Timing && matches!(outcome.verdict, Verdict::Fail(_)) {
-            first.get_or_insert(Box::new(outcome));
+impl Outcome {
+    /// Returns the outcome of a case whose attempt is in doubt and cannot be retried in time.
+    fn out_of_time(&self) -> Self {
+        Self {
+            verdict: Verdict::Skipped("--run-timeout left no time for a retry".to_owned()),
+            omission: Some(Omission::OutOfTime),
+            transcript: Vec::new(),
+            log: None,
+            has_crashed: false,
+            ..self.clone()
         }
     }
-    let reason = format!("not run, because the timeline could not be measured: {reason}");
-    Outcome { took: began.elapsed(), ..Verdict::Skipped(reason).into() }
+}
+
+/// What follows an attempt at a timeline.
+pub(super) enum Next {
+    Done(Box<Outcome>),
+    /// Another attempt.
+    Now,
+    /// Another attempt, when the machine is quieter.
+    Later,
+}
+
+/// The attempts at a timeline over UDP. A timeline cannot be slowed down, so a late attempt does not
+/// count, and a timeline fails only if it fails repeatedly at the same step.
+#[derive(Default)]
+pub(super) struct TimelineAttempts {
+    /// The step that has failed last, or 0. The player keeps it current.
+    pub(super) step: usize,
+    failed_steps: Vec<usize>,
+    first_failure: Option<Box<Outcome>>,
+    has_had_error: bool,
+    /// What the last late attempt lacked.
+    lacked: Option<String>,
+    took: Duration,
+}
+
+impl TimelineAttempts {
+    pub(super) fn add(&mut self, outcome: Outcome, doubt: Doubt) -> Next {
+        self.took += outcome.took;
+        let outcome = match (&outcome.verdict, doubt) {
+            (Verdict::Pass | Verdict::Skipped(_), _) | (Verdict::Fail(_), Doubt::None) => outcome,
+            (Verdict::Fail(_), _) => {
+                self.failed_steps.push(self.step);
+                let repeats = self.failed_steps.iter().filter(|step| **step == self.step).count();
+                // The player cannot see every delay of the node's own timers on a busy machine.
+                if repeats >= if doubt == Doubt::Load { 3 } else { 2 } {
+                    outcome
+                } else if self.failed_steps.len() == MAX_TIMELINE_FAILURES {
+                    let reason = "the timeline failed repeatedly, but not at the same step";
+                    Outcome::omitted(Omission::Unmeasured, reason.to_owned())
+                } else {
+                    self.first_failure.get_or_insert(Box::new(outcome));
+                    return Next::Now;
+                }
+            }
+            (Verdict::Error(why), _) if self.has_had_error => {
+                Outcome::omitted(Omission::Unmeasured, why.clone())
+            }
+            (Verdict::Error(_), _) => {
+                self.has_had_error = true;
+                return Next::Now;
+            }
+            _ => {
+                self.lacked = Some(what_went_wrong(&outcome));
+                return Next::Later;
+            }
+        };
+        Next::Done(Box::new(self.end_with(outcome)))
+    }
+
+    /// Adds the first failed attempt and the time of all attempts to the final outcome.
+    pub(super) fn end_with(&mut self, outcome: Outcome) -> Outcome {
+        let first_attempt = self.first_failure.take();
+        let first = first_attempt.as_deref().filter(|_| outcome.verdict == Verdict::Pass);
+        let retry =
+            first.map(|it| Retry { slowdown: 1, first_failure: excerpt(&what_went_wrong(it)) });
+        Outcome { retry, first_attempt, took: self.took, ..outcome }
+    }
+
+    /// Returns the outcome of a timeline that gets no further attempt.
+    pub(super) fn unmeasured(mut self) -> Outcome {
+        let Some(lacked) = self.lacked.take() else {
+            // The timeline was never late, so no round had a thread for it.
+            return Outcome::lacking(Shortage::Threads);
+        };
+        let reason = format!("the timeline could not be measured, because its attempts {lacked}");
+        self.end_with(Outcome::omitted(Omission::Unmeasured, reason))
+    }
 }
 
 /// Leaves out the advice of an inconclusive attempt, because the retry has already followed it.
@@ -166,8 +224,6 @@ fn what_went_wrong(attempt: &Outcome) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
     use crate::cases::Needs;
 
@@ -189,34 +245,55 @@ mod tests {
     }
 
     /// Each attempt is the step that fails with the doubt about it, or `None` for a pass.
-    fn play(attempts: &[Option<(usize, Doubt)>]) -> (OutcomeStatus, usize) {
-        let mut count = 0;
-        let outcome = confirm_timeline(|step| {
-            count += 1;
-            let Some((failed, doubt)) = attempts[count - 1] else {
-                return (Verdict::Pass.into(), Doubt::None);
+    fn play(script: &[Option<(usize, Doubt)>]) -> Outcome {
+        let mut attempts = TimelineAttempts::default();
+        for (count, attempt) in (1..).zip(script) {
+            let (step, doubt) = attempt.unwrap_or((0, Doubt::None));
+            attempts.step = step;
+            let verdict = match (attempt, doubt) {
+                (None, _) => Verdict::Pass,
+                (_, Doubt::Disturbed) => Verdict::inconclusive("x", "y"),
+                _ => Verdict::fail("MGP1-LIV-001", "x", format!("step {step}")),
             };
-            *step = failed;
-            let verdict = match doubt {
-                Doubt::Disturbed => Verdict::inconclusive("x", "y"),
-                _ => Verdict::fail("MGP1-LIV-001", "x", "y"),
-            };
-            (verdict.into(), doubt)
-        });
-        (outcome.status(), count)
+            if let Next::Done(outcome) = attempts.add(verdict.into(), doubt) {
+                assert_eq!(count, script.len());
+                return *outcome;
+            }
+        }
+        attempts.unmeasured()
     }
 
     #[test]
     fn a_timeline_fails_only_if_the_same_step_fails_again() {
         let at = |step| Some((step, Doubt::Timing));
-        assert_eq!(play(&[at(1), at(1)]), (OutcomeStatus::Fail, 2));
-        assert_eq!(play(&[at(1), at(2), None]), (OutcomeStatus::Pass, 3));
-        assert_eq!(play(&[Some((1, Doubt::Load)); 3]), (OutcomeStatus::Fail, 3));
+        assert_eq!(play(&[at(1), at(1)]).status(), OutcomeStatus::Fail);
+        assert_eq!(play(&[at(1), at(2), None]).status(), OutcomeStatus::Pass);
+        assert_eq!(play(&[Some((1, Doubt::Load)); 3]).status(), OutcomeStatus::Fail);
     }
 
     #[test]
-    fn a_timeline_that_is_always_disturbed_is_not_run() {
-        assert_eq!(play(&[Some((1, Doubt::Disturbed)); 6]), (OutcomeStatus::Skipped, 3));
+    fn a_timeline_keeps_its_first_failure_whatever_follows() {
+        let at = |step| Some((step, Doubt::Load));
+        let passed = play(&[at(1), None]);
+        assert_eq!(passed.retry.unwrap().first_failure, "expected x, but got step 1");
+        let unmeasured = play(&[1, 2, 3, 4, 5, 6].map(at));
+        assert_eq!(unmeasured.omission, Some(Omission::Unmeasured));
+        assert_eq!(unmeasured.first_attempt.unwrap().summary(), "expected x, got step 1");
+    }
+
+    #[test]
+    fn a_late_attempt_at_a_timeline_is_neither_a_failure_nor_a_retry() {
+        let late = Some((1, Doubt::Disturbed));
+        assert_eq!(play(&[late; 6]).omission, Some(Omission::Unmeasured));
+        assert_eq!(play(&[late, None]).retry, None);
+    }
+
+    #[test]
+    fn a_doubtful_failure_after_the_deadline_is_neither_retried_nor_believed() {
+        let policy = RetryPolicy { deadline: Some(Instant::now()), ..RetryPolicy::default() };
+        let (outcome, slowdowns) = run(&policy, &[Some(Doubt::Load)]);
+        assert_eq!((outcome.omission, slowdowns), (Some(Omission::OutOfTime), vec![1]));
+        assert_eq!(outcome.first_attempt.unwrap().status(), OutcomeStatus::Fail);
     }
 
     #[test]

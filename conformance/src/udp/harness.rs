@@ -1,16 +1,16 @@
 //! What one case works with: nodes, peers, and a log of the datagrams between them.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::nodes::free_address;
 use super::order::InputOrder;
 use super::{DatagramLog, LOCALHOST, Node, Nodes, Pacer, ReceivedDatagram, Timeout, UdpPeer};
 use crate::checks::{self, CheckedRequirements, expect};
 use crate::implementation::node::ready::host_toward;
-use crate::implementation::{NodeSettings, NotLaunched, Timing};
+use crate::implementation::{NodeSettings, NotLaunched, Timing, shortage};
 use crate::lock;
 use crate::oracle::sealed;
 use crate::spec::message::wall_ms;
@@ -22,10 +22,15 @@ const RETRY: Duration = Duration::from_millis(50);
 
 /// Whether datagrams can have this source address. macOS and Wine have only one loopback address.
 pub(crate) fn can_send_from(host: IpAddr) -> io::Result<bool> {
-    let (sender, receiver) = (UdpSocket::bind((host, 0))?, UdpSocket::bind((LOCALHOST, 0))?);
+    let (sender, receiver) = (shortage::bind((host, 0))?, shortage::bind((LOCALHOST, 0))?);
     receiver.set_read_timeout(Some(Duration::from_secs(1)))?;
     sender.send_to(&[0], receiver.local_addr()?)?;
     Ok(receiver.recv_from(&mut [0])?.1.ip() == host)
+}
+
+pub(super) fn no_socket(error: &io::Error) -> CaseError {
+    shortage::note(error);
+    CaseError::Suite(format!("no socket for a peer: {error}"))
 }
 
 /// The host from which peers reach a node.
@@ -77,6 +82,7 @@ pub struct UdpHarness<'a> {
     refused: Mutex<Vec<SocketAddr>>,
     /// How a node crashed before it answered.
     crash_at_start: Mutex<Option<String>>,
+    starting: Mutex<Duration>,
     timeout: Duration,
 }
 
@@ -92,6 +98,7 @@ impl<'a> UdpHarness<'a> {
             used: Mutex::default(),
             refused: Mutex::default(),
             crash_at_start: Mutex::default(),
+            starting: Mutex::default(),
             timeout: nodes.timeout(),
         }
     }
@@ -257,7 +264,7 @@ impl<'a> UdpHarness<'a> {
         name: &'static str,
         settings: NodeSettings,
     ) -> Result<Arc<Node>, CaseError> {
-        self.keep(self.nodes.shared(name, settings))
+        self.keep(self.timed(|| self.nodes.shared(name, settings)))
     }
 
     /// Changes the key file of a node. Until the node has read it, it uses its old keys.
@@ -270,12 +277,12 @@ impl<'a> UdpHarness<'a> {
 
     /// Starts a node for this case alone. That costs time, so share one where you can.
     pub fn start_node(&self, settings: NodeSettings) -> Result<Arc<Node>, CaseError> {
-        self.keep(self.nodes.start(settings))
+        self.keep(self.start(settings))
     }
 
     /// Works like [`Self::start_node`], but lets the case decide what a failed start means.
     pub fn try_to_start(&self, settings: NodeSettings) -> Result<Arc<Node>, NotLaunched> {
-        self.nodes.start(settings).inspect(|node| lock(&self.used).push(Arc::clone(node)))
+        self.start(settings).inspect(|node| lock(&self.used).push(Arc::clone(node)))
     }
 
     /// Starts a node with settings that it may refuse: then its process ends before it answers.
@@ -286,7 +293,7 @@ impl<'a> UdpHarness<'a> {
         &self,
         settings: NodeSettings,
     ) -> Result<Option<Arc<Node>>, CaseError> {
-        match self.nodes.start(settings) {
+        match self.start(settings) {
             Err(NotLaunched::Ended(_)) => Ok(None),
             result => self.keep(result).map(Some),
         }
@@ -306,7 +313,7 @@ impl<'a> UdpHarness<'a> {
         &self,
         settings: NodeSettings,
     ) -> Result<Arc<Node>, CaseError> {
-        match self.nodes.start(NodeSettings { has_default_timing: true, ..settings }) {
+        match self.start(NodeSettings { has_default_timing: true, ..settings }) {
             Err(NotLaunched::Ended(_) | NotLaunched::Crashed(_) | NotLaunched::Silent(_)) => {
                 let reason = "the node does not start without its timing flags";
                 Err(CaseError::Skipped(reason.to_owned()))
@@ -317,7 +324,7 @@ impl<'a> UdpHarness<'a> {
 
     /// Whether a process runs with these settings, even if it answers nothing.
     pub fn is_started(&self, settings: NodeSettings) -> Result<bool, CaseError> {
-        match self.nodes.start(settings) {
+        match self.start(settings) {
             Err(NotLaunched::Ended(_)) => Ok(false),
             Err(NotLaunched::Silent(_)) => Ok(true),
             result => self.keep(result).map(|_| true),
@@ -327,6 +334,21 @@ impl<'a> UdpHarness<'a> {
     /// Reserves an address for a node whose seeds are peers, which must exist before the node starts.
     pub fn free_address(&self) -> Result<SocketAddr, CaseError> {
         free_address().map_err(CaseError::Suite)
+    }
+
+    fn start(&self, settings: NodeSettings) -> Result<Arc<Node>, NotLaunched> {
+        self.timed(|| self.nodes.start(settings))
+    }
+
+    fn timed<T>(&self, start: impl FnOnce() -> T) -> T {
+        let (began, started) = (Instant::now(), start());
+        *lock(&self.starting) += began.elapsed();
+        started
+    }
+
+    /// Returns how long the case has waited for nodes to start, which is not its own time.
+    pub(crate) fn time_for_starts(&self) -> Duration {
+        *lock(&self.starting)
     }
 
     fn keep(&self, started: Result<Arc<Node>, NotLaunched>) -> Result<Arc<Node>, CaseError> {
@@ -388,8 +410,7 @@ impl<'a> UdpHarness<'a> {
     ) -> Result<UdpPeer, CaseError> {
         let socket = self.nodes.new_peer_socket(host, node);
         let bound = socket.and_then(|it| UdpPeer::new(id, it, node, self.timeout(), log));
-        let mut peer =
-            bound.map_err(|error| CaseError::Suite(format!("no socket for a peer: {error}")))?;
+        let mut peer = bound.map_err(|error| no_socket(&error))?;
         if let Some(node) = lock(&self.used).iter().rfind(|used| used.address == node) {
             peer.stop_waiting_after_exit_of(node);
         }

@@ -13,7 +13,7 @@ use crate::implementation::node::key_file::KeyFile;
 use crate::implementation::node::process::free_port;
 use crate::implementation::node::ready::answers_now;
 use crate::implementation::node::start_limit::STARTS;
-use crate::implementation::{Launcher, NodeProcess, NodeSettings, NotLaunched, Timing};
+use crate::implementation::{Launcher, NodeProcess, NodeSettings, NotLaunched, Timing, shortage};
 use crate::lock;
 use crate::oracle::{Plain, Sender, TrafficChecker};
 use crate::retry_policy::RetryPolicy;
@@ -119,6 +119,7 @@ impl Nodes {
 
     /// Nodes whose times are longer by this factor.
     pub fn with_slowdown(launcher: Arc<dyn Launcher>, slowdown: u64) -> Self {
+        shortage::raise_file_limit();
         Self {
             launcher,
             slowdown,
@@ -165,9 +166,9 @@ impl Nodes {
         }
     }
 
-    /// New nodes for one attempt at a timeline. Many starts at once would make every attempt late.
+    /// New nodes for one attempt at a timeline, which brings its own permit to start.
     pub(crate) fn for_timeline(&self) -> Self {
-        Self { limits_starts: true, ..self.slower(1) }
+        self.slower(1).starting_at_once()
     }
 
     /// The factor by which all times are longer than on an idle machine.

@@ -168,7 +168,7 @@ fn one_undecided_case_prevents_conformance_even_if_other_cases_check_its_require
     for verdict in [Verdict::inconclusive("x", "y"), Verdict::Error("x".to_owned()), blocked] {
         let mut results = all_pass(&["core"]);
         let outcome = outcome_of(&mut results, "MGP1-JSN-004");
-        (outcome.verdict, outcome.is_blocked) = (verdict, true);
+        (outcome.verdict, outcome.omission) = (verdict, Some(conformance::run::Omission::Blocked));
         assert_eq!(verdicts(&assessed(results)), [Partial]);
     }
 }

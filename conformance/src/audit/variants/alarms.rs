@@ -41,7 +41,7 @@ impl Runner<'_> {
         let mut results = run::run(&implementations, cases, 1, &Silent);
         // The audit loads the machine, so a UDP case counts only if it raises its alarm twice.
         let is_doubtful = |it: &mut Outcome| {
-            it.needs == Needs::Wire && !it.has_crashed && (it.is_blocked || is_alarm(it, group))
+            it.needs == Needs::Wire && !it.has_crashed && (it.is_blocked() || is_alarm(it, group))
         };
         let doubtful: Vec<Outcome> = results.outcomes.extract_if(.., is_doubtful).collect();
         let repeated = named(cases, doubtful.iter().map(|outcome| &outcome.case));
@@ -54,7 +54,7 @@ impl Runner<'_> {
         let mut alarms =
             Vec::from_iter(not_run.map(|part| Alarm { case: None, summary: part.why.clone() }));
         let (alarming, rest): (Vec<&Outcome>, Vec<&Outcome>) = (results.outcomes.iter())
-            .filter(|outcome| !outcome.is_blocked)
+            .filter(|outcome| !outcome.is_blocked())
             .partition(|outcome| is_alarm(outcome, group));
         alarms.extend(alarming.into_iter().map(|it| Alarm::of(it, it.status().name())));
         alarms.extend(self.lower_verdicts(&results.claims, &rest));

@@ -137,11 +137,9 @@ impl CommandLine {
             command.current_dir(directory);
         }
         Group::spawn(&mut command).map_err(|error| {
-            format!(
-                "cannot run `{}`: {}\n  system error: {error}",
-                show(words),
-                diagnosis.explain(&error)
-            )
+            let cause = super::shortage::note(&error)
+                .map_or_else(|| diagnosis.explain(&error), |shortage| shortage.to_string());
+            format!("cannot run `{}`: {cause}\n  system error: {error}", show(words))
         })
     }
 

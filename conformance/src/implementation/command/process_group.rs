@@ -109,6 +109,14 @@ impl Group {
         poll(limit, || self.child.try_wait().ok().flatten().filter(|_| is_empty(leader)));
     }
 
+    /// Returns whether all processes of the group have exited.
+    pub(crate) fn has_exited(&mut self) -> bool {
+        let has_exited = matches!(self.child.try_wait(), Ok(Some(_)));
+        #[cfg(unix)]
+        let has_exited = has_exited && self.registered.0.and_then(pid).is_none_or(is_empty);
+        has_exited
+    }
+
     /// Waits for the leader to exit. Returns `None` if it is still running after `limit`.
     pub fn wait_within(&mut self, limit: Duration) -> Option<ExitStatus> {
         poll(limit, || self.child.try_wait().ok().flatten())

@@ -5,6 +5,7 @@ use std::io::{BufRead, BufReader, Read};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
+use crate::implementation::shortage;
 use crate::lock;
 use crate::oracle::sealed::without_keys;
 
@@ -39,7 +40,7 @@ impl Tail {
         let Some(stream) = stream else { return };
         let tail = self.clone();
         tail.kept().is_open = true;
-        std::thread::spawn(move || {
+        let reader = std::thread::Builder::new().spawn(move || {
             let mut reader = BufReader::new(stream);
             let mut line = Vec::new();
             // A longer line becomes several lines.
@@ -51,6 +52,10 @@ impl Tail {
             }
             tail.kept().is_open = false;
         });
+        if let Err(error) = reader {
+            shortage::note(&error);
+            self.kept().is_open = false;
+        }
     }
 
     fn push(&self, line: String) {

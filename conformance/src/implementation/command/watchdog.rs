@@ -10,8 +10,10 @@ use std::io::Write as _;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, Stdio};
 
+/// `read` takes a system call for each byte, which is slow with hundreds of groups, so it only stands
+/// in for a missing `tail`.
 const SCRIPT: &str = r#"
-while read -r line; do groups=$line; done
+groups=$(tail -n 1) || while read -r line; do groups=$line; done
 [ -n "$groups" ] || exit 0
 for group in $groups; do kill -s TERM -- "-$group"; kill -s CONT -- "-$group"; done
 sleep 1

@@ -1,36 +1,104 @@
 //! Ports for nodes under test.
+//!
+//! A port is closed between the moment at which the suite chooses it and the moment at which the node
+//! binds it, so another run could choose the same port. A run therefore takes its ports from *blocks*,
+//! and claims a block by binding the block's first port. Unlike a lock file, that also works between
+//! containers that share only the host's network.
 
-use std::net::{SocketAddr, UdpSocket};
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::collections::VecDeque;
+use std::io::{self, ErrorKind};
+use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
+use std::ops::Range;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
 
-/// The first port for nodes. Systems choose higher ports for sockets that are bound to port 0, such
-/// as those of the suite.
-const FIRST_PORT: u16 = 20_000;
-const PORTS: u16 = 12_000;
+use crate::implementation::shortage;
+use crate::lock;
 
-/// A port on that host that is free now.
+/// Systems choose higher ports for sockets that are bound to port 0, such as those of the suite.
+const PORTS: Range<u16> = 20_000..32_000;
+const BLOCK_SIZE: u16 = 100;
+/// How long a block stays claimed after its last use. A node can wait that long for its turn to start.
+const CLAIM_TIME: Duration = Duration::from_secs(120);
+
+/// The blocks of this process, least recently used first.
+static BLOCKS: Mutex<Blocks> = Mutex::new(Blocks(VecDeque::new()));
+
+/// Returns a port on that host that is free now, and that no other run will choose.
 pub fn free_port(listen: SocketAddr) -> Result<u16, String> {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    // Two suites at the same time start with different ports.
-    let start =
-        u16::try_from(std::process::id().wrapping_mul(7_919) % u32::from(PORTS)).unwrap_or(0);
-    for _ in 0..PORTS {
-        let step = NEXT.fetch_add(1, Ordering::Relaxed) % PORTS;
-        let port = FIRST_PORT + (start + step) % PORTS;
-        if UdpSocket::bind((listen.ip(), port)).is_ok() {
-            return Ok(port);
+    lock(&BLOCKS)
+        .free_port(listen)
+        .map_err(|error| format!("no free port on {}: {error}", listen.ip()))
+}
+
+/// Returns whether another socket keeps a node from listening at this address.
+pub(super) fn is_taken(listen: SocketAddr) -> bool {
+    // A process that is starting holds copies of all the suite's sockets for a moment.
+    const PAUSES: [u64; 4] = [0, 5, 20, 100];
+    PAUSES.into_iter().all(|pause| {
+        std::thread::sleep(Duration::from_millis(pause));
+        UdpSocket::bind(listen).is_err_and(|error| error.kind() == ErrorKind::AddrInUse)
+    })
+}
+
+struct Blocks(VecDeque<Block>);
+
+struct Block {
+    first: u16,
+    next: u16,
+    used: Instant,
+    /// Missing only if other runs had claimed all blocks.
+    _claim: Option<UdpSocket>,
+}
+
+impl Blocks {
+    fn free_port(&mut self, listen: SocketAddr) -> io::Result<u16> {
+        self.0.retain(|block| block.used.elapsed() < CLAIM_TIME);
+        for _ in PORTS {
+            let mut block = match self.0.pop_back_if(|it| it.next < it.first + BLOCK_SIZE) {
+                Some(block) => block,
+                None => self.next_block(),
+            };
+            let port = block.next;
+            (block.next, block.used) = (port + 1, Instant::now());
+            self.0.push_back(block);
+            match shortage::bind((listen.ip(), port)) {
+                Ok(_) => return Ok(port),
+                // Windows reserves ranges of ports for itself.
+                Err(it)
+                    if matches!(it.kind(), ErrorKind::AddrInUse | ErrorKind::PermissionDenied) => {}
+                Err(error) => return Err(error),
+            }
         }
+        Err(ErrorKind::AddrInUse.into())
     }
-    Err(format!("no free port on {}", listen.ip()))
+
+    /// Claims a new block. If none is free, uses the oldest block of this process again.
+    fn next_block(&mut self) -> Block {
+        let mut firsts = Vec::from_iter(PORTS.step_by(BLOCK_SIZE.into()));
+        let offset = rand::random_range(..firsts.len());
+        firsts.rotate_left(offset);
+        let claim = |first: &u16| {
+            UdpSocket::bind((Ipv4Addr::LOCALHOST, *first)).ok().map(|claim| (*first, Some(claim)))
+        };
+        let (first, _claim) = (firsts.iter().find_map(claim))
+            .or_else(|| self.0.pop_front().map(|oldest| (oldest.first, oldest._claim)))
+            .unwrap_or((firsts[0], None));
+        Block { first, next: first + 1, used: Instant::now(), _claim }
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     #[test]
-    fn two_ports_chosen_in_a_row_differ() {
-        let host = SocketAddr::from(([127, 0, 0, 1], 0));
-        assert_ne!(free_port(host).unwrap(), free_port(host).unwrap());
+    fn two_runs_never_choose_the_same_port() {
+        let host = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+        let mut runs = [Blocks(VecDeque::new()), Blocks(VecDeque::new())];
+        let ports = (0..1_000).map(|turn| runs[turn % 2].free_port(host).unwrap());
+        assert_eq!(BTreeSet::from_iter(ports).len(), 1_000);
     }
 }

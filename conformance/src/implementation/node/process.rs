@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::key_file::KeyFile;
 use super::placeholders::{self, not_offered, values};
+use super::ports::is_taken;
 use super::ready::{ReadinessProbe, answers_now};
 use super::{Launcher, NodeProcess, NodeSettings, NotLaunched, Timing};
 use crate::implementation::command::process_group::Group;
@@ -15,13 +16,11 @@ use crate::implementation::command::process_group::RELAY_TIMEOUT;
 use crate::implementation::command::tail::Tail;
 use crate::implementation::command::template::TemplateError;
 use crate::implementation::command::{CommandLine, show};
+use crate::implementation::shortage::{self, Shortage};
 use crate::implementation::{SetupClock, Shutdown};
 use crate::lock;
 
 pub use super::ports::free_port;
-
-/// Start attempts: another program can take the port after the suite chose it.
-const ATTEMPTS: u32 = 3;
 
 /// How long a node may keep answering after SIGSTOP.
 #[cfg(unix)]
@@ -88,7 +87,7 @@ impl ProcessLauncher {
         Self { shutdown, ..self }
     }
 
-    fn try_once(&self, settings: &NodeSettings) -> Result<Box<dyn NodeProcess>, NotLaunched> {
+    fn start(&self, settings: &NodeSettings) -> Result<Box<dyn NodeProcess>, NotLaunched> {
         let timing = self.timing(settings);
         let words = self
             .command
@@ -118,18 +117,21 @@ impl ProcessLauncher {
             }
             Err(why) => {
                 let (ended, crashed) = (!process.is_running(), process.has_crashed());
+                let shortage = process.shortage();
                 process.shut_down();
                 process.errors.settle();
                 process.output.settle();
                 let output = process.describe_output().replace('\n', "\n  ");
-                // The node's own words are the only sign of a port conflict.
+                // The node's own words are the only sign of a conflict about another port.
                 let has_conflict = output.to_lowercase().contains("in use");
                 let conflict = "make the node listen only on {port}, which was free";
                 let advice =
                     self.command.explain_exit(&words).or(has_conflict.then(|| conflict.into()));
                 let advice = advice.map(|advice| format!("\n  try: {advice}")).unwrap_or_default();
                 let line = format!("`{}` {why}\n  {output}{advice}", show(&words));
-                Err(if crashed {
+                Err(if let Some(shortage) = shortage {
+                    NotLaunched::Failed(format!("{shortage}\n  {line}"))
+                } else if crashed {
                     NotLaunched::Crashed(line)
                 } else if ended {
                     NotLaunched::Ended(line)
@@ -150,18 +152,14 @@ impl Launcher for ProcessLauncher {
             return Err(NotLaunched::Failed(problem));
         }
         let mut settings = settings.clone();
-        let chosen_here = settings.listen.port() == 0;
-        let mut attempt = 1;
-        loop {
-            if chosen_here {
-                let port = free_port(settings.listen).map_err(NotLaunched::Failed)?;
-                settings.listen.set_port(port);
-            }
-            match self.try_once(&settings) {
-                Err(NotLaunched::Ended(_)) if chosen_here && attempt < ATTEMPTS => attempt += 1,
-                result => return result,
-            }
+        if settings.listen.port() == 0 {
+            settings.listen.set_port(free_port(settings.listen).map_err(NotLaunched::Failed)?);
         }
+        // The other process could answer in the node's place.
+        if is_taken(settings.listen) {
+            return Err(NotLaunched::Failed(Shortage::Port(settings.listen).record().to_string()));
+        }
+        self.start(&settings)
     }
 
     fn timing(&self, settings: &NodeSettings) -> Timing {
@@ -195,6 +193,13 @@ impl Process {
             Ok(None) => None,
             Err(error) => Some(error.to_string()),
         })
+    }
+
+    /// Records and returns what may have kept the node from running, through no fault of its own.
+    fn shortage(&mut self) -> Option<Shortage> {
+        let listen = self.settings.listen;
+        let has_lost_port = !self.is_told_to_exit && self.child.has_exited() && is_taken(listen);
+        has_lost_port.then(|| Shortage::Port(listen).record()).or_else(shortage::check_threads)
     }
 
     /// Sends a signal and waits for the end.
@@ -391,6 +396,7 @@ impl NodeProcess for Process {
     fn unexpected_exit(&mut self) -> Option<String> {
         let status = self.child.try_wait().ok().flatten();
         let status = status.filter(|status| !self.is_told_to_exit || is_program_fault(*status))?;
+        self.shortage();
         self.errors.settle();
         self.output.settle();
         Some(format!("the node's process exited ({status})"))

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 
 use super::NodeSettings;
+use crate::implementation::shortage::bind;
 use crate::oracle::{self, Decoded, sealed};
 use crate::spec::message::{self, wall_ms};
 use crate::spec::requirements;
@@ -18,7 +19,7 @@ const ANSWER_AFTER_THE_END: Duration = Duration::from_millis(300);
 const IDENTIFY_ATTEMPTS: usize = 7;
 /// The user is told after this time that the suite still waits.
 const REPORT_AFTER: Duration = Duration::from_secs(5);
-/// Pause between two PINGs while a node starts.
+/// The longest pause between two PINGs while a node starts.
 const PING_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Sends PINGs to one node. The socket stays open, so that no other peer gets its port while the
@@ -34,9 +35,8 @@ pub struct ReadinessProbe {
 impl ReadinessProbe {
     /// Prepares PINGs to a node that will listen on that address.
     pub fn new(address: SocketAddr) -> Result<Self, String> {
-        let socket = UdpSocket::bind((address.ip(), 0))
+        let socket = bind((address.ip(), 0))
             .map_err(|error| format!("cannot open a UDP socket on {}: {error}", address.ip()))?;
-        socket.set_read_timeout(Some(PING_INTERVAL)).map_err(|error| error.to_string())?;
         let own = socket.local_addr().map_err(|error| error.to_string())?;
         Ok(Self { socket, own, address, wrong_answer: None })
     }
@@ -61,7 +61,9 @@ impl ReadinessProbe {
             }
             // A PING that cannot be sent gets no answer either.
             let _ = self.socket.send_to(&ping(self.own, settings), self.address);
-            if self.has_answered(settings) {
+            // A compiled node starts in a few milliseconds, and hundreds may wait for their turn.
+            let pause = (began.elapsed() / 4).clamp(PING_INTERVAL / 16, PING_INTERVAL);
+            if self.has_answered(settings, pause) {
                 return Ok(());
             }
             // A silent node may have bound its port and still be starting, as a Java node on a busy
@@ -92,10 +94,10 @@ impl ReadinessProbe {
         ))
     }
 
-    fn has_answered(&mut self, settings: &NodeSettings) -> bool {
+    fn has_answered(&mut self, settings: &NodeSettings, within: Duration) -> bool {
         let mut buffer = vec![0; 65_536];
         let began = Instant::now();
-        while began.elapsed() < PING_INTERVAL {
+        while began.elapsed() < within && self.socket.set_read_timeout(Some(within)).is_ok() {
             let Ok((length, from)) = self.socket.recv_from(&mut buffer) else {
                 continue;
             };
@@ -174,7 +176,7 @@ pub(crate) fn answers_now(settings: &NodeSettings) -> bool {
 
 /// Sends a PING and waits for any datagram.
 fn ask(address: SocketAddr, settings: &NodeSettings, within: Duration) -> std::io::Result<()> {
-    let socket = UdpSocket::bind((address.ip(), 0))?;
+    let socket = bind((address.ip(), 0))?;
     // A connected socket gets an error at once if the port is closed.
     socket.connect(address)?;
     socket.set_read_timeout(Some(within))?;

@@ -1,41 +1,55 @@
 //! Limits how many node processes start at the same time.
 
 use std::sync::{Condvar, LazyLock, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use crate::lock;
 
 /// The limit is process-wide, because all implementations of a run share the CPUs.
-pub(crate) static STARTS: LazyLock<StartLimit> = LazyLock::new(|| {
-    StartLimit::for_cpus(std::thread::available_parallelism().map_or(1, usize::from))
+pub(crate) static STARTS: LazyLock<Permits> = LazyLock::new(|| {
+    // A starting JVM takes a whole CPU, so half of the CPUs are left to the running nodes.
+    Permits::new(std::thread::available_parallelism().map_or(1, usize::from) / 2)
 });
 
-/// A counting semaphore for starts.
-pub(crate) struct StartLimit {
-    free: Mutex<usize>,
+/// A counting semaphore whose permits can rest between two uses.
+pub(crate) struct Permits {
+    /// The time from which each free permit may be used.
+    free: Mutex<Vec<Instant>>,
     released: Condvar,
 }
 
-/// The permission to start one process. Dropping it lets the next process start.
-pub(crate) struct StartPermit<'a>(&'a StartLimit);
+/// Dropping a permit lets the next thread go on.
+pub(crate) struct Permit<'a> {
+    of: &'a Permits,
+    pause: Duration,
+}
 
-impl StartLimit {
-    /// A starting JVM takes a whole CPU, so half of the CPUs are left to the running nodes.
-    fn for_cpus(cpus: usize) -> Self {
-        Self { free: Mutex::new((cpus / 2).max(1)), released: Condvar::new() }
-    }
-
-    /// Waits until another process may start.
-    pub(crate) fn acquire(&self) -> StartPermit<'_> {
-        let free = self.released.wait_while(lock(&self.free), |free| *free == 0);
-        *free.unwrap_or_else(PoisonError::into_inner) -= 1;
-        StartPermit(self)
+impl Permit<'_> {
+    /// Sets how long the permit rests after it is dropped, and returns the previous setting.
+    pub(crate) fn set_pause(&mut self, pause: Duration) -> Duration {
+        std::mem::replace(&mut self.pause, pause)
     }
 }
 
-impl Drop for StartPermit<'_> {
+impl Permits {
+    /// Creates that many permits, but at least one.
+    pub(crate) fn new(count: usize) -> Self {
+        Self { free: Mutex::new(vec![Instant::now(); count.max(1)]), released: Condvar::new() }
+    }
+
+    /// Waits for a permit.
+    pub(crate) fn acquire(&self) -> Permit<'_> {
+        let free = self.released.wait_while(lock(&self.free), |free| free.is_empty());
+        let from = free.unwrap_or_else(PoisonError::into_inner).remove(0);
+        std::thread::sleep(from.saturating_duration_since(Instant::now()));
+        Permit { of: self, pause: Duration::ZERO }
+    }
+}
+
+impl Drop for Permit<'_> {
     fn drop(&mut self) {
-        *lock(&self.0.free) += 1;
-        self.0.released.notify_one();
+        lock(&self.of.free).push(Instant::now() + self.pause);
+        self.of.released.notify_one();
     }
 }
 
@@ -47,13 +61,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_process_starts_for_every_two_cpus_and_the_others_wait() {
-        for (cpus, at_once) in [(1, 1), (3, 1), (8, 4)] {
-            let (limit, together) = (StartLimit::for_cpus(cpus), Barrier::new(at_once));
-            assert_eq!(*lock(&limit.free), at_once);
+    fn only_as_many_threads_go_on_as_there_are_permits() {
+        for (count, at_once) in [(0, 1), (1, 1), (4, 4)] {
+            let (permits, together) = (Permits::new(count), Barrier::new(at_once));
             let starting = AtomicUsize::new(0);
             let start = || {
-                let _permit = limit.acquire();
+                let _permit = permits.acquire();
                 let others = starting.fetch_add(1, Ordering::SeqCst);
                 together.wait();
                 starting.fetch_sub(1, Ordering::SeqCst);

@@ -19,6 +19,7 @@ pub(crate) use script::Script;
 
 use super::UdpHarness;
 use crate::implementation::NodeSettings;
+use crate::implementation::node::start_limit::Permit;
 use crate::spec::fixtures::{Vector, load};
 use crate::spec::requirements;
 use crate::verdict::CaseError;
@@ -137,20 +138,19 @@ struct Play {
 }
 
 /// Makes one attempt. `step` is the first step at which the player reads the node's state. After a
-/// violation, it is the step that failed.
+/// violation, it is the step that failed. `start` is released once the node has started.
 pub(crate) fn attempt(
     harness: &UdpHarness<'_>,
     vector: &Vector<Script>,
     step: &mut usize,
+    start: Permit<'_>,
 ) -> Result<(), CaseError> {
-    let play = sockets::with_node(harness, vector, |layout, script, link| {
+    let play = sockets::with_node(harness, vector, start, |layout, script, link| {
         player::play(script, &vector.requirements[0], layout, link, *step)
     })?;
     match play.result {
         Ok(()) | Err(CaseError::Violated(_)) if play.lateness > MAX_LATENESS => {
-            Err(CaseError::disturbed(format!(
-                "the node's datagrams within {MAX_LATENESS} ms; use an idle machine, or lower --jobs"
-            )))
+            Err(CaseError::disturbed(format!("the node's datagrams within {MAX_LATENESS} ms")))
         }
         Ok(()) if play.checks == 0 => Err(CaseError::Skipped(
             "no peer could see the state that the timeline expects".to_owned(),

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::reading::{self, Finding, Freedom, Subject};
 use super::script::{Script, is_visible};
 use super::stage::{self, HANDLING, Stage};
-use super::{Layout, Link, Play};
+use super::{Layout, Link, MAX_LATENESS, Play};
 use crate::checks;
 use crate::spec::fixtures::{Arrival, Expect, PeerSpec, TimelineStep, WaitingTimeline, one_peer};
 use crate::verdict::{CaseError, Violation};
@@ -132,6 +132,11 @@ impl Player<'_> {
             self.stage.lateness = self.stage.now().saturating_sub(self.stage.planned);
         }
         for index in 0..self.vector.waits.len() {
+            self.stage.check_answered()?;
+            // The result would not count, and the next attempt needs the time.
+            if self.stage.lateness > MAX_LATENESS {
+                return Ok(());
+            }
             self.step = index;
             let result = self.play_step(index);
             self.stage.check_answered().and(result)?;

@@ -54,6 +54,11 @@ impl Script {
         self.steps().filter_map(|step| step["at"].as_u64()).max().unwrap_or_default()
     }
 
+    /// Returns the parameters that the timeline sets, as JSON.
+    pub(super) fn config(&self) -> String {
+        self.0.get("config").unwrap_or(&json!({})).to_string()
+    }
+
     /// Returns why a peer cannot play the timeline, if it cannot.
     pub(crate) fn obstacle(&self) -> Option<&'static str> {
         let uses =

@@ -11,10 +11,12 @@ use mio::{Events, Interest, Poll, Token};
 use super::script::{NODE, Script};
 use super::{Layout, Link};
 use crate::implementation::node::process::free_port;
+use crate::implementation::node::start_limit::Permit;
 use crate::implementation::{NodeSettings, NotLaunched};
 use crate::oracle;
 use crate::spec::fixtures::Vector;
 use crate::spec::message::wall_ms;
+use crate::udp::harness::no_socket;
 use crate::udp::order::barrier_address;
 use crate::udp::{DatagramLog, LOCALHOST, UdpHarness, can_send_from};
 use crate::verdict::CaseError;
@@ -28,20 +30,25 @@ const START_CHECK_INTERVAL: u64 = 50;
 pub(super) fn with_node<T>(
     harness: &UdpHarness<'_>,
     vector: &Vector<Script>,
+    mut permit: Permit<'_>,
     play: impl FnOnce(&Layout, &Script, &mut dyn Link) -> T,
 ) -> Result<T, CaseError> {
+    // Only a node that has started needs a pause after it.
+    let pause = permit.set_pause(Duration::ZERO);
+    let (no_socket, not_started) = (|it| no_socket(&it), |it| not_started(it, &vector.data));
     let moved = choose_addresses(&vector.data)?;
     let mut sockets = Sockets::new(moved[&NODE], harness.log()).map_err(no_socket)?;
     for address in moved.values().filter(|address| **address != moved[&NODE]) {
         sockets.bind(*address).map_err(no_socket)?;
     }
     let barrier = sockets.bind((LOCALHOST, 0).into()).map_err(no_socket)?;
-    let observer = sockets.bind((OBSERVER_HOST, 0).into()).ok();
+    let observer = sockets.bind((OBSERVER_HOST, 0).into()).map_err(no_socket).ok();
     let (layout, script, settings) = Layout::new(vector, &moved, barrier, observer)?;
     let settings = NodeSettings { readiness_address: Some(barrier_address(barrier)), ..settings };
     std::thread::scope(|scope| {
         // The peers must answer the node's first probes, which can come before the node is ready.
-        let start = scope.spawn(|| harness.try_to_start(settings).map(drop));
+        let start = move || harness.try_to_start(settings).map(|_| _ = permit.set_pause(pause));
+        let start = std::thread::Builder::new().spawn_scoped(scope, start).map_err(no_socket)?;
         while !layout.seeds.is_empty() && !start.is_finished() && sockets.early.is_none() {
             sockets.early = sockets.receive(wall_ms() + START_CHECK_INTERVAL);
         }
@@ -57,19 +64,17 @@ pub(super) fn with_node<T>(
     })
 }
 
-fn no_socket(error: io::Error) -> CaseError {
-    CaseError::disturbed(format!("a socket for each peer ({error})"))
-}
-
 /// The written cases report a node that does not start, and a node may refuse unusual settings.
-fn not_started(error: NotLaunched) -> CaseError {
+fn not_started(error: NotLaunched, script: &Script) -> CaseError {
     match error {
         NotLaunched::NotOffered(reason) => CaseError::Skipped(reason),
-        // Another process may have taken the port.
-        NotLaunched::Ended(_) => {
-            CaseError::disturbed("a node that starts with the timeline's settings")
+        NotLaunched::Failed(why) => CaseError::Suite(why),
+        NotLaunched::Ended(how) | NotLaunched::Crashed(how) | NotLaunched::Silent(how) => {
+            let settings = script.config();
+            CaseError::Suite(format!(
+                "the node does not start with the settings {settings}\n  {how}"
+            ))
         }
-        _ => CaseError::Skipped("the node did not start with the timeline's settings".to_owned()),
     }
 }
 
@@ -85,7 +90,7 @@ fn choose_addresses(script: &Script) -> Result<BTreeMap<SocketAddr, SocketAddr>,
     let written = BTreeSet::from_iter(addresses.iter().map(|it| it.port().to_string()));
     // These ports all have five digits, so they have the same order as numbers and as text.
     let free = written.iter().map(|_| free_port((LOCALHOST, 0).into()));
-    let free: BTreeSet<u16> = free.collect::<Result<_, _>>().map_err(CaseError::disturbed)?;
+    let free: BTreeSet<u16> = free.collect::<Result<_, _>>().map_err(CaseError::Suite)?;
     let ports = BTreeMap::from_iter(written.into_iter().zip(free));
     let moved = |address: SocketAddr| {
         Some((

@@ -1,0 +1,126 @@
+//! Notices when the machine lacks something that a test case needs, which says nothing about the node.
+//!
+//! One shortage can break any case that is running, in many ways, so cases do not handle it. Whoever
+//! meets a shortage records it here, and the runner repeats the attempts that did not pass meanwhile.
+
+use std::fmt;
+use std::io::{self, ErrorKind};
+use std::net::{SocketAddr, UdpSocket};
+use std::sync::{Mutex, Once, RwLock};
+use std::thread;
+use std::time::Instant;
+
+use crate::lock;
+
+/// How many more threads a machine must allow to count as having room. A JVM starts about 20.
+const SPARE_THREADS: usize = 32;
+
+/// The latest shortage. It is process-wide, because the limits are too.
+static LATEST: Mutex<Option<(Instant, Shortage)>> = Mutex::new(None);
+
+/// What the machine lacked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Shortage {
+    Files,
+    Threads,
+    /// Another program has the address of a node.
+    Port(SocketAddr),
+}
+
+impl Shortage {
+    pub(crate) fn record(self) -> Self {
+        *lock(&LATEST) = Some((Instant::now(), self));
+        self
+    }
+
+    /// Returns the latest shortage, if there has been one since that time.
+    pub(crate) fn since(time: Instant) -> Option<Self> {
+        lock(&LATEST).filter(|(then, _)| *then >= time).map(|(_, shortage)| shortage)
+    }
+}
+
+impl fmt::Display for Shortage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Files => f.write_str(
+                "the suite has reached the limit on open files; raise it to 1024 or more with \
+                 `ulimit -n`",
+            ),
+            Self::Threads => f.write_str(
+                "the suite has reached the limit on processes and threads; raise it with \
+                 `ulimit -u`, or with --pids-limit for a container",
+            ),
+            Self::Port(address) => write!(
+                f,
+                "another process listens on the node's address {address}; stop programs that use \
+                 UDP ports from 20000 to 31999, and keep the node from running as a daemon"
+            ),
+        }
+    }
+}
+
+/// Records and returns the shortage behind a failure to open a socket or to start a thread or process.
+pub(crate) fn note(error: &io::Error) -> Option<Shortage> {
+    #[cfg(unix)]
+    {
+        use rustix::io::Errno;
+        if matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE)) {
+            return Some(Shortage::Files.record());
+        }
+    }
+    matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::OutOfMemory)
+        .then(|| Shortage::Threads.record())
+}
+
+/// Opens a socket, and records a shortage that prevents it.
+pub(crate) fn bind(address: impl Into<SocketAddr>) -> io::Result<UdpSocket> {
+    UdpSocket::bind(address.into()).inspect_err(|error| _ = note(error))
+}
+
+/// Records and returns a shortage if the machine is close to its limit on threads. A node that cannot
+/// start a thread only crashes, and trying is the one way to find that limit on every system.
+pub(crate) fn check_threads() -> Option<Shortage> {
+    static ONE_CHECK: Mutex<()> = Mutex::new(());
+    let (_turn, gate) = (lock(&ONE_CHECK), RwLock::new(()));
+    thread::scope(|scope| {
+        let _closed = gate.write();
+        let spawn = |_| thread::Builder::new().spawn_scoped(scope, || drop(gate.read())).map(drop);
+        (0..SPARE_THREADS).try_for_each(spawn).err().and_then(|error| note(&error))
+    })
+}
+
+/// Returns whether another node could exhaust the memory of the machine or the container. Only Linux
+/// shows that, and only Linux would kill the suite for it.
+pub(crate) fn is_memory_low() -> bool {
+    const SPARE_BYTES: u64 = 256 << 20;
+    let read = |file: &str, name: &str| {
+        let text = std::fs::read_to_string(file).ok()?;
+        let line = text.lines().find_map(|line| line.strip_prefix(name))?;
+        line.split_whitespace().next()?.parse::<u64>().ok()
+    };
+    let in_container = || {
+        let limit = read("/sys/fs/cgroup/memory.max", "")?;
+        Some(limit.saturating_sub(read("/sys/fs/cgroup/memory.stat", "anon ")?))
+    };
+    let on_machine = read("/proc/meminfo", "MemAvailable:").map(|kibibytes| kibibytes << 10);
+    [on_machine, in_container()].into_iter().flatten().any(|free| free < SPARE_BYTES)
+}
+
+/// Raises the soft limit on open files, which is only 256 on macOS.
+pub(crate) fn raise_file_limit() {
+    static RAISED: Once = Once::new();
+    RAISED.call_once(|| {
+        #[cfg(unix)]
+        {
+            use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+            // macOS refuses more, and some runtimes start slowly if they inherit a huge limit.
+            const WANTED: u64 = 10_240;
+            let limit = getrlimit(Resource::Nofile);
+            let wanted = limit.maximum.unwrap_or(WANTED).min(WANTED);
+            if limit.current.is_some_and(|current| current < wanted) {
+                // With the old limit, fewer cases run at once.
+                let _ = setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), ..limit });
+            }
+        }
+    });
+}
