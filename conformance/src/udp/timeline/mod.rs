@@ -4,6 +4,7 @@
 //! what a peer can see, allows for small delays, and measures the delays that really occurred. It
 //! reaches the node only through a [`Link`], so the tests can run it in virtual time.
 
+mod clock;
 mod player;
 mod reading;
 mod script;
@@ -17,15 +18,13 @@ use std::net::SocketAddr;
 
 pub(crate) use script::Script;
 
+use self::clock::MAX_LATENESS;
 use super::UdpHarness;
 use crate::implementation::NodeSettings;
 use crate::implementation::node::start_limit::Permit;
 use crate::spec::fixtures::{Vector, load};
 use crate::spec::requirements;
 use crate::verdict::CaseError;
-
-/// An attempt with a longer delay, in milliseconds, is disturbed, and its result does not count.
-const MAX_LATENESS: u64 = 80;
 
 /// The timelines without an [obstacle](Script::obstacle) that only work in virtual time.
 const NOT_OVER_UDP: &[&str] = &[
@@ -131,8 +130,8 @@ struct Play {
     result: Result<(), CaseError>,
     /// The index of the step that failed, or of the last step.
     step: usize,
-    /// The longest delay that the player had not planned, in milliseconds.
-    lateness: u64,
+    /// Whether a delay has made the result meaningless.
+    is_late: bool,
     /// How many expectations a peer could see well enough to confirm them.
     checks: usize,
 }
@@ -149,7 +148,7 @@ pub(crate) fn attempt(
         player::play(script, &vector.requirements[0], layout, link, *step)
     })?;
     match play.result {
-        Ok(()) | Err(CaseError::Violated(_)) if play.lateness > MAX_LATENESS => {
+        Ok(()) | Err(CaseError::Violated(_)) if play.is_late => {
             Err(CaseError::disturbed(format!("the node's datagrams within {MAX_LATENESS} ms")))
         }
         Ok(()) if play.checks == 0 => Err(CaseError::Skipped(

@@ -4,10 +4,11 @@ use std::ops::Range;
 
 use serde_json::{Value, json};
 
+use super::clock::Clock;
 use super::reading::{self, Finding, Freedom, Subject};
 use super::script::{Script, is_visible};
 use super::stage::{self, HANDLING, Stage};
-use super::{Layout, Link, MAX_LATENESS, Play};
+use super::{Layout, Link, Play};
 use crate::checks;
 use crate::spec::fixtures::{Arrival, Expect, PeerSpec, TimelineStep, WaitingTimeline, one_peer};
 use crate::verdict::{CaseError, Violation};
@@ -40,7 +41,7 @@ pub(super) fn play(
     });
     let (vector, first, updated, origin) = match began {
         Ok(began) => began,
-        Err(error) => return Play { result: Err(error), step: 0, lateness: 0, checks: 0 },
+        Err(error) => return Play { result: Err(error), step: 0, is_late: false, checks: 0 },
     };
     let observer = layout.observer.map(|address| PeerSpec {
         id: "observer".to_owned(),
@@ -48,10 +49,14 @@ pub(super) fn play(
         ..one_peer().remove(0)
     });
     let peers = Vec::from_iter(vector.timeline.peers.iter().cloned().chain(observer));
-    let mut stage = Stage::new(link, layout, TimelinePeers::new(&peers, updated), origin);
+    // A runtime such as the JVM is slow at first, which is harmless long before the first step.
+    let first_step = vector.timeline.steps.first().map_or(0, |step| step.at);
+    let warm_up = if first_step >= 2 * WARM_UP && !layout.depends_on_start { WARM_UP } else { 0 };
+    let mut clock = Clock::new(origin, warm_up);
     if layout.depends_on_start {
-        stage.lateness = origin.saturating_sub(updated);
+        clock.note_delay(origin.saturating_sub(updated));
     }
+    let mut stage = Stage::new(link, layout, TimelinePeers::new(&peers, updated), clock);
     stage.take(SentDatagram { at: 0, ..first });
     let mut player = Player {
         stage,
@@ -66,8 +71,13 @@ pub(super) fn play(
         checks: 0,
         step: 0,
     };
-    let result = player.run().map_err(|error| player.explain(error));
-    Play { result, step: player.step, lateness: player.stage.lateness, checks: player.checks }
+    let result = player.run(warm_up).map_err(|error| player.explain(error));
+    Play {
+        result,
+        step: player.step,
+        is_late: player.stage.clock().is_late(),
+        checks: player.checks,
+    }
 }
 
 /// Returns the node's first datagram, whose `timestamp` is the time of the first step.
@@ -119,35 +129,27 @@ struct Player<'a> {
 }
 
 impl Player<'_> {
-    fn run(&mut self) -> Result<(), CaseError> {
+    fn run(&mut self, warm_up: u64) -> Result<(), CaseError> {
         let seeds = &self.stage.layout.seeds;
         let are_probed =
             |stage: &Stage<'_>| seeds.iter().all(|seed| stage.peers.probed().any(|to| to == *seed));
         self.stage.run_until(self.stage.layout.tick, are_probed);
-        self.stage.settle();
-        // A runtime such as the JVM is slow at first, which is harmless long before the first step.
-        let first_step = self.vector.timeline.steps.first().map_or(0, |step| step.at);
-        if first_step >= 2 * WARM_UP && !self.stage.layout.depends_on_start {
-            self.stage.wait_until(WARM_UP);
-            self.stage.lateness = self.stage.now().saturating_sub(self.stage.planned);
-        }
+        self.stage.settle()?;
+        self.stage.wait_until(warm_up);
         for index in 0..self.vector.waits.len() {
-            self.stage.check_answered()?;
             // The result would not count, and the next attempt needs the time.
-            if self.stage.lateness > MAX_LATENESS {
+            if self.stage.clock().is_late() {
                 return Ok(());
             }
             self.step = index;
-            let result = self.play_step(index);
-            self.stage.check_answered().and(result)?;
+            self.play_step(index)?;
             self.check_windows()?;
         }
         if let Some(last) = self.windows.last() {
             self.stage.wait_until(last.times.end + self.slack_after() + HANDLING);
             // A node that has been paused must first send what is overdue.
-            self.stage.settle();
+            self.stage.settle()?;
         }
-        self.stage.check_answered()?;
         self.check_windows()
     }
 
@@ -176,10 +178,10 @@ impl Player<'_> {
             && step.receive.is_none()
             && within == 0
             && at > self.last_input + SLACK
-            && at > self.stage.planned + SLACK
+            && at > self.stage.clock().planned() + SLACK
         {
             self.stage.wait_until(at - SLACK);
-            let findings = self.look(&mut pending);
+            let findings = self.look(&mut pending)?;
             keep_contradicted(&mut pending, &findings);
         }
         self.stage.wait_until(at);
@@ -208,7 +210,8 @@ impl Player<'_> {
         self.stage.peers.change(step)?;
         let Stage { peers, steady, .. } = &mut self.stage;
         steady.retain(|address| peers.get(*address).is_some_and(|peer| peer.answers));
-        (self.last_input, self.drift) = (at, self.drift.max(self.stage.planned.saturating_sub(at)));
+        (self.last_input, self.drift) =
+            (at, self.drift.max(self.stage.clock().planned().saturating_sub(at)));
         let Some(arrival) = &step.receive else { return Ok(()) };
         if !self.continues_greetings(self.step) {
             self.stage.let_replies_settle();
@@ -218,7 +221,7 @@ impl Player<'_> {
         let datagram = self.datagram(step, arrival)?;
         self.stage.deliver(arrival.from, datagram);
         if !self.continues_greetings(self.step + 1) {
-            self.stage.settle();
+            self.stage.settle()?;
             self.stage.sender = None;
         }
         Ok(())
@@ -275,17 +278,17 @@ impl Player<'_> {
     }
 
     /// Reads the state, and removes the expectations that hold. Returns the findings about the rest.
-    fn look(&mut self, pending: &mut Vec<(Subject, Value)>) -> Vec<Finding> {
+    fn look(&mut self, pending: &mut Vec<(Subject, Value)>) -> Result<Vec<Finding>, CaseError> {
         if pending.is_empty() {
-            return Vec::new();
+            return Ok(Vec::new());
         }
         let freedom = self.freedom();
-        let mut findings = reading::read(&mut self.stage, pending, freedom);
+        let mut findings = reading::read(&mut self.stage, pending, freedom)?;
         self.checks += findings.iter().filter(|it| **it != Finding::Invisible).count();
         let mut holds = findings.iter().map(|it| *it == Finding::Holds);
         pending.retain(|_| holds.next() == Some(false));
         findings.retain(|it| *it != Finding::Holds);
-        findings
+        Ok(findings)
     }
 
     fn freedom(&self) -> Freedom {
@@ -293,7 +296,9 @@ impl Player<'_> {
         let step = &steps[self.step];
         let counts_datagrams = step.expect.as_ref().is_some_and(|it| !it.sent.is_empty());
         match steps.get(self.step + 1) {
-            _ if counts_datagrams && self.stage.planned < step.at + self.postponed => Freedom::None,
+            _ if counts_datagrams && self.stage.clock().planned() < step.at + self.postponed => {
+                Freedom::None
+            }
             None if !counts_datagrams => Freedom::Join,
             Some(next) if next.at < step.at + 3 * self.stage.layout.tick + SLACK => Freedom::None,
             _ => Freedom::Probe,
@@ -318,7 +323,7 @@ impl Player<'_> {
         };
         let mut time = at;
         loop {
-            let findings = self.look(&mut pending);
+            let findings = self.look(&mut pending)?;
             let is_sent = || {
                 let (places, times) = (self.checked.0..self.stage.seen.len(), self.checked.1..time);
                 let expect = Expect { sent: expect.sent.clone(), ..Expect::default() };
@@ -339,7 +344,7 @@ impl Player<'_> {
                     None => return Ok(within.min(time - at)),
                 }
             }
-            time = self.stage.planned.max(time + POLL_INTERVAL);
+            time = self.stage.clock().planned().max(time + POLL_INTERVAL);
             self.stage.wait_until(time);
         }
     }
@@ -374,7 +379,7 @@ impl Player<'_> {
     }
 
     fn check_windows(&mut self) -> Result<(), CaseError> {
-        let (now, slack) = (self.stage.planned, self.slack_after() + HANDLING);
+        let (now, slack) = (self.stage.clock().planned(), self.slack_after() + HANDLING);
         for window in Vec::from_iter(self.windows.extract_if(.., |it| it.times.end + slack <= now))
         {
             self.checks += 1;

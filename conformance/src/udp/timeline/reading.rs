@@ -13,7 +13,7 @@ use crate::checks::Evidence;
 use crate::oracle::pattern::{self, short};
 use crate::oracle::store::path;
 use crate::spec::fixtures::Expect;
-use crate::verdict::LoggedDatagram;
+use crate::verdict::{CaseError, LoggedDatagram};
 use crate::virtual_time::SentDatagram;
 
 /// With more addresses than this, an answer may have no room for all heartbeats.
@@ -94,8 +94,8 @@ pub(super) fn read(
     stage: &mut Stage<'_>,
     expectations: &[(Subject, Value)],
     freedom: Freedom,
-) -> Vec<Finding> {
-    let witness = witness(stage, freedom);
+) -> Result<Vec<Finding>, CaseError> {
+    let witness = witness(stage, freedom)?;
     let mut sources = Vec::from_iter(witness);
     for (subject, wanted) in expectations {
         if let Subject::Member(address) = subject
@@ -106,7 +106,7 @@ pub(super) fn read(
         }
     }
     let prefixes = expectations.iter().flat_map(|(subject, _)| prefixes(subject));
-    let reading = ask(stage, &sources, witness.map(|it| (it, prefixes.collect())));
+    let reading = ask(stage, &sources, witness.map(|it| (it, prefixes.collect())))?;
     stage.measure();
     let find = |(subject, wanted): &(Subject, Value)| {
         let Some((possible, evidence)) = reading.possible_values(stage, subject) else {
@@ -132,7 +132,7 @@ pub(super) fn read(
             },
         }
     };
-    expectations.iter().map(find).collect()
+    Ok(expectations.iter().map(find).collect())
 }
 
 fn is_live(member: &Value) -> bool {
@@ -140,17 +140,17 @@ fn is_live(member: &Value) -> bool {
 }
 
 /// Returns a member in whose name the stage can read the whole state.
-fn witness(stage: &mut Stage<'_>, freedom: Freedom) -> Option<SocketAddr> {
+fn witness(stage: &mut Stage<'_>, freedom: Freedom) -> Result<Option<SocketAddr>, CaseError> {
     let find = |stage: &Stage<'_>| stage.steady.difference(&stage.doubted).next().copied();
     if find(stage).is_none()
         && freedom == Freedom::Join
         && let Some(observer) = stage.layout.observer
     {
         let greeting = stage.probe(observer, "PING");
-        stage.wait_for_replies(&[greeting]);
-        stage.settle();
+        stage.wait_for_replies(&[greeting])?;
+        stage.settle()?;
     }
-    find(stage)
+    Ok(find(stage))
 }
 
 fn can_ask_as(stage: &Stage<'_>, address: SocketAddr, wanted: &Value, freedom: Freedom) -> bool {
@@ -178,7 +178,7 @@ fn ask(
     stage: &mut Stage<'_>,
     sources: &[SocketAddr],
     requests: Option<(SocketAddr, Vec<String>)>,
-) -> Reading {
+) -> Result<Reading, CaseError> {
     let (mut probes, mut tests) = (Vec::new(), Vec::new());
     for source in sources {
         // Only a verified member gets a response (MGP1-SYN-002).
@@ -192,17 +192,17 @@ fn ask(
             asked.entry(prefix.clone()).or_insert_with(|| stage.request(witness, prefix));
         }
     }
-    stage.wait_for_replies(&probes);
+    stage.wait_for_replies(&probes)?;
     let has_heartbeats =
         |probe| stage.reply(probe).is_some_and(|it| it.message["data"]["heartbeats"].is_object());
     let (due, doubtful): (Vec<_>, Vec<_>) =
         probes.iter().zip(&tests).partition(|(probe, _)| has_heartbeats(probe));
-    stage.wait_for_replies(&Vec::from_iter(due.into_iter().map(|(_, test)| test.clone())));
+    stage.wait_for_replies(&Vec::from_iter(due.into_iter().map(|(_, test)| test.clone())))?;
     if !doubtful.is_empty() {
         stage.wait_for_handling();
     }
     if tests.first().is_some_and(|witness| stage.reply(witness).is_some()) {
-        stage.wait_for_replies(&Vec::from_iter(asked.values().cloned()));
+        stage.wait_for_replies(&Vec::from_iter(asked.values().cloned()))?;
     }
     let answer = |((source, probe), test): ((&SocketAddr, &Asked), &Asked)| {
         Some((*source, (stage.reply(probe)?.clone(), stage.reply(test).is_some())))
@@ -214,7 +214,7 @@ fn ask(
         is_complete: stage.layout.addresses < MAX_COMPLETE,
     };
     stage.close_questions();
-    reading
+    Ok(reading)
 }
 
 impl Reading {

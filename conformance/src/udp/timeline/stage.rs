@@ -6,7 +6,8 @@ use std::net::SocketAddr;
 
 use serde_json::{Value, json};
 
-use super::{Layout, Link, MAX_LATENESS};
+use super::clock::{Clock, MAX_LATENESS};
+use super::{Layout, Link};
 use crate::oracle::{self, Decoded, Extensions, frame};
 use crate::spec::message::{envelope, with};
 use crate::udp::order::{HANDLING_TIME, barrier_address};
@@ -35,8 +36,7 @@ pub(super) struct Stage<'a> {
     link: &'a mut dyn Link,
     pub(super) layout: &'a Layout,
     pub(super) peers: TimelinePeers,
-    /// The wall clock at the first step.
-    origin: u64,
+    clock: Clock,
     pub(super) seen: Vec<Seen>,
     /// The last answer from each address, if the node can have accepted it.
     pub(super) answers: BTreeMap<SocketAddr, Value>,
@@ -53,12 +53,6 @@ pub(super) struct Stage<'a> {
     asked: u64,
     /// When a peer last replied to the node.
     last_reply: Option<u64>,
-    /// The time that it would be if nothing but the stage's own waits took time.
-    pub(super) planned: u64,
-    /// The longest delay so far that was not planned.
-    pub(super) lateness: u64,
-    /// A probe that the node never answered, although nothing had been late until then.
-    unanswered: Option<LoggedDatagram>,
     /// The inputs, which explain a failure.
     pub(super) evidence: Vec<LoggedDatagram>,
 }
@@ -76,13 +70,13 @@ impl<'a> Stage<'a> {
         link: &'a mut dyn Link,
         layout: &'a Layout,
         peers: TimelinePeers,
-        origin: u64,
+        clock: Clock,
     ) -> Self {
         Self {
             link,
             layout,
             peers,
-            origin,
+            clock,
             seen: Vec::new(),
             answers: BTreeMap::new(),
             doubted: BTreeSet::new(),
@@ -92,9 +86,6 @@ impl<'a> Stage<'a> {
             questions: BTreeMap::new(),
             asked: 0,
             last_reply: None,
-            planned: 0,
-            lateness: 0,
-            unanswered: None,
             evidence: Vec::new(),
         }
     }
@@ -104,15 +95,19 @@ impl<'a> Stage<'a> {
     }
 
     pub(super) fn now(&self) -> u64 {
-        self.wall().saturating_sub(self.origin)
+        self.wall().saturating_sub(self.clock.origin())
+    }
+
+    pub(super) fn clock(&self) -> &Clock {
+        &self.clock
     }
 
     /// Lets the peers work until a time, or until `is_done`.
     pub(super) fn run_until(&mut self, time: u64, is_done: impl Fn(&Self) -> bool) {
         while !is_done(self)
-            && let Some((to, bytes)) = self.link.receive(self.origin + time)
+            && let Some((to, bytes)) = self.link.receive(self.clock.origin() + time)
         {
-            decode(to, bytes, self.origin).into_iter().for_each(|sent| self.take(sent));
+            decode(to, bytes, self.clock.origin()).into_iter().for_each(|sent| self.take(sent));
             if self.now() > time + REPLY_TIMEOUT {
                 // The node sends faster than the peers can read.
                 break;
@@ -123,29 +118,30 @@ impl<'a> Stage<'a> {
     /// Waits for a time of the script.
     pub(super) fn wait_until(&mut self, time: u64) {
         self.run_until(time, |_| false);
-        self.planned = self.planned.max(time);
+        self.clock.plan(time);
         self.measure();
     }
 
     /// Gives the node time to finish its work on the datagrams that it has read.
     pub(super) fn wait_for_handling(&mut self) {
         self.run_until(self.now() + HANDLING, |_| false);
-        self.planned += HANDLING;
+        self.clock.plan(self.clock.planned() + HANDLING);
     }
 
     pub(super) fn measure(&mut self) {
-        self.lateness = self.lateness.max(self.now().saturating_sub(self.planned));
+        self.clock.note_delay(self.now().saturating_sub(self.clock.planned()));
     }
 
     /// Lets the last datagram of the script [settle](crate::udp::order), along with the peers' replies
     /// to what it caused.
-    pub(super) fn settle(&mut self) {
+    pub(super) fn settle(&mut self) -> Result<(), CaseError> {
         let barrier = self.probe(self.layout.barrier, "PING");
-        self.wait_for_replies(std::slice::from_ref(&barrier));
+        self.wait_for_replies(std::slice::from_ref(&barrier))?;
         self.questions.clear();
         self.wait_for_handling();
         self.let_replies_settle();
         self.measure();
+        Ok(())
     }
 
     /// Waits until the node has had time for the peers' replies, so that nothing overtakes them.
@@ -176,7 +172,7 @@ impl<'a> Stage<'a> {
 
     /// Handles a datagram of the node.
     pub(super) fn take(&mut self, sent: SentDatagram) {
-        self.lateness = self.lateness.max(self.now().saturating_sub(sent.at));
+        self.clock.note_delay(self.now().saturating_sub(sent.at));
         let data = &sent.message["data"];
         let is_reply = sent.kind() == "PONG" || sent.kind() == "SYNC" && !sent.is_request();
         let id = data["pingId"].as_str().or(data["prefix"].as_str()).unwrap_or_default();
@@ -196,7 +192,7 @@ impl<'a> Stage<'a> {
             return;
         }
         // The node measures clock skew with the reply's timestamp, which must not include delays.
-        if let Some((from, reply)) = self.peers.receive(&sent, self.origin + sent.at) {
+        if let Some((from, reply)) = self.peers.receive(&sent, self.clock.origin() + sent.at) {
             self.link.send(from, reply.to_string().as_bytes());
             self.last_reply = Some(self.now());
             if sent.is_probe() {
@@ -247,35 +243,23 @@ impl<'a> Stage<'a> {
     }
 
     /// Waits for the replies to questions that must get one.
-    pub(super) fn wait_for_replies(&mut self, asked: &[Asked]) {
-        let (asked_at, mut is_on_time) = (self.now(), self.lateness <= MAX_LATENESS);
+    ///
+    /// # Errors
+    /// The node has ignored a probe, although nothing had been late until then.
+    pub(super) fn wait_for_replies(&mut self, asked: &[Asked]) -> Result<(), CaseError> {
+        let (asked_at, mut is_on_time) = (self.now(), !self.clock.is_late());
         let is_open = |stage: &Self, it: &Asked| stage.reply(it).is_none();
-        while self.unanswered.is_none() {
+        loop {
             let next = self.now() + REPEAT_AFTER;
             self.run_until(next, |stage| !asked.iter().any(|it| is_open(stage, it)));
             is_on_time &= self.now() <= next + MAX_LATENESS;
             let open = Vec::from_iter(asked.iter().filter(|it| is_open(self, it)));
             if open.is_empty() || self.now() >= asked_at + REPLY_TIMEOUT {
                 let probe = open.iter().find(|it| it.is_probe && is_on_time);
-                self.unanswered = probe.map(|it| LoggedDatagram {
-                    at_ms: asked_at,
-                    direction: Direction::Received,
-                    peer: Some(it.question.0),
-                    bytes: it.datagram.clone(),
-                });
-                return;
+                return probe.map_or(Ok(()), |probe| Err(probe.ignored(asked_at).into()));
             }
             open.into_iter().for_each(|it| self.link.send(it.question.0, &it.datagram));
         }
-    }
-
-    /// Fails if the node has ignored a probe. The wait for its answer then does not count as lateness.
-    pub(super) fn check_answered(&mut self) -> Result<(), CaseError> {
-        let Some(probe) = self.unanswered.take() else { return Ok(()) };
-        self.lateness = 0;
-        let actual = format!("none, although the probe was repeated for {REPLY_TIMEOUT} ms");
-        let violation = Violation::new("MGP1-LIV-001", "an answer to each probe", actual);
-        Err(Violation { evidence: vec![probe], ..violation }.into())
     }
 
     pub(super) fn reply(&self, asked: &Asked) -> Option<&SentDatagram> {
@@ -297,6 +281,16 @@ pub(super) struct Asked {
     question: Question,
     datagram: Vec<u8>,
     is_probe: bool,
+}
+
+impl Asked {
+    fn ignored(&self, at_ms: u64) -> Violation {
+        let (peer, bytes) = (Some(self.question.0), self.datagram.clone());
+        let probe = LoggedDatagram { at_ms, direction: Direction::Received, peer, bytes };
+        let actual = format!("none, although the probe was repeated for {REPLY_TIMEOUT} ms");
+        let violation = Violation::new("MGP1-LIV-001", "an answer to each probe", actual);
+        Violation { evidence: vec![probe], ..violation }
+    }
 }
 
 impl Layout {

@@ -7,7 +7,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
-use super::{Layout, Link, MAX_LATENESS, Play, Script, player};
+use super::{Layout, Link, Play, Script, player};
 use crate::implementation::Adapter;
 use crate::implementation::adapter::in_process::RustInProcess;
 use crate::oracle::frame;
@@ -140,13 +140,11 @@ fn a_correct_node_passes_every_playable_timeline_in_spite_of_delays() {
         let problem = [(0, 0), (8, 1), (2, 3)].into_iter().find_map(|(max_delay, seed)| {
             let play = play(&vector, max_delay, seed, u64::MAX);
             match play.result {
-                Err(error) if play.lateness <= MAX_LATENESS || max_delay == 0 => {
+                Err(error) if !play.is_late || max_delay == 0 => {
                     Some(format!("with delays of {max_delay} ms: {error}"))
                 }
                 _ if max_delay > 0 => None,
-                _ if play.lateness > MAX_LATENESS => {
-                    Some("the player is late by itself".to_owned())
-                }
+                _ if play.is_late => Some("the player is late by itself".to_owned()),
                 _ => (play.checks == 0).then(|| "no expectation is visible".to_owned()),
             }
         });
@@ -162,5 +160,5 @@ fn a_node_that_hangs_fails_instead_of_counting_as_late() {
     assert!(
         matches!(play.result, Err(CaseError::Violated(it)) if it.requirement == "MGP1-LIV-001")
     );
-    assert!(play.lateness <= MAX_LATENESS);
+    assert!(!play.is_late);
 }

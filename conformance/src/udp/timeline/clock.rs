@@ -1,0 +1,46 @@
+//! The time of one attempt, and how far it has been behind the script.
+
+/// The longest delay in an attempt that is on time, in milliseconds.
+pub(super) const MAX_LATENESS: u64 = 80;
+
+/// Compares the real time with the script's. Times are milliseconds since the first step.
+pub(super) struct Clock {
+    /// The wall clock at the first step.
+    origin: u64,
+    /// The time that it would be if nothing but the player's own waits took time.
+    planned: u64,
+    /// A delay cannot affect the timeline while `planned` is less than this.
+    harmless_until: u64,
+    /// The longest delay so far.
+    lateness: u64,
+}
+
+impl Clock {
+    pub(super) fn new(origin: u64, harmless_until: u64) -> Self {
+        Self { origin, planned: 0, harmless_until, lateness: 0 }
+    }
+
+    pub(super) fn origin(&self) -> u64 {
+        self.origin
+    }
+
+    pub(super) fn planned(&self) -> u64 {
+        self.planned
+    }
+
+    /// Notes that the player has waited until this time on purpose.
+    pub(super) fn plan(&mut self, time: u64) {
+        self.planned = self.planned.max(time);
+    }
+
+    /// Notes that something has happened this much later than it should have.
+    pub(super) fn note_delay(&mut self, delay: u64) {
+        if self.planned >= self.harmless_until {
+            self.lateness = self.lateness.max(delay);
+        }
+    }
+
+    pub(super) fn is_late(&self) -> bool {
+        self.lateness > MAX_LATENESS
+    }
+}
