@@ -32,6 +32,12 @@ inputs:
   only-mine:
     description: "`true` to leave out the `interop` clusters that have only reference nodes"
     default: "false"
+  strict:
+    description: "`true` to fail if a failure is not listed exactly, or if a test case that the node and the runner support did not run"
+    default: "false"
+  fail-on-retry:
+    description: "`true` to fail if any attempt failed, even if a retry passed"
+    default: "false"
   seed:
     description: Random seed for the test cases
     default: "1"
@@ -70,6 +76,8 @@ runs:
         SKIP: ${{ inputs.skip }}
         SCENARIOS: ${{ inputs.scenarios }}
         ONLY_MINE: ${{ inputs.only-mine }}
+        STRICT: ${{ inputs.strict }}
+        FAIL_ON_RETRY: ${{ inputs.fail-on-retry }}
         SEED: ${{ inputs.seed }}
         REPORTS: ${{ inputs.reports }}
     - name: Keep the reports

@@ -49,6 +49,8 @@ elif [[ -z ${WIRE:-}${ADAPTER:-} ]]; then
   echo "::error::nothing to test; set 'wire' (a command that starts the node), 'adapter', or 'implementation'"
   leave 2
 fi
+[[ ${STRICT:-} == true ]] && arguments+=(--strict)
+[[ ${FAIL_ON_RETRY:-} == true ]] && arguments+=(--fail-on-retry)
 [[ -n ${WIRE:-} ]] && arguments+=(--wire "$WIRE")
 [[ -n ${ADAPTER:-} ]] && arguments+=(--adapter "$ADAPTER")
 [[ -n ${PROFILES:-} ]] && arguments+=(--profile "$PROFILES")

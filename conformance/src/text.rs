@@ -32,6 +32,11 @@ fn without_ci_command(line: &str) -> String {
     }
 }
 
+/// Returns a number with a noun, as in `1 case` and `2 cases`.
+pub(crate) fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

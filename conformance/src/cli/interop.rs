@@ -191,6 +191,7 @@ impl Interop {
                 known_failures,
                 name,
                 &mut results.outcomes,
+                self.output.strict,
             ));
             let ids = ids.iter().map(String::as_str);
             results.stale.extend(stale_failures(known_failures, name, &results.outcomes, ids));

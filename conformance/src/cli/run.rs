@@ -10,7 +10,7 @@ use crate::cases::glob::matches;
 use crate::cases::{self, Case, Level, Needs};
 use crate::implementation::command::process_group::unless_interrupted;
 use crate::report::console::Focus;
-use crate::run::{self, NotRun, OutcomeStatus, Part, Results, stale_failures};
+use crate::run::{self, Coverage, NotRun, OutcomeStatus, Part, Results, stale_failures};
 use crate::spec::requirements;
 
 /// Selects test cases and implementations.
@@ -72,17 +72,24 @@ pub(super) fn main(mut selection: Selection, output: &Output) -> Result<u8, Stri
     output.check(&implementations)?;
     let about = about_this_run(selection.cases.seed);
     let focus = if selection.cases.cases.is_empty() { Focus::WholeRun } else { Focus::NamedCases };
-    Ok(output.report(selection.run(&suite)?, focus, &about, &suite, &implementations))
+    Ok(output.report(
+        selection.run(&suite, output.strict)?,
+        focus,
+        &about,
+        &suite,
+        &implementations,
+    ))
 }
 
 impl Selection {
     /// Runs the selected test cases of `suite`, and computes the verdicts.
-    pub(super) fn run(&self, suite: &[Case]) -> Result<Results, String> {
+    pub(super) fn run(&self, suite: &[Case], is_strict: bool) -> Result<Results, String> {
         let (mut implementations, missing) = self.implementations.select()?;
         for implementation in implementations.iter_mut().filter(|_| self.sealed) {
             implementation.is_sealed = true;
             implementation.arguments.insert_str(0, "--sealed ");
         }
+        implementations.iter_mut().for_each(|implementation| implementation.is_strict = is_strict);
         let (jobs, recorder) = (self.implementations.jobs(), Arc::new(Recorder::new()));
         let print_failures = {
             let (recorder, seed) = (Arc::clone(&recorder), self.cases.seed);
@@ -101,7 +108,6 @@ impl Selection {
         results.is_selection = !cases.is_empty() || !skipped.is_empty() || self.sealed;
         for implementation in &implementations {
             let (known, name) = (&implementation.known_failures, &implementation.name);
-            results.outdated.extend(run::settle_known_failures(known, name, &mut results.outcomes));
             results.stale.extend(stale_failures(
                 known,
                 name,
@@ -111,6 +117,9 @@ impl Selection {
         }
         results.profiles = run::assess(&results, suite, |case| self.selects(case));
         results.not_run.extend(self.unclaimed(suite, &results));
+        let selected = Vec::from_iter(suite.iter().filter(|case| self.selects(case)));
+        let coverage = implementations.iter().map(|it| Coverage::of(it, &selected, &results));
+        results.coverage = coverage.collect();
         Ok(results)
     }
 

@@ -189,6 +189,10 @@ fn remarks(results: &Results) -> String {
     for (outcome, retry) in results.retried() {
         let _ = writeln!(notes, "passed after a retry: {}", retried(outcome, retry));
     }
+    for (outcome, first) in results.unconfirmed() {
+        let (title, summary) = (outcome.title(), shorten(&first.summary(), 300));
+        let _ = writeln!(notes, "not confirmed: {title}. The first attempt {summary}.");
+    }
     notes
 }
 
@@ -216,11 +220,16 @@ pub(super) fn retried(outcome: &Outcome, retry: &Retry) -> String {
     format!("{}. The first attempt {}.", outcome.title(), retry.first_failure.trim_end_matches('.'))
 }
 
-/// Lists the verdict of each claimed profile below the name of its implementation.
+/// Says where each implementation stands, lists the verdicts of its profiles, and accounts for its cases.
 fn verdicts(results: &Results, screen: Screen) -> String {
     let mut text = String::new();
-    for profiles in results.profiles.chunk_by(|a, b| a.implementation == b.implementation) {
-        let _ = writeln!(text, "{}", printable(&profiles[0].implementation));
+    let names = results.profiles.iter().map(|it| &it.implementation);
+    let mut seen = BTreeSet::new();
+    let names = results.coverage.iter().map(|it| &it.implementation).chain(names);
+    for name in names.filter(|name| seen.insert(*name)) {
+        let coverage = results.coverage.iter().find(|it| it.implementation == *name);
+        text += &screen.fill("", coverage.map_or(name, |it| &it.summary));
+        let profiles = results.profiles.iter().filter(|it| it.implementation == *name);
         for it in profiles {
             let style = match it.verdict {
                 Conformance::Conformant => Style::new().green(),
@@ -229,6 +238,11 @@ fn verdicts(results: &Results, screen: Screen) -> String {
             };
             let verdict = style.force_styling(screen.has_colors).apply_to(it.verdict.name());
             text += &screen.fill(&format!("  {:<14}{verdict:<13}", it.profile), &it.detail);
+        }
+        for (label, content) in coverage.into_iter().flat_map(facts::of_coverage) {
+            // The reader copies the command, and a line break would spoil the copy.
+            let screen = if label == "the rest" { Screen::default() } else { screen };
+            text += &screen.fill(&format!("  {label:<14}"), &content);
         }
     }
     text
@@ -287,11 +301,13 @@ pub fn not_run(results: &Results) -> String {
 }
 
 /// Lists the skipped test cases by reason, the most frequent first. Reasons that differ only in
-/// their last word, such as the name of a placeholder, share a line.
+/// their last word, such as the name of a placeholder, share a line. The further lines of a reason are
+/// details, which only the first case shows.
 fn skipped(results: &Results) -> String {
     let mut groups: BTreeMap<&str, (BTreeSet<&str>, Vec<&Outcome>)> = BTreeMap::new();
     for outcome in &results.outcomes {
         if let Verdict::Skipped(why) = &outcome.verdict {
+            let why = why.lines().next().unwrap_or_default();
             let (stem, last_word) = why.split_at(why.rfind(' ').map_or(why.len(), |it| it + 1));
             let (last_words, outcomes) = groups.entry(stem).or_default();
             last_words.insert(last_word);
@@ -310,6 +326,9 @@ fn skipped(results: &Results) -> String {
         }
         let (why, names) = (list(&Vec::from_iter(last_words), "or"), list(&names, "and"));
         let _ = writeln!(text, "{} skipped: {stem}{why} ({names})", outcomes.len());
+        if let Some((_, details)) = outcomes[0].summary().split_once('\n') {
+            let _ = writeln!(text, "{}", clip(details, 12, 600));
+        }
     }
     text
 }

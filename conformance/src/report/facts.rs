@@ -6,7 +6,7 @@ use std::path::Path;
 use super::{datagram, shorten};
 use crate::implementation::command::quote;
 use crate::interop::ClusterEvidence;
-use crate::run::Outcome;
+use crate::run::{Coverage, Outcome};
 use crate::verdict::{Direction, LoggedDatagram, Verdict, Violation};
 
 /// A label and its text, which can have several lines.
@@ -62,8 +62,11 @@ pub fn of(outcome: &Outcome, seed: u64, depth: Depth) -> Vec<Fact> {
     }
     facts.extend(logs(outcome, depth));
     if let Some(retry) = &outcome.retry {
-        let slowdown = retry.slowdown;
-        facts.push(("retry", format!("passed with timers {slowdown} times as long")));
+        let how = match retry.slowdown {
+            1 => "in a later attempt".to_owned(),
+            slowdown => format!("with timers {slowdown} times as long"),
+        };
+        facts.push(("retry", format!("passed {how}")));
     }
     if depth != Depth::Brief {
         let first = outcome.first_attempt.as_ref().map(|first| first.summary());
@@ -72,6 +75,16 @@ pub fn of(outcome: &Outcome, seed: u64, depth: Depth) -> Vec<Fact> {
         facts.push(("replay", replay_command(outcome, seed)));
     }
     facts.retain(|(_, text)| !text.is_empty());
+    facts
+}
+
+/// Returns what became of the test cases of one implementation.
+pub(super) fn of_coverage(coverage: &Coverage) -> Vec<Fact> {
+    let Coverage { timelines, timelines_played, rest, .. } = coverage;
+    let mut facts = vec![("test cases", coverage.breakdown())];
+    let played = || format!("{timelines_played} of {timelines} played over UDP");
+    facts.extend((*timelines > 0).then(|| ("timelines", played())));
+    facts.extend(rest.as_ref().map(|rest| ("the rest", format!("{} {rest}", program()))));
     facts
 }
 

@@ -11,7 +11,7 @@ use super::Screen;
 use super::console::heading;
 use crate::lock;
 use crate::run::{NotRun, Outcome, Progress};
-use crate::text::shorten;
+use crate::text::{counted, shorten};
 
 /// Pause between two status lines in a log file. A terminal shows the status all the time.
 const LOG_INTERVAL: Duration = Duration::from_secs(30);
@@ -66,7 +66,7 @@ impl Progress for Ticker {
         let unfinished = previous.map_or(0, |group| group.total.saturating_sub(group.done));
         let group = CaseGroup { done: 0, total: cases + unfinished };
         running.groups.insert(implementation.to_owned(), group);
-        self.print(&format!("{implementation}, {transport}: {}", counted(cases)));
+        self.print(&format!("{implementation}, {transport}: {}", counted(cases, "case")));
     }
 
     fn cannot_run(&self, NotRun { implementation, what, why, .. }: &NotRun) {
@@ -95,14 +95,6 @@ impl Progress for Ticker {
     }
 }
 
-/// `1 case`, `2 cases`.
-fn counted(cases: usize) -> String {
-    match cases {
-        1 => "1 case".to_owned(),
-        count => format!("{count} cases"),
-    }
-}
-
 impl RunningGroups {
     /// `  java 31/158, python 1200/3089`; finished groups are omitted.
     fn status(&self, elapsed: Duration) -> Option<String> {
@@ -120,11 +112,6 @@ impl RunningGroups {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_number_of_cases_has_the_right_plural() {
-        assert_eq!([counted(0), counted(1), counted(2)], ["0 cases", "1 case", "2 cases"]);
-    }
 
     #[test]
     fn the_status_line_has_the_running_groups_only() {

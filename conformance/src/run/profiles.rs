@@ -290,7 +290,11 @@ fn assess_profile(
                 && it.outcome.is_some_and(|it| it.status() != OutcomeStatus::Skipped)
         };
         let verb = if cases.iter().any(has_run) { "finish" } else { "run" };
-        let count = format!("{} of {} test cases did not {verb}", incomplete.len(), cases.len());
+        let count = if incomplete.iter().all(|it| matches!(it, Completion::NotOffered(_))) {
+            format!("all {} MUST requirements checked in part", testable.len())
+        } else {
+            format!("{} of {} test cases did not {verb}", incomplete.len(), cases.len())
+        };
         (Conformance::Partial, format!("{count}; {}", remedy()))
     } else {
         (Conformance::Conformant, format!("all {} MUST requirements checked", testable.len()))

@@ -6,9 +6,12 @@ use std::time::Duration;
 
 use serde::{Serialize, Serializer};
 
-use super::{Claim, Conformance, Outcome, ProfileVerdict, Retry, StaleFailure, StatusCounts};
+use super::{
+    Claim, Conformance, Coverage, Outcome, ProfileVerdict, Retry, StaleFailure, StatusCounts,
+};
 use crate::cases::Needs;
 use crate::implementation::SetupTime;
+use crate::text::counted;
 
 /// A group of test cases that can be missing from a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -129,6 +132,10 @@ pub struct Results {
     pub claims: Vec<Claim>,
     /// The verdicts on the claims, once [`assess`](super::assess) has computed them.
     pub profiles: Vec<ProfileVerdict>,
+    /// What became of the selected test cases of each implementation.
+    pub coverage: Vec<Coverage>,
+    /// The ids of the timelines that each implementation should play over UDP.
+    pub timelines: BTreeMap<String, BTreeSet<String>>,
     /// What each adapter says about itself, by the name of the implementation.
     pub descriptions: BTreeMap<String, String>,
     /// Known failures that must be removed from their implementation files.
@@ -146,6 +153,8 @@ pub struct Results {
     pub limited: BTreeSet<String>,
     /// Whether a pass after a retry fails the run.
     pub fails_on_retry: bool,
+    /// Whether a test case that could have run, but did not, fails the run.
+    pub is_strict: bool,
     /// Whether the run used the JDK that the suite found.
     pub uses_jdk: bool,
 }
@@ -154,6 +163,13 @@ impl Results {
     /// Returns the outcomes that passed only after a retry.
     pub fn retried(&self) -> impl Iterator<Item = (&Outcome, &Retry)> {
         self.outcomes.iter().filter_map(|outcome| Some((outcome, outcome.retry.as_ref()?)))
+    }
+
+    /// Returns the test cases that ended without a result although an attempt had failed, each with
+    /// that attempt.
+    pub fn unconfirmed(&self) -> impl Iterator<Item = (&Outcome, &Outcome)> {
+        let skipped = self.outcomes.iter().filter(|outcome| outcome.omission.is_some());
+        skipped.filter_map(|outcome| Some((outcome, outcome.first_attempt.as_deref()?)))
     }
 
     /// Returns whether the run succeeded and every claimed profile is conformant.
@@ -178,8 +194,10 @@ impl Results {
         let is_incomplete = counts.error > 0
             || self.outcomes.len() == counts.skipped
             || self.not_run.iter().any(|part| !part.asked)
-            || self.profiles.iter().any(|profile| self.misses(profile));
-        let is_flaky = self.fails_on_retry && self.retried().next().is_some();
+            || self.profiles.iter().any(|profile| self.misses(profile))
+            || self.is_strict && self.coverage.iter().any(|it| it.missed() > 0);
+        let is_flaky =
+            self.fails_on_retry && self.retried().count() + self.unconfirmed().count() > 0;
         if counts.fail > 0 || !self.stale.is_empty() || is_flaky {
             1
         } else if is_incomplete {
@@ -194,9 +212,6 @@ impl Results {
     /// Describes the whole run in a few words.
     pub fn headline(&self) -> String {
         let counts = StatusCounts::of(self);
-        let counted = |count: usize, noun: &str| {
-            format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
-        };
         let (unit, selected) = if self.mode == Mode::Interop {
             ("scenario", "scenario")
         } else {
@@ -209,6 +224,9 @@ impl Results {
                 counted(counts.pass, selected) + " passed"
             }
             0 => "partial: nothing failed, but some checks could not run".to_owned(),
+            1 if counts.fail == 0 && self.stale.is_empty() && self.retried().count() == 0 => {
+                counted(self.unconfirmed().count(), unit) + " failed, but not repeatably"
+            }
             1 if counts.fail == 0 && self.stale.is_empty() => {
                 counted(self.retried().count(), unit) + " passed only after a retry"
             }

@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 
 use super::{Omission, Outcome, OutcomeStatus};
-use crate::implementation::shortage::Shortage;
 use crate::lock;
 use crate::oracle::pattern::excerpt;
 pub use crate::retry_policy::RetryPolicy;
+use crate::udp::timeline::Hindsight;
 use crate::verdict::Verdict;
 
 /// After this many failures have been confirmed by a retry, later failures are believed at once.
@@ -149,13 +149,12 @@ pub(super) enum Next {
 /// count, and a timeline fails only if it fails repeatedly at the same step.
 #[derive(Default)]
 pub(super) struct TimelineAttempts {
-    /// The step that has failed last, or 0. The player keeps it current.
-    pub(super) step: usize,
+    pub(super) hindsight: Hindsight,
     failed_steps: Vec<usize>,
     first_failure: Option<Box<Outcome>>,
     has_had_error: bool,
     /// What the last late attempt lacked.
-    lacked: Option<String>,
+    lacked: String,
     took: Duration,
 }
 
@@ -165,8 +164,9 @@ impl TimelineAttempts {
         let outcome = match (&outcome.verdict, doubt) {
             (Verdict::Pass | Verdict::Skipped(_), _) | (Verdict::Fail(_), Doubt::None) => outcome,
             (Verdict::Fail(_), _) => {
-                self.failed_steps.push(self.step);
-                let repeats = self.failed_steps.iter().filter(|step| **step == self.step).count();
+                self.failed_steps.push(self.hindsight.step);
+                let repeats =
+                    self.failed_steps.iter().filter(|step| **step == self.hindsight.step).count();
                 // The player cannot see every delay of the node's own timers on a busy machine.
                 if repeats >= if doubt == Doubt::Load { 3 } else { 2 } {
                     outcome
@@ -186,7 +186,7 @@ impl TimelineAttempts {
                 return Next::Now;
             }
             _ => {
-                self.lacked = Some(what_went_wrong(&outcome));
+                self.lacked = what_went_wrong(&outcome);
                 return Next::Later;
             }
         };
@@ -203,11 +203,8 @@ impl TimelineAttempts {
     }
 
     /// Returns the outcome of a timeline that gets no further attempt.
-    pub(super) fn unmeasured(mut self) -> Outcome {
-        let Some(lacked) = self.lacked.take() else {
-            // The timeline was never late, so no round had a thread for it.
-            return Outcome::lacking(Shortage::Threads);
-        };
+    pub(super) fn unmeasured(&mut self) -> Outcome {
+        let lacked = &self.lacked;
         let reason = format!("the timeline could not be measured, because its attempts {lacked}");
         self.end_with(Outcome::omitted(Omission::Unmeasured, reason))
     }
@@ -249,7 +246,7 @@ mod tests {
         let mut attempts = TimelineAttempts::default();
         for (count, attempt) in (1..).zip(script) {
             let (step, doubt) = attempt.unwrap_or((0, Doubt::None));
-            attempts.step = step;
+            attempts.hindsight.step = step;
             let verdict = match (attempt, doubt) {
                 (None, _) => Verdict::Pass,
                 (_, Doubt::Disturbed) => Verdict::inconclusive("x", "y"),

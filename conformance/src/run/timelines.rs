@@ -1,11 +1,12 @@
 //! Plays the timelines of one implementation over UDP, as fast as the machine allows.
 //!
 //! Running nodes are cheap, but a node that starts can take a whole CPU and make the others late. The
-//! pause between two starts therefore grows when attempts are late and shrinks when they are not,
-//! which decides how many timelines run at once. Late timelines are played again in further rounds.
+//! pause between two starts therefore grows while the players wake late, and shrinks while they are on
+//! time, which decides how many timelines run at once. A late timeline goes to the end of the queue.
 
 use std::cmp::Reverse;
-use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Mutex, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -16,20 +17,27 @@ use crate::cases::Case;
 use crate::implementation::node::start_limit::{Permit, Permits, STARTS};
 use crate::implementation::shortage;
 use crate::lock;
+use crate::udp::timeline::{Hindsight, Wakeups, wakeups};
 use crate::verdict::Verdict;
 
 /// How often a timeline may be late before it counts as not played.
-const ROUNDS: u32 = 10;
-/// After this many late attempts in a row, a further round would only waste time.
+const MAX_LATE: u32 = 10;
+/// After this many late replays in a row, further replays would only waste time.
 const HOPELESS: usize = 20;
-const MAX_PAUSE: Duration = Duration::from_millis(1_000);
+/// If other programs make the players late, a longer pause would only make the run slow.
+const MAX_PAUSE: Duration = Duration::from_millis(300);
 
 /// What the schedule needs from the run.
 pub(super) trait TimelineRun: Sync {
     /// Returns the outcome of all further timelines, if none of them may start.
     fn objection(&self) -> Option<Outcome>;
     /// Makes one attempt, as [`timeline::attempt`](crate::udp::timeline::attempt) describes.
-    fn attempt(&self, case: &Case, step: &mut usize, start: Permit<'_>) -> (Outcome, Doubt);
+    fn attempt(
+        &self,
+        case: &Case,
+        hindsight: &mut Hindsight,
+        start: Permit<'_>,
+    ) -> (Outcome, Doubt);
     /// Completes the final outcome of a timeline.
     fn finish(&self, case: &Case, outcome: Outcome) -> Outcome;
 }
@@ -40,6 +48,7 @@ pub(super) struct Schedule<'a, S> {
     deadline: Instant,
     jobs: &'a Permits,
     pace: Mutex<Pace>,
+    late_replays_in_a_row: AtomicUsize,
 }
 
 /// What one attempt needs from the machine.
@@ -49,61 +58,78 @@ type Turn = (Seat, Permit<'static>);
 struct Entry<'a> {
     case: &'a Case,
     attempts: TimelineAttempts,
+    /// How many attempts were late, and how many met a shortage.
+    late: u32,
     shortages: usize,
     outcome: Option<Outcome>,
 }
 
+/// A timeline that waits for its turn. It carries the way back into the queue, so the queue stays open
+/// exactly as long as any timeline can return to it.
+struct Waiting<'a, 'c>(&'a mut Entry<'c>, mpsc::Sender<Self>);
+
 impl<'a, S: TimelineRun> Schedule<'a, S> {
     pub(super) fn new(run: &'a S, jobs: &'a Permits, deadline: Instant) -> Self {
-        Self { run, deadline, jobs, pace: Mutex::default() }
+        let pace = Mutex::new(Pace { pause: Duration::ZERO, seen: wakeups() });
+        Self { run, deadline, jobs, pace, late_replays_in_a_row: AtomicUsize::new(0) }
     }
 
     /// Returns an outcome for each timeline, in their order.
     pub(super) fn play(&self, cases: &[&Case]) -> Vec<Outcome> {
-        let entry = |case| Entry {
-            case,
-            attempts: TimelineAttempts::default(),
-            shortages: 0,
-            outcome: None,
-        };
-        let mut entries = Vec::from_iter(cases.iter().copied().map(entry));
-        for round in 0..ROUNDS {
-            let mut open = Vec::from_iter(entries.iter_mut().filter(|it| it.outcome.is_none()));
-            open.sort_by_cached_key(|entry| Reverse(entry.case.timeline_duration()));
-            lock(&self.pace).begin_round(round);
-            let is_worthwhile = |_: &&mut Entry<'_>| round == 0 || !lock(&self.pace).is_hopeless();
-            thread::scope(|scope| {
-                for entry in open.into_iter().take_while(is_worthwhile) {
-                    // A thread that only waits for its turn would count against the system's limit.
-                    let job = self.jobs.acquire();
-                    let turn = match self.wait_for_turn(entry) {
-                        Ok(turn) => turn,
-                        Err(outcome) => {
-                            drop(job);
-                            entry.outcome = Some(self.run.finish(entry.case, *outcome));
-                            continue;
-                        }
-                    };
-                    let play = move || {
-                        let outcome = self.play_until_late(entry, turn);
-                        // `finish` can wait for a written case, which needs a job too.
-                        drop(job);
-                        entry.outcome = outcome.map(|it| self.run.finish(entry.case, it));
-                    };
-                    if let Err(error) = thread::Builder::new().spawn_scoped(scope, play) {
-                        shortage::note(&error);
+        let mut entries = Vec::from_iter(cases.iter().map(|case| {
+            let attempts = TimelineAttempts::default();
+            Entry { case, attempts, late: 0, shortages: 0, outcome: None }
+        }));
+        let mut longest_first = Vec::from_iter(&mut entries);
+        longest_first.sort_by_cached_key(|entry| Reverse(entry.case.timeline_duration()));
+        let (back, queue) = mpsc::channel();
+        longest_first
+            .into_iter()
+            .for_each(move |entry| _ = back.send(Waiting(entry, back.clone())));
+        thread::scope(|scope| {
+            for Waiting(entry, back) in queue {
+                // A thread that only waits for its turn would count against the system's limit.
+                let job = self.jobs.acquire();
+                let turn = self.wait_for_turn(entry);
+                let play = move || {
+                    let outcome =
+                        turn.map_or_else(|it| Some(*it), |it| self.play_until_late(entry, it));
+                    // `finish` can wait for a written case, which needs a job too.
+                    drop(job);
+                    match outcome {
+                        Some(outcome) => entry.outcome = Some(self.run.finish(entry.case, outcome)),
+                        None => _ = back.send(Waiting(entry, back.clone())),
                     }
+                };
+                if let Err(error) = thread::Builder::new().spawn_scoped(scope, play) {
+                    shortage::note(&error);
                 }
-            });
-        }
-        let outcome = |Entry { case, attempts, outcome, .. }| {
-            outcome.unwrap_or_else(|| self.run.finish(case, attempts.unmeasured()))
+            }
+        });
+        // A timeline without an outcome got no thread, but the other timelines have ended now.
+        let outcome = |mut entry: Entry<'_>| {
+            entry.outcome.take().unwrap_or_else(|| {
+                let mut attempt = || match self.wait_for_turn(&mut entry) {
+                    Ok(turn) => self.play_until_late(&mut entry, turn),
+                    Err(outcome) => Some(*outcome),
+                };
+                let outcome = loop {
+                    if let Some(outcome) = attempt() {
+                        break outcome;
+                    }
+                };
+                self.run.finish(entry.case, outcome)
+            })
         };
         entries.into_iter().map(outcome).collect()
     }
 
     /// Waits until the timeline's node may start, or else returns the timeline's outcome.
     fn wait_for_turn(&self, entry: &mut Entry<'_>) -> Result<Turn, Box<Outcome>> {
+        let is_hopeless = self.late_replays_in_a_row.load(Ordering::Relaxed) >= HOPELESS;
+        if entry.late == MAX_LATE || entry.late > 0 && is_hopeless {
+            return Err(Box::new(entry.attempts.unmeasured()));
+        }
         let (duration, shortages) = (entry.case.timeline_duration(), entry.shortages);
         let mut check = || {
             let is_too_late = Instant::now() + duration >= self.deadline;
@@ -121,17 +147,23 @@ impl<'a, S: TimelineRun> Schedule<'a, S> {
     fn play_until_late(&self, entry: &mut Entry<'_>, mut turn: Turn) -> Option<Outcome> {
         loop {
             let (seat, mut start) = turn;
-            start.set_pause(lock(&self.pace).pause);
-            let (outcome, doubt) = self.run.attempt(entry.case, &mut entry.attempts.step, start);
-            let (is_late, has_passed) =
-                (doubt == Doubt::Disturbed, outcome.verdict == Verdict::Pass);
-            if is_late || has_passed {
-                lock(&self.pace).adapt(is_late);
+            // The more often a timeline has been late, the quieter the machine is for it.
+            let quiet = MAX_PAUSE / 2 * entry.late.saturating_sub(1);
+            start.set_pause(lock(&self.pace).next_pause(wakeups()).max(quiet));
+            let (outcome, doubt) =
+                self.run.attempt(entry.case, &mut entry.attempts.hindsight, start);
+            if doubt != Doubt::Disturbed {
+                self.late_replays_in_a_row.store(0, Ordering::Relaxed);
             }
-            match seat.leave(has_passed) {
+            match seat.leave(outcome.verdict == Verdict::Pass) {
                 Standing::Counts => match entry.attempts.add(outcome, doubt) {
                     Next::Now => {}
-                    Next::Later => return None,
+                    Next::Later => {
+                        self.late_replays_in_a_row
+                            .fetch_add(usize::from(entry.late > 0), Ordering::Relaxed);
+                        entry.late += 1;
+                        return None;
+                    }
                     Next::Done(outcome) => return Some(*outcome),
                 },
                 Standing::Impossible(shortage) => return Some(Outcome::lacking(shortage)),
@@ -146,35 +178,104 @@ impl<'a, S: TimelineRun> Schedule<'a, S> {
 }
 
 /// The pause between two starts.
-#[derive(Default)]
 struct Pace {
     pause: Duration,
-    shortest: Duration,
-    late_in_a_row: usize,
+    /// The counts when the pause last changed.
+    seen: Wakeups,
 }
 
 impl Pace {
-    /// Each round is calmer than the one before, because its timelines have been late that often.
-    fn begin_round(&mut self, round: u32) {
-        self.shortest = MAX_PAUSE * round / ROUNDS;
-        self.pause = self.shortest;
-        if round == 1 {
-            self.late_in_a_row = 0;
+    fn next_pause(&mut self, now: Wakeups) -> Duration {
+        let (all, late) = (now.all - self.seen.all, now.late - self.seen.late);
+        if all >= 10 {
+            self.seen = now;
+            self.pause = match 10 * late > all {
+                true => MAX_PAUSE.min(self.pause * 5 / 4 + Duration::from_millis(5)),
+                false => self.pause * 7 / 8,
+            };
+        }
+        self.pause
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::cases;
+    use crate::run::OutcomeStatus;
+
+    /// A node whose first `late` attempts at each timeline are late.
+    struct Late {
+        late: usize,
+        attempts: Mutex<Vec<String>>,
+    }
+
+    impl TimelineRun for Late {
+        fn objection(&self) -> Option<Outcome> {
+            None
+        }
+
+        fn attempt(
+            &self,
+            case: &Case,
+            _: &mut Hindsight,
+            mut start: Permit<'_>,
+        ) -> (Outcome, Doubt) {
+            start.set_pause(Duration::ZERO);
+            let mut attempts = lock(&self.attempts);
+            attempts.push(case.id.clone());
+            match attempts.iter().filter(|id| **id == case.id).count() > self.late {
+                true => (Verdict::Pass.into(), Doubt::None),
+                false => (Verdict::inconclusive("x", "y").into(), Doubt::Disturbed),
+            }
+        }
+
+        fn finish(&self, _: &Case, outcome: Outcome) -> Outcome {
+            outcome
         }
     }
 
-    /// A late attempt wastes one start, but a pause delays every start. The pause therefore settles
-    /// where about one attempt in four is late.
-    fn adapt(&mut self, is_late: bool) {
-        (self.pause, self.late_in_a_row) = if is_late {
-            (self.pause * 5 / 4 + Duration::from_millis(5), self.late_in_a_row + 1)
-        } else {
-            (self.pause * 11 / 12, 0)
-        };
-        self.pause = self.pause.clamp(self.shortest, MAX_PAUSE);
+    /// Plays 30 timelines, one at a time, and returns their outcomes and the ids of all attempts.
+    fn play(late: usize, time: Duration) -> (Vec<Outcome>, Vec<String>) {
+        let (suite, run) = (cases::quick(1), Late { late, attempts: Mutex::default() });
+        let cases = Vec::from_iter(suite.iter().filter(|it| it.timeline().is_some()).take(30));
+        let outcomes = Schedule::new(&run, &Permits::new(1), Instant::now() + time).play(&cases);
+        (outcomes, run.attempts.into_inner().unwrap())
     }
 
-    fn is_hopeless(&self) -> bool {
-        self.late_in_a_row >= HOPELESS
+    const HOUR: Duration = Duration::from_secs(3_600);
+
+    #[test]
+    fn late_timelines_are_replayed_after_all_others() {
+        let (outcomes, attempts) = play(1, HOUR);
+        assert!(outcomes.iter().all(|it| it.status() == OutcomeStatus::Pass));
+        assert_eq!((BTreeSet::from_iter(&attempts[..30]).len(), attempts.len()), (30, 60));
+    }
+
+    #[test]
+    fn replays_stop_if_all_of_them_are_late() {
+        let (outcomes, attempts) = play(usize::MAX, HOUR);
+        assert!(outcomes.iter().all(|it| it.omission == Some(Omission::Unmeasured)));
+        assert_eq!(attempts.len(), 30 + HOPELESS);
+    }
+
+    #[test]
+    fn no_timeline_starts_after_the_deadline() {
+        let (outcomes, attempts) = play(0, Duration::ZERO);
+        assert!(outcomes.iter().all(|it| it.omission == Some(Omission::OutOfTime)));
+        assert_eq!((outcomes.len(), attempts.len()), (30, 0));
+    }
+
+    #[test]
+    fn the_pause_grows_while_the_players_wake_late_and_shrinks_afterward() {
+        let mut pace = Pace { pause: Duration::ZERO, seen: Wakeups { all: 0, late: 0 } };
+        let pauses = [(20, 1), (40, 9), (60, 19), (80, 19)]
+            .map(|(all, late)| pace.next_pause(Wakeups { all, late }));
+        assert!(
+            pauses[0].is_zero() && pauses[1] < pauses[2] && pauses[3] < pauses[2],
+            "{pauses:?}"
+        );
     }
 }

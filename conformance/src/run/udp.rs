@@ -6,6 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::capacity::within_capacity;
+use super::known_failures::may_be_known;
 use super::timelines::{Schedule, TimelineRun};
 use super::udp_case::UdpRunner;
 use super::{
@@ -16,6 +17,7 @@ use crate::cases::{Case, Level};
 use crate::implementation::Implementation;
 use crate::implementation::node::start_limit::{Permit, Permits};
 use crate::implementation::shortage::Shortage;
+use crate::udp::timeline::Hindsight;
 use crate::udp::{Nodes, UdpHarness};
 use crate::verdict::Verdict;
 
@@ -173,14 +175,20 @@ impl<'a> UdpRun<'a> {
             let lacks_one = !missing_timing_placeholders(self.implementation).is_empty();
             self.has_other_default.store(lacks_one, Ordering::Relaxed);
         }
-        let has_failed = outcome.status() == OutcomeStatus::Fail;
+        let status = match outcome.status() {
+            OutcomeStatus::Fail if may_be_known(outcome, &self.implementation.known_failures) => {
+                OutcomeStatus::Known
+            }
+            status => status,
+        };
+        let has_failed = status == OutcomeStatus::Fail;
         self.failures.fetch_add(usize::from(has_failed), Ordering::Relaxed);
         // A datagram that violates an unrelated requirement does not affect the other cases.
         let is_own = |id: &&str| case.requirements.iter().any(|own| own == id);
         if case.level == Level::Basic
             && (outcome.has_crashed || outcome.violated().iter().any(is_own))
         {
-            self.failed_basic.get_or_init(|| (case.id.clone(), outcome.status()));
+            self.failed_basic.get_or_init(|| (case.id.clone(), status));
         }
     }
 
@@ -267,8 +275,13 @@ impl TimelineRun for Batch<'_> {
         self.run.blocked().or_else(|| self.other_default())
     }
 
-    fn attempt(&self, case: &Case, step: &mut usize, start: Permit<'_>) -> (Outcome, Doubt) {
-        self.runner.play(case, step, start)
+    fn attempt(
+        &self,
+        case: &Case,
+        hindsight: &mut Hindsight,
+        start: Permit<'_>,
+    ) -> (Outcome, Doubt) {
+        self.runner.play(case, hindsight, start)
     }
 
     fn finish(&self, case: &Case, mut outcome: Outcome) -> Outcome {

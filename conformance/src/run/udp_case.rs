@@ -14,6 +14,7 @@ use crate::implementation::node::ready::swallowed_sigterm;
 use crate::implementation::node::start_limit::Permit;
 use crate::implementation::shortage;
 use crate::lock;
+use crate::udp::timeline::Hindsight;
 use crate::udp::{Node, Nodes, Timeout, UdpHarness, timeline};
 use crate::verdict::{CaseError, Verdict};
 
@@ -61,11 +62,11 @@ impl<'a> UdpRunner<'a> {
     pub(super) fn play(
         &self,
         case: &Case,
-        step: &mut usize,
+        hindsight: &mut Hindsight,
         start: Permit<'_>,
     ) -> (Outcome, Doubt) {
         let play = |harness: &UdpHarness<'_>| match &case.procedure {
-            Procedure::Timeline(it) => timeline::attempt(harness, &it.0, step, start),
+            Procedure::Timeline(it) => timeline::attempt(harness, &it.0, hindsight, start),
             _ => Err(CaseError::Invalid("this case is no timeline".to_owned())),
         };
         self.complete(case, || self.attempt_with(case, &self.nodes.for_timeline(), play))

@@ -421,6 +421,18 @@ fn the_action_never_shows_the_summary_of_an_earlier_step() {
 }
 
 #[test]
+fn the_action_passes_on_strict_and_fail_on_retry() {
+    let job = Job::new();
+    job.script("mumbai-conformance", "#!/bin/sh\necho \"$@\" >arguments\n");
+    let mut action = Command::new("bash");
+    action.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../.github/action/run.sh"));
+    action.env_clear().env("PATH", format!(".:{}", std::env::var("PATH").unwrap()));
+    action.envs([("WIRE", NODE[1]), ("STRICT", "true"), ("FAIL_ON_RETRY", "true")]);
+    expect(action.current_dir(job.0.path()), 0);
+    assert!(job.read("arguments").contains(" --strict --fail-on-retry "));
+}
+
+#[test]
 fn a_python_adapter_that_only_decodes_succeeds_whichever_profiles_it_claims() {
     const DECODER: &str = r#"
 import json, subprocess, sys

@@ -18,6 +18,7 @@ mod samples;
 mod schemas;
 mod search;
 mod sequences;
+mod shared_machine;
 mod traceability;
 mod unruly_nodes;
 mod verdicts;

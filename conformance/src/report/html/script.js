@@ -148,11 +148,14 @@
     }
     const notRun = data.notRun.filter(part => part.implementation === implementation.name);
     const counts = tally(outcomes.filter(outcome => outcome.implementation === implementation.name));
+    const coverage = data.coverage.find(one => one.implementation === implementation.name);
     return el('article', { class: 'card' }, el('h3', {}, implementation.name), implementation.says ? el('p', {}, implementation.says) : null,
+      coverage ? el('p', {}, coverage.summary) : null,
       profiles.length ? el('table', { class: 'profiles', 'aria-label': `Profiles that ${implementation.name} claims` }, el('tbody', {}, profiles.map(profile => el('tr', {},
         el('th', { scope: 'row' }, profile.profile),
         el('td', {}, el('span', { class: `mark is-${PROFILE_TONE[profile.verdict]}` }, profile.verdict)),
         el('td', {}, sentence(profile.detail)))))) : el('p', {}, spoken(counts)),
+      ...(coverage ? coverage.facts : []).map(([label, text]) => el('p', {}, `${label[0].toUpperCase()}${label.slice(1)}: ${text}`)),
       el('ul', {}, notRun.map(part => el('li', {}, el('span', {}, sentence(part.asked ? `Hint: ${part.why}` : `Not run (${part.what}): ${part.why}`))))));
   }
 

@@ -83,7 +83,7 @@ pub fn write_known_failures(
     };
     let revised = Vec::from_iter(implementation.known_failures.iter().map(revise));
     let mut problems = Vec::from_iter(own.clone().filter(|it| it.is_problem()).cloned());
-    settle_known_failures(&revised, &implementation.name, &mut problems);
+    settle_known_failures(&revised, &implementation.name, &mut problems, false);
     let mut entries: Vec<KnownFailure> = problems
         .iter()
         .flat_map(|outcome| {
@@ -249,13 +249,13 @@ mod tests {
 
             let mut outcomes =
                 [OWN, NEWER].map(|id| outcome(id, Verdict::fail("MGP1-STO-006", "x", "y")));
-            settle_known_failures(&implementation.known_failures, "n", &mut outcomes);
+            settle_known_failures(&implementation.known_failures, "n", &mut outcomes, false);
             assert_eq!(outcomes[1].status(), OutcomeStatus::Known);
             assert_eq!(write_known_failures(&path, &implementation, &outcomes), Ok(1));
             let text = std::fs::read_to_string(&path).unwrap();
             assert!(text.contains(&after), "{text}");
             let written = implementation::read(&path).unwrap().known_failures;
-            assert!(settle_known_failures(&written, "n", &mut outcomes).is_empty());
+            assert!(settle_known_failures(&written, "n", &mut outcomes, false).is_empty());
             assert!(outcomes.iter().all(|it| it.status() == OutcomeStatus::Known));
         }
     }

@@ -17,8 +17,9 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 pub(crate) use script::Script;
+pub(crate) use sockets::{Wakeups, wakeups};
 
-use self::clock::MAX_LATENESS;
+use self::clock::{MAX_LATENESS, Punctuality};
 use super::UdpHarness;
 use crate::implementation::NodeSettings;
 use crate::implementation::node::start_limit::Permit;
@@ -130,30 +131,43 @@ struct Play {
     result: Result<(), CaseError>,
     /// The index of the step that failed, or of the last step.
     step: usize,
-    /// Whether a delay has made the result meaningless.
-    is_late: bool,
+    punctuality: Punctuality,
     /// How many expectations a peer could see well enough to confirm them.
     checks: usize,
 }
 
-/// Makes one attempt. `step` is the first step at which the player reads the node's state. After a
-/// violation, it is the step that failed. `start` is released once the node has started.
+/// What the attempts at a timeline so far mean for the next one.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Hindsight {
+    /// The step that has failed last, or 0. The player reads the node's state only from this step on,
+    /// so that a second attempt can rule out the readings as a cause.
+    pub(crate) step: usize,
+    was_late: bool,
+}
+
+/// Makes one attempt, and updates `hindsight`. `start` is released once the node has started.
 pub(crate) fn attempt(
     harness: &UdpHarness<'_>,
     vector: &Vector<Script>,
-    step: &mut usize,
+    hindsight: &mut Hindsight,
     start: Permit<'_>,
 ) -> Result<(), CaseError> {
     let play = sockets::with_node(harness, vector, start, |layout, script, link| {
-        player::play(script, &vector.requirements[0], layout, link, *step)
+        player::play(script, &vector.requirements[0], layout, link, *hindsight)
     })?;
-    match play.result {
-        Ok(()) | Err(CaseError::Violated(_)) if play.is_late => {
-            Err(CaseError::disturbed(format!("the node's datagrams within {MAX_LATENESS} ms")))
+    hindsight.was_late |= play.punctuality == Punctuality::Late;
+    let late = format!("the node's datagrams within {MAX_LATENESS} ms");
+    match (play.result, play.punctuality) {
+        (Ok(()) | Err(CaseError::Violated(_)), Punctuality::Late) => {
+            Err(CaseError::disturbed(late))
         }
-        Ok(()) if play.checks == 0 => Err(CaseError::Skipped(
+        (Err(CaseError::Violated(it)), Punctuality::Slow) => Err(CaseError::disturbed(format!(
+            "{late}\n  a late attempt expected {}, but got {}",
+            it.expected, it.actual
+        ))),
+        (Ok(()), _) if play.checks == 0 => Err(CaseError::Skipped(
             "no peer could see the state that the timeline expects".to_owned(),
         )),
-        result => result.inspect_err(|_| *step = play.step),
+        (result, _) => result.inspect_err(|_| hindsight.step = play.step),
     }
 }

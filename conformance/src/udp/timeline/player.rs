@@ -4,13 +4,14 @@ use std::ops::Range;
 
 use serde_json::{Value, json};
 
-use super::clock::Clock;
+use super::clock::{Clock, Punctuality};
 use super::reading::{self, Finding, Freedom, Subject};
 use super::script::{Script, is_visible};
 use super::stage::{self, HANDLING, Stage};
-use super::{Layout, Link, Play};
+use super::{Hindsight, Layout, Link, Play};
 use crate::checks;
 use crate::spec::fixtures::{Arrival, Expect, PeerSpec, TimelineStep, WaitingTimeline, one_peer};
+use crate::spec::message::without;
 use crate::verdict::{CaseError, Violation};
 use crate::virtual_time::{SentDatagram, Sighting, TimelinePeers, check_sent, flattened};
 
@@ -25,14 +26,13 @@ const WARM_UP: u64 = 400;
 /// How many of the steps before a failure the report shows.
 const SHOWN_STEPS: usize = 8;
 
-/// Plays a timeline whose addresses are those of `layout`. It reads the node's state only from the
-/// step `first_read` on, so that a second attempt can rule out the readings as a cause.
+/// Plays a timeline whose addresses are those of `layout`.
 pub(super) fn play(
     script: &Script,
     requirement: &str,
     layout: &Layout,
     link: &mut dyn Link,
-    first_read: usize,
+    hindsight: Hindsight,
 ) -> Play {
     let began = first_datagram(layout, link).and_then(|first| {
         let [updated, origin] =
@@ -41,7 +41,14 @@ pub(super) fn play(
     });
     let (vector, first, updated, origin) = match began {
         Ok(began) => began,
-        Err(error) => return Play { result: Err(error), step: 0, is_late: false, checks: 0 },
+        Err(error) => {
+            return Play {
+                result: Err(error),
+                step: 0,
+                punctuality: Punctuality::OnTime,
+                checks: 0,
+            };
+        }
     };
     let observer = layout.observer.map(|address| PeerSpec {
         id: "observer".to_owned(),
@@ -52,7 +59,7 @@ pub(super) fn play(
     // A runtime such as the JVM is slow at first, which is harmless long before the first step.
     let first_step = vector.timeline.steps.first().map_or(0, |step| step.at);
     let warm_up = if first_step >= 2 * WARM_UP && !layout.depends_on_start { WARM_UP } else { 0 };
-    let mut clock = Clock::new(origin, warm_up);
+    let mut clock = Clock::new(origin, warm_up, hindsight.was_late);
     if layout.depends_on_start {
         clock.note_delay(origin.saturating_sub(updated));
     }
@@ -62,7 +69,7 @@ pub(super) fn play(
         stage,
         vector: &vector,
         requirement,
-        first_read,
+        first_read: hindsight.step,
         postponed: 0,
         drift: 0,
         last_input: 0,
@@ -70,12 +77,13 @@ pub(super) fn play(
         windows: Vec::new(),
         checks: 0,
         step: 0,
+        failed_window: None,
     };
     let result = player.run(warm_up).map_err(|error| player.explain(error));
     Play {
         result,
         step: player.step,
-        is_late: player.stage.clock().is_late(),
+        punctuality: player.stage.clock().punctuality(),
         checks: player.checks,
     }
 }
@@ -126,6 +134,8 @@ struct Player<'a> {
     checks: usize,
     /// The index of the step that is being played or checked.
     step: usize,
+    /// The times of the window whose check has failed.
+    failed_window: Option<Range<u64>>,
 }
 
 impl Player<'_> {
@@ -322,7 +332,7 @@ impl Player<'_> {
             0
         };
         let mut time = at;
-        loop {
+        while !self.stage.clock().is_late() {
             let findings = self.look(&mut pending)?;
             let is_sent = || {
                 let (places, times) = (self.checked.0..self.stage.seen.len(), self.checked.1..time);
@@ -347,6 +357,7 @@ impl Player<'_> {
             time = self.stage.clock().planned().max(time + POLL_INTERVAL);
             self.stage.wait_until(time);
         }
+        Ok(0)
     }
 
     /// A question cannot tell a DEAD member from an unverified one, but only the unverified member
@@ -383,7 +394,10 @@ impl Player<'_> {
         for window in Vec::from_iter(self.windows.extract_if(.., |it| it.times.end + slack <= now))
         {
             self.checks += 1;
-            self.check_window(&window).inspect_err(|_| self.step = window.step)?;
+            if let Err(error) = self.check_window(&window) {
+                (self.step, self.failed_window) = (window.step, Some(window.times.clone()));
+                return Err(error.map_actual(|it| format!("{it}{}", self.nearest_miss(&window))));
+            }
         }
         Ok(())
     }
@@ -412,11 +426,33 @@ impl Player<'_> {
             .0
     }
 
+    /// Says when the node last sent an expected datagram before the end of a window that has failed.
+    fn nearest_miss(&self, window: &Window) -> String {
+        let check = |pattern: &Value, places: Range<usize>, times: Range<u64>| {
+            let expect = Expect { sent: vec![pattern.clone()], ..Expect::default() };
+            self.check_window(&Window { step: window.step, expect, places, times }).is_ok()
+        };
+        let Window { expect, places, times, .. } = window;
+        let missed = expect.sent.iter().find(|it| !check(it, places.clone(), times.clone()));
+        let Some(pattern) = missed.map(|it| without(it.clone(), "count")) else {
+            return String::new();
+        };
+        let never = u64::MAX / 2..u64::MAX / 2;
+        let last = (0..places.end).rfind(|place| check(&pattern, *place..place + 1, never.clone()));
+        last.map_or_else(String::new, |place| {
+            format!("; the last match was sent at {} ms", self.stage.seen[place].datagram.at)
+        })
+    }
+
     /// Adds the time, the steps and the last inputs to a violation.
     fn explain(&self, error: CaseError) -> CaseError {
         let steps = &self.vector.timeline.steps[..=self.step];
         let at = steps[self.step].at;
-        let CaseError::Violated(mut violation) = error.map_actual(|it| format!("at {at} ms: {it}"))
+        let when = match &self.failed_window {
+            Some(Range { start, end }) if start < end => format!("between {start} and {end} ms"),
+            _ => format!("at {at} ms"),
+        };
+        let CaseError::Violated(mut violation) = error.map_actual(|it| format!("{when}: {it}"))
         else {
             return CaseError::Invalid(format!("the step at {at} ms cannot be played"));
         };

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use mio::net::UdpSocket;
@@ -13,18 +14,36 @@ use super::{Layout, Link};
 use crate::implementation::node::process::free_port;
 use crate::implementation::node::start_limit::Permit;
 use crate::implementation::{NodeSettings, NotLaunched};
-use crate::oracle;
 use crate::spec::fixtures::Vector;
 use crate::spec::message::wall_ms;
 use crate::udp::harness::no_socket;
 use crate::udp::order::barrier_address;
 use crate::udp::{DatagramLog, LOCALHOST, UdpHarness, can_send_from};
 use crate::verdict::CaseError;
+use crate::{lock, oracle};
 
 /// On a host of its own, the observer need not share the probes that MGP1-DIS-006 allows.
 const OBSERVER_HOST: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 253));
 /// How often the player checks whether a node without a datagram has started, in milliseconds.
 const START_CHECK_INTERVAL: u64 = 50;
+
+/// A player that wakes more milliseconds late has waited for a CPU. Other systems have coarser timers.
+const LATE_WAKEUP: u64 = if cfg!(target_os = "linux") { 3 } else { 20 };
+
+/// The counts are process-wide, because they measure the machine.
+static WAKEUPS: Mutex<Wakeups> = Mutex::new(Wakeups { all: 0, late: 0 });
+
+/// How often the players' timers have woken them. Unlike a slow answer, a late wakeup is never the
+/// node's doing.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Wakeups {
+    pub(crate) all: u64,
+    pub(crate) late: u64,
+}
+
+pub(crate) fn wakeups() -> Wakeups {
+    *lock(&WAKEUPS)
+}
 
 /// Starts a node for a timeline, and calls `play` as soon as the node has sent something or is ready.
 pub(super) fn with_node<T>(
@@ -181,6 +200,11 @@ impl Link for Sockets {
             let left = until.checked_sub(wall_ms()).filter(|left| *left > 0)?;
             // An interrupted wait is simply repeated.
             let _ = self.poll.poll(&mut self.events, Some(Duration::from_millis(left)));
+            if let Some(delay) = wall_ms().checked_sub(until) {
+                let mut wakeups = lock(&WAKEUPS);
+                wakeups.all += 1;
+                wakeups.late += u64::from(delay > LATE_WAKEUP);
+            }
         }
     }
 }

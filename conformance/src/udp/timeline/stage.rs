@@ -51,6 +51,8 @@ pub(super) struct Stage<'a> {
     /// The stage's open questions, and their replies.
     questions: BTreeMap<Question, Option<SentDatagram>>,
     asked: u64,
+    /// The kinds of message that the node has got: the type, and whether it had entries.
+    used: BTreeSet<Option<(String, bool)>>,
     /// When a peer last replied to the node.
     last_reply: Option<u64>,
     /// The inputs, which explain a failure.
@@ -85,6 +87,7 @@ impl<'a> Stage<'a> {
             sender: None,
             questions: BTreeMap::new(),
             asked: 0,
+            used: BTreeSet::new(),
             last_reply: None,
             evidence: Vec::new(),
         }
@@ -115,9 +118,9 @@ impl<'a> Stage<'a> {
         }
     }
 
-    /// Waits for a time of the script.
+    /// Waits for a time of the script, unless the attempt is late and so cannot count anymore.
     pub(super) fn wait_until(&mut self, time: u64) {
-        self.run_until(time, |_| false);
+        self.run_until(time, |stage| stage.clock.is_late());
         self.clock.plan(time);
         self.measure();
     }
@@ -157,9 +160,20 @@ impl<'a> Stage<'a> {
 
     /// Sends an input of the script.
     pub(super) fn deliver(&mut self, from: SocketAddr, bytes: Vec<u8>) {
+        self.note_use(&bytes);
         self.link.send(from, &bytes);
         let (at_ms, direction) = (self.now(), Direction::Received);
         self.evidence.push(LoggedDatagram { at_ms, direction, peer: Some(from), bytes });
+    }
+
+    fn note_use(&mut self, datagram: &[u8]) {
+        let kind = |message: &Value| {
+            let entries = message["data"]["localData"].as_object();
+            (message["type"].to_string(), entries.is_some_and(|it| !it.is_empty()))
+        };
+        if self.used.insert(oracle::decode(datagram).message().map(kind)) {
+            self.clock.note_first_use();
+        }
     }
 
     /// Notes an answer that the node has been sent.
@@ -237,6 +251,7 @@ impl<'a> Stage<'a> {
             None => self.layout.own_message(source, kind, self.wall(), data),
         };
         let (question, datagram) = ((source, id), message.to_string().into_bytes());
+        self.note_use(&datagram);
         self.link.send(source, &datagram);
         self.questions.insert(question.clone(), None);
         Asked { question, datagram, is_probe: kind != "SYNC" }

@@ -7,7 +7,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
-use super::{Layout, Link, Play, Script, player};
+use super::{Hindsight, Layout, Link, Play, Punctuality, Script, player};
 use crate::implementation::Adapter;
 use crate::implementation::adapter::in_process::RustInProcess;
 use crate::oracle::frame;
@@ -127,7 +127,8 @@ fn play(vector: &Vector<Script>, max_delay: u64, seed: u64, hangs_at: u64) -> Pl
     if layout.seeds.is_empty() {
         link.receive(START + start_time);
     }
-    let play = player::play(&script, &vector.requirements[0], &layout, &mut link, 0);
+    let play =
+        player::play(&script, &vector.requirements[0], &layout, &mut link, Hindsight::default());
     link.node.destroy(link.adapter).unwrap();
     play
 }
@@ -140,11 +141,13 @@ fn a_correct_node_passes_every_playable_timeline_in_spite_of_delays() {
         let problem = [(0, 0), (8, 1), (2, 3)].into_iter().find_map(|(max_delay, seed)| {
             let play = play(&vector, max_delay, seed, u64::MAX);
             match play.result {
-                Err(error) if !play.is_late || max_delay == 0 => {
+                Err(error) if play.punctuality == Punctuality::OnTime || max_delay == 0 => {
                     Some(format!("with delays of {max_delay} ms: {error}"))
                 }
                 _ if max_delay > 0 => None,
-                _ if play.is_late => Some("the player is late by itself".to_owned()),
+                _ if play.punctuality != Punctuality::OnTime => {
+                    Some("the player is late by itself".to_owned())
+                }
                 _ => (play.checks == 0).then(|| "no expectation is visible".to_owned()),
             }
         });
@@ -160,5 +163,5 @@ fn a_node_that_hangs_fails_instead_of_counting_as_late() {
     assert!(
         matches!(play.result, Err(CaseError::Violated(it)) if it.requirement == "MGP1-LIV-001")
     );
-    assert!(!play.is_late);
+    assert!(play.punctuality == Punctuality::OnTime);
 }

@@ -1,0 +1,88 @@
+//! Finds the known failures that must be removed, so that the list stays current.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+
+use super::history::{HISTORY, History};
+use crate::cases::glob::matches;
+use crate::implementation::KnownFailure;
+use crate::run::{INTEROP_ID_PREFIX, Outcome};
+use crate::verdict::Verdict;
+
+/// A known failure that matches no case, or one that passes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, thiserror::Error)]
+#[error("{place}: known failure `{case}` {why}")]
+pub struct StaleFailure {
+    /// The entry's file and line.
+    pub place: String,
+    /// The entry's pattern of case ids.
+    pub case: String,
+    /// What is wrong, and which lines to remove.
+    pub why: String,
+}
+
+/// Returns the entries whose test cases pass or do not exist. `ids` lists every test case or every
+/// scenario, because an entry is not stale just because this run left out its case.
+pub fn stale_failures<'a>(
+    known: &[KnownFailure],
+    implementation: &str,
+    outcomes: &[Outcome],
+    ids: impl Iterator<Item = &'a str>,
+) -> Vec<StaleFailure> {
+    stale(known, implementation, outcomes, ids, &HISTORY)
+}
+
+pub(super) fn stale<'a>(
+    known: &[KnownFailure],
+    implementation: &str,
+    outcomes: &[Outcome],
+    ids: impl Iterator<Item = &'a str>,
+    history: &History,
+) -> Vec<StaleFailure> {
+    const SHOWN: usize = 5;
+    let ids: BTreeSet<&str> = ids.collect();
+    let is_interop = ids.first().is_some_and(|id| id.starts_with(INTEROP_ID_PREFIX));
+    let passed =
+        outcomes.iter().filter(|it| it.involves(implementation) && it.verdict == Verdict::Pass);
+    let passed: BTreeSet<&str> = passed.map(|outcome| outcome.case.as_str()).collect();
+    let problem = |entry: &KnownFailure| {
+        // The third part of an interop id names a cluster, which another run may have.
+        let cluster = entry.case.match_indices('/').nth(1).filter(|_| is_interop);
+        let case = cluster.map_or(&*entry.case, |(slash, _)| &entry.case[..slash]);
+        if matching(&ids, case).next().is_none() {
+            return Some("matches no case".to_owned());
+        }
+        let pattern = entry.pattern();
+        let passing = matching(&passed, &pattern).filter(|id| entry.is_refuted_by(id, history));
+        let passing: Vec<&str> = passing.take(SHOWN).collect();
+        (!passing.is_empty()).then(|| format!("passes: {}", passing.join(", ")))
+    };
+    let relevant = known.iter().filter(|entry| entry.is_for_interop() == is_interop);
+    relevant.filter_map(|entry| Some(entry.stale(problem(entry)?))).collect()
+}
+
+/// Returns the ids that match a pattern, and looks only at those that start like the pattern.
+fn matching<'a>(ids: &'a BTreeSet<&'a str>, pattern: &'a str) -> impl Iterator<Item = &'a str> {
+    let start = pattern.split('*').next().unwrap_or_default();
+    let candidates = ids.range(start..).take_while(move |id| id.starts_with(start));
+    candidates.copied().filter(move |id| matches(pattern, id))
+}
+
+impl KnownFailure {
+    fn stale(&self, what: String) -> StaleFailure {
+        let advice = if self.case.contains('*') {
+            "remove this entry, or name only the cases that fail"
+        } else {
+            "remove this entry"
+        };
+        StaleFailure {
+            place: self.place.clone(),
+            case: self.case.clone(),
+            why: format!(
+                "{what}\n  {advice}:\n    [[known_failures]]\n    case = {:?}\n    reason = {:?}",
+                self.case, self.reason
+            ),
+        }
+    }
+}

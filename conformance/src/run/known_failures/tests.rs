@@ -1,0 +1,263 @@
+use super::stale::stale;
+use super::*;
+use crate::cases::Needs;
+use crate::spec::requirements::RequirementId;
+use crate::verdict::Violation;
+use std::time::Duration;
+
+pub(super) fn outcome(case: &str, verdict: Verdict) -> Outcome {
+    Outcome { case: case.to_owned(), ..Outcome::empty("n", Needs::Wire, verdict, Duration::ZERO) }
+}
+
+fn known(case: &str) -> Vec<KnownFailure> {
+    vec![KnownFailure {
+        case: case.to_owned(),
+        reason: "not yet".to_owned(),
+        place: "n.toml:7".to_owned(),
+        requirement: None,
+        crashes: false,
+        revision: None,
+    }]
+}
+
+pub(super) const IDS: [&str; 2] = ["MGP1-FRM-010/a", "MGP1-FRM-010/b"];
+
+#[test]
+fn an_entry_whose_case_passes_is_stale_and_shows_the_lines_to_remove() {
+    let outcomes = [outcome(IDS[0], Verdict::Pass)];
+    let stale = stale_failures(&known("MGP1-FRM-010"), "n", &outcomes, IDS.into_iter());
+    let line = stale[0].to_string();
+    assert!(line.starts_with("n.toml:7: "), "{line}");
+    assert!(line.contains(r#"case = "MGP1-FRM-010""#), "{line}");
+}
+
+#[test]
+fn an_entry_of_a_release_covers_its_failure_under_the_new_requirement_but_nothing_else() {
+    let mut entries = known("*");
+    entries[0].requirement = Some("MGP1-STO-005".to_owned());
+    let apply = |requirement, has_crashed| {
+        let failure = outcome(IDS[0], Verdict::fail(requirement, "x", "y"));
+        let mut failure = Outcome { has_crashed, ..failure };
+        apply_known_failures(&mut failure, &entries);
+        (failure.status(), failure.note.unwrap_or_default())
+    };
+    let (status, note) = apply("MGP1-STO-001", false);
+    assert_eq!(status, OutcomeStatus::Known);
+    assert!(note.contains("n.toml:7 to MGP1-STO-001"), "{note}");
+    assert_eq!(apply("MGP1-STO-005", false), (OutcomeStatus::Known, String::new()));
+    assert_eq!(apply("MGP1-STO-006", false).0, OutcomeStatus::Fail);
+    assert_eq!(apply("MGP1-STO-001", true).0, OutcomeStatus::Fail);
+}
+
+#[test]
+fn only_an_entry_of_a_release_covers_the_cause_of_a_symptom_that_the_model_used_to_name() {
+    const CASE: &str = "MGP1-ERR-004/sequences-1";
+    let status = |revision, violated| {
+        let requirement = Some("MGP1-LEA-004".to_owned());
+        let entry = KnownFailure { requirement, revision, ..known(CASE).remove(0) };
+        let mut failure = outcome(CASE, Verdict::fail(violated, "x", "y"));
+        apply_known_failures(&mut failure, [&entry]);
+        failure.status()
+    };
+    assert_eq!(status(None, "MGP1-LEA-002"), OutcomeStatus::Known);
+    assert_eq!(status(None, "MGP1-NET-002"), OutcomeStatus::Known);
+    assert_eq!(status(None, "MGP1-LEA-003"), OutcomeStatus::Fail);
+    assert_eq!(status(Some(EXACT_ENTRIES), "MGP1-LEA-002"), OutcomeStatus::Fail);
+}
+
+#[test]
+fn only_an_entry_that_matches_no_case_of_the_suite_is_stale() {
+    let stale = |case| stale_failures(&known(case), "n", &[], IDS.into_iter()).len();
+    assert_eq!(stale("MGP1-NON-*"), 1);
+    assert_eq!(stale("MGP1-FRM-010/b"), 0);
+}
+
+#[test]
+fn run_and_interop_each_ignore_the_entries_of_the_other() {
+    let stale =
+        |case, ids: &[&str]| stale_failures(&known(case), "n", &[], ids.iter().copied()).len();
+    assert_eq!(stale("interop/leave", &IDS), 0);
+    assert_eq!(stale("MGP1-FRM-010", &["interop/leave"]), 0);
+    assert_eq!(stale("interop/leave/java+n", &["interop/leave"]), 0);
+    assert_eq!(stale("interop/levae/java+n", &["interop/leave"]), 1);
+}
+
+#[test]
+fn an_interop_entry_may_name_the_cluster_in_any_order() {
+    for case in ["interop/join/rust+n", "interop/join/n+rust", "interop/join/rust + n"] {
+        assert!(known(case)[0].names("interop/join/n+rust"), "{case}");
+        assert!(!known(case)[0].names("interop/join/java+n"), "{case}");
+    }
+}
+
+const ADDED: &str = "MGP1-FRM-010/added";
+const CHANGED: &str = "MGP1-JSN-004/changed";
+
+fn history() -> History {
+    let text = format!("[[revisions]]\nrevision = 2\nadded = ['{ADDED}']\nchanged = ['{CHANGED}']");
+    History::parse(&text).unwrap()
+}
+
+/// Returns the status of an outcome in a run in which the entry's own case still fails.
+fn status(entry: &KnownFailure, outcome: Outcome) -> OutcomeStatus {
+    let own = violates(&entry.case, entry.requirement.as_deref().unwrap_or("MGP1-FRM-010"));
+    let mut outcomes = [outcome, own];
+    settle(std::slice::from_ref(entry), "n", &mut outcomes, false, &history());
+    outcomes[0].status()
+}
+
+fn violates(case: &str, requirement: &str) -> Outcome {
+    outcome(case, Verdict::fail(requirement, "x", "y"))
+}
+
+#[test]
+fn a_newer_case_may_find_a_listed_bug_again_but_no_other_bug() {
+    let requirement = Some("MGP1-STO-006".to_owned());
+    let entry = KnownFailure { requirement, ..known(IDS[0]).remove(0) };
+    for case in [ADDED, CHANGED] {
+        assert_eq!(status(&entry, violates(case, "MGP1-STO-006")), OutcomeStatus::Known);
+        assert_eq!(status(&entry, violates(case, "MGP1-FRM-010")), OutcomeStatus::Fail);
+        let crash = Outcome { has_crashed: true, ..violates(case, "MGP1-STO-006") };
+        assert_eq!(status(&entry, crash), OutcomeStatus::Fail);
+        let inconclusive = outcome(case, Verdict::inconclusive("x", "y"));
+        assert_eq!(status(&entry, inconclusive), OutcomeStatus::Known);
+    }
+}
+
+const TIMELINE: &str = "MGP1-LIV-008/suspect/over-udp";
+
+#[test]
+fn a_case_that_the_file_cannot_know_only_warns_until_the_file_is_recorded_again() {
+    let check = |revision, case| {
+        let entries = [KnownFailure { revision, ..known(IDS[0]).remove(0) }];
+        let mut outcomes = [violates(case, "MGP1-LIV-008"), violates(IDS[0], "MGP1-FRM-010")];
+        let warnings = settle_known_failures(&entries, "n", &mut outcomes, false);
+        (outcomes[0].status(), warnings.concat().contains(case))
+    };
+    let (warns, fails) = ((OutcomeStatus::Known, true), (OutcomeStatus::Fail, false));
+    assert_eq!(check(None, TIMELINE), warns);
+    assert_eq!(check(Some(6), TIMELINE), warns);
+    assert_eq!(check(Some(7), TIMELINE), fails);
+    assert_eq!(check(Some(5), "MGP1-DIS-003/renewal"), warns);
+    assert_eq!(check(Some(6), "MGP1-DIS-003/renewal"), fails);
+    assert_eq!(check(None, "MGP1-LIV-008/silent-member"), fails);
+}
+
+#[test]
+fn only_an_entry_that_fails_in_this_run_covers_a_newer_case_and_only_without_strict() {
+    let status = |own: Option<Verdict>, is_strict| {
+        let entries = [KnownFailure { revision: Some(6), ..known(IDS[0]).remove(0) }];
+        let mut outcomes = vec![violates(TIMELINE, "MGP1-FRM-010")];
+        outcomes.extend(own.map(|verdict| outcome(IDS[0], verdict)));
+        settle_known_failures(&entries, "n", &mut outcomes, is_strict);
+        outcomes[0].status()
+    };
+    let failure = || Some(Verdict::fail("MGP1-FRM-010", "x", "y"));
+    assert_eq!(status(failure(), false), OutcomeStatus::Known);
+    assert_eq!(status(failure(), true), OutcomeStatus::Fail);
+    for own in [None, Some(Verdict::Pass), Some(Verdict::Skipped(String::new()))] {
+        assert_eq!(status(own, false), OutcomeStatus::Fail);
+    }
+}
+
+#[test]
+fn a_timeline_that_passes_over_udp_makes_no_entry_stale() {
+    let entries = [KnownFailure { revision: Some(7), ..known("MGP1-LIV-008/suspect").remove(0) }];
+    let outcomes = [outcome(TIMELINE, Verdict::Pass)];
+    assert_eq!(stale_failures(&entries, "n", &outcomes, [TIMELINE].into_iter()), []);
+}
+
+#[test]
+fn a_case_that_passed_when_the_entry_was_written_must_still_pass() {
+    let old = known(IDS[0]).remove(0);
+    assert_eq!(status(&old, violates(IDS[1], "MGP1-FRM-010")), OutcomeStatus::Fail);
+    assert_eq!(status(&old, violates(ADDED, "MGP1-FRM-010")), OutcomeStatus::Known);
+    let new = KnownFailure { revision: Some(2), ..old };
+    assert_eq!(status(&new, violates(ADDED, "MGP1-FRM-010")), OutcomeStatus::Fail);
+}
+
+#[test]
+fn an_entry_without_a_requirement_lists_what_its_case_violates() {
+    let entries = known(IDS[0]);
+    let mut outcomes = [
+        violates(ADDED, "MGP1-STO-006"),
+        violates(CHANGED, "MGP1-STO-007"),
+        violates(IDS[0], "MGP1-STO-006"),
+    ];
+    settle(&entries, "n", &mut outcomes, false, &history());
+    assert_eq!(outcomes[0].status(), OutcomeStatus::Known);
+    assert_eq!(outcomes[1].status(), OutcomeStatus::Fail);
+}
+
+#[test]
+fn a_newer_case_that_passes_gives_advice_instead_of_making_an_entry_stale() {
+    let check = |pattern, revision, case| {
+        let entries = [KnownFailure { revision, ..known(pattern).remove(0) }];
+        let mut outcomes = [outcome(case, Verdict::Pass)];
+        let stale = stale(&entries, "n", &outcomes, [case].into_iter(), &history());
+        let warnings = settle(&entries, "n", &mut outcomes, false, &history());
+        (stale.len(), warnings.iter().filter(|it| it.contains("passed in this run")).count())
+    };
+    assert_eq!(check("MGP1-FRM-010/*", None, ADDED), (0, 1));
+    assert_eq!(check(CHANGED, None, CHANGED), (0, 1));
+    assert_eq!(check("MGP1-FRM-010/*", None, IDS[0]), (1, 0));
+    assert_eq!(check(ADDED, None, ADDED), (1, 0));
+    assert_eq!(check(CHANGED, Some(2), CHANGED), (1, 0));
+}
+
+fn warnings(revision: Option<Revision>, outcomes: &mut [Outcome]) -> Vec<String> {
+    let entries = [KnownFailure { revision, ..known(IDS[0]).remove(0) }];
+    settle(&entries, "n", outcomes, false, &history())
+}
+
+#[test]
+fn an_entry_without_a_revision_gets_a_warning_with_the_line_to_add() {
+    let mut outcomes = [violates(IDS[0], "MGP1-FRM-010")];
+    let [warning] = &warnings(None, &mut outcomes)[..] else { panic!("expected one warning") };
+    assert!(warning.starts_with("n.toml:7: ") && warning.contains("`revision = 2`"), "{warning}");
+    assert_eq!(outcomes[0].status(), OutcomeStatus::Known);
+    assert!(warnings(Some(1), &mut outcomes).is_empty());
+}
+
+#[test]
+fn run_does_not_warn_about_an_entry_for_interop() {
+    let mut outcomes = [outcome(IDS[0], Verdict::Pass)];
+    assert!(settle(&known("interop/leave"), "n", &mut outcomes, false, &history()).is_empty());
+}
+
+#[test]
+fn a_warning_names_the_cases_that_an_entry_covers_beyond_its_own() {
+    let mut outcomes = [IDS[0], ADDED, CHANGED].map(|case| violates(case, "MGP1-FRM-010"));
+    for revision in [None, Some(1)] {
+        let warning = warnings(revision, &mut outcomes).remove(0);
+        assert!(warning.contains(&format!(" in {ADDED}, {CHANGED}; ")), "{warning}");
+        assert!(warning.contains("`revision = 2`"), "{warning}");
+    }
+    assert!(warnings(Some(2), &mut outcomes).is_empty());
+    assert_eq!(outcomes[1].status(), OutcomeStatus::Fail);
+}
+
+#[test]
+fn an_entry_whose_own_case_passes_excuses_no_inconclusive_case() {
+    let status = |own: Outcome| {
+        let mut outcomes = [own, outcome(CHANGED, Verdict::inconclusive("x", "y"))];
+        warnings(None, &mut outcomes);
+        outcomes[1].status()
+    };
+    assert_eq!(status(violates(IDS[0], "MGP1-FRM-010")), OutcomeStatus::Known);
+    assert_eq!(status(outcome(IDS[0], Verdict::Pass)), OutcomeStatus::Inconclusive);
+}
+
+#[test]
+fn an_entry_covers_its_failure_after_it_was_traced_to_a_precondition() {
+    let status = |listed: &str| {
+        let requirement = Some(listed.to_owned());
+        let entry = KnownFailure { requirement, revision: Some(2), ..known(IDS[0]).remove(0) };
+        let symptom = Some(RequirementId::new("MGP1-NET-004"));
+        let traced = Violation { symptom, ..Violation::new("MGP1-LIV-009", "x", "y") };
+        status(&entry, outcome(IDS[0], Verdict::Fail(Box::new(traced))))
+    };
+    assert_eq!(status("MGP1-NET-004"), OutcomeStatus::Known);
+    assert_eq!(status("MGP1-LIV-009"), OutcomeStatus::Known);
+    assert_eq!(status("MGP1-NET-002"), OutcomeStatus::Fail);
+}

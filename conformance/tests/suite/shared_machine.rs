@@ -1,0 +1,88 @@
+//! A run over UDP does not blame the node for the machine, and says what it has left out.
+#![cfg(target_os = "linux")]
+
+use std::process::Command;
+
+use serde_json::Value;
+
+const NODE: &str = r#"exec "$SUITE" reference-node run "$@""#;
+const TIMELINES: &str = "--profile core,networks --case 'MGP1-NET-002/*-run*/over-udp'";
+
+struct Run {
+    status: Option<i32>,
+    report: Value,
+    screen: String,
+}
+
+/// Runs the suite after the shell command `before`, on the node that the shell command `node` starts.
+fn run(before: &str, options: &str, node: &str) -> Run {
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::write(directory.path().join("node"), node).unwrap();
+    let script = format!(
+        "{before}\nexec \"$SUITE\" run --json - {options} -- sh node --id {{id}} --host {{host}} \
+         --port {{port}} --seed {{seed}} --max-members {{max_members}} --max-entries {{max_entries}} \
+         --max-tombstones {{max_tombstones}}"
+    );
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &script]).env("SUITE", env!("CARGO_BIN_EXE_mumbai-conformance"));
+    let output = shell.current_dir(&directory).output().unwrap();
+    let screen = String::from_utf8(output.stderr).unwrap();
+    let report = serde_json::from_slice(&output.stdout).expect(&screen);
+    Run { status: output.status.code(), report, screen }
+}
+
+#[test]
+fn few_open_files_make_a_run_slower_but_not_shorter() {
+    let Run { status, report, screen } =
+        run("ulimit -n 64", &format!("--strict {TIMELINES}"), NODE);
+    assert_eq!((status, &report["counts"]["skipped"]), (Some(0), &0.into()), "{screen}");
+    assert!(report["coverage"][0]["timelinesPlayed"].as_u64() > Some(10), "{screen}");
+}
+
+#[test]
+fn a_case_that_cannot_get_enough_files_is_an_error_that_names_the_limit() {
+    let Run { status, screen, .. } = run("ulimit -n 17", "--case MGP1-LIV-001/plain-ping", NODE);
+    assert_eq!(status, Some(3), "{screen}");
+    assert!(screen.contains("ulimit -n"), "{screen}");
+}
+
+#[test]
+fn a_node_whose_port_another_node_has_taken_has_not_crashed() {
+    // The second node is the timeline's. `timeout` runs the other node in a process group of its own.
+    let node = format!(
+        r#"if [ -e first ] && mkdir second; then
+          timeout 5 "$SUITE" reference-node run "$@" >/dev/null 2>&1 & sleep 1
+        fi
+        touch first; {NODE}"#
+    );
+    let options = "--fail-on-retry --strict --case MGP1-STO-006/changes-of-kind/over-udp";
+    let Run { status, screen, .. } = run("", options, &node);
+    assert_eq!(status, Some(0), "{screen}");
+}
+
+#[test]
+fn a_refused_setting_is_shown_with_the_message_of_the_node() {
+    let node = format!(r#"case "$*" in *--max-entries*) echo no Int32 >&2; exit 2;; esac; {NODE}"#);
+    let options = "--case MGP1-STO-012/largest-limits/over-udp --case MGP1-LIV-001/plain-ping";
+    let Run { status, screen, .. } = run("", options, &node);
+    assert_eq!(status, Some(0), "{screen}");
+    assert!(screen.contains("\"maxEntries\":") && screen.contains("no Int32"), "{screen}");
+}
+
+#[test]
+fn a_timeline_that_does_not_fit_into_the_time_is_counted_and_fails_only_a_strict_run() {
+    let options = "--run-timeout 25 --case MGP1-SYN-001/period --case MGP1-LIV-001/plain-ping \
+                   --case MGP1-LEG-005 --profile core,anti-entropy";
+    for (strict, expected) in [("", 0), ("--strict", 3)] {
+        let Run { status, report, screen } = run("", &format!("{options} {strict}"), NODE);
+        assert_eq!(status, Some(expected), "{screen}");
+        let coverage = &report["coverage"][0];
+        let apart =
+            ["needAdapter", "needNode", "notStarted", "notApplicable"].map(|it| &coverage[it]);
+        let counts = coverage["counts"].as_object().unwrap().values().chain(apart);
+        assert_eq!(counts.map(|it| it.as_u64().unwrap()).sum::<u64>(), coverage["selected"]);
+        assert_eq!([&coverage["needAdapter"], &coverage["skippedButSupported"]], [1, 1]);
+        assert!(screen.contains("0 of 1 played over UDP"), "{screen}");
+        assert!(screen.contains(" run --case MGP1-SYN-001/period/over-udp "), "{screen}");
+    }
+}
