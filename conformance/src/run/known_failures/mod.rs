@@ -49,7 +49,7 @@ pub(super) fn may_be_known(outcome: &Outcome, entries: &[KnownFailure]) -> bool 
 
 /// Lets the entries that still fail cover newer cases, unless the run `is_strict`. Returns warnings
 /// about entries that are out of date.
-pub(crate) fn settle_known_failures(
+pub fn settle_known_failures(
     known: &[KnownFailure],
     implementation: &str,
     outcomes: &mut [Outcome],

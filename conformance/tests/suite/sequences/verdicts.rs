@@ -77,9 +77,11 @@ fn run(implementation: &Implementation, mut adapter: Faulty) -> Results {
     let case: &Case = suite.iter().find(|case| case.id == CASE).unwrap();
     let Procedure::Adapter(procedure) = &case.procedure else { panic!("{CASE} needs an adapter") };
     let outcome = run::run_case(implementation, case, || record(|| procedure(&mut adapter)));
+    let mut outcomes = vec![outcome];
+    run::settle_known_failures(&implementation.known_failures, "node", &mut outcomes, false);
     let (implementation, profiles) = ("node".to_owned(), implementation.profiles.clone());
     let claims = vec![Claim { implementation, profiles, is_explicit: false }];
-    let mut results = Results { outcomes: vec![outcome], claims, ..Results::default() };
+    let mut results = Results { outcomes, claims, ..Results::default() };
     results.profiles = run::assess(&results, [case], |_| true);
     results
 }
