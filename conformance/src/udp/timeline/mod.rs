@@ -5,8 +5,10 @@
 //! reaches the node only through a [`Link`], so the tests can run it in virtual time.
 
 mod clock;
+mod eligibility;
 mod player;
 mod reading;
+mod relocation;
 mod script;
 mod sockets;
 mod stage;
@@ -23,38 +25,14 @@ use self::clock::{MAX_LATENESS, Punctuality};
 use super::UdpHarness;
 use crate::implementation::NodeSettings;
 use crate::implementation::node::start_limit::Permit;
-use crate::spec::fixtures::{Vector, load};
+use crate::spec::fixtures::Vector;
 use crate::spec::requirements;
 use crate::verdict::CaseError;
 
-/// The timelines without an [obstacle](Script::obstacle) that only work in virtual time.
-const NOT_OVER_UDP: &[&str] = &[
-    // Their digests depend on timestamps that have to move with the clock.
-    "MGP1-SYN-001/digests-after-eviction",
-    "MGP1-SYN-001/digests-after-expiry",
-    "MGP1-SYN-001/digests-of-all-kinds",
-    "MGP1-SYN-003/replaced-tombstone",
-    // They test a boundary to the millisecond.
-    "MGP1-STO-007/future-edge",
-    "MGP1-STO-010/expired-registration-edge",
-    "MGP1-STO-010/expired-tombstone-edge",
-    // No peer can see when the node becomes synchronized.
-    "MGP1-LEA-005/before-the-deadline",
-    "MGP1-LEA-005/first-node",
-    // The only peer cannot read the state without changing it.
-    "MGP1-LIV-004/twice",
-    "MGP1-NET-002/probe-is-closed",
-];
-
-/// The timelines of these requirements need `{dead_retention_ms}`, because no written case would
-/// notice that a node has another default.
-const ABOUT_DEAD_MEMBERS: [&str; 4] =
-    ["MGP1-LIV-016", "MGP1-LIV-024", "MGP1-REC-001", "MGP1-REC-008"];
-
 /// Returns the timelines that can be played over UDP.
 pub(crate) fn playable() -> Vec<Vector<Script>> {
-    let mut vectors = load::<Script>().0;
-    vectors.retain(|it| it.data.obstacle().is_none() && !NOT_OVER_UDP.contains(&it.id.as_str()));
+    let mut vectors = script::load();
+    vectors.retain(|it| it.data.obstacle().is_none());
     vectors
 }
 
@@ -98,14 +76,9 @@ impl Layout {
         observer: Option<SocketAddr>,
     ) -> Result<(Self, Script, NodeSettings), CaseError> {
         let (script, node) = (vector.data.at_addresses(moved), moved[&script::NODE]);
-        let mut settings = script
+        let settings = script
             .settings(node)
             .ok_or_else(|| CaseError::Invalid("an unknown parameter".to_owned()))?;
-        if let Some(timing) = settings.exact_timing
-            && ABOUT_DEAD_MEMBERS.contains(&vector.requirements[0].as_str())
-        {
-            settings.limits.push(("dead_retention_ms", timing.dead_retention));
-        }
         let seeds = Vec::from_iter(settings.seeds.iter().copied().filter(|seed| *seed != node));
         let has_leases =
             requirements::find(&vector.requirements[0]).is_some_and(|it| it.profile == "leases");

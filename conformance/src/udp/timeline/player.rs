@@ -2,11 +2,12 @@
 
 use std::ops::Range;
 
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::clock::{Clock, Punctuality};
-use super::reading::{self, Finding, Freedom, Subject};
-use super::script::{Script, is_visible};
+use super::eligibility::is_visible;
+use super::reading::{self, Intrusion, Observation, Subject};
+use super::script::Script;
 use super::stage::{self, HANDLING, Stage};
 use super::{Hindsight, Layout, Link, Play};
 use crate::checks;
@@ -184,15 +185,12 @@ impl Player<'_> {
             !(step.silence.is_empty() && step.speak.is_empty() && step.change.is_empty());
         let has_input = changes_peers || step.receive.is_some();
         // The state may have been as expected until just now.
-        if !pending.is_empty()
-            && step.receive.is_none()
-            && within == 0
-            && at > self.last_input + SLACK
-            && at > self.stage.clock().planned() + SLACK
-        {
+        let is_about_timer = step.receive.is_none() && within == 0;
+        let has_time = at > self.last_input.max(self.stage.clock().planned()) + SLACK;
+        if is_about_timer && has_time && !pending.is_empty() {
             self.stage.wait_until(at - SLACK);
-            let findings = self.look(&mut pending)?;
-            keep_contradicted(&mut pending, &findings);
+            let observations = self.look(&mut pending)?;
+            keep_contradicted(&mut pending, &observations);
         }
         self.stage.wait_until(at);
         if has_input {
@@ -241,9 +239,8 @@ impl Player<'_> {
     /// time. Their order does not matter, and a long series of them must not take long.
     fn continues_greetings(&self, index: usize) -> bool {
         let greeter = |step: &TimelineStep| {
-            let Arrival { from, message, .. } = step.receive.as_ref()?;
-            let is_empty = *message == Some(json!({"type": "GOSSIP", "data": {}}));
-            Some(*from).filter(|from| is_empty && self.stage.peers.get(*from).is_some())
+            let arrival = step.receive.as_ref().filter(|arrival| is_greeting(arrival))?;
+            self.stage.peers.get(arrival.from).map(|peer| peer.address)
         };
         let steps = &self.vector.timeline.steps;
         let Some([first, second]) = index.checked_sub(1).and_then(|it| steps.get(it..=index))
@@ -287,31 +284,31 @@ impl Player<'_> {
         Ok(message.to_string().into_bytes())
     }
 
-    /// Reads the state, and removes the expectations that hold. Returns the findings about the rest.
-    fn look(&mut self, pending: &mut Vec<(Subject, Value)>) -> Result<Vec<Finding>, CaseError> {
+    /// Reads the state, and removes the expectations that hold. Returns the observations about the rest.
+    fn look(&mut self, pending: &mut Vec<(Subject, Value)>) -> Result<Vec<Observation>, CaseError> {
         if pending.is_empty() {
             return Ok(Vec::new());
         }
-        let freedom = self.freedom();
-        let mut findings = reading::read(&mut self.stage, pending, freedom)?;
-        self.checks += findings.iter().filter(|it| **it != Finding::Invisible).count();
-        let mut holds = findings.iter().map(|it| *it == Finding::Holds);
+        let intrusion = self.intrusion();
+        let mut observations = reading::read(&mut self.stage, pending, intrusion)?;
+        self.checks += observations.iter().filter(|it| **it != Observation::Invisible).count();
+        let mut holds = observations.iter().map(|it| *it == Observation::Holds);
         pending.retain(|_| holds.next() == Some(false));
-        findings.retain(|it| *it != Finding::Holds);
-        Ok(findings)
+        observations.retain(|it| *it != Observation::Holds);
+        Ok(observations)
     }
 
-    fn freedom(&self) -> Freedom {
+    fn intrusion(&self) -> Intrusion {
         let steps = &self.vector.timeline.steps;
         let step = &steps[self.step];
         let counts_datagrams = step.expect.as_ref().is_some_and(|it| !it.sent.is_empty());
         match steps.get(self.step + 1) {
             _ if counts_datagrams && self.stage.clock().planned() < step.at + self.postponed => {
-                Freedom::None
+                Intrusion::None
             }
-            None if !counts_datagrams => Freedom::Join,
-            Some(next) if next.at < step.at + 3 * self.stage.layout.tick + SLACK => Freedom::None,
-            _ => Freedom::Probe,
+            None if !counts_datagrams => Intrusion::Join,
+            Some(next) if next.at < step.at + 3 * self.stage.layout.tick + SLACK => Intrusion::None,
+            _ => Intrusion::Probe,
         }
     }
 
@@ -333,19 +330,24 @@ impl Player<'_> {
         };
         let mut time = at;
         while !self.stage.clock().is_late() {
-            let findings = self.look(&mut pending)?;
+            let observations = self.look(&mut pending)?;
             let is_sent = || {
                 let (places, times) = (self.checked.0..self.stage.seen.len(), self.checked.1..time);
                 let expect = Expect { sent: expect.sent.clone(), ..Expect::default() };
                 self.check_window(&Window { step: self.step, expect, places, times }).is_ok()
             };
-            let is_waiting = time < at + within && !(has_sign && pending.is_empty() && is_sent())
-                || time < at + reply_time && !is_sent();
+            let has_happened = || has_sign && pending.is_empty() && is_sent();
+            let awaits_event = time < at + within && !has_happened();
+            let awaits_reply = time < at + reply_time && !is_sent();
+            let is_waiting = awaits_event || awaits_reply;
             let is_over = time >= at + within + self.slack_after();
             if !is_waiting {
-                keep_contradicted(&mut pending, &findings);
-                match findings.into_iter().find(|it| matches!(it, Finding::Contradicts { .. })) {
-                    Some(Finding::Contradicts { expected, actual, evidence }) if is_over => {
+                keep_contradicted(&mut pending, &observations);
+                match observations
+                    .into_iter()
+                    .find(|it| matches!(it, Observation::Contradicts { .. }))
+                {
+                    Some(Observation::Contradicts { expected, actual, evidence }) if is_over => {
                         let violation =
                             Violation::new(self.requirement_of(self.step), expected, actual);
                         return Err(Violation { evidence, ..violation }.into());
@@ -465,10 +467,20 @@ impl Player<'_> {
     }
 }
 
+/// Returns whether a datagram only makes its sender known: a GOSSIP with no content and no own envelope.
+fn is_greeting(arrival: &Arrival) -> bool {
+    let Some(Value::Object(message)) = &arrival.message else { return false };
+    message.iter().all(|(name, value)| match name.as_str() {
+        "type" => value == "GOSSIP",
+        "data" => value.as_object().is_some_and(Map::is_empty),
+        _ => false,
+    })
+}
+
 /// Drops the expectations that may hold now, because a later reading could not refute that.
-fn keep_contradicted(pending: &mut Vec<(Subject, Value)>, findings: &[Finding]) {
-    let mut findings = findings.iter();
-    pending.retain(|_| matches!(findings.next(), Some(Finding::Contradicts { .. })));
+fn keep_contradicted(pending: &mut Vec<(Subject, Value)>, observations: &[Observation]) {
+    let mut observations = observations.iter();
+    pending.retain(|_| matches!(observations.next(), Some(Observation::Contradicts { .. })));
 }
 
 /// Returns a datagram, followed by copies whose ages and countdowns differ by up to `slack`.

@@ -55,7 +55,7 @@ pub(super) fn expectations(expect: &Expect) -> Vec<(Subject, Value)> {
 
 /// What a reading says about an expectation.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum Finding {
+pub(super) enum Observation {
     Holds,
     /// The node may or may not be in the expected state.
     Open,
@@ -70,7 +70,7 @@ pub(super) enum Finding {
 
 /// What a reading may do to the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Freedom {
+pub(super) enum Intrusion {
     /// It asks only in the name of members that should be live.
     None,
     /// It may cause a probe, because MGP1-DIS-005 allows the next probe before the script needs one.
@@ -89,18 +89,18 @@ struct Reading {
     is_complete: bool,
 }
 
-/// Reads all subjects at once, and returns a finding for each expectation.
+/// Reads all subjects at once, and returns an observation for each expectation.
 pub(super) fn read(
     stage: &mut Stage<'_>,
     expectations: &[(Subject, Value)],
-    freedom: Freedom,
-) -> Result<Vec<Finding>, CaseError> {
-    let witness = witness(stage, freedom)?;
+    intrusion: Intrusion,
+) -> Result<Vec<Observation>, CaseError> {
+    let witness = witness(stage, intrusion)?;
     let mut sources = Vec::from_iter(witness);
     for (subject, wanted) in expectations {
         if let Subject::Member(address) = subject
             && !sources.contains(address)
-            && can_ask_as(stage, *address, wanted, freedom)
+            && can_ask_as(stage, *address, wanted, intrusion)
         {
             sources.push(*address);
         }
@@ -110,7 +110,7 @@ pub(super) fn read(
     stage.measure();
     let find = |(subject, wanted): &(Subject, Value)| {
         let Some((possible, evidence)) = reading.possible_values(stage, subject) else {
-            return Finding::Invisible;
+            return Observation::Invisible;
         };
         let is_match = |value: &Value| {
             pattern::matches(wanted, Some(value).filter(|it| !it.is_null()), "").is_ok()
@@ -120,9 +120,9 @@ pub(super) fn read(
             .iter()
             .all(|it| is_match(it) || matches!(subject, Subject::Member(_)) && !is_live(it));
         match possible.iter().any(is_match) {
-            true if is_exact => Finding::Holds,
-            true => Finding::Open,
-            false => Finding::Contradicts {
+            true if is_exact => Observation::Holds,
+            true => Observation::Open,
+            false => Observation::Contradicts {
                 expected: match wanted["state"].as_str() {
                     Some(state) => format!("{} to be {state}", subject.name()),
                     None => format!("{} to be {}", subject.name(), pattern::describe(wanted)),
@@ -140,10 +140,10 @@ fn is_live(member: &Value) -> bool {
 }
 
 /// Returns a member in whose name the stage can read the whole state.
-fn witness(stage: &mut Stage<'_>, freedom: Freedom) -> Result<Option<SocketAddr>, CaseError> {
+fn witness(stage: &mut Stage<'_>, intrusion: Intrusion) -> Result<Option<SocketAddr>, CaseError> {
     let find = |stage: &Stage<'_>| stage.steady.difference(&stage.doubted).next().copied();
     if find(stage).is_none()
-        && freedom == Freedom::Join
+        && intrusion == Intrusion::Join
         && let Some(observer) = stage.layout.observer
     {
         let greeting = stage.probe(observer, "PING");
@@ -153,7 +153,12 @@ fn witness(stage: &mut Stage<'_>, freedom: Freedom) -> Result<Option<SocketAddr>
     Ok(find(stage))
 }
 
-fn can_ask_as(stage: &Stage<'_>, address: SocketAddr, wanted: &Value, freedom: Freedom) -> bool {
+fn can_ask_as(
+    stage: &Stage<'_>,
+    address: SocketAddr,
+    wanted: &Value,
+    intrusion: Intrusion,
+) -> bool {
     if address == stage.layout.node || stage.doubted.contains(&address) {
         return false;
     }
@@ -161,7 +166,7 @@ fn can_ask_as(stage: &Stage<'_>, address: SocketAddr, wanted: &Value, freedom: F
         // The hidden probe would take the place of one that makes this peer a member.
         return stage.steady.contains(&address);
     }
-    is_live(wanted) || freedom >= Freedom::Probe
+    is_live(wanted) || intrusion >= Intrusion::Probe
 }
 
 fn prefixes(subject: &Subject) -> Vec<String> {

@@ -133,7 +133,7 @@ fn play(vector: &Vector<Script>, max_delay: u64, seed: u64, hangs_at: u64) -> Pl
     play
 }
 
-/// A timeline that fails here belongs in `NOT_OVER_UDP`, or needs wider margins.
+/// A timeline that fails here needs `udp=not_over_udp(…)` in its script, or wider margins.
 #[test]
 fn a_correct_node_passes_every_playable_timeline_in_spite_of_delays() {
     let mut problems = Vec::new();

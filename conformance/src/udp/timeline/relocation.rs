@@ -1,0 +1,143 @@
+//! Moves a timeline to the addresses and the time of one attempt.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::ops::RangeInclusive;
+
+use serde_json::{Value, json};
+
+use super::script::{NODE, Script, address_in, raw_datagram};
+use crate::spec::fixtures::one_peer;
+
+/// The most addresses in a timeline, each of which needs a socket.
+const MAX_ADDRESSES: usize = 80;
+/// A timestamp with such an offset from `wall` is meant to be compared with the node's `updated`.
+/// Any other timestamp is meant to be compared with the node's clock at some step.
+const NEAR_START: RangeInclusive<i64> = -60_000..=50;
+
+impl Script {
+    /// Returns every address that the timeline names, including the node's.
+    pub(super) fn addresses(&self) -> BTreeSet<SocketAddr> {
+        let mut addresses = BTreeSet::from([NODE]);
+        addresses.extend(
+            one_peer().iter().map(|peer| peer.address).filter(|_| self.json.get("peers").is_none()),
+        );
+        let mut add = |text: &str| addresses.extend(address_in(text));
+        visit_texts(&self.json, &mut add);
+        for datagram in self.steps().filter_map(raw_datagram) {
+            String::from_utf8_lossy(&datagram).split('"').for_each(&mut add);
+        }
+        addresses
+    }
+
+    /// Returns the loopback host that stands for each host of the timeline.
+    pub(super) fn hosts(&self) -> Option<BTreeMap<IpAddr, IpAddr>> {
+        let addresses = Some(self.addresses()).filter(|all| all.len() <= MAX_ADDRESSES)?;
+        let mut hosts = BTreeMap::new();
+        for address in addresses {
+            let IpAddr::V4(host) = address.ip() else { return None };
+            if host.is_unspecified()
+                || host.is_multicast()
+                || host.is_broadcast()
+                || address.port() == 0
+            {
+                return None;
+            }
+            let [a, _, c, d] = host.octets();
+            let moved = if host.is_loopback() { host } else { Ipv4Addr::new(127, a, c, d) };
+            hosts.insert(address.ip(), IpAddr::V4(moved));
+        }
+        Some(hosts).filter(|all| BTreeSet::from_iter(all.values()).len() == all.len())
+    }
+
+    /// Returns the timeline with other addresses.
+    pub(super) fn at_addresses(&self, moved: &BTreeMap<SocketAddr, SocketAddr>) -> Self {
+        let mut script = self.json.clone();
+        if script.get("peers").is_none() {
+            let peers =
+                one_peer().into_iter().map(|it| json!({"id": it.id, "address": it.address}));
+            script["peers"] = peers.collect();
+        }
+        let text =
+            |text: &str| address_in(text).and_then(|it| moved.get(&it)).map(ToString::to_string);
+        Self { json: rewrite(&script, &text, &|_| None), notes: self.notes.clone() }
+    }
+
+    /// Returns the timeline for a node that started at `updated`, and whose first step is at `origin`.
+    pub(super) fn at_time(&self, updated: u64, origin: u64) -> Self {
+        let wall = self.json["wall"].as_u64().unwrap_or_default();
+        let number = |time: u64| {
+            let offset =
+                time.checked_signed_diff(wall).filter(|it| self.notes.timestamps.contains(it))?;
+            let start = if NEAR_START.contains(&offset) { updated } else { origin };
+            Some(start.saturating_add_signed(offset))
+        };
+        Self { json: rewrite(&self.json, &|_| None, &number), notes: self.notes.clone() }
+    }
+}
+
+/// Calls `visit` with each string and each name in a value.
+fn visit_texts(value: &Value, visit: &mut dyn FnMut(&str)) {
+    match value {
+        Value::String(text) => visit(text),
+        Value::Array(items) => items.iter().for_each(|item| visit_texts(item, visit)),
+        Value::Object(fields) => fields.iter().for_each(|(name, field)| {
+            visit(name);
+            visit_texts(field, visit);
+        }),
+        _ => {}
+    }
+}
+
+type NewText<'a> = &'a dyn Fn(&str) -> Option<String>;
+type NewNumber<'a> = &'a dyn Fn(u64) -> Option<u64>;
+
+/// Replaces strings, names and integers, including those inside a `datagram`.
+fn rewrite(value: &Value, text: NewText<'_>, number: NewNumber<'_>) -> Value {
+    let field = |(name, field): (&String, &Value)| {
+        let datagram =
+            field.as_str().filter(|_| name == "datagram").and_then(|it| hex::decode(it).ok());
+        let field = match datagram {
+            Some(datagram) => json!(hex::encode(rewrite_datagram(&datagram, text, number))),
+            None => rewrite(field, text, number),
+        };
+        (text(name).unwrap_or_else(|| name.clone()), field)
+    };
+    match value {
+        Value::Array(items) => items.iter().map(|item| rewrite(item, text, number)).collect(),
+        Value::Object(fields) => fields.iter().map(field).collect(),
+        Value::String(old) => text(old).map_or_else(|| value.clone(), Value::from),
+        _ => value.as_u64().and_then(number).map_or_else(|| value.clone(), Value::from),
+    }
+}
+
+/// Such a datagram is invalid JSON on purpose, so it cannot be parsed and written again.
+fn rewrite_datagram(datagram: &[u8], text: NewText<'_>, number: NewNumber<'_>) -> Vec<u8> {
+    let replaced = |part: &[u8], new: &dyn Fn(&str) -> Option<String>| {
+        str::from_utf8(part).ok().and_then(new).map_or_else(|| part.to_vec(), String::into_bytes)
+    };
+    let parts = datagram.split(|byte| *byte == b'"').map(|part| replaced(part, text));
+    let datagram = Vec::from_iter(parts).join(&b'"');
+    let runs = datagram.chunk_by(|one, next| one.is_ascii_digit() == next.is_ascii_digit());
+    runs.flat_map(|run| replaced(run, &|it| Some(number(it.parse().ok()?)?.to_string()))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::script::Notes;
+    use super::*;
+
+    #[test]
+    fn a_datagram_gets_the_addresses_of_the_run_and_only_marked_numbers_move_in_time() {
+        let text = r#"{"address":"127.0.0.1:9001","timestamp":1760000001000,"n":1760000002000,"#;
+        let receive = json!({"from": "127.0.0.1:9001", "datagram": hex::encode(text)});
+        let json = json!({"wall": 1_760_000_000_000_u64, "steps": [{"at": 0, "receive": receive}]});
+        let script = Script { json, notes: Notes { timestamps: vec![1_000], ..Notes::default() } };
+        let moved = [(one_peer()[0].address, "127.0.0.1:21000".parse().unwrap())].into();
+        let script = script.at_addresses(&moved).at_time(1_800_000_000_000, 1_800_000_000_007);
+        assert_eq!(
+            raw_datagram(&script.json["steps"][0]).unwrap(),
+            br#"{"address":"127.0.0.1:21000","timestamp":1800000001007,"n":1760000002000,"#
+        );
+    }
+}
