@@ -5,8 +5,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use super::{Base, Copy, Fault, Silent, Way, allow_for_load, find, is_finding};
-use crate::cases::{Case, Needs};
+use super::{Base, Copy, Fault, START, Silent, Way, allow_for_load, find, is_finding};
+use crate::cases::{Case, Level, Needs};
 use crate::implementation::Implementation;
 use crate::implementation::adapter::in_process::RustInProcess;
 use crate::implementation::adapter::prefetch::StatePrefetcher;
@@ -86,7 +86,11 @@ impl Row {
         fault: &Fault,
     ) -> Result<Self, String> {
         let Some(id) = committed.and_then(|row| row.other_case.as_ref()) else { return Ok(self) };
-        let named = Vec::from_iter(suite.iter().filter(|case| case.id == *id));
+        let is_named = |case: &&Case| match id.as_str() {
+            START => case.level == Level::Basic && case.needs == Needs::Wire,
+            id => case.id == id,
+        };
+        let named = Vec::from_iter(suite.iter().filter(is_named));
         let ways = [Way::Udp(Base::Python), Way::Clusters, Way::Adapter];
         let other_case = first_failure(repository, fault, ways.map(|way| (way, &named[..])))?;
         Ok(Self { other_case, ..self })
@@ -104,10 +108,11 @@ impl Row {
         }
         let all = Vec::from_iter(suite.iter().filter(|case| !case.is_optional));
         let own = Vec::from_iter(all.iter().copied().filter(|case| fault.is_own_case(case)));
-        let over_udp = fault.udp.is_none().then_some((Way::Udp(Base::Python), &own[..]));
+        // A fault with an excuse is tried too, because the excuse can be wrong.
+        let over_udp = [(Way::Udp(Base::Python), &own[..])];
         let slower = [(Way::Clusters, &own[..]), (Way::Adapter, &all)];
         let other_case = if self.is_caught() {
-            // A fault can keep the process from ever answering, which counts as a miss.
+            // A fault can make the process exit at once, which counts as a miss.
             first_failure(repository, fault, over_udp).unwrap_or_default().or(self.other_case)
         } else {
             first_failure(repository, fault, over_udp.into_iter().chain(slower))?
@@ -117,7 +122,8 @@ impl Row {
 
     pub(crate) fn is_caught_over_udp(&self, suite: &[Case]) -> bool {
         let is_named = |case: &&Case| Some(&case.id) == self.other_case.as_ref();
-        suite.iter().find(is_named).is_some_and(|case| case.needs == Needs::Wire)
+        self.other_case.as_deref() == Some(START)
+            || suite.iter().find(is_named).is_some_and(|case| case.needs == Needs::Wire)
     }
 
     /// The model does not count, because a change to its generator can lose a rare situation.
@@ -286,6 +292,17 @@ mod tests {
         let wrong = Vec::from_iter(faults.iter().filter(|it| !has_row(it)).map(|it| &it.name));
         assert!(wrong.is_empty(), "{ADVICE}: {wrong:#?}");
         assert_eq!(rows.len(), faults.len());
+    }
+
+    #[test]
+    fn no_fault_that_a_peer_has_seen_has_an_excuse() {
+        let ((faults, rows), suite) = (table(), crate::cases::quick(1));
+        let is_seen = |fault: &&Fault| {
+            rows.iter().any(|row| row.is_about(fault) && row.is_caught_over_udp(&suite))
+        };
+        let excused = faults.iter().filter(|fault| fault.udp.is_some());
+        let wrong = Vec::from_iter(excused.filter(is_seen).map(|it| &it.name));
+        assert!(wrong.is_empty(), "remove the field `udp` of {wrong:#?}");
     }
 
     #[test]

@@ -34,6 +34,9 @@ pub use {
 /// How many cases may fail through an adapter. These are enough to show a common cause.
 const MAX_FAILURES: usize = 5;
 
+/// Stands for a test case if the run stops because the new node answers no PING correctly.
+const START: &str = "start";
+
 /// What the report about one node says.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -119,8 +122,8 @@ impl Way {
 /// placeholders.
 ///
 /// # Errors
-/// The fault does not apply, or the node cannot be copied, built or started. A node that does not
-/// start says nothing about the test cases, because a typo in the patch has the same effect.
+/// The fault does not apply, or the node cannot be copied or built, or exits at once. Such a node
+/// says nothing about the test cases, because a typo in the patch has the same effect.
 pub fn find(
     repository: &Path,
     cases: &[&Case],
@@ -145,7 +148,10 @@ pub fn find(
             return Ok(first);
         }
         if let Some(part) = results.not_run.iter().find(|part| !part.asked) {
-            return Err(part.why.clone());
+            // The author gets exit status 3, with the wrong answer or the rule for a missing one.
+            let unanswered =
+                FirstFailure { case: Some(START.to_owned()), ..FirstFailure::default() };
+            return if part.is_unanswered { Ok(unanswered) } else { Err(part.why.clone()) };
         }
         let profile = fault.and_then(|it| requirements::find(&it.breaks)).map(|it| &it.profile);
         found.is_partial |= !omitted.is_empty()

@@ -67,6 +67,9 @@ pub struct NotRun {
     /// The reason in a few words, for the verdicts of the affected profiles.
     #[serde(skip)]
     pub summary: String,
+    /// Whether the node's process kept running, but gave no valid answer to a PING.
+    #[serde(skip)]
+    pub is_unanswered: bool,
     /// Whether this follows from the user's options. If not, the exit status is 3.
     pub asked: bool,
 }
@@ -75,7 +78,8 @@ impl NotRun {
     /// Records test cases that should have run. The first line of `why` is the summary.
     pub fn failed(implementation: &str, what: Part, why: String) -> Self {
         let summary = why.lines().next().unwrap_or_default().to_owned();
-        Self { implementation: implementation.to_owned(), what, why, summary, asked: false }
+        let implementation = implementation.to_owned();
+        Self { implementation, what, why, summary, is_unanswered: false, asked: false }
     }
 
     /// Records test cases that the user's options leave out.

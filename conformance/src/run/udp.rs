@@ -14,11 +14,11 @@ use super::{
     describe_speed, missing_timing_placeholders, run_case,
 };
 use crate::cases::{Case, Level};
-use crate::implementation::Implementation;
 use crate::implementation::node::start_limit::{Permit, Permits};
 use crate::implementation::shortage::Shortage;
+use crate::implementation::{Implementation, NodeSettings, NotLaunched};
+use crate::udp::Nodes;
 use crate::udp::timeline::Hindsight;
-use crate::udp::{Nodes, UdpHarness};
 use crate::verdict::Verdict;
 
 /// After this many failures the remaining cases are skipped, so that a broken node takes seconds.
@@ -36,7 +36,7 @@ pub(super) struct UdpRun<'a> {
     progress: &'a dyn Progress,
     outcomes: Vec<Outcome>,
     /// Why the shared node did not start, if it did not.
-    start_error: Option<String>,
+    start_error: Option<NotRun>,
     /// The number of written cases that had not started at the deadline.
     missed: usize,
     /// Whether the node has a default that differs from chapter 11, and that its command cannot set.
@@ -89,8 +89,8 @@ impl<'a> UdpRun<'a> {
                 self.missed += cases.len() - outcomes.len();
                 self.outcomes.extend(outcomes);
             }
-            Err(why) => {
-                self.start_error = Some(why);
+            Err(not_run) => {
+                self.start_error = Some(not_run);
                 work();
             }
         }
@@ -98,9 +98,13 @@ impl<'a> UdpRun<'a> {
     }
 
     /// Starts the shared node, so that a wrong command is reported once instead of in every case.
-    fn start(&self) -> Result<Nodes, String> {
+    fn start(&self) -> Result<Nodes, NotRun> {
         let Self { implementation, slowdown, .. } = *self;
-        let launcher = implementation.launcher()?.into();
+        let not_run = |why| {
+            NotRun::failed(&implementation.name, Part::Udp, why)
+                .with_summary("the node did not start")
+        };
+        let launcher = implementation.launcher().map_err(not_run)?.into();
         let nodes = if implementation.limits.is_shared {
             Nodes::with_slowdown(launcher, 1).starting_at_once()
         } else {
@@ -109,11 +113,14 @@ impl<'a> UdpRun<'a> {
         let nodes = nodes.of_profiles(&implementation.profiles);
         let mut nodes = if implementation.is_sealed { nodes.with_keys() } else { nodes };
         nodes.retries.deadline = Some(self.deadline);
-        let start = || UdpHarness::new("", &nodes).shared_node();
+        let start = || nodes.shared("default", NodeSettings::default());
         match within_capacity(start, Result::is_ok) {
             (Ok(_), _) => Ok(nodes),
-            (Err(error), None) => Err(error.to_string()),
-            (Err(error), Some(shortage)) => Err(format!("{shortage}\n  {error}")),
+            (Err(error), Some(shortage)) => Err(not_run(format!("{shortage}\n  {error}"))),
+            (Err(error), None) => Err(NotRun {
+                is_unanswered: matches!(error, NotLaunched::Silent(_)),
+                ..not_run(format!("the node did not start: {error}"))
+            }),
         }
     }
 
@@ -195,11 +202,7 @@ impl<'a> UdpRun<'a> {
     /// Returns the reasons why test cases have not run so far.
     pub(super) fn not_run(&self) -> Vec<NotRun> {
         let Implementation { name, limits, .. } = self.implementation;
-        let mut not_run = Vec::new();
-        if let Some(why) = &self.start_error {
-            let cases = NotRun::failed(name, Part::Udp, why.clone());
-            not_run.push(cases.with_summary("the node did not start"));
-        }
+        let mut not_run = Vec::from_iter(self.start_error.clone());
         let out_of_time = |is_timeline: bool| {
             let all = self.outcomes.iter().filter(|it| it.omission == Some(Omission::OutOfTime));
             all.filter(|it| (it.level == Level::Timeline) == is_timeline).count()

@@ -81,14 +81,15 @@ pub(super) fn cases(seed: Seed) -> Vec<Case> {
 /// Returns a case for each timeline that a peer can play. The timeline's own id selects it too.
 fn timelines() -> Vec<Case> {
     let case = |vector: Vector<Script>| {
-        let mut case = declare(&format!("{}{OVER_UDP}", vector.id), &vector.fault)
+        let fault = match vector.data.is_wholly_visible() {
+            true => vector.fault.as_str(),
+            false => "fails the part of this timeline that a peer can see",
+        };
+        let case = declare(&format!("{}{OVER_UDP}", vector.id), fault)
             .of_vector(vector.requirements.clone(), Vec::new())
             .at_level(Level::Timeline)
             .conditional();
-        // A node that sends no requests gets no responses in practice.
-        if vector.data.has_sync_response() {
-            case = case.needs_profile("anti-entropy");
-        }
+        let case = vector.data.profiles().fold(case, |case, profile| case.needs_profile(profile));
         case.complete(Needs::Wire, Procedure::Timeline(UdpTimeline(vector)))
     };
     playable().into_iter().map(case).collect()

@@ -336,6 +336,11 @@ impl NodeProcess for Process {
     }
 
     #[cfg(unix)]
+    fn suspend(&mut self) {
+        signal_group(&self.child, rustix::process::Signal::STOP);
+    }
+
+    #[cfg(unix)]
     fn go_on(&mut self) {
         // A process that has exited needs no signal.
         signal_group(&self.child, rustix::process::Signal::CONT);

@@ -1,5 +1,7 @@
 //! Decides whether a peer can play a timeline, and how much of it a peer can see.
 
+use std::collections::BTreeSet;
+
 use serde::Deserialize;
 
 use super::script::{NODE, Script, raw_datagram};
@@ -10,23 +12,17 @@ const MAX_DURATION: u64 = 30_000;
 
 impl Script {
     /// Returns why a peer cannot play the timeline, if it cannot.
-    pub(crate) fn obstacle(&self) -> Option<&str> {
-        let uses =
-            |names: &[&str]| self.steps().any(|it| names.iter().any(|name| it.get(name).is_some()));
-        let expectations =
-            || self.steps().filter_map(|step| Expect::deserialize(step.get("expect")?).ok());
+    pub(super) fn obstacle(&self) -> Option<&str> {
         let is_opaque = |datagram: Vec<u8>| datagram.len() > 16 && datagram[0] != b'{';
         if let Some(reason) = &self.notes.excluded {
             Some(reason)
-        } else if uses(&["stepWall"]) {
+        } else if self.uses("stepWall") {
             Some("it steps the node's clock")
-        } else if uses(&["set", "delete"]) {
-            Some("it writes locally")
-        } else if uses(&["stop", "leave", "paused"]) {
-            Some("it stops or pauses the node")
+        } else if self.uses("delete") || !self.can_write_at_start() {
+            Some("it writes while the node is running")
         } else if self.duration() > MAX_DURATION {
             Some("it takes too long")
-        } else if !expectations().any(|expect| is_visible(&expect)) {
+        } else if !self.expectations().any(|expect| is_visible(&expect)) {
             Some("it expects nothing that a peer can see")
         } else if self.settings(NODE).is_none() {
             Some("it sets a parameter that has no placeholder")
@@ -36,10 +32,73 @@ impl Script {
             None
         }
     }
+
+    /// Returns the profiles that a node needs for the timeline, besides that of its requirement.
+    pub(crate) fn profiles(&self) -> impl Iterator<Item = &'static str> {
+        let has_sync_response =
+            self.steps().map(|step| &step["receive"]["message"]).any(|message| {
+                let data = &message["data"];
+                message["type"] == "SYNC"
+                    && data["digests"].is_null()
+                    && !data["localData"].is_null()
+            });
+        let needs = [
+            // A node that sends no requests gets no responses in practice.
+            ("anti-entropy", has_sync_response),
+            ("membership", self.uses("stop") || self.uses("leave")),
+            ("sealed", self.keys().is_some()),
+            ("legacy", self.json["config"]["legacy"] == true),
+        ];
+        needs.into_iter().filter_map(|(profile, is_needed)| is_needed.then_some(profile))
+    }
+
+    /// Returns whether a peer sees all that the timeline expects. Otherwise the timeline's bug may be in
+    /// the part that only an adapter shows.
+    pub(crate) fn is_wholly_visible(&self) -> bool {
+        let is_legacy = self.json["config"]["legacy"] == true;
+        // A peer cannot tell a DEAD member from one that was removed or never added.
+        let is_state = |member: &serde_json::Value| {
+            !is_legacy && member.as_object().is_some_and(|it| it.keys().all(|name| name == "state"))
+        };
+        self.expectations().all(|expect| {
+            let Expect { members, entries, counts, sent, not_sent, unsent, .. } = expect.clone();
+            let has_hidden_member =
+                !members.values().all(is_state) || counts.contains_key("members");
+            let unsent = unsent.filter(|is_waiting| *is_waiting);
+            let visible =
+                Expect { members, entries, counts, sent, not_sent, unsent, ..Expect::default() };
+            expect == visible && !has_hidden_member
+        })
+    }
+
+    pub(super) fn needs_signals(&self) -> bool {
+        ["stop", "leave", "paused"].into_iter().any(|field| self.uses(field))
+    }
+
+    fn uses(&self, field: &str) -> bool {
+        self.steps().any(|step| step.get(field).is_some())
+    }
+
+    fn expectations(&self) -> impl Iterator<Item = Expect> {
+        self.steps().filter_map(|step| Expect::deserialize(step.get("expect")?).ok())
+    }
+
+    /// `{set}` and `{register}` make each write once, before the first step.
+    fn can_write_at_start(&self) -> bool {
+        let mut keys = BTreeSet::new();
+        self.steps().filter(|step| step.get("set").is_some()).all(|step| {
+            (step["at"] == 0 || self.notes.writes_at_start)
+                && step["expect"]["refused"].is_null()
+                && keys.insert(step["set"]["key"].as_str())
+        })
+    }
 }
 
 /// Returns whether a peer can check any part of an expectation.
 pub(super) fn is_visible(expect: &Expect) -> bool {
     let state = [&expect.members, &expect.entries, &expect.counts, &expect.reads];
-    state.iter().any(|it| !it.is_empty()) || !expect.sent.is_empty() || !expect.not_sent.is_empty()
+    state.iter().any(|it| !it.is_empty())
+        || !expect.sent.is_empty()
+        || !expect.not_sent.is_empty()
+        || expect.unsent == Some(true)
 }

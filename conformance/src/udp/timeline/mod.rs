@@ -24,7 +24,9 @@ pub(crate) use sockets::{Wakeups, wakeups};
 use self::clock::{MAX_LATENESS, Punctuality};
 use super::UdpHarness;
 use crate::implementation::NodeSettings;
+use crate::implementation::node::key_file::KeyFile;
 use crate::implementation::node::start_limit::Permit;
+use crate::oracle::{Key, Keyring};
 use crate::spec::fixtures::Vector;
 use crate::spec::requirements;
 use crate::verdict::CaseError;
@@ -45,6 +47,17 @@ trait Link {
     /// Returns the node's next datagram with its destination, or nothing once the wall clock has
     /// reached `until` and no datagram is left.
     fn receive(&mut self, until: u64) -> Option<(SocketAddr, Vec<u8>)>;
+    /// Sends a signal to the node's process.
+    fn signal(&mut self, signal: Signal);
+    /// Returns whether the node's process has exited.
+    fn has_exited(&self) -> bool;
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Signal {
+    Terminate,
+    Pause,
+    Resume,
 }
 
 /// The addresses of one attempt, and what the player must know about its node.
@@ -59,6 +72,10 @@ struct Layout {
     /// The number of addresses in the timeline.
     addresses: usize,
     cluster: String,
+    /// The key that the peers seal with.
+    key: Option<Key>,
+    /// Whether a sender that is not a peer may be a member of version 0, which no peer can see.
+    has_legacy_members: bool,
     /// A quarter of the `gossipInterval`.
     tick: u64,
     /// Whether the timeline applies only to a node with the profile `leases`.
@@ -76,9 +93,10 @@ impl Layout {
         observer: Option<SocketAddr>,
     ) -> Result<(Self, Script, NodeSettings), CaseError> {
         let (script, node) = (vector.data.at_addresses(moved), moved[&script::NODE]);
-        let settings = script
+        let mut settings = script
             .settings(node)
             .ok_or_else(|| CaseError::Invalid("an unknown parameter".to_owned()))?;
+        settings.key_file = script.keys().map(KeyFile::with_text);
         let seeds = Vec::from_iter(settings.seeds.iter().copied().filter(|seed| *seed != node));
         let has_leases =
             requirements::find(&vector.requirements[0]).is_some_and(|it| it.profile == "leases");
@@ -87,6 +105,8 @@ impl Layout {
             barrier,
             observer: observer.filter(|_| settings.cluster.is_empty()),
             addresses: moved.len(),
+            key: script.keys().and_then(Keyring::read).map(|keyring| keyring.keys[0].clone()),
+            has_legacy_members: settings.legacy,
             cluster: settings.cluster.clone(),
             tick: settings.exact_timing.map_or(0, |timing| timing.gossip_interval.div_ceil(4)),
             has_leases,

@@ -9,7 +9,7 @@ use super::eligibility::is_visible;
 use super::reading::{self, Intrusion, Observation, Subject};
 use super::script::Script;
 use super::stage::{self, HANDLING, Stage};
-use super::{Hindsight, Layout, Link, Play};
+use super::{Hindsight, Layout, Link, Play, Signal};
 use crate::checks;
 use crate::spec::fixtures::{Arrival, Expect, PeerSpec, TimelineStep, WaitingTimeline, one_peer};
 use crate::spec::message::without;
@@ -24,6 +24,11 @@ const POLL_INTERVAL: u64 = 25;
 const START_TIMEOUT: u64 = 3_000;
 /// How long a new node may be slow, in milliseconds.
 const WARM_UP: u64 = 400;
+/// How long a step waits for the leave message after SIGTERM, in milliseconds. A node may take longer,
+/// but the states of its members would change meanwhile.
+const LEAVE_TIMEOUT: u64 = 1_000;
+/// Until when a node may make the writes of its command line. Timelines with writes allow for that.
+const WRITE_TIMEOUT: u64 = 500;
 /// How many of the steps before a failure the report shows.
 const SHOWN_STEPS: usize = 8;
 
@@ -96,7 +101,7 @@ fn first_datagram(layout: &Layout, link: &mut dyn Link) -> Result<SentDatagram, 
         if layout.seeds.is_empty() {
             let ping =
                 layout.own_message(layout.barrier, "PING", link.wall(), json!({"pingId": "start"}));
-            link.send(layout.barrier, ping.to_string().as_bytes());
+            link.send(layout.barrier, &layout.datagram(&ping));
         }
         if let Some(first) =
             link.receive(link.wall() + SLACK).and_then(|(to, it)| stage::decode(to, it, 0))
@@ -147,6 +152,7 @@ impl Player<'_> {
         self.stage.run_until(self.stage.layout.tick, are_probed);
         self.stage.settle()?;
         self.stage.wait_until(warm_up);
+        self.check_writes()?;
         for index in 0..self.vector.waits.len() {
             // The result would not count, and the next attempt needs the time.
             if self.stage.clock().is_late() {
@@ -164,6 +170,26 @@ impl Player<'_> {
         self.check_windows()
     }
 
+    /// The timeline does not apply to a node that delays the writes of its command line.
+    fn check_writes(&mut self) -> Result<(), CaseError> {
+        let mut writes = self.vector.timeline.steps.iter().filter_map(|step| step.set.as_ref());
+        let Some(last) = writes.next_back() else { return Ok(()) };
+        let stored = [(Subject::StoredEntry(last.key.clone()), json!({}))];
+        while let [Observation::Contradicts { .. }] =
+            reading::read(&mut self.stage, &stored, Intrusion::None)?[..]
+        {
+            let now = self.stage.clock().planned();
+            if self.stage.clock().is_late() {
+                break;
+            } else if now >= WRITE_TIMEOUT {
+                let reason = "the node does not write {set} and {register} at its start";
+                return Err(CaseError::Skipped(reason.to_owned()));
+            }
+            self.stage.wait_until(now + POLL_INTERVAL);
+        }
+        Ok(())
+    }
+
     /// How long after its time an expectation may hold.
     fn slack_after(&self) -> u64 {
         SLACK + self.drift
@@ -176,7 +202,7 @@ impl Player<'_> {
     fn play_step(&mut self, index: usize) -> Result<(), CaseError> {
         let vector = self.vector;
         let (step, within) = (&vector.timeline.steps[index], vector.waits[index]);
-        let at = step.at + self.postponed;
+        let mut at = step.at + self.postponed;
         let mut pending = step.expect.as_ref().map(reading::expectations).unwrap_or_default();
         if index < self.first_read && within == 0 {
             pending.clear();
@@ -185,18 +211,39 @@ impl Player<'_> {
             !(step.silence.is_empty() && step.speak.is_empty() && step.change.is_empty());
         let has_input = changes_peers || step.receive.is_some();
         // The state may have been as expected until just now.
-        let is_about_timer = step.receive.is_none() && within == 0;
+        let is_about_timer = step.receive.is_none() && within == 0 && !step.paused;
         let has_time = at > self.last_input.max(self.stage.clock().planned()) + SLACK;
         if is_about_timer && has_time && !pending.is_empty() {
             self.stage.wait_until(at - SLACK);
             let observations = self.look(&mut pending)?;
             keep_contradicted(&mut pending, &observations);
         }
+        if step.paused {
+            self.pause_until(at)?;
+        }
         self.stage.wait_until(at);
         if has_input {
             self.give_input(step, at)?;
         }
+        if step.stop || step.leave {
+            self.stage.signal(Signal::Terminate);
+        }
+        if step.leave {
+            at += self.wait_for_leave(at)?;
+        }
         let Some(expect) = &step.expect else { return Ok(()) };
+        // A node may use up its time even if it need not wait, so only the opposite can be checked.
+        if expect.unsent == Some(true) && !self.stage.clock().is_late() {
+            self.checks += 1;
+            if self.stage.is_gone() {
+                let expected = "a node that is still waiting for an answer after SIGTERM";
+                return Err(CaseError::violated(
+                    self.requirement_of(index),
+                    expected,
+                    "it has left",
+                ));
+            }
+        }
         let waited = self.wait_for(expect, pending, at, within)?;
         self.postponed += waited;
         let (place, time) =
@@ -206,6 +253,31 @@ impl Player<'_> {
             self.watch_dead_members(expect);
         }
         Ok(())
+    }
+
+    fn pause_until(&mut self, at: u64) -> Result<(), CaseError> {
+        self.stage.signal(Signal::Pause);
+        let paused = self.stage.now();
+        self.stage.wait_until(at);
+        let has_run = self.stage.seen.last().is_some_and(|it| it.datagram.at > paused + SLACK);
+        self.stage.signal(Signal::Resume);
+        if has_run {
+            return Err(CaseError::Skipped("SIGSTOP does not reach the node".to_owned()));
+        }
+        self.stage.settle()
+    }
+
+    /// Waits for the first leave message, and postpones the later steps. Returns how long it waited.
+    fn wait_for_leave(&mut self, at: u64) -> Result<u64, CaseError> {
+        self.stage.run_until(self.stage.now() + LEAVE_TIMEOUT, Stage::is_gone);
+        if !self.stage.is_gone() {
+            let reason = format!("the node does not leave within {LEAVE_TIMEOUT} ms of SIGTERM");
+            return Err(CaseError::Skipped(reason));
+        }
+        let waited = self.stage.now().saturating_sub(at);
+        self.postponed += waited;
+        self.stage.wait_until(at + waited + HANDLING);
+        Ok(waited)
     }
 
     fn add_window(&mut self, expect: Expect, places: Range<usize>, times: Range<u64>) {
@@ -281,7 +353,7 @@ impl Player<'_> {
                 self.stage.doubted.insert(address);
             }
         }
-        Ok(message.to_string().into_bytes())
+        Ok(self.stage.layout.datagram(&message))
     }
 
     /// Reads the state, and removes the expectations that hold. Returns the observations about the rest.
@@ -323,11 +395,8 @@ impl Player<'_> {
         // Without a visible sign, the step has to allow for the slowest correct node.
         let has_sign = is_visible(&Expect { not_sent: Vec::new(), ..expect.clone() });
         // A slow reply must not be taken for a reply to the next input.
-        let reply_time = if self.vector.timeline.steps[self.step].receive.is_some() {
-            self.slack_after()
-        } else {
-            0
-        };
+        let step = &self.vector.timeline.steps[self.step];
+        let reply_time = if step.receive.is_some() || step.leave { self.slack_after() } else { 0 };
         let mut time = at;
         while !self.stage.clock().is_late() {
             let observations = self.look(&mut pending)?;
@@ -454,9 +523,9 @@ impl Player<'_> {
             Some(Range { start, end }) if start < end => format!("between {start} and {end} ms"),
             _ => format!("at {at} ms"),
         };
-        let CaseError::Violated(mut violation) = error.map_actual(|it| format!("{when}: {it}"))
-        else {
-            return CaseError::Invalid(format!("the step at {at} ms cannot be played"));
+        let mut violation = match error.map_actual(|it| format!("{when}: {it}")) {
+            CaseError::Violated(violation) => violation,
+            error => return error,
         };
         let described = Vec::from_iter(steps.iter().filter_map(describe));
         violation.steps = described[described.len().saturating_sub(SHOWN_STEPS)..].to_vec();
@@ -503,7 +572,7 @@ fn readings(datagram: &SentDatagram, slack: u64) -> Vec<Value> {
     std::iter::once(0).chain(tenths).map(shifted).collect()
 }
 
-/// Describes what the peers do in a step, unless they do nothing.
+/// Describes the inputs of a step, unless it has none.
 fn describe(step: &TimelineStep) -> Option<String> {
     let silent = step.silence.iter().map(|id| format!("{id} stops answering"));
     let speaking = step.speak.iter().map(|id| format!("{id} answers again"));
@@ -513,6 +582,11 @@ fn describe(step: &TimelineStep) -> Option<String> {
         let kind = message.as_ref().and_then(|it| it["type"].as_str()).unwrap_or("datagram");
         format!("a {kind} from {from}")
     });
-    let actions = Vec::from_iter(silent.chain(speaking).chain(changed).chain(sent));
+    let resumed = step.paused.then(|| "SIGCONT, after SIGSTOP at the previous step".to_owned());
+    let written =
+        step.set.iter().map(|it| format!("{:?} is written, but already at the start", it.key));
+    let signal = (step.stop || step.leave).then(|| "SIGTERM".to_owned());
+    let of_peers = silent.chain(speaking).chain(changed).chain(sent);
+    let actions = Vec::from_iter(resumed.into_iter().chain(of_peers).chain(written).chain(signal));
     (!actions.is_empty()).then(|| format!("at {} ms: {}", step.at, actions.join("; ")))
 }

@@ -109,7 +109,9 @@ pub(super) fn read(
     let reading = ask(stage, &sources, witness.map(|it| (it, prefixes.collect())))?;
     stage.measure();
     let find = |(subject, wanted): &(Subject, Value)| {
-        let Some((possible, evidence)) = reading.possible_values(stage, subject) else {
+        // A node that leaves during a reading seems to ignore some of its members.
+        let values = reading.possible_values(stage, subject).filter(|_| !stage.is_gone());
+        let Some((possible, evidence)) = values else {
             return Observation::Invisible;
         };
         let is_match = |value: &Value| {
@@ -153,13 +155,20 @@ fn witness(stage: &mut Stage<'_>, intrusion: Intrusion) -> Result<Option<SocketA
     Ok(find(stage))
 }
 
+fn may_be_legacy(stage: &Stage<'_>, address: SocketAddr) -> bool {
+    stage.layout.has_legacy_members && !stage.answers.contains_key(&address)
+}
+
 fn can_ask_as(
     stage: &Stage<'_>,
     address: SocketAddr,
     wanted: &Value,
     intrusion: Intrusion,
 ) -> bool {
-    if address == stage.layout.node || stage.doubted.contains(&address) {
+    if address == stage.layout.node
+        || stage.doubted.contains(&address)
+        || may_be_legacy(stage, address)
+    {
         return false;
     }
     if stage.peers.get(address).is_some_and(|peer| peer.answers) {
@@ -234,6 +243,7 @@ impl Reading {
             prefixes(subject).iter().map(|it| self.responses.get(it)).collect::<Option<Vec<_>>>()
         };
         match subject {
+            Subject::Member(address) if may_be_legacy(stage, *address) => None,
             Subject::Member(address) => self.states(*address),
             Subject::MemberCount => {
                 let answer = self.full_answers().next()?;

@@ -7,7 +7,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::implementation::{NodeSettings, Timing};
-use crate::spec::fixtures::{self, Kind, Timeline, Vector, WaitingTimeline};
+use crate::oracle::Plain;
+use crate::spec::fixtures::{self, Kind, LocalWrite, Timeline, Vector, WaitingTimeline};
 use crate::verdict::CaseError;
 
 /// The node's address in every timeline.
@@ -38,8 +39,10 @@ pub(super) struct Notes {
     pub(super) timestamps: Vec<i64>,
     /// Why the timeline works only in virtual time, although a peer seems able to play it.
     pub(super) excluded: Option<String>,
+    /// Whether it makes no difference if the node makes its local writes at its start.
+    pub(super) writes_at_start: bool,
     /// Whether the command needs `{dead_retention_ms}` even for the default value.
-    needs_dead_retention: bool,
+    pub(super) needs_dead_retention: bool,
 }
 
 impl From<Value> for Script {
@@ -83,12 +86,9 @@ impl Script {
         self.json.get("config").unwrap_or(&json!({})).to_string()
     }
 
-    /// Returns whether a step sends entries in a SYNC response.
-    pub(crate) fn has_sync_response(&self) -> bool {
-        self.steps().map(|step| &step["receive"]["message"]).any(|message| {
-            let data = &message["data"];
-            message["type"] == "SYNC" && data["digests"].is_null() && !data["localData"].is_null()
-        })
+    /// Returns the text of the node's key file, if it has keys.
+    pub(super) fn keys(&self) -> Option<&str> {
+        self.json["config"]["keys"].as_str()
     }
 
     /// Returns whether an entry from the time of the node's start can expire during the timeline.
@@ -112,6 +112,11 @@ impl Script {
                 "deadRetention" => timing.dead_retention = value.as_u64()?,
                 "syncInterval" => timing.sync_interval = value.as_u64()?,
                 "lease" => settings.lease_ms = Some(value.as_u64()?),
+                "legacy" => settings.legacy = value.as_bool()?,
+                // The key file is only written for an attempt.
+                "keys" => {}
+                "plain" if value == "send" => settings.plain = Plain::Send,
+                "plain" if value == "accept" => settings.plain = Plain::Accept,
                 "nodeId" => settings.id = value.as_str()?.to_owned(),
                 "cluster" => settings.cluster = value.as_str()?.to_owned(),
                 "seeds" => settings.seeds = Vec::deserialize(value).ok()?,
@@ -121,6 +126,10 @@ impl Script {
                     settings.limits.push((placeholder, value.as_u64()?));
                 }
             }
+        }
+        for write in self.steps().filter_map(|step| step.get("set")) {
+            let LocalWrite { key, value, registered } = LocalWrite::deserialize(write).ok()?;
+            if registered { &mut settings.register } else { &mut settings.set }.push((key, value));
         }
         if self.notes.needs_dead_retention {
             settings.limits.push(("dead_retention_ms", timing.dead_retention));

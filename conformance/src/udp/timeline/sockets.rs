@@ -3,22 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use mio::net::UdpSocket;
 use mio::{Events, Interest, Poll, Token};
 
 use super::script::{NODE, Script};
-use super::{Layout, Link};
+use super::{Layout, Link, Signal};
 use crate::implementation::node::process::free_port;
 use crate::implementation::node::start_limit::Permit;
 use crate::implementation::{NodeSettings, NotLaunched};
+use crate::oracle::sealed;
 use crate::spec::fixtures::Vector;
 use crate::spec::message::wall_ms;
 use crate::udp::harness::no_socket;
 use crate::udp::order::barrier_address;
-use crate::udp::{DatagramLog, LOCALHOST, UdpHarness, can_send_from};
+use crate::udp::{DatagramLog, LOCALHOST, Node, UdpHarness, can_send_from};
 use crate::verdict::CaseError;
 use crate::{lock, oracle};
 
@@ -52,6 +53,9 @@ pub(super) fn with_node<T>(
     mut permit: Permit<'_>,
     play: impl FnOnce(&Layout, &Script, &mut dyn Link) -> T,
 ) -> Result<T, CaseError> {
+    if cfg!(not(unix)) && vector.data.needs_signals() {
+        return Err(CaseError::Skipped("this system has no signals".to_owned()));
+    }
     // Only a node that has started needs a pause after it.
     let pause = permit.set_pause(Duration::ZERO);
     let (no_socket, not_started) = (|it| no_socket(&it), |it| not_started(it, &vector.data));
@@ -64,9 +68,14 @@ pub(super) fn with_node<T>(
     let observer = sockets.bind((OBSERVER_HOST, 0).into()).map_err(no_socket).ok();
     let (layout, script, settings) = Layout::new(vector, &moved, barrier, observer)?;
     let settings = NodeSettings { readiness_address: Some(barrier_address(barrier)), ..settings };
+    let process = Arc::clone(&sockets.process);
     std::thread::scope(|scope| {
         // The peers must answer the node's first probes, which can come before the node is ready.
-        let start = move || harness.try_to_start(settings).map(|_| _ = permit.set_pause(pause));
+        let start = move || {
+            let node = harness.try_to_start(settings).inspect(|_| _ = permit.set_pause(pause));
+            process.get_or_init(|| node.clone().ok());
+            node.map(drop)
+        };
         let start = std::thread::Builder::new().spawn_scoped(scope, start).map_err(no_socket)?;
         while !layout.seeds.is_empty() && !start.is_finished() && sockets.early.is_none() {
             sockets.early = sockets.receive(wall_ms() + START_CHECK_INTERVAL);
@@ -127,6 +136,8 @@ fn choose_addresses(script: &Script) -> Result<BTreeMap<SocketAddr, SocketAddr>,
 /// The sockets of all peers. One thread serves them, because many timelines run at once.
 struct Sockets {
     node: SocketAddr,
+    /// The node once it is ready, or nothing if it has not started.
+    process: Arc<OnceLock<Option<Arc<Node>>>>,
     log: DatagramLog,
     poll: Poll,
     events: Events,
@@ -141,6 +152,7 @@ impl Sockets {
         let (poll, events) = (Poll::new()?, Events::with_capacity(1));
         Ok(Self {
             node,
+            process: Arc::default(),
             log,
             poll,
             events,
@@ -188,13 +200,33 @@ impl Link for Sockets {
         }
     }
 
+    fn signal(&mut self, signal: Signal) {
+        let Some(mut process) = self.process.wait().as_ref().map(|node| node.process()) else {
+            return;
+        };
+        match signal {
+            Signal::Terminate => _ = process.terminate(Duration::ZERO),
+            Signal::Pause => process.suspend(),
+            Signal::Resume => process.go_on(),
+        }
+    }
+
+    fn has_exited(&self) -> bool {
+        self.process.wait().as_ref().is_none_or(|node| !node.process().is_running())
+    }
+
     fn receive(&mut self, until: u64) -> Option<(SocketAddr, Vec<u8>)> {
         if self.early.is_some() {
             return self.early.take();
         }
         loop {
             if let Some((to, datagram)) = self.next_datagram() {
-                self.log.sent(self.node, to, &datagram, &oracle::decode(&datagram));
+                self.log.sent(
+                    self.node,
+                    to,
+                    &datagram,
+                    &oracle::decode(&sealed::readable(&datagram)),
+                );
                 return Some((to, datagram));
             }
             let left = until.checked_sub(wall_ms()).filter(|left| *left > 0)?;

@@ -7,8 +7,8 @@ use std::net::SocketAddr;
 use serde_json::{Value, json};
 
 use super::clock::{Clock, MAX_LATENESS};
-use super::{Layout, Link};
-use crate::oracle::{self, Decoded, Extensions, frame};
+use super::{Layout, Link, Signal};
+use crate::oracle::{self, Decoded, Extensions, frame, sealed};
 use crate::spec::message::{envelope, with};
 use crate::udp::order::{HANDLING_TIME, barrier_address};
 use crate::verdict::{CaseError, Direction, LoggedDatagram, Violation};
@@ -28,6 +28,16 @@ pub(super) struct Seen {
     pub(super) is_reaction: bool,
 }
 
+/// How far the node is with leaving.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Life {
+    Running,
+    /// It has been sent SIGTERM.
+    Stopping,
+    /// It has then sent a leave message.
+    Left,
+}
+
 /// A probe or a SYNC request of the stage itself: its source, and its `pingId` or `prefix`.
 pub(super) type Question = (SocketAddr, String);
 
@@ -37,6 +47,7 @@ pub(super) struct Stage<'a> {
     pub(super) layout: &'a Layout,
     pub(super) peers: TimelinePeers,
     clock: Clock,
+    life: Life,
     pub(super) seen: Vec<Seen>,
     /// The last answer from each address, if the node can have accepted it.
     pub(super) answers: BTreeMap<SocketAddr, Value>,
@@ -61,9 +72,10 @@ pub(super) struct Stage<'a> {
 
 /// Decodes a datagram of the node. The traffic checker reports an invalid one.
 pub(super) fn decode(to: SocketAddr, bytes: Vec<u8>, origin: u64) -> Option<SentDatagram> {
-    let Decoded::Accepted { message, .. } = oracle::decode(&bytes) else { return None };
+    let opened = sealed::readable(&bytes);
+    let Decoded::Accepted { message, .. } = oracle::decode(&opened) else { return None };
     let at = message["timestamp"].as_u64()?.saturating_sub(origin);
-    let (frame, extensions) = (frame::text_of(&bytes).ok()?.0, Extensions::of_datagram(&bytes));
+    let (frame, extensions) = (frame::text_of(&opened).ok()?.0, Extensions::of_datagram(&opened));
     Some(SentDatagram { at, to, bytes, frame, message, extensions })
 }
 
@@ -79,6 +91,7 @@ impl<'a> Stage<'a> {
             layout,
             peers,
             clock,
+            life: Life::Running,
             seen: Vec::new(),
             answers: BTreeMap::new(),
             doubted: BTreeSet::new(),
@@ -103,6 +116,23 @@ impl<'a> Stage<'a> {
 
     pub(super) fn clock(&self) -> &Clock {
         &self.clock
+    }
+
+    pub(super) fn signal(&mut self, signal: Signal) {
+        // Many programs take a second SIGTERM as the order to exit at once.
+        if signal == Signal::Terminate {
+            if self.life != Life::Running {
+                return;
+            }
+            self.life = Life::Stopping;
+            self.clock.note_first_use();
+        }
+        self.link.signal(signal);
+    }
+
+    /// Returns whether the node has left or exited after SIGTERM.
+    pub(super) fn is_gone(&self) -> bool {
+        self.life == Life::Left || self.life == Life::Stopping && self.link.has_exited()
     }
 
     /// Lets the peers work until a time, or until `is_done`.
@@ -132,7 +162,10 @@ impl<'a> Stage<'a> {
     }
 
     pub(super) fn measure(&mut self) {
-        self.clock.note_delay(self.now().saturating_sub(self.clock.planned()));
+        // The stage may have waited in vain for a reply of a node that was leaving.
+        if !self.is_gone() {
+            self.clock.note_delay(self.now().saturating_sub(self.clock.planned()));
+        }
     }
 
     /// Lets the last datagram of the script [settle](crate::udp::order), along with the peers' replies
@@ -171,7 +204,7 @@ impl<'a> Stage<'a> {
             let entries = message["data"]["localData"].as_object();
             (message["type"].to_string(), entries.is_some_and(|it| !it.is_empty()))
         };
-        if self.used.insert(oracle::decode(datagram).message().map(kind)) {
+        if self.used.insert(oracle::decode(&sealed::readable(datagram)).message().map(kind)) {
             self.clock.note_first_use();
         }
     }
@@ -187,6 +220,10 @@ impl<'a> Stage<'a> {
     /// Handles a datagram of the node.
     pub(super) fn take(&mut self, sent: SentDatagram) {
         self.clock.note_delay(self.now().saturating_sub(sent.at));
+        let is_leave = self.life != Life::Running && sent.kind() == "MEMBERSHIP";
+        if is_leave {
+            self.life = Life::Left;
+        }
         let data = &sent.message["data"];
         let is_reply = sent.kind() == "PONG" || sent.kind() == "SYNC" && !sent.is_request();
         let id = data["pingId"].as_str().or(data["prefix"].as_str()).unwrap_or_default();
@@ -207,7 +244,7 @@ impl<'a> Stage<'a> {
         }
         // The node measures clock skew with the reply's timestamp, which must not include delays.
         if let Some((from, reply)) = self.peers.receive(&sent, self.clock.origin() + sent.at) {
-            self.link.send(from, reply.to_string().as_bytes());
+            self.link.send(from, &self.layout.datagram(&reply));
             self.last_reply = Some(self.now());
             if sent.is_probe() {
                 self.note_answer(sent.to, &reply);
@@ -220,7 +257,8 @@ impl<'a> Stage<'a> {
             && self.sender == Some(sent.to)
             && self.peers.get(sent.to).is_none();
         let is_broadcast = sent.kind() == "GOSSIP" && !sent.is_probe();
-        let is_reaction = self.sender.is_some() && (is_reply || is_first_probe || is_broadcast);
+        let is_reaction =
+            is_leave || self.sender.is_some() && (is_reply || is_first_probe || is_broadcast);
         if !is_observer {
             self.seen.push(Seen { datagram: sent, is_reaction });
         }
@@ -250,7 +288,7 @@ impl<'a> Stage<'a> {
             Some(answer) => with(with(answer.clone(), "type", json!(kind)), "data", data),
             None => self.layout.own_message(source, kind, self.wall(), data),
         };
-        let (question, datagram) = ((source, id), message.to_string().into_bytes());
+        let (question, datagram) = ((source, id), self.layout.datagram(&message));
         self.note_use(&datagram);
         self.link.send(source, &datagram);
         self.questions.insert(question.clone(), None);
@@ -269,8 +307,9 @@ impl<'a> Stage<'a> {
             self.run_until(next, |stage| !asked.iter().any(|it| is_open(stage, it)));
             is_on_time &= self.now() <= next + MAX_LATENESS;
             let open = Vec::from_iter(asked.iter().filter(|it| is_open(self, it)));
-            if open.is_empty() || self.now() >= asked_at + REPLY_TIMEOUT {
-                let probe = open.iter().find(|it| it.is_probe && is_on_time);
+            if open.is_empty() || self.is_gone() || self.now() >= asked_at + REPLY_TIMEOUT {
+                let must_answer = is_on_time && self.life == Life::Running;
+                let probe = open.iter().find(|it| it.is_probe && must_answer);
                 return probe.map_or(Ok(()), |probe| Err(probe.ignored(asked_at).into()));
             }
             open.into_iter().for_each(|it| self.link.send(it.question.0, &it.datagram));
@@ -309,6 +348,15 @@ impl Asked {
 }
 
 impl Layout {
+    /// Returns the datagram of a message. With keys, it is sealed at the time in the message.
+    pub(super) fn datagram(&self, message: &Value) -> Vec<u8> {
+        let text = message.to_string().into_bytes();
+        match &self.key {
+            Some(key) => key.seal(&text, message["timestamp"].as_u64().unwrap_or_default()),
+            None => text,
+        }
+    }
+
     /// Returns a message of the barrier's or the observer's socket.
     pub(super) fn own_message(
         &self,

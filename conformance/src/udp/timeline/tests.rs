@@ -7,10 +7,10 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
-use super::{Hindsight, Layout, Link, Play, Punctuality, Script, player};
+use super::{Hindsight, Layout, Link, Play, Punctuality, Script, Signal, player};
 use crate::implementation::Adapter;
 use crate::implementation::adapter::in_process::RustInProcess;
-use crate::oracle::frame;
+use crate::oracle::{frame, sealed};
 use crate::spec::fixtures::Vector;
 use crate::spec::message::with;
 use crate::udp::timeline::playable;
@@ -40,6 +40,17 @@ struct VirtualLink<'a> {
     /// The datagrams on their way, by their time of arrival and their number.
     queue: BTreeMap<(u64, usize), Event>,
     sent: usize,
+    process: Process,
+}
+
+/// What the runtime around a state machine would be doing.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Process {
+    Running,
+    Paused,
+    /// It leaves once its writes are confirmed, or at this time.
+    Stopping(u64),
+    Exited,
 }
 
 impl VirtualLink<'_> {
@@ -49,11 +60,23 @@ impl VirtualLink<'_> {
         self.queue.insert((arrival, self.sent), event);
     }
 
+    fn now(&self) -> Now {
+        Now { wall: self.wall(), mono: self.mono }
+    }
+
     fn absorb(&mut self, effects: Effects) {
         for sent in effects.sent {
             if self.addresses.contains(&sent.to) {
                 self.post(Event::FromNode(sent.to, sent.bytes));
             }
+        }
+        if let Process::Stopping(deadline) = self.process
+            && (!self.node.has_unsent_entries || self.mono >= deadline)
+        {
+            self.process = Process::Exited;
+            let now = self.now();
+            let effects = self.node.command(self.adapter, now, "leave", json!({}));
+            self.absorb(effects.unwrap());
         }
     }
 }
@@ -64,18 +87,36 @@ impl Link for VirtualLink<'_> {
     }
 
     fn send(&mut self, from: SocketAddr, datagram: &[u8]) {
-        if self.mono < self.hangs_at {
+        if self.mono < self.hangs_at && self.process != Process::Paused {
             self.post(Event::ToNode(from, datagram.to_vec()));
         }
+    }
+
+    fn signal(&mut self, signal: Signal) {
+        match signal {
+            Signal::Pause => self.process = Process::Paused,
+            Signal::Resume => self.process = Process::Running,
+            Signal::Terminate => {
+                self.process = Process::Stopping(self.mono + 5_000);
+                let now = self.now();
+                let effects = self.node.stop(self.adapter, now);
+                self.absorb(effects.unwrap());
+            }
+        }
+    }
+
+    fn has_exited(&self) -> bool {
+        self.process == Process::Exited
     }
 
     fn receive(&mut self, until: u64) -> Option<(SocketAddr, Vec<u8>)> {
         loop {
             let arrival = self.queue.first_key_value().map_or(u64::MAX, |((time, _), _)| *time);
-            let wake = self.node.wake.unwrap_or(u64::MAX);
+            let is_running = !matches!(self.process, Process::Paused | Process::Exited);
+            let wake = self.node.wake.filter(|_| is_running).unwrap_or(u64::MAX);
             let end = self.mono.max(until.saturating_sub(START));
             self.mono = self.mono.max(arrival.min(wake).min(end));
-            let now = Now { wall: self.wall(), mono: self.mono };
+            let now = self.now();
             let effects = if wake <= self.mono {
                 self.node.tick(self.adapter, now)
             } else if arrival > self.mono {
@@ -83,6 +124,7 @@ impl Link for VirtualLink<'_> {
             } else {
                 match self.queue.pop_first()?.1 {
                     Event::FromNode(to, datagram) => return Some((to, datagram)),
+                    Event::ToNode(..) if !is_running => continue,
                     Event::ToNode(from, datagram) => {
                         self.node.datagram(self.adapter, now, from, &datagram)
                     }
@@ -103,11 +145,18 @@ fn play(vector: &Vector<Script>, max_delay: u64, seed: u64, hangs_at: u64) -> Pl
     config.as_object_mut().unwrap().extend(script.parse().unwrap().timeline.config);
     // A process takes a while from reading its clock to sending, and the suite to notice the process.
     let start_time = max_delay * 20 * (seed % 4);
-    let (node, mut effects) =
-        AdapterNode::create(adapter, &config, Now { wall: START - start_time, mono: 0 }).unwrap();
+    let created = Now { wall: START - start_time, mono: 0 };
+    let (mut node, mut effects) = AdapterNode::create(adapter, &config, created).unwrap();
+    for (writes, registered) in [(&settings.set, false), (&settings.register, true)] {
+        for (key, value) in writes {
+            let write = json!({"key": key, "value": value, "registered": registered});
+            effects.sent.extend(node.command(adapter, created, "set", write).unwrap().sent);
+        }
+    }
     for sent in &mut effects.sent {
-        let message = serde_json::from_slice(&frame::text_of(&sent.bytes).unwrap().1).unwrap();
-        sent.bytes = with(message, "timestamp", json!(START)).to_string().into_bytes();
+        let text = frame::text_of(&sealed::readable(&sent.bytes)).unwrap().1.to_vec();
+        let message = serde_json::from_slice(&text).unwrap();
+        sent.bytes = layout.datagram(&with(message, "timestamp", json!(START)));
     }
     let addresses = moved.into_keys().chain([barrier, observer]).collect();
     let random = ChaCha8Rng::seed_from_u64(seed);
@@ -122,6 +171,7 @@ fn play(vector: &Vector<Script>, max_delay: u64, seed: u64, hangs_at: u64) -> Pl
         hangs_at,
         queue: BTreeMap::new(),
         sent: 0,
+        process: Process::Running,
     };
     link.absorb(effects);
     if layout.seeds.is_empty() {
