@@ -11,6 +11,7 @@
 //! - [`model`] follows the state of one node through every input and output of its adapter.
 #![forbid(unsafe_code)]
 
+mod answers;
 mod canonical;
 mod datagram;
 mod extensions;

@@ -1,4 +1,7 @@
 //! Checks the conversation of one node: what it sends must fit what it received.
+//!
+//! Most of its violations count as [certain](Violation::is_certain), so a check must not depend on
+//! the order in which the node handles its datagrams, or in which several peers read them.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,9 +10,10 @@ use std::ops::RangeInclusive;
 
 use serde_json::Value;
 
+use super::answers::{Answer, ReceivedProbes};
 use super::datagram::{Judged, Sender, check_datagram};
 use super::store::path;
-use super::{Extensions, Key, decode, frame, legacy};
+use super::{Extensions, Key, decode, frame, legacy, sealed};
 use crate::verdict::Violation;
 
 /// The shortest `pingId` with 64 random bits. Its alphabet has 66 characters.
@@ -30,8 +34,9 @@ pub struct TrafficChecker {
     /// Whether it knows every datagram since the start of the node. Otherwise it reports only what
     /// no unknown datagram can explain.
     is_complete: bool,
-    /// Probes that the node received and has not answered.
-    unanswered: Vec<(SocketAddr, Value)>,
+    received_probes: ReceivedProbes,
+    /// The PINGs of version 0 that the node has not answered, each after its source.
+    legacy_pings: Vec<(SocketAddr, Value)>,
     /// Source and `pingId` of messages that it must reject, and the requirement that demands it.
     rejected: BTreeMap<(SocketAddr, String), &'static str>,
     /// The `pingId`s of probes that had a `run` and came from another source than their `address`,
@@ -151,9 +156,11 @@ impl TrafficChecker {
                 let sender = sender.unwrap_or(from);
                 self.named.extend(more.map(|digit| (sender, format!("{prefix}{digit}"))));
             }
-            (Some("PING" | "GOSSIP"), Some(_)) if !self.has_left => {
-                self.unanswered.push((from, message.clone()))
+            _ if self.has_left => {}
+            (Some("PING"), Some(_)) if message["protocolVersion"] == 0 => {
+                self.legacy_pings.push((from, message.clone()));
             }
+            (Some("PING" | "GOSSIP"), Some(id)) => self.received_probes.add(id, from, message),
             _ => {}
         }
     }
@@ -172,7 +179,8 @@ impl TrafficChecker {
         if let Some(judged) = self.legacy_answer(to, datagram)? {
             return Ok(judged);
         }
-        let judged = check_datagram(datagram, &self.sender, wall)?;
+        let judged = check_datagram(datagram, &self.sender, wall)
+            .inspect_err(|_| self.note_faulty_probe(to, datagram))?;
         // Its first message shows when it started.
         if self.sender.updated.is_none() {
             self.sender.updated = judged.message["updated"].as_u64();
@@ -224,7 +232,8 @@ impl TrafficChecker {
     /// # Errors
     /// The first probe without an answer.
     pub fn settled(&mut self) -> Result<(), Violation> {
-        match std::mem::take(&mut self.unanswered).first() {
+        let legacy_ping = self.legacy_pings.drain(..).next();
+        match self.received_probes.take_unanswered().or(legacy_ping) {
             None => Ok(()),
             Some((from, probe)) => {
                 let rule =
@@ -236,62 +245,35 @@ impl TrafficChecker {
         }
     }
 
+    /// A peer answers a probe even if it has read the probe too late for its `timestamp`. That peer
+    /// is then a member, so what the node sends to it must not count as further violations.
+    fn note_faulty_probe(&mut self, to: SocketAddr, datagram: &[u8]) {
+        let decoded = decode(&sealed::readable(datagram));
+        let probe = decoded.message().filter(|message| message["type"] != "PONG");
+        let id = probe.and_then(|probe| probe["data"]["pingId"].as_str());
+        self.probes.extend(id.map(|id| (id.to_owned(), to)));
+    }
+
     /// MGP1-LIV-001 and MGP1-LIV-002.
     fn check_answer(&mut self, to: SocketAddr, id: &str, data: &Value) -> Result<(), Violation> {
-        // Behind NAT, a member gets a long answer at its own address (MGP1-NET-003).
-        let is_long = !data["heartbeats"].is_null() || !data["localData"].is_null();
-        let answers = |(from, probe): &(SocketAddr, Value)| {
-            let is_home = || is_long && probe["address"] == to.to_string();
-            probe["data"]["pingId"] == id && (*from == to || is_home())
-        };
-        let is_through_nat = self.through_nat.contains(&(id.to_owned(), to.to_string()));
-        // Probes with the same `pingId` can be answered in any order.
-        let fits = |it: &(SocketAddr, Value)| answers(it) && (it.1["type"] == "GOSSIP") == is_long;
-        let place = self.unanswered.iter().position(fits);
-        let Some(place) = place.or_else(|| self.unanswered.iter().position(answers)) else {
-            let (requirement, expected) = match self.rejected.get(&(to, id.to_owned())) {
-                Some(requirement) => (*requirement, "no answer to a message that must be rejected"),
-                // A capture can lack the probe, or the second copy of a duplicated probe.
-                None if !self.is_complete => return Ok(()),
-                None if is_through_nat => {
-                    ("MGP1-NET-003", "one PONG without heartbeats, to the source of the probe")
-                }
-                None => ("MGP1-LIV-001", "one PONG for each probe, to its source"),
-            };
-            let actual = format!("a PONG with the pingId {id:?} to {to}");
-            return Err(Violation::new(requirement, expected, actual));
-        };
-        let (_, probe) = self.unanswered.remove(place);
         // A capture can show the destination after NAT has translated it.
-        let is_through_nat = self.is_complete && is_through_nat;
-        if is_long && is_through_nat && probe["address"] != to.to_string() {
-            let expected = "a PONG with heartbeats or entries to go to the member's address";
-            return Err(Violation::new("MGP1-NET-003", expected, format!("it went to {to}")));
+        let is_through_nat =
+            self.is_complete && self.through_nat.contains(&(id.to_owned(), to.to_string()));
+        let is_to_member = self.answered.contains(&to) || !self.is_complete;
+        let answer = Answer { to, data: data.clone(), is_to_member, is_through_nat };
+        if let Some(result) = self.received_probes.answer(id, answer) {
+            return result;
         }
-        let is_member = self.answered.contains(&to) || !self.is_complete;
-        let is_full = probe["type"] == "GOSSIP" && is_member;
-        for name in ["heartbeats", "localData"] {
-            if !is_full && !data[name].is_null() {
-                let expected =
-                    format!("no {name} in the answer to a PING or to a host that is not a member");
-                return Err(Violation::new("MGP1-LIV-002", expected, data[name].to_string()));
+        let (requirement, expected) = match self.rejected.get(&(to, id.to_owned())) {
+            Some(requirement) => (*requirement, "no answer to a message that must be rejected"),
+            // A capture can lack the probe, or the second copy of a duplicated probe.
+            None if !self.is_complete => return Ok(()),
+            None if is_through_nat => {
+                ("MGP1-NET-003", "one PONG without heartbeats, to the source of the probe")
             }
-        }
-        for (address, age) in data["heartbeats"].as_object().into_iter().flatten() {
-            let known_age = probe["data"]["heartbeats"].get(address).and_then(Value::as_u64);
-            if let Some(known_age) = known_age
-                && Some(known_age) <= age.as_u64()
-            {
-                let expected = "only heartbeats that the probe lacks or has older, that is, with a \
-                    greater number, whatever its time in transit";
-                return Err(Violation::new(
-                    "MGP1-LIV-002",
-                    expected,
-                    format!("{address}: {age}; the probe had {known_age}"),
-                ));
-            }
-        }
-        Ok(())
+            None => ("MGP1-LIV-001", "one PONG for each probe, to its source"),
+        };
+        Err(Violation::new(requirement, expected, format!("a PONG with the pingId {id:?} to {to}")))
     }
 
     /// MGP1-DIS-004. One broadcast can take several datagrams and some time. Only an entry that
@@ -379,17 +361,23 @@ impl TrafficChecker {
         to: SocketAddr,
         datagram: &[u8],
     ) -> Result<Option<Judged>, Violation> {
-        let is_legacy_probe =
-            |(from, probe): &(SocketAddr, Value)| *from == to && probe["protocolVersion"] == 0;
-        let Some(place) = self.unanswered.iter().position(is_legacy_probe) else {
+        let pings = self.legacy_pings.iter().enumerate().filter(|(_, (from, _))| *from == to);
+        let results = pings.map(|(place, (_, ping))| {
+            (place, legacy::check_answer(datagram, ping, self.sender.id.as_deref()))
+        });
+        // The node may answer the PINGs of one source in any order.
+        let Some((place, result)) = results.min_by_key(|(_, result)| result.is_err()) else {
             return Ok(None);
         };
-        let (_, probe) = self.unanswered.remove(place);
-        let message = legacy::check_answer(datagram, &probe, self.sender.id.as_deref()).map_err(
-            |expected| {
-                Violation::new("MGP1-LEG-005", expected, super::datagram::beginning(datagram))
-            },
-        )?;
+        // A message for a version 1 node at the same address can come before the answer.
+        let id = &self.legacy_pings[place].1["data"]["pingId"];
+        if decode(datagram).message().is_some_and(|message| message["data"]["pingId"] != *id) {
+            return Ok(None);
+        }
+        self.legacy_pings.remove(place);
+        let message = result.map_err(|expected| {
+            Violation::new("MGP1-LEG-005", expected, super::datagram::beginning(datagram))
+        })?;
         let frame = frame::text_of(datagram).expect("it was decoded").0;
         Ok(Some(Judged { frame, message, extensions: Extensions::default(), advice: None }))
     }
@@ -406,4 +394,145 @@ pub fn varying_bits(texts: &[&str]) -> f64 {
     let length = texts.iter().map(|text| text.len()).max().unwrap_or(0);
     let at = |place: usize| texts.iter().map(|text| text.as_bytes().get(place)).collect();
     (0..length).map(at).map(|seen: BTreeSet<_>| (seen.len() as f64).log2()).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::spec::message::{envelope, with};
+
+    const NODE: u16 = 9000;
+    const MEMBER: u16 = 9001;
+    const STRANGER: u16 = 9002;
+
+    fn address(port: u16) -> SocketAddr {
+        ([127, 0, 0, 1], port).into()
+    }
+
+    fn message(kind: &str, sender: u16, data: Value) -> Value {
+        envelope(kind, "n", address(sender), 1, 1, data)
+    }
+
+    fn receive(checker: &mut TrafficChecker, from: u16, message: &Value) {
+        checker.received(address(from), message.to_string().as_bytes(), 1);
+    }
+
+    /// Returns the requirement that the message violates.
+    fn send(checker: &mut TrafficChecker, to: u16, message: &Value) -> Option<&'static str> {
+        let result = checker.sent(address(to), message.to_string().as_bytes(), 1, None);
+        result.err().map(|violation| violation.requirement.as_str())
+    }
+
+    fn node_with_a_member() -> TrafficChecker {
+        let mut checker = TrafficChecker::new(Sender::default(), [], 1_000, true);
+        let data = json!({"pingId": "first-question"});
+        assert_eq!(send(&mut checker, MEMBER, &message("PING", NODE, data.clone())), None);
+        receive(&mut checker, MEMBER, &message("PONG", MEMBER, data));
+        checker
+    }
+
+    /// A GOSSIP in the member's name, and a PONG. Null leaves the heartbeats out.
+    fn gossip(heartbeats: Value) -> Value {
+        message("GOSSIP", MEMBER, json!({"pingId": "q", "heartbeats": heartbeats}))
+    }
+
+    fn pong(heartbeats: Value) -> Value {
+        message("PONG", NODE, json!({"pingId": "q", "heartbeats": heartbeats}))
+    }
+
+    /// Checks that the answers pass in both orders, whichever probe came first, and only once.
+    fn assert_any_order(probes: [(u16, Value); 2], answers: [(u16, Value); 2]) {
+        for (first_probe, first_answer) in [(0, 0), (0, 1), (1, 0), (1, 1)] {
+            let mut checker = node_with_a_member();
+            for (from, probe) in [&probes[first_probe], &probes[1 - first_probe]] {
+                receive(&mut checker, *from, probe);
+            }
+            for (to, answer) in [&answers[first_answer], &answers[1 - first_answer]] {
+                assert_eq!(send(&mut checker, *to, answer), None, "{first_probe} {first_answer}");
+            }
+            assert_eq!(checker.clone().settled(), Ok(()));
+            assert!(send(&mut checker, answers[0].0, &answers[0].1).is_some());
+        }
+    }
+
+    #[test]
+    fn the_probe_of_a_member_may_overtake_a_forged_copy() {
+        assert_any_order(
+            [(STRANGER, gossip(Value::Null)), (MEMBER, gossip(Value::Null))],
+            [(STRANGER, pong(Value::Null)), (MEMBER, pong(json!({})))],
+        );
+    }
+
+    #[test]
+    fn a_member_may_get_the_long_answer_for_its_probe_through_nat_and_a_short_one_for_its_own() {
+        let through_nat = with(gossip(Value::Null), "run", json!("run-of-the-member"));
+        assert_any_order(
+            [(STRANGER, through_nat), (MEMBER, gossip(Value::Null))],
+            [(MEMBER, pong(json!({}))), (MEMBER, pong(Value::Null))],
+        );
+    }
+
+    #[test]
+    fn probes_that_differ_only_in_their_heartbeats_may_be_answered_in_any_order() {
+        assert_any_order(
+            [(MEMBER, gossip(json!({"127.0.0.1:7": 1}))), (MEMBER, gossip(json!({})))],
+            [(MEMBER, pong(json!({}))), (MEMBER, pong(json!({"127.0.0.1:7": 2})))],
+        );
+    }
+
+    #[test]
+    fn two_long_answers_need_two_gossips() {
+        let mut checker = node_with_a_member();
+        receive(&mut checker, MEMBER, &gossip(Value::Null));
+        receive(&mut checker, MEMBER, &message("PING", MEMBER, json!({"pingId": "q"})));
+        let results = [(); 2].map(|()| send(&mut checker, MEMBER, &pong(json!({}))));
+        assert_eq!(results, [None, Some("MGP1-LIV-002")]);
+    }
+
+    fn legacy(kind: &str, id: &str) -> Value {
+        json!({"type": kind, "senderId": "n", "messageId": "m", "timestamp": 1, "data": {"pingId": id}})
+    }
+
+    #[test]
+    fn pings_of_version_0_may_be_answered_in_any_order() {
+        assert_any_order(
+            [(STRANGER, legacy("PING", "a")), (STRANGER, legacy("PING", "b"))],
+            [(STRANGER, legacy("PONG", "a")), (STRANGER, legacy("PONG", "b"))],
+        );
+        assert_any_order(
+            [(MEMBER, legacy("PING", "a")), (MEMBER, gossip(Value::Null))],
+            [(MEMBER, legacy("PONG", "a")), (MEMBER, pong(json!({})))],
+        );
+    }
+
+    #[test]
+    fn a_ping_of_version_0_must_not_be_answered_in_version_1() {
+        let mut checker = node_with_a_member();
+        receive(&mut checker, STRANGER, &legacy("PING", "q"));
+        assert_eq!(send(&mut checker, STRANGER, &pong(Value::Null)), Some("MGP1-LEG-005"));
+    }
+
+    #[test]
+    fn a_probe_that_a_peer_reads_late_causes_no_certain_violation() {
+        let mut checker = TrafficChecker::new(Sender::default(), [], 1_000, false);
+        let data = json!({"pingId": "first-question"});
+        let ping = message("PING", NODE, data.clone()).to_string();
+        let late = checker.sent(address(MEMBER), ping.as_bytes(), 1, Some(20_000..=30_000));
+        assert!(!late.unwrap_err().is_certain());
+        receive(&mut checker, MEMBER, &message("PONG", MEMBER, data));
+        assert_eq!(send(&mut checker, MEMBER, &message("GOSSIP", NODE, json!({}))), None);
+    }
+
+    #[test]
+    fn a_sealed_datagram_that_a_peer_reads_late_is_no_certain_violation() {
+        let keyring = crate::Keyring::read(&sealed::key_line(0));
+        let mut checker =
+            TrafficChecker::new(Sender { keyring, ..Sender::default() }, [], 0, false);
+        let ping = message("PING", NODE, json!({"pingId": "first-question"})).to_string();
+        let ping = sealed::own_key(0).seal(ping.as_bytes(), 1);
+        let late = checker.sent(address(MEMBER), &ping, 1, Some(20_000..=30_000));
+        assert!(!late.unwrap_err().is_certain());
+    }
 }

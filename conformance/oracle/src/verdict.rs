@@ -114,9 +114,12 @@ impl Violation {
             || !self.requirement.requirement().keyword.is_absolute()
     }
 
-    /// Whether the datagrams prove the violation, however late they were sent or read.
+    /// Whether the datagrams prove the violation, however late and in whatever order they were
+    /// handled or read.
     pub fn is_certain(&self) -> bool {
-        let timed = ["MGP1-DIS-004", "MGP1-DIS-005", "MGP1-DIS-006", "MGP1-ENV-001"];
+        // The last two include the time in an envelope or a seal.
+        let timed =
+            ["MGP1-DIS-004", "MGP1-DIS-005", "MGP1-DIS-006", "MGP1-ENV-001", "MGP1-SEA-001"];
         !timed.contains(&self.requirement.as_str())
     }
 }
