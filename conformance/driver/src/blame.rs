@@ -1,59 +1,102 @@
-//! Traces an invalid entry that a node sent back to the datagram from which the node accepted it.
+//! Traces an invalid entry or field that a node sent back to the datagram from which the node
+//! accepted it.
 
 use serde_json::Value;
 
-use crate::oracle::reasons::REASONS;
+use crate::oracle::pattern::short;
+use crate::oracle::reasons::requirement_of;
 use crate::oracle::{self, Decoded, frame, sealed};
-use crate::verdict::{LoggedDatagram, Violation};
+use crate::verdict::{Direction, LoggedDatagram, Violation};
 
-/// The requirement that the oracle names for any invalid entry that a node sends.
-const INVALID_WRITE: &str = "MGP1-STO-005";
+// A name from earlier releases.
+#[doc(hidden)]
+pub use self::has_invalid_part as has_invalid_entry;
 
-/// An entry that receivers must skip.
-#[derive(PartialEq)]
-struct InvalidEntry {
-    key: String,
-    timestamp: Value,
+/// The fields of a request that its reply repeats.
+const REPEATED_FIELDS: [&str; 2] = ["pingId", "prefix"];
+
+/// A part of a datagram that receivers must not accept, and that a node can send again.
+struct InvalidPart {
     reason: String,
+    /// The entry's key, or `None` for a field of `data`.
+    key: Option<String>,
+    value: Value,
 }
 
-/// If the node only passed on an invalid entry that is in one of the `received` datagrams, blames
-/// the requirement to skip that entry. Returns any other violation unchanged.
+impl InvalidPart {
+    /// A node may write an entry in another form, for example without its unknown fields.
+    fn is_same(&self, other: &Self) -> bool {
+        let is_same_value = match self.key {
+            Some(_) => self.value["timestamp"] == other.value["timestamp"],
+            None => self.value == other.value,
+        };
+        (&self.reason, &self.key) == (&other.reason, &other.key) && is_same_value
+    }
+}
+
+/// If the node only repeated an invalid entry or field of one of the `received` datagrams, blames
+/// the requirement to skip or reject it. That datagram is then the first of the evidence. Returns
+/// any other violation unchanged.
 pub fn blame_acceptance(violation: Violation, received: &[LoggedDatagram]) -> Violation {
-    let sent = violation.evidence.first().filter(|_| violation.requirement == INVALID_WRITE);
+    let sent = violation.evidence.first().filter(|it| it.direction == Direction::Sent);
     sent.and_then(|sent| acceptance(sent, received)).unwrap_or(violation)
 }
 
 fn acceptance(sent: &LoggedDatagram, received: &[LoggedDatagram]) -> Option<Violation> {
-    let entry = invalid_entries(&sent.bytes).into_iter().next()?;
-    let source = received.iter().rfind(|it| invalid_entries(&it.bytes).contains(&entry))?;
-    let (reason, requirement) = REASONS.iter().find(|(reason, _)| *reason == entry.reason)?;
-    let expected = format!("the received entry {:?} to be skipped with {reason}", entry.key);
-    let violation = Violation::new(requirement, expected, "the node stored it and passed it on");
+    let repeated = invalid_parts(&sent.bytes).into_iter().next()?;
+    let (source, InvalidPart { reason, key, value }) =
+        received.iter().rev().find_map(|source| {
+            Some((
+                source,
+                invalid_parts(&source.bytes).into_iter().find(|it| it.is_same(&repeated))?,
+            ))
+        })?;
+    // A report shows only the beginning of a datagram, which need not have the invalid part.
+    let value = short(&value);
+    let (expected, actual) = match key {
+        Some(key) => (
+            format!("the received entry {key:?}: {value} to be skipped with {reason}"),
+            "the node stored it and passed it on",
+        ),
+        None => (
+            format!("a request with the invalid value {value} to be rejected with {reason}"),
+            "a reply that repeats this value",
+        ),
+    };
+    let violation = Violation::new(requirement_of(&reason)?, expected, actual);
     Some(Violation { evidence: vec![source.clone(), sent.clone()], ..violation })
 }
 
-/// Returns whether a datagram has an entry that receivers must skip.
-pub fn has_invalid_entry(datagram: &[u8]) -> bool {
-    !invalid_entries(datagram).is_empty()
+/// Returns whether [`blame_acceptance`] can trace a violation back to this datagram.
+pub fn has_invalid_part(datagram: &[u8]) -> bool {
+    !invalid_parts(datagram).is_empty()
 }
 
-fn invalid_entries(datagram: &[u8]) -> Vec<InvalidEntry> {
+fn invalid_parts(datagram: &[u8]) -> Vec<InvalidPart> {
     let datagram = sealed::readable(datagram);
-    let skipped = match oracle::decode(&datagram) {
-        Decoded::Accepted { skipped, .. } if !skipped.is_empty() => skipped,
-        _ => return Vec::new(),
+    // The decoded message lacks the invalid parts.
+    let data = || {
+        let text = frame::text_of(&datagram).map(|(_, text)| text).unwrap_or_default();
+        serde_json::from_slice::<Value>(&text).unwrap_or_default()["data"].clone()
     };
-    // The decoded message lacks the skipped entries.
-    let text = frame::text_of(&datagram).map(|(_, text)| text).unwrap_or_default();
-    let message: Value = serde_json::from_slice(&text).unwrap_or_default();
-    let entry = |item: &Value| {
-        let (key, reason) =
-            (item["name"].as_str()?.to_owned(), item["reason"].as_str()?.to_owned());
-        let timestamp = message["data"]["localData"].get(&key)?["timestamp"].clone();
-        Some(InvalidEntry { key, timestamp, reason })
-    };
-    skipped.iter().filter_map(entry).collect()
+    match oracle::decode(&datagram) {
+        Decoded::Accepted { skipped, .. } if skipped.is_empty() => Vec::new(),
+        Decoded::Accepted { skipped, .. } => {
+            let data = data();
+            let entry = |item: &Value| {
+                let (key, reason) = (item["name"].as_str()?, item["reason"].as_str()?.to_owned());
+                let value = data["localData"].get(key)?.clone();
+                Some(InvalidPart { reason, key: Some(key.to_owned()), value })
+            };
+            skipped.iter().filter_map(entry).collect()
+        }
+        Decoded::Rejected { reason } => {
+            let field = reason.strip_prefix("body.").filter(|it| REPEATED_FIELDS.contains(it));
+            let value = field.and_then(|field| data().get(field).cloned());
+            let part = |value| InvalidPart { reason: reason.to_owned(), key: None, value };
+            value.map(part).into_iter().collect()
+        }
+    }
 }
 
 #[cfg(test)]
@@ -62,23 +105,36 @@ mod tests {
 
     use super::*;
     use crate::spec::message::{entry, envelope};
-    use crate::verdict::Direction;
 
-    fn with_long_key(direction: Direction, timestamp: u64) -> LoggedDatagram {
-        let data = json!({"localData": {"é".repeat(129): entry(json!(1), timestamp, "p1")}});
-        let message = envelope("GOSSIP", "n", ([127, 0, 0, 1], 1).into(), 1, 1, data);
+    fn logged(direction: Direction, kind: &str, data: Value) -> LoggedDatagram {
+        let message = envelope(kind, "n", ([127, 0, 0, 1], 1).into(), 1, 1, data);
         LoggedDatagram { at_ms: 0, direction, peer: None, bytes: message.to_string().into_bytes() }
+    }
+
+    /// Checks that only the source of `invalid` gets the blame, and returns that violation.
+    fn blamed(kind: &str, invalid: Value, unrelated: Value) -> Violation {
+        let sent = logged(Direction::Sent, kind, invalid.clone());
+        let found = oracle::check_datagram(&sent.bytes, &oracle::Sender::default(), None);
+        let found = Violation { evidence: vec![sent.clone()], ..found.unwrap_err() };
+        let unrelated = [logged(Direction::Received, kind, unrelated)];
+        assert_eq!(blame_acceptance(found.clone(), &unrelated), found);
+        let source = logged(Direction::Received, kind, invalid);
+        let blamed = blame_acceptance(found, std::slice::from_ref(&source));
+        assert_eq!(blamed.evidence, [source, sent]);
+        blamed
     }
 
     #[test]
     fn a_node_that_passes_on_an_invalid_entry_is_blamed_for_accepting_it() {
-        let (source, sent) =
-            (with_long_key(Direction::Received, 7), with_long_key(Direction::Sent, 7));
-        let found =
-            Violation { evidence: vec![sent.clone()], ..Violation::new(INVALID_WRITE, "", "") };
-        let unrelated = [with_long_key(Direction::Received, 8)];
-        assert_eq!(blame_acceptance(found.clone(), &unrelated), found);
-        let blamed = blame_acceptance(found, std::slice::from_ref(&source));
-        assert_eq!((&*blamed.requirement, blamed.evidence), ("MGP1-STO-001", vec![source, sent]));
+        let data = |time| json!({"localData": {"k": entry(json!(1), time, "p1\n")}});
+        let blamed = blamed("GOSSIP", data(7), data(8));
+        assert_eq!(blamed.requirement, "MGP1-STO-002");
+        assert!(blamed.expected.contains(r#""sourceNode":"p1\n""#), "{}", blamed.expected);
+    }
+
+    #[test]
+    fn a_node_that_repeats_an_invalid_prefix_is_blamed_for_accepting_it() {
+        let blamed = blamed("SYNC", json!({"prefix": "a\n"}), json!({"prefix": "A"}));
+        assert_eq!(blamed.requirement, "MGP1-MSG-001");
     }
 }

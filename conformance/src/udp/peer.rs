@@ -395,6 +395,14 @@ impl UdpPeer {
         lock(&self.last_sent).clone()
     }
 
+    /// Names the vector in the last datagram from this peer, for a violation that the traffic
+    /// checker traces back to that datagram.
+    pub(crate) fn note_vector(&self, description: String) {
+        if let Some(datagram) = self.last_sent() {
+            self.shared.log.note_vector(&datagram, description);
+        }
+    }
+
     /// Sends a message of that type as JSON text.
     pub fn send(&self, kind: &str, data: Value) {
         // The message has the time of sending.

@@ -22,3 +22,5 @@ use conformance::{
     udp::{KEPT as _, Peer as _, Received as _, Testbed as _, Trial as _, Watches as _, push as _},
     verdict::Failure as _,
 };
+#[allow(unused_imports, reason = "the test is that this import compiles")]
+use conformance_driver::blame::has_invalid_entry as _;

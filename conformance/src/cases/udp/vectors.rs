@@ -468,7 +468,7 @@ impl<'a> VectorSender<'a> {
                     sent.insert(key, entry);
                 }
                 self.harness.in_any_order(|| self.member.send_entries(Value::Object(sent)));
-                gossips.extend(self.member.last_sent());
+                gossips.extend(SentVector::by(&self.member, vector).datagrams);
             }
         }
         self.member.settle();
@@ -525,14 +525,19 @@ struct SentVector<'t, D> {
 impl<'t, D> SentVector<'t, D> {
     /// Pairs a vector with the datagram that `peer` has just sent for it.
     fn by(peer: &UdpPeer, vector: &'t Vector<D>) -> Self {
-        Self { vector, datagrams: Vec::from_iter(peer.last_sent()) }
+        let sent = Self { vector, datagrams: Vec::from_iter(peer.last_sent()) };
+        peer.note_vector(sent.description());
+        sent
+    }
+
+    fn description(&self) -> String {
+        format!("vector {}: a node that {}", self.vector.id, self.vector.fault)
     }
 
     /// Begins an assertion about the requirement of the vector.
     fn expect(&self, expected: &str) -> Expectation<'_> {
-        let Vector { id, fault, requirements, .. } = self.vector;
-        let expected = format!("{expected} (vector {id}: a node that {fault})");
-        expect(&requirements[0], expected).showing(&self.datagrams)
+        let expected = format!("{expected} ({})", self.description());
+        expect(&self.vector.requirements[0], expected).showing(&self.datagrams)
     }
 
     fn check_entry(
