@@ -42,7 +42,8 @@ use crate::udp::timeline::{Script, playable};
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
 
 /// Returns all cases in the order in which a report lists their failures. The cases that many other
-/// cases rely on come first, and then the slowest cases, so that they start early.
+/// cases rely on come first, and then the slowest cases, so that they start early. The last cases
+/// must tolerate a sudden load, because `cargo test` starts its CPU-bound cases while they run.
 pub(super) fn cases(seed: Seed) -> Vec<Case> {
     [
         basic_messages::cases(),
@@ -64,12 +65,12 @@ pub(super) fn cases(seed: Seed) -> Vec<Case> {
         vectors::cases(),
         legacy::cases(),
         edges::cases(),
+        takeovers::cases(),
+        contents::cases(seed),
         recovery::cases(),
         networks::cases(seed),
         leases::cases(),
         operations::cases(seed),
-        takeovers::cases(),
-        contents::cases(seed),
         ipv6::cases(),
         timelines(),
     ]
