@@ -9,7 +9,9 @@
 //! 2. The peer waits for [`HANDLING_TIME`], in which the node finishes its work on those datagrams.
 //!
 //! Nothing shows that a node has finished ignoring a datagram, so a check that an input has no
-//! effect has to rely on that time. A check for an effect repeats its read until a deadline.
+//! effect has to rely on that time. A check for an effect repeats its read until a deadline, because
+//! a runtime that compiles code or loads a library on first use takes much longer. For the same
+//! reason, a case waits for the effect of an input before it sends another that must not overtake it.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -21,6 +23,9 @@ use crate::lock;
 
 /// How long a node may work on a datagram that it has read, on an idle machine.
 pub(super) const HANDLING_TIME: Duration = Duration::from_millis(20);
+
+/// The shortest deadline for the effect of an input, on an idle machine.
+pub(super) const EFFECT_TIME: Duration = Duration::from_millis(500);
 
 /// The start of the `pingId` of every barrier.
 pub(super) const BARRIER_PREFIX: &str = "barrier-";

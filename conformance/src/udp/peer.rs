@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::order::{BARRIER_PREFIX, InputOrder, barrier_address};
+use super::order::{BARRIER_PREFIX, EFFECT_TIME, InputOrder, barrier_address};
 use super::{DatagramLog, Node, Timeout};
 use crate::checks::{Evidence, expect};
 use crate::lock;
@@ -275,14 +275,15 @@ impl UdpPeer {
         }
     }
 
-    /// Repeats a read until its result is as wanted, for a quarter of the timeout. Returns the last
-    /// result. The first read waits for the earlier inputs, so the wanted state may be the old one.
+    /// Repeats a read until its result is as wanted, or until the deadline for an effect. Returns
+    /// the last result. The first read waits for the earlier inputs, so the wanted state may be the
+    /// old one.
     pub(crate) fn read_until<T>(
         &self,
         read: impl Fn() -> Result<T, CaseError>,
         is_wanted: impl Fn(&T) -> bool,
     ) -> Result<T, CaseError> {
-        let timeout = Timeout::after(self.timeout / 4);
+        let timeout = Timeout::after(EFFECT_TIME.max(self.timeout / 4));
         loop {
             let result = read()?;
             if is_wanted(&result) || timeout.is_over() {

@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use rand::RngExt;
 use serde_json::{Value, json};
 
+use super::sync::hold;
 use super::{Case, declare};
 use crate::cases::seed::Seed;
 use crate::checks::expect;
@@ -159,13 +160,17 @@ impl RecentEntries<'_> {
     /// Sends an entry in a message of this type, and checks that an answer and a probe repeat it.
     fn check_is_repeated(&self, kind: &str, key: &str, entry: Value) -> Result<(), CaseError> {
         self.wait_until_nothing_is_recent()?;
-        let (member, sent) = (&self.member, wall_ms());
+        let member = &self.member;
         let mut data = json!({"localData": {key: entry}});
         if kind == "SYNC" {
             data["prefix"] = json!("");
         }
-        member.send(kind, data);
-        let (datagram, answer) = (member.last_sent(), member.heartbeats()?);
+        let mut sent = 0;
+        let datagram = hold(member, key, || {
+            sent = wall_ms();
+            member.send(kind, data.clone());
+        })?;
+        let answer = member.heartbeats()?;
         let probe = member.wait_since(member.mark(), |it| it.kind() == "GOSSIP" && it.is_probe());
         let probe = expect("MGP1-DIS-001", "a GOSSIP every gossipInterval").some(probe, "none")?;
         for (requirement, message) in [("MGP1-LIV-002", &answer), ("MGP1-DIS-002", &probe)] {
@@ -185,7 +190,7 @@ impl RecentEntries<'_> {
         let (member, sent) = (&self.member, wall_ms());
         let small = entry(json!(1), first["timestamp"].as_u64().unwrap_or(sent), "w");
         for (key, entry) in [("a", first), ("b", small), ("c", last)] {
-            member.send_entries(json!({key: entry}));
+            hold(member, key, || member.send_entries(json!({key: entry})))?;
         }
         let answer = member.heartbeats()?;
         let has_entry = self.has_any(&answer, sent, &["b", "a", "c"])?;

@@ -222,7 +222,10 @@ fn check_heartbeats_are_complete(
 }
 
 fn check_recent_entries(peers: &[UdpPeer], written: u64, times: Timing) -> Result<(), CaseError> {
-    let (recipients, gossips) = gossips_since(peers, written);
+    // The entries are recent from some time between `written` and the first message that has them.
+    let messages = peers.iter().flat_map(|peer| peer.received_since(0));
+    let stored = messages.filter(|it| it.entry("recent-1").is_some()).map(|it| it.sent()).min();
+    let (recipients, gossips) = gossips_since(peers, written.max(stored.unwrap_or_default()));
     for (peer, gossip) in recipients.iter().zip(&gossips) {
         let age = gossip.sent() - written;
         if (times.gossip_interval / 2..5 * times.gossip_interval / 2).contains(&age) {

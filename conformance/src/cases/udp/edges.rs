@@ -61,12 +61,9 @@ fn heartbeat_units() -> Case {
         let earliest = wall_ms() - 500;
         let answer =
             watcher.probe("GOSSIP", json!({"heartbeats": {quiet.address().to_string(): 5}}))?;
-        check_heartbeat(
-            "MGP1-LIV-008",
-            &watcher.heartbeats()?,
-            &quiet,
-            &(earliest..=answer.sent() - 500),
-        )
+        let heard = earliest..=answer.sent() - 500;
+        let check = |it: &ReceivedDatagram| check_heartbeat("MGP1-LIV-008", it, &quiet, &heard);
+        check(&watcher.read_until(|| watcher.heartbeats(), |it| check(it).is_ok())?)
     })
 }
 
@@ -207,7 +204,11 @@ fn digests_in_requests() -> Case {
         expect("MGP1-STO-006", "the entry with the greater timestamp")
             .that(is_replaced, "the older one")?;
         let wanted = json!({&path(KEY)[..1]: digest(&last)});
-        let request = next_request(harness, &member, node.timing.sync_interval);
+        // A repeated request may still have the digests of its first copy (chapter 14).
+        let request = member.read_until(
+            || Ok(next_request(harness, &member, node.timing.sync_interval)),
+            |request| request.as_ref().is_some_and(|it| *it.get("data/digests") == wanted),
+        )?;
         let digests = request.as_ref().map(|request| request.get("data/digests"));
         let actual = digests.map_or("no valid request".to_owned(), Value::to_string);
         expect("MGP1-SYN-001", format!("a request with the digests {wanted}"))

@@ -19,10 +19,14 @@ pub(super) fn cases() -> Vec<Case> {
     vec![another_partner(), endless_exchange(), next_requests(), only_requests()]
 }
 
-/// Returns a key whose path begins with this short prefix.
+/// Returns keys whose paths begin with this short prefix.
+fn keys_below(prefix: &str) -> impl Iterator<Item = String> {
+    let keys = (0..1_000_000).map(|number| format!("key-{number}"));
+    keys.filter(move |key| path(key).starts_with(prefix))
+}
+
 fn key_below(prefix: &str) -> String {
-    let mut keys = (0..1_000_000).map(|number| format!("key-{number}"));
-    keys.find(|key| path(key).starts_with(prefix)).expect("a prefix of a few digits")
+    keys_below(prefix).next().expect("a prefix of a few digits")
 }
 
 fn prefix_of(request: &ReceivedDatagram) -> &str {
@@ -136,16 +140,29 @@ impl Exchange<'_> {
 
     /// Checks the next request, and returns its prefix.
     ///
-    /// A request that crossed the last response would look wrong. So this lets the response settle
-    /// first, and then takes a request that the node repeats because it still has no response.
+    /// A request that crossed the last response would look wrong. So this takes a request that the
+    /// node repeats because it still has no response, until the last response shows its effect.
     fn check_next_request(&self) -> Result<String, CaseError> {
-        self.partner.settle();
-        let request = self.partner.wait_since(self.partner.mark(), is_request);
-        let prefix = request.as_ref().map(prefix_of);
+        let next_request = || {
+            self.partner.settle();
+            Ok(self.partner.wait_since(self.partner.mark(), is_request))
+        };
+        let is_final = |request: &Option<ReceivedDatagram>| {
+            self.check_request(request.as_ref()).is_ok()
+                || wall_ms() + self.times.gossip_interval > self.next_exchange()
+        };
+        self.check_request(self.partner.read_until(next_request, is_final)?.as_ref())
+    }
+
+    /// From this time on, the node may start its next exchange although this one is still running.
+    fn next_exchange(&self) -> u64 {
+        self.started + self.times.sync_interval - self.times.gossip_interval
+    }
+
+    fn check_request(&self, request: Option<&ReceivedDatagram>) -> Result<String, CaseError> {
+        let prefix = request.map(prefix_of);
         let is_open = prefix.is_some_and(|prefix| self.open.contains(prefix));
-        // A node may start its next exchange while this exchange is still running.
-        let next_exchange = self.started + self.times.sync_interval - self.times.gossip_interval;
-        if !is_open && request.as_ref().is_some_and(|it| it.sent() > next_exchange) {
+        if !is_open && request.is_some_and(|it| it.sent() > self.next_exchange()) {
             return Err(CaseError::disturbed("an exchange that ends within syncInterval"));
         }
         let open = Vec::from_iter(&self.open);
@@ -154,7 +171,7 @@ impl Exchange<'_> {
         let request = expect("MGP1-SYN-005", expected)
             .showing(&self.last_response)
             .showing(&request)
-            .some(request.as_ref().filter(|_| is_open), actual)?;
+            .some(request.filter(|_| is_open), actual)?;
 
         let (prefix, digests) = (prefix_of(request), request.get("data/digests"));
         let wanted = Value::Object(self.loaded.digests(prefix));
@@ -268,13 +285,13 @@ fn endless_exchange() -> Case {
         let first = first_request(harness, &partner, times)?;
         partner.send("SYNC", json!({"prefix": "", "more": "0"}));
 
-        // Each response has a new entry, so the node has to request the prefix "0" again. Later
-        // exchanges get no response, so they never reach that prefix.
-        let (key, limit) = (key_below("0"), 10 * times.sync_interval);
+        // Each response has a new key, so the node has to request the prefix "0" again, even if one
+        // response overtakes another. Later exchanges get no response, so they never reach "0".
+        let (mut keys, limit) = (keys_below("0"), 10 * times.sync_interval);
         let (mut responded, mut longest_pause) = (wall_ms(), wall_ms() - first.sent());
         while responded < first.sent() + limit + 6 * times.gossip_interval {
             harness.sleep_until(responded + times.gossip_interval / 2);
-            let entries = json!({&key: entry(json!(1), wall_ms(), "partner")});
+            let entries = json!({keys.next().unwrap_or_default(): entry(json!(1), responded, "w")});
             let response = json!({"prefix": "0", "localData": entries, "more": "f"});
             harness.in_any_order(|| partner.send("SYNC", response));
             longest_pause = longest_pause.max(wall_ms() - responded);
@@ -311,6 +328,8 @@ fn only_requests() -> Case {
         restarted.change(|behaviour| behaviour.updated += 1);
         left.stop_answering();
         left.send("MEMBERSHIP", json!({}));
+        // The request must not overtake this message. Other cases report a node that ignores it.
+        left.confirm(|| left.is_member(), |is_member| !is_member)?;
         let request = |prefix: &str| json!({"prefix": prefix, "digests": {}});
         // Each message has a prefix of its own, and this many responses at most.
         let messages = [

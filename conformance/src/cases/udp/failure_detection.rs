@@ -220,8 +220,9 @@ fn check_answering_member_stays(
         .showing(&present)
         .some(probe, "no probe")?;
     harness.join(&present)?;
+    let is_alive = watcher.read_until(|| watcher.sees_alive(&present), |is_alive| *is_alive)?;
     expect("MGP1-LIV-011", format!("a member that answers after {event} to stay ALIVE"))
-        .that(watcher.sees_alive(&present)?, "no heartbeat of it")
+        .that(is_alive, "no heartbeat of it")
 }
 
 fn check_silent_member_dies(

@@ -87,6 +87,19 @@ fn item_of(reader: &UdpPeer, agent: &Agent) -> Result<Option<LeaseItem>, CaseErr
     item_for(reader, &agent.id, &agent.id)
 }
 
+/// Reads the agent's item until it passes a check, because the node may still be working on an input.
+fn check_item(
+    reader: &UdpPeer,
+    agent: &Agent,
+    check: impl Fn(Option<LeaseItem>) -> Result<(), CaseError>,
+) -> Result<(), CaseError> {
+    check(reader.read_until(|| item_of(reader, agent), |item| check(*item).is_ok())?)
+}
+
+fn check_named_in_response(reader: &UdpPeer, agent: &Agent) -> Result<(), CaseError> {
+    check_item(reader, agent, |item| check_named(item, agent, "a SYNC response"))
+}
+
 fn shown(item: Option<LeaseItem>) -> String {
     item.map_or("no valid item for it".to_owned(), |item| format!("the item {item}"))
 }
@@ -110,7 +123,7 @@ fn live_writer() -> Case {
         let node = harness.start_node(NodeSettings::patient())?;
         let agent = Agent::join(harness, &node, json!(HOUR))?;
         let (peer, id) = (&agent.peer, &agent.id);
-        check_named(item_of(peer, &agent)?, &agent, "a SYNC response")?;
+        check_named_in_response(peer, &agent)?;
 
         // With keys, recent entries travel in a GOSSIP that looks like a broadcast (MGP1-SEA-002).
         let item = |message: &ReceivedDatagram| message.extensions.leases.get(id).copied();
@@ -148,7 +161,7 @@ fn countdown() -> Case {
         let times = node.timing;
         let long = Agent::join(harness, &node, json!(HOUR))?;
         let short = Agent::join(harness, &node, json!(3 * times.gossip_interval))?;
-        check_named(item_of(&reader, &long)?, &long, "a SYNC response")?;
+        check_named_in_response(&reader, &long)?;
         let left = wall_ms();
         long.leave();
         short.leave();
@@ -191,7 +204,7 @@ fn last_answer() -> Case {
         let (node, reader) = node_and_reader(harness)?;
         let agent = Agent::join(harness, &node, json!(HOUR))?;
         let gossip = with(agent.peer.message("GOSSIP", json!({})), "lease", json!(2 * HOUR));
-        check_named(item_of(&reader, &agent)?, &agent, "a SYNC response")?;
+        check_named_in_response(&reader, &agent)?;
         agent.peer.send_bytes(gossip.to_string().as_bytes());
         let item = item_of(&reader, &agent)?;
         expect("MGP1-LEA-001", "a `lease` in a GOSSIP to be ignored")
@@ -208,13 +221,14 @@ fn last_answer() -> Case {
                     .that(!is_rejected, "its sender is still not verified")?;
             }
             restarted?;
-            let item = item_of(&reader, &agent)?;
             let expected = format!(
                 "a lease of {} ms after an answer whose `lease` is {lease}",
                 wanted.unwrap_or(0)
             );
-            expect("MGP1-LEA-001", expected)
-                .that(item.map(|item| item.time) == wanted, shown(item))?;
+            check_item(&reader, &agent, |item| {
+                expect("MGP1-LEA-001", &expected)
+                    .that(item.map(|item| item.time) == wanted, shown(item))
+            })?;
         }
         Ok(())
     })
@@ -228,7 +242,7 @@ fn cutoff_after_restart() -> Case {
     case.over_udp(|harness| {
         let (node, reader) = node_and_reader(harness)?;
         let agent = Agent::join(harness, &node, json!(HOUR))?;
-        check_named(item_of(&reader, &agent)?, &agent, "a SYNC response")?;
+        check_named_in_response(&reader, &agent)?;
         let leaves_until = |is_done: fn(Option<LeaseItem>) -> bool| {
             agent.leave();
             let delay = Duration::from_millis(node.timing.verify_timeout);
@@ -255,11 +269,12 @@ fn cutoff_after_restart() -> Case {
         let updated = agent.restart(harness, json!(HOUR))?;
         // A second restart must not bring back what is hidden.
         for _ in 0..2 {
-            let item = item_of(&reader, &agent)?;
             let expected =
                 format!("the cutoff {updated} for a writer that returned after its lease");
-            expect("MGP1-LEA-002", expected)
-                .that(item.is_some_and(|item| item.cutoff == updated), shown(item))?;
+            check_item(&reader, &agent, |item| {
+                expect("MGP1-LEA-002", &expected)
+                    .that(item.is_some_and(|item| item.cutoff == updated), shown(item))
+            })?;
             agent.restart(harness, json!(HOUR))?;
         }
         Ok(())
@@ -275,14 +290,15 @@ fn new_address() -> Case {
     case.over_udp(|harness| {
         let (node, reader) = node_and_reader(harness)?;
         let agent = Agent::join(harness, &node, json!(HOUR))?;
-        check_named(item_of(&reader, &agent)?, &agent, "a SYNC response")?;
+        check_named_in_response(&reader, &agent)?;
         let moved = harness.peer(&agent.id, node.address)?;
         moved.change(|it| (it.updated, it.lease) = (it.updated + 1, json!(2 * HOUR)));
         harness.join(&moved)?;
         let check = |when: &str| {
-            let item = item_of(&reader, &agent)?;
+            let has_longest = |item: &Option<LeaseItem>| item.is_some_and(|it| it.time == 2 * HOUR);
+            let item = reader.read_until(|| item_of(&reader, &agent), has_longest)?;
             expect("MGP1-LEA-004", format!("the longest lease of the writer's id {when}"))
-                .that(item.is_some_and(|item| item.time == 2 * HOUR), shown(item))?;
+                .that(has_longest(&item), shown(item))?;
             expect("MGP1-LEA-002", format!("a cutoff of at most {} {when}", agent.started))
                 .that(item.is_some_and(|item| item.cutoff <= agent.started), shown(item))
         };

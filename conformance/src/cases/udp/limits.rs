@@ -128,9 +128,10 @@ fn check_greatest_paths_are_dropped(peer: &UdpPeer, pacer: &Pacer) -> Result<(),
         "of {all} entries with maxEntries {MAX_ENTRIES}, the {kept} whose keys have the least paths"
     );
     for (index, key) in keys.iter().enumerate() {
-        let is_held = peer.read(key)?.is_some();
+        let is_kept = index >= all - kept;
+        let is_held = peer.read_until(|| peer.read(key), |it| it.is_some() == is_kept)?.is_some();
         let actual = format!("it {} holds {key:?}", if is_held { "still" } else { "no longer" });
-        expect("MGP1-STO-012", &expected).that(is_held == (index >= all - kept), actual)?;
+        expect("MGP1-STO-012", &expected).that(is_held == is_kept, actual)?;
     }
     Ok(())
 }
@@ -142,10 +143,11 @@ fn check_oldest_tombstones_are_dropped(peer: &UdpPeer, pacer: &Pacer) -> Result<
     }
     pacer.wait_for_tick()?;
     for age in ages {
-        let is_held = peer.read(&format!("deleted-{age}"))?.is_some();
+        let (key, is_kept) = (format!("deleted-{age}"), age <= 3);
+        let is_held = peer.read_until(|| peer.read(&key), |it| it.is_some() == is_kept)?.is_some();
         let actual = if is_held { "an older one remains" } else { "a newer one is missing" };
         expect("MGP1-STO-013", "of 6 tombstones with maxTombstones 3, the newest 3")
-            .that(is_held == (age <= 3), actual)?;
+            .that(is_held == is_kept, actual)?;
     }
     Ok(())
 }

@@ -4,8 +4,9 @@
 //! the same time and share nodes, so each case needs its own peers and keys. Whatever a case is
 //! about, the [traffic checker](crate::oracle::TrafficChecker) also checks every datagram that the
 //! node sends. Peers keep their datagrams in order, even for a concurrent node, except within
-//! `in_any_order`. Check for an effect with `read_until`. Measure times with the timestamps in the
-//! node's messages, because a busy machine delays the suite too. If load spoils a measurement, return
+//! `in_any_order`. Check for an effect with `read_until`, and wait for that effect before you send
+//! anything that relies on it. Measure times with the timestamps in the node's messages, because a
+//! busy machine delays the suite too. If load spoils a measurement, return
 //! [`CaseError::Disturbed`](crate::verdict::CaseError::Disturbed) instead of trying again.
 
 mod basic_messages;

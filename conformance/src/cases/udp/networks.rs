@@ -138,14 +138,12 @@ fn behind_nat() -> Case {
         expect("MGP1-NET-002", expected).that(is_stored, "no entry")?;
 
         member.stop_answering();
-        // Datagrams can be lost. Waiting longer would let the member die of its silence.
-        let mut is_verified = true;
-        for _ in 0..3 {
-            if is_verified {
-                nat.send("MEMBERSHIP", json!({}));
-                is_verified = member.is_member()?;
-            }
-        }
+        // Datagrams can be lost. The member's own probes keep it from dying of its silence.
+        let leave = || {
+            nat.send("MEMBERSHIP", json!({}));
+            member.is_member()
+        };
+        let is_verified = member.read_until(leave, |is_verified| !is_verified)?;
         let expected = "a MEMBERSHIP message with the member's `run` to make it unverified";
         expect("MGP1-NET-002", expected)
             .that(!is_verified, "it still gets answers with `heartbeats`")

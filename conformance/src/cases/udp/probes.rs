@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::sync::hold;
 use super::{Case, declare};
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
@@ -48,8 +49,11 @@ fn check_answer_has_recent_entry(
     let interval = node.timing.gossip_interval;
     // With keys, entries follow the answers to a member only once per half interval (chapter 15).
     harness.sleep_until(wall_ms() + interval);
-    let written = wall_ms();
-    writer.send_entries(json!({"answered": entry(json!(1), written, "other")}));
+    let mut written = 0;
+    hold(writer, "answered", || {
+        written = wall_ms();
+        writer.send_entries(json!({"answered": entry(json!(1), written, "other")}));
+    })?;
     let answer = member.probe("GOSSIP", json!({}))?;
     let has_entry = member.has_entry(&answer, "answered");
     if !has_entry && answer.sent() > written + 2 * interval {

@@ -338,7 +338,8 @@ fn dropped_at_once() -> Case {
         hold(&sender, "marker", || sender.send_entries(marker.clone()))?;
         let broadcast = other.wait_since(0, |message| message.entry("marker").is_some());
         expect("MGP1-DIS-003", "a broadcast of a new entry").some(broadcast, "none")?;
-        let value = sender.read("replaced")?.filter(|held| held["deleted"] == false);
+        let value = || Ok(sender.read("replaced")?.filter(|held| held["deleted"] == false));
+        let value = sender.read_until(value, Option::is_none)?;
         expect("MGP1-REC-003", "a tombstone that is dropped at once to delete an older value")
             .none(value, |held| held.to_string())?;
         let relayed = other.received_since(0).into_iter().find(|it| it.entry("dropped").is_some());

@@ -263,6 +263,8 @@ fn time_window() -> Case {
             expect("MGP1-SEA-008", expected).some(answer, "none")?;
         }
         let is_logged = harness.wait_until(|| {
+            // A busy node may drop datagrams of hosts that are not members (chapter 14).
+            send_old_ping();
             let log = node.process().log_tail();
             Ok(mentions_seven_hours(log.strip_prefix(&earlier_log).unwrap_or(&log)))
         })?;
@@ -380,7 +382,7 @@ fn message_types() -> Case {
             .none(peer.read("plain-types")?, |entry| entry.to_string())?;
         // A plain answer makes no member.
         let newcomer = harness.silent_peer("plain-pong", node.address)?;
-        newcomer.send_probe("PING", json!({}));
+        newcomer.probe("PING", json!({}))?;
         let probe = newcomer.wait_since(0, ReceivedDatagram::is_probe);
         let probe = expect("MGP1-LIV-005", "a PING to a new sender after its PING")
             .some(probe, "no probe")?;
@@ -526,11 +528,16 @@ fn replayed_datagrams() -> Case {
         expect("MGP1-SEA-009", "an answer to the sealed PING when it first arrives")
             .some(peer.answer("replayed-ping").ok(), "none")?;
         // The replayed datagrams must not undo these later writes.
-        harness.join(&peer)?;
-        peer.send_entries(json!({
-            KEYS[0]: entry(json!(2), started + 2, "replayed"),
-            KEYS[1]: tombstone(started + 2, "replayed"),
-        }));
+        let write = || {
+            // The node ignores them if it handles the MEMBERSHIP message only just before.
+            harness.join(&peer)?;
+            peer.send_entries(json!({
+                KEYS[0]: entry(json!(2), started + 2, "replayed"),
+                KEYS[1]: tombstone(started + 2, "replayed"),
+            }));
+            peer.read(KEYS[0])
+        };
+        peer.read_until(write, |held| json!(held)["value"] == 2)?;
         let check = |when: &str| -> Result<(), CaseError> {
             harness.join(&peer)?;
             let (written, deleted) = (json!(peer.read(KEYS[0])?), json!(peer.read(KEYS[1])?));

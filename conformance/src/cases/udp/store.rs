@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
+use super::sync::hold;
 use super::vectors::HOUR;
 use super::{Case, declare};
 use crate::checks::expect;
@@ -35,7 +36,7 @@ fn expiry() -> Case {
         // A node may drop entries only in its next tick.
         harness.sleep_until(wall_ms() + 2 * interval);
         for key in KEYS {
-            let is_held = peer.read(key)?.is_some();
+            let is_held = peer.read_until(|| peer.read(key), Option::is_some)?.is_some();
             if !is_held && wall_ms() > expires {
                 return Err(CaseError::disturbed("a SYNC response before the entries expire"));
             }
@@ -138,7 +139,7 @@ impl<'a> Writer<'a> {
                 "an entry {key:?} with the value {value}, the sourceNode \"iut\", registered \
                  {registered} and the time of the start, as the command line says"
             );
-            self.check_now("MGP1-STO-008", &expected, key, |held| {
+            self.check_eventually("MGP1-STO-008", &expected, key, |held| {
                 held["value"] == value
                     && held["registered"] == registered
                     && held["sourceNode"] == "iut"
@@ -183,7 +184,7 @@ impl<'a> Writer<'a> {
     fn check_only_holder_deletes(&self) -> Result<(), CaseError> {
         let before = self.started - HOUR;
         let theirs = entry(json!("theirs"), self.started + 2 * HOUR, "peer");
-        self.peer.send_entries(json!({"service": theirs}));
+        hold(&self.peer, "service", || self.peer.send_entries(json!({"service": theirs})))?;
         // A member with the same id that started earlier is the holder of the id.
         let holder = self.harness.peer("iut", self.node.address)?;
         holder.change(|behaviour| behaviour.updated = before);

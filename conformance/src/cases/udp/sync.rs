@@ -15,7 +15,7 @@ use crate::implementation::NodeSettings;
 use crate::oracle::store::{Entry, path};
 use crate::spec::message::{entry, tombstone, wall_ms};
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
-use crate::verdict::CaseError;
+use crate::verdict::{CaseError, LoggedDatagram};
 
 /// Entries in the stores: several below each first digit, and two datagrams for some.
 const ENTRIES: usize = 80;
@@ -95,22 +95,27 @@ impl PeerStore {
     }
 }
 
-/// Sends an entry until the node holds it: datagrams can be lost.
-pub(super) fn hold(peer: &UdpPeer, key: &str, send: impl Fn()) -> Result<(), CaseError> {
+/// Sends an entry until the node holds it, because datagrams can be lost. Returns the last datagram
+/// that `send` has sent from `peer`.
+pub(super) fn hold(
+    peer: &UdpPeer,
+    key: &str,
+    mut send: impl FnMut(),
+) -> Result<Option<LoggedDatagram>, CaseError> {
     const ATTEMPTS: usize = 4;
     // A node that was already running can have the key from an earlier run of the suite.
-    let (before, mut held) = (peer.read(key)?, None);
+    let (before, mut held, mut datagram) = (peer.read(key)?, None, None);
     let is_new = |held: &Option<Value>| held.is_some() && *held != before;
     for _ in 0..ATTEMPTS {
         send();
+        datagram = peer.last_sent();
         held = peer.confirm(|| peer.read(key), is_new)?;
         if is_new(&held) {
             break;
         }
     }
-    let is_held = held.is_some();
     expect("MGP1-STO-006", format!("the entry {key:?} that a member sent"))
-        .that(is_held, "no entry")
+        .some(held.map(|_| datagram), "no entry")
 }
 
 pub(super) fn is_request(received: &ReceivedDatagram) -> bool {
