@@ -431,8 +431,10 @@ impl<'a> UdpHarness<'a> {
 
     /// Waits until a peer is a member: the node probes each new sender, and the peer answers.
     pub fn join(&self, peer: &UdpPeer) -> Result<(), CaseError> {
-        let (timeout, mark) = (Timeout::after(self.timeout()), peer.mark());
+        let mark = peer.mark();
         let mut is_member = peer.is_member()?;
+        // The first answer cannot have heartbeats yet, so waiting for it must not use up the time.
+        let timeout = Timeout::after(self.timeout());
         while !is_member && !timeout.is_over() {
             // The peer has answered a probe by the time the probe is visible here.
             peer.wait_within(mark, RETRY, ReceivedDatagram::is_probe);
