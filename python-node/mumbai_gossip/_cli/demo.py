@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import random
+import sys
 import time
 from collections.abc import Callable
 
 from .._api.node import ProductionGossipProtocol
+from .output import write_line
 
 SUBURBS = ("bandra", "andheri", "powai", "colaba", "worli")
 _DEADLINE = 15.0
@@ -17,7 +19,7 @@ def mumbai_distributed_system_demo(first_port: int = 0) -> None:
 
     `first_port` is the port of the first node; the others follow. 0 means any free ports.
     """
-    print("Mumbai Distributed System Gossip Demo")
+    _say("Mumbai Distributed System Gossip Demo")
     nodes: list[ProductionGossipProtocol] = []
     try:
         for number, suburb in enumerate(SUBURBS):
@@ -30,13 +32,13 @@ def mumbai_distributed_system_demo(first_port: int = 0) -> None:
             node.set_local_data("location", suburb)
             node.set_local_data(f"{suburb}/service_type", random.choice(["web", "database", "cache", "queue"]))
             node.set_local_data(f"{suburb}/load", random.randint(10, 90))
-        print(f"Started {len(nodes)} Mumbai nodes")
+        _say(f"Started {len(nodes)} Mumbai nodes")
         keys = 1 + 2 * len(SUBURBS)
         _wait(lambda: all(_has_all(node, len(nodes) - 1, keys) for node in nodes), "all nodes have all entries")
-        print("\nCluster status from each Mumbai node:")
+        _say("\nCluster status from each Mumbai node:")
         for node in nodes:
             _show(node)
-        print("\nPowai leaves, Worli crashes...")
+        _say("\nPowai leaves, Worli crashes...")
         nodes[2].stop()
         nodes[4].kill()
         left = [node for number, node in enumerate(nodes) if number not in (2, 4)]
@@ -44,12 +46,16 @@ def mumbai_distributed_system_demo(first_port: int = 0) -> None:
         for node in left:
             states = _states(node)
             counts = ", ".join(f"{state.capitalize()}={states.count(state)}" for state in ("alive", "suspect", "dead"))
-            print(f"Node {node.node_id}: {counts}")
+            _say(f"Node {node.node_id}: {counts}")
     finally:
-        print("\nCleaning up Mumbai distributed system...")
+        _say("\nCleaning up Mumbai distributed system...")
         for node in nodes:
             node.stop()
-    print("Mumbai distributed system demo completed!")
+    _say("Mumbai distributed system demo completed!")
+
+
+def _say(text: str) -> None:
+    write_line(text, sys.stdout)
 
 
 def _has_all(node: ProductionGossipProtocol, members: int, keys: int) -> bool:
@@ -64,11 +70,11 @@ def _states(node: ProductionGossipProtocol) -> list[str]:
 def _show(node: ProductionGossipProtocol) -> None:
     status = node.get_cluster_status()
     statistics = status["statistics"]
-    print(f"\nNode: {node.node_id}")
-    print(f"   Known nodes: {len(status['cluster_nodes'])}")
-    print(f"   Local state keys: {sorted(status['local_state'])}")
-    print(f"   Messages sent: {statistics['messages_sent']}, received: {statistics['messages_received']}")
-    print(f"   location: {node.get_cluster_data('location')}")
+    _say(f"\nNode: {node.node_id}")
+    _say(f"   Known nodes: {len(status['cluster_nodes'])}")
+    _say(f"   Local state keys: {sorted(status['local_state'])}")
+    _say(f"   Messages sent: {statistics['messages_sent']}, received: {statistics['messages_received']}")
+    _say(f"   location: {node.get_cluster_data('location')}")
 
 
 def _wait(condition: Callable[[], bool], what: str) -> None:
@@ -78,4 +84,4 @@ def _wait(condition: Callable[[], bool], what: str) -> None:
         if time.monotonic() > deadline:
             raise SystemExit(f"demo: not within {_DEADLINE:.0f} s: {what}")
         time.sleep(0.02)
-    print(f"After {time.monotonic() - begin:.2f} s {what}.")
+    _say(f"After {time.monotonic() - begin:.2f} s {what}.")

@@ -17,6 +17,7 @@ from ..errors import StartError
 from .decode import decode_lines
 from .demo import mumbai_distributed_system_demo
 from .options import OPTIONS
+from .output import write_line
 from .run import run
 from .validate import validate
 
@@ -47,7 +48,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         elif command == "keygen":
             from .._wire.sealed import new_key
 
-            print(new_key())
+            write_line(new_key(), sys.stdout)
         elif command == "decode":
             decode_lines(sys.stdin.buffer, sys.stdout.buffer, legacy=options["legacy"] == "true")
         else:
@@ -56,7 +57,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         # The reader closed the output: the interpreter must not write the rest at its end.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
     except (StartError, OSError, ValueError) as why:
-        print("mumbai-gossip:", *str(why).split(), file=sys.stderr)
+        write_line(" ".join(["mumbai-gossip:", *str(why).split()]), sys.stderr)
         return 2 if isinstance(why, ValueError) else 1
     except KeyboardInterrupt:
         return 130

@@ -8,6 +8,7 @@ import logging
 import os
 import signal
 import socket
+import sys
 import time
 from collections.abc import Iterator
 from typing import Any
@@ -19,6 +20,7 @@ from .._runtime.seeds import resolve
 from ..errors import Refused
 from ..parameters import ConfigError
 from .options import gather, nearly_json, with_flags
+from .output import write_line
 
 _log = logging.getLogger("mumbai_gossip")
 # This logger has a level of its own, so that --log cannot hide its lines.
@@ -139,7 +141,7 @@ def run(options: dict[str, Any]) -> None:
     node.log(describe_encryption(settings))
     # A closed output does not stop the node.
     with contextlib.suppress(OSError):
-        print(f"mumbai-gossip {node.node_id} listening on {node.address}", flush=True)
+        write_line(f"mumbai-gossip {node.node_id} listening on {node.address}", sys.stdout)
     node.log(f"received {_wait(node, signals).name}; leaving the cluster")
     signal.set_wakeup_fd(-1)
     notify("STOPPING=1")

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import json
 import logging
+import sys
 from typing import Any
 
 from .options import OPTIONS, PARAMETERS, gather
+from .output import write_line
 from .run import describe_encryption, naming_flags, prepare
 
 _DEFAULTS = {
@@ -37,4 +39,4 @@ def validate(options: dict[str, Any]) -> None:
         "port": node.port,
         "plain": settings.get("plain", "refuse") if "key_file" in settings else None,
     }
-    print(json.dumps(effective, indent=2, sort_keys=True))
+    write_line(json.dumps(effective, indent=2, sort_keys=True), sys.stdout)
