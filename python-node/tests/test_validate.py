@@ -3,10 +3,17 @@
 from __future__ import annotations
 
 import json
+import os
 import socket
 from pathlib import Path
 
 from process import run
+
+# A state with one valid and one invalid entry.
+STATE = (
+    '{"cluster":"","members":[],"updated":5,"version":1,'
+    '"entries":{"bad":5,"k":{"sourceNode":"a","timestamp":5,"value":1}}}'
+)
 
 
 def test_valid_settings_are_printed_without_secrets_and_without_using_the_port_or_the_directory(tmp_path: Path) -> None:
@@ -28,3 +35,22 @@ def test_settings_that_only_a_start_would_refuse_are_refused(tmp_path: Path) -> 
     ):
         got = run("validate", "--id=a", flag)
         assert (got.returncode, got.stdout) == (2, "") and said in got.stderr
+
+
+def test_a_state_directory_that_cannot_be_created_or_is_full_gets_the_error_of_run(tmp_path: Path) -> None:
+    (tmp_path / "dangling").symlink_to("nowhere")
+    (tmp_path / "state.json").write_text(STATE)
+    for directory in ("dangling", "state.json/below", "."):
+        flags = ["--id=a", "--log=off", "--max-entries=1", "--set=new=1", f"--state-dir={tmp_path / directory}"]
+        checked, ran = run("validate", *flags), run("run", *flags)
+        assert (checked.returncode, checked.stderr) == (ran.returncode, ran.stderr)
+
+
+def test_a_state_gets_the_warnings_of_run_and_stays_unchanged(tmp_path: Path) -> None:
+    (tmp_path / "state.json").write_text(STATE)
+    (tmp_path / "lock").touch()
+    os.utime(tmp_path / "lock", (1, 1))
+    log = run("validate", "--id=a", f"--state-dir={tmp_path}").stderr
+    assert "has invalid entries" in log and "this node was down for" in log
+    assert sorted(os.listdir(tmp_path)) == ["lock", "state.json"]
+    assert ((tmp_path / "state.json").read_text(), (tmp_path / "lock").stat().st_mtime) == (STATE, 1)

@@ -45,6 +45,17 @@ pub(crate) fn follow(path: PathBuf, worker: &Worker) {
     }
 }
 
+/// Logs the warnings that [`follow`] would log about a valid file.
+#[cfg(feature = "cli")]
+pub(crate) fn inspect(path: PathBuf) {
+    // A pipe can be read only once.
+    if path.is_file() {
+        let mut file = KeyFile::new(path);
+        // Only the second read parses the file.
+        let _ = (file.check(), file.check());
+    }
+}
+
 /// A key file, with hashes of its contents: they show changes and reveal no key.
 struct KeyFile {
     path: PathBuf,

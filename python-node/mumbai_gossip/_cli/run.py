@@ -6,6 +6,7 @@ import contextlib
 import json
 import logging
 import os
+import random
 import signal
 import socket
 import sys
@@ -13,10 +14,12 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
-from .._api.arguments import split_address
+from .._api.arguments import anchored, split_address
 from .._api.node import ProductionGossipProtocol
+from .._protocol.machine import Machine
 from .._runtime.event_log import EventLog
-from .._runtime.seeds import resolve
+from .._runtime.loop import read_clocks
+from .._runtime.seeds import Seeds, resolve
 from ..errors import Refused
 from ..parameters import ConfigError
 from .options import gather, nearly_json, with_flags
@@ -44,14 +47,23 @@ class StandaloneNode(ProductionGossipProtocol):
     _logs_flags = True
 
     def check(self) -> None:
-        """Raises what `start` would raise for these settings, without opening a port or changing a file."""
-        from .._runtime.state_file import inspect
+        """Takes the steps of `start`, with their errors and warnings, but opens no port and changes no file."""
+        from .._runtime.disk import DryRun
+        from .._runtime.state_file import StateFile
 
+        key_path, state_path = anchored(self._key_file), anchored(self._state_dir)
         with contextlib.closing(EventLog(self.node_id, names_flags=True)) as event_log:
-            resolve(self.host, self.port)
-            config = self._config(self.port or 1, self._open_key_file(self._key_file, event_log), event_log)
-            if self._state_dir is not None:
-                inspect(self._state_dir, config.cluster, event_log.warn)
+            family = socket.AF_INET6 if resolve(self.host, self.port).startswith("[") else socket.AF_INET
+            config = self._config(self.port or 1, self._open_key_file(key_path, event_log), event_log)
+            state_file = None if state_path is None else StateFile(state_path, config.cluster, event_log.warn, DryRun())
+            machine = Machine(config, read_clocks(), random.SystemRandom(), self._previous_run(state_file))
+            if state_file is not None:
+                state_file.write_first(machine.snapshot())
+            self._apply_queued_writes(machine)
+            for warning in machine.take_warnings():
+                event_log.warn(warning)
+            # Each step looks up one seed, and warns if that fails.
+            list(Seeds(self._seeds, family, event_log.warn).look_up())
 
     def log(self, text: str) -> None:
         """Logs in the background, because a blocked standard error must not keep the node from leaving."""
@@ -212,7 +224,7 @@ def _advertised(text: str) -> tuple[str, int]:
 
 
 def _seed(text: str) -> tuple[str, int]:
-    # `a,b:9100` passes for a host name, so it gets only a warning.
+    # A list with only one port, such as `a,b:9100`, parses as HOST:PORT, so it causes only a warning.
     if "," in text and split_address(text) is None:
         raise ValueError(_several_seeds(text))
     return _host_and_port(text)

@@ -17,6 +17,7 @@ from .._wire.identifiers import is_address, is_integer
 from .._wire.json_text import NOT_JSON, canonical, parse
 from ..errors import Refused, Rejected
 from ..parameters import ConfigError
+from .disk import Disk
 from .literal_path import shell_advice
 
 try:
@@ -122,45 +123,10 @@ def _entries(items: Iterable[tuple[str, Any]]) -> tuple[list[Entry], list[tuple[
     return list(valid.values()), skipped
 
 
-def _replace(path: str, temporary: str, data: bytes) -> None:
-    """Replaces a file atomically and durably. Raises OSError."""
-    # Unlink rather than open whatever has the temporary name, because it may be a link to another file.
-    with contextlib.suppress(OSError):
-        os.unlink(temporary)
-    with open(temporary, "xb") as file:
-        file.write(data)
-        file.flush()
-        os.fsync(file.fileno())
-    os.replace(temporary, path)
-    # Windows and some network file systems cannot flush a directory, and the file has been replaced either way.
-    with contextlib.suppress(OSError):
-        directory = os.open(os.path.dirname(path) or ".", os.O_RDONLY)
-        try:
-            os.fsync(directory)
-        finally:
-            os.close(directory)
-
-
-def _warn_if_unexpanded(directory: str, warn: Callable[[str], None]) -> None:
-    if advice := shell_advice(directory):
-        warn(f"the state directory is literally {directory}{advice}")
-
-
-def inspect(directory: str, cluster: str, warn: Callable[[str], None]) -> None:
-    """Reports what a start would find in a directory, without changing or locking it."""
-    _warn_if_unexpanded(directory, warn)
-    if os.path.isfile(directory):
-        raise ConfigError(f"{directory} is not a directory; use another state directory")
-    path = os.path.join(directory, "state.json")
-    data = _read(path)
-    if data is not None and _checked_fields(path, data, cluster) is None:
-        warn(f"{path} is invalid, so the node would start without it: {_describe_damage(data)}")
-
-
 class StateFile:
     """`state.json` in a directory of this node. A crash leaves the last complete file."""
 
-    def __init__(self, directory: str, cluster: str, warn: Callable[[str], None]) -> None:
+    def __init__(self, directory: str, cluster: str, warn: Callable[[str], None], disk: Disk | None = None) -> None:
         """Creates a missing directory, and keeps other nodes from using it until `close`.
 
         `warn` gets a line for each problem. Raises OSError, and ConfigError if the path is that of a file.
@@ -168,18 +134,19 @@ class StateFile:
         self._path = os.path.join(directory, "state.json")
         self._cluster = cluster
         self._warn = warn
+        self._disk = disk or Disk()
         self._written: Snapshot | None = None
         self.failed_saves = 0
         self._touched = time.monotonic()
-        _warn_if_unexpanded(directory, warn)
+        if advice := shell_advice(directory):
+            warn(f"the state directory is literally {directory}{advice}")
         try:
-            os.makedirs(directory, exist_ok=True)
+            self._disk.make_directory(directory)
             # The system releases the lock when the process ends. The time of the file says until
             # when a node ran.
             lock = os.path.join(directory, "lock")
-            if os.path.islink(lock):
-                os.unlink(lock)
-            self._last_run = os.path.getmtime(lock) if os.path.exists(lock) else time.time()
+            has_run = os.path.exists(lock) and not os.path.islink(lock)
+            self._last_run = os.path.getmtime(lock) if has_run else time.time()
             self._lock = self._open_lock(lock)
             self._touch()
         except FileExistsError as why:
@@ -201,16 +168,12 @@ class StateFile:
 
     def _open_lock(self, path: str) -> int:
         """Returns the descriptor of the lock file, or -1 if the node has to run without it."""
-        no_links = getattr(os, "O_NOFOLLOW", 0)
         try:
-            return os.open(path, os.O_CREAT | os.O_RDWR | no_links, 0o666)
+            return self._disk.open_lock(path)
         except OSError as why:
             if not self._may_start_despite(why):
                 raise
-        try:
-            return os.open(path, os.O_RDONLY | no_links)
-        except OSError:
-            return -1
+        return self._disk.open_lock_for_reading(path)
 
     def _may_start_despite(self, why: BaseException | None) -> bool:
         """An unwritable directory without a state is probably a wrong path, unless the disk is full."""
@@ -220,7 +183,7 @@ class StateFile:
         self._touched = time.monotonic()
         # A failure only affects the warning about a long downtime.
         with contextlib.suppress(OSError):
-            os.utime(os.path.join(os.path.dirname(self._path), "lock"))
+            self._disk.touch(os.path.join(os.path.dirname(self._path), "lock"))
 
     def close(self) -> None:
         """Lets other nodes use the directory."""
@@ -239,9 +202,7 @@ class StateFile:
             return None
         found = _checked_fields(self._path, data, self._cluster)
         if found is None:
-            os.replace(self._path, self._path + ".invalid")
-            cause = _describe_damage(data)
-            self._warn(f"{self._path} is invalid; renamed it to {self._path}.invalid and starting without it: {cause}")
+            self._set_aside(_describe_damage(data))
             return None
         updated, members, entries = found["updated"], found["members"], found["entries"]
         valid, skipped = _entries(entries.items())
@@ -250,17 +211,28 @@ class StateFile:
             self._keep_copy(data, skipped)
         return Snapshot(updated, [member for member in members if is_address(member)], valid)
 
+    def _set_aside(self, cause: str) -> None:
+        try:
+            self._disk.rename(self._path, self._path + ".invalid")
+        except OSError as why:
+            raise OSError(f"cannot rename the invalid file {self._path}: {why.strerror}; remove it") from why
+        effect = self._disk.describe(
+            f"; renamed it to {self._path}.invalid and starting without it", ", so the node would start without it"
+        )
+        self._warn(f"{self._path} is invalid{effect}: {cause}")
+
     def _keep_copy(self, data: bytes, skipped: list[tuple[Any, str]]) -> None:
         """Keeps what the next write loses."""
         copy = self._path + ".invalid"
         try:
-            _replace(copy, self._path + ".new", data)
+            self._disk.replace(copy, self._path + ".new", data)
         except OSError as why:
             raise OSError(f"cannot write {copy}: {why.strerror}") from why
         name, reason = skipped[0]
+        saved = self._disk.describe("saved", "the node would save")
         self._warn(
             f"{self._path} has invalid entries or members: skipping {len(skipped)}, starting with "
-            f"{json.dumps(name, default=str)[:80]} ({reason}); saved a copy of the file as {copy}"
+            f"{json.dumps(name, default=str)[:80]} ({reason}); {saved} a copy of the file as {copy}"
         )
 
     def check_age(self, snapshot: Snapshot, retention: int) -> None:
@@ -291,7 +263,7 @@ class StateFile:
         others = canonical({"members": snapshot.members, "updated": snapshot.updated, "version": _VERSION})
         text = f'{{"cluster":"{self._cluster}","entries":{{{entries}}},{others[1:]}\n'
         try:
-            _replace(self._path, self._path + ".new", text.encode())
+            self._disk.replace(self._path, self._path + ".new", text.encode())
         except OSError as why:
             self.failed_saves += 1
             raise OSError(f"cannot write {self._path}: {why.strerror}") from why

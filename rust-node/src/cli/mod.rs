@@ -7,6 +7,7 @@
 mod arguments;
 mod commands;
 mod decode;
+mod dry_run;
 mod error;
 mod flag_names;
 mod follow;

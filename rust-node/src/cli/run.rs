@@ -21,22 +21,29 @@ use mumbai_gossip::{Config, Node, NodeBuilder, NodeError, StartError, StateError
 
 /// Runs a node until a signal tells it to leave (MGP1-LIV-020).
 pub(super) fn run(settings: Settings) -> Result<(), CliError> {
-    let (level, format) = (settings.log_level()?, settings.log_format()?);
-    let (listen, config) = settings.node()?;
-    // Keys that a state directory restores can be written again even if they exceed the limit.
-    if settings.state_dir.is_none() {
-        check_key_count(&settings, config.parameters.max_entries)?;
-    }
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime = runtime.map_err(CliError::failure)?;
-    let log = Log::start(level, format, &config.node_id);
-    settings.alerts().for_each(|line| alert(&line));
-    settings.warnings().for_each(|line| warn(&line));
+    let (listen, config, log) = prepare(&settings)?;
     let result = runtime.block_on(run_node(&settings, listen, config));
     drop(runtime);
     log.flush();
     result
+}
+
+/// Starts the log with the warnings about the settings. Returns the address to listen on, and the
+/// configuration of the node.
+pub(super) fn prepare(settings: &Settings) -> Result<(SocketAddr, Config, Log), CliError> {
+    let (level, format) = (settings.log_level()?, settings.log_format()?);
+    let (listen, config) = settings.node()?;
+    // Keys that a state directory restores can be written again even if they exceed the limit.
+    if settings.state_dir.is_none() {
+        check_key_count(settings, config.parameters.max_entries)?;
+    }
+    let log = Log::start(level, format, &config.node_id);
+    settings.alerts().for_each(|line| alert(&line));
+    settings.warnings().for_each(|line| warn(&line));
+    Ok((listen, config, log))
 }
 
 /// Fails if the keys of `--set` and `--register` would not fit even into an empty store.

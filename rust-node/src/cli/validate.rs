@@ -1,27 +1,27 @@
-//! `validate`: checks the settings of `run` without opening a port or changing a file.
+//! `validate`: takes the steps of `run`, but opens no port and changes no file.
 
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{self, Path};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde_json::Value;
 
+use super::dry_run::DryRun;
 use super::error::CliError;
-use super::log::{Log, alert, warn};
-use super::run::{builder, check_key_count, describe_encryption, start_error, write_error};
+use super::log::warn;
+use super::run::{
+    builder, check_key_count, describe_encryption, prepare, start_error, write_error,
+};
 use super::settings::Settings;
-use crate::runtime::Attempt;
-use crate::state_file;
-use mumbai_gossip::Config;
+use crate::key_file;
+use crate::runtime::{Attempt, check_seed_names};
+use crate::state_file::StateFile;
 use mumbai_gossip::protocol::{Machine, Now};
-use mumbai_gossip::wire::Reason;
+use mumbai_gossip::{Config, StartError};
 
 /// Returns the effective settings, or the error with which `run` would refuse them.
 pub(super) fn validate(settings: &Settings) -> Result<Value, CliError> {
-    let (level, format) = (settings.log_level()?, settings.log_format()?);
-    let (listen, config) = settings.node()?;
-    let log = Log::start(level, format, &config.node_id);
-    settings.alerts().for_each(|line| alert(&line));
-    settings.warnings().for_each(|line| warn(&line));
+    let (listen, config, log) = prepare(settings)?;
     let result = check(settings, listen, &config);
     log.flush();
     result.map(|()| settings.effective(&config.node_id))
@@ -30,37 +30,57 @@ pub(super) fn validate(settings: &Settings) -> Result<Value, CliError> {
 fn check(settings: &Settings, listen: SocketAddr, config: &Config) -> Result<(), CliError> {
     settings.http()?;
     settings.dns()?;
-    let (config, _) =
+    let (config, seed_names) =
         builder(settings, listen, config.clone()).checked_config().map_err(start_error)?;
-    let directory = settings.state_dir.as_deref().map(Path::new);
-    if let Some(directory) = directory {
-        state_file::inspect(directory, &config.cluster).map_err(|why| start_error(why.into()))?;
+    let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+    let now = Now { wall: wall.try_into().unwrap_or_default(), mono: 0 };
+    let mut machine = restore(settings, config.clone(), now).map_err(start_error)?;
+    if let Some(path) = &settings.key_file {
+        key_file::inspect(absolute(path));
     }
-    // Keys that a state directory restores can be written again even if they exceed the limit.
-    if !directory.is_some_and(|directory| directory.join("state.json").exists()) {
-        check_key_count(settings, config.parameters.max_entries)?;
-    }
-    check_writes(settings, &config)?;
+    let written = check_writes(settings, &mut machine, &config.node_id, now);
+    machine.take_warnings().iter().for_each(|warning| warn(warning));
+    written.or_else(|error| {
+        check_key_count(settings, config.parameters.max_entries).and(Err(error))
+    })?;
+    check_seed_names(seed_names, listen.is_ipv6());
     tracing::info!("{}", describe_encryption(&config));
     Ok(())
 }
 
-/// Tries the entries of `--set` and `--register` on a machine that has no socket.
-fn check_writes(settings: &Settings, config: &Config) -> Result<(), CliError> {
-    // The size of an entry includes its timestamp, which has 13 digits.
-    let now = Now { wall: 1_000_000_000_000, mono: 0 };
-    let mut machine =
-        Machine::new(config.clone(), now, rand::random()).map_err(|why| start_error(why.into()))?;
+/// A path as the messages of a running node show it.
+fn absolute(path: &str) -> path::PathBuf {
+    path::absolute(Path::new(".").join(path)).unwrap_or_else(|_| path.into())
+}
+
+/// The machine with which the node would start.
+fn restore(settings: &Settings, config: Config, now: Now) -> Result<Machine, StartError> {
+    let Some(directory) = &settings.state_dir else {
+        return Ok(Machine::new(config, now, rand::random())?);
+    };
+    let mut file = StateFile::open_on(&DryRun, &absolute(directory), &config.cluster)?;
+    let earlier = file.read()?;
+    if let Some(earlier) = &earlier {
+        file.check_age(earlier, Duration::from_millis(config.parameters.tombstone_retention));
+    }
+    let machine = Machine::restart(config, now, rand::random(), earlier)?;
+    file.write_first(machine.snapshot())?;
+    Ok(machine)
+}
+
+/// Tries the entries of `--set` and `--register`.
+fn check_writes(
+    settings: &Settings,
+    machine: &mut Machine,
+    node_id: &str,
+    now: Now,
+) -> Result<(), CliError> {
     for (entries, is_registration) in [(&settings.set, false), (&settings.register, true)] {
         let write = if is_registration { Machine::register } else { Machine::set };
         for (key, value) in entries {
-            if let Err(reason) = write(&mut machine, now, key, value)
-                && reason != Reason::EntryCapacity
-            {
-                let attempt =
-                    Attempt { key: key.clone(), value, node_id: &config.node_id, is_registration };
-                return Err(write_error(attempt.failed(reason.into())));
-            }
+            let attempt = Attempt { key: key.clone(), value, node_id, is_registration };
+            write(machine, now, key, value)
+                .map_err(|reason| write_error(attempt.failed(reason.into())))?;
         }
     }
     Ok(())

@@ -16,6 +16,8 @@ mod workers;
 #[cfg(feature = "cli")]
 pub(crate) use error::Attempt;
 pub(crate) use rate_limit::Interval;
+#[cfg(feature = "cli")]
+pub(crate) use seeds::check_seed_names;
 pub(crate) use workers::Worker;
 
 pub use error::{NodeError, WriteError};

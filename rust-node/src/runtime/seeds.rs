@@ -105,6 +105,13 @@ impl Seeds {
     }
 }
 
+/// Looks up each name once, and warns about the names that do not resolve.
+#[cfg(feature = "cli")]
+pub(crate) fn check_seed_names(names: Vec<(String, u16)>, ipv6: bool) {
+    let mut seeds = Seeds::new(Vec::new(), names.clone(), resolve, ipv6);
+    names.iter().for_each(|name| seeds.look_up(name));
+}
+
 /// Resolves the seed names periodically. Blocks until the node stops.
 pub(super) fn follow(mut seeds: Seeds, worker: &Worker) {
     let names: Vec<_> = seeds.names.keys().cloned().collect();

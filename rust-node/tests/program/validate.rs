@@ -2,10 +2,15 @@
 
 use std::fs;
 use std::net::UdpSocket;
+use std::time::UNIX_EPOCH;
 
 use serde_json::{Value, json};
 
 use crate::process::program;
+
+/// A state with one valid and one invalid entry.
+const STATE: &str = r#"{"cluster":"","members":[],"updated":5,"version":1,
+    "entries":{"bad":5,"k":{"sourceNode":"a","timestamp":5,"value":1}}}"#;
 
 #[test]
 fn valid_settings_are_printed_without_secrets_and_without_using_the_port_or_the_directory() {
@@ -43,6 +48,39 @@ fn invalid_settings_get_the_error_and_the_status_of_run() {
             .map(|name| program(&[name, "--id=a", "--log=off", flag]).output().unwrap());
         assert_eq!(checked, run, "{flag}");
     }
+}
+
+#[cfg(unix)]
+#[test]
+fn a_state_directory_that_cannot_be_created_or_is_full_gets_the_error_of_run() {
+    let folder = tempfile::tempdir().unwrap();
+    std::os::unix::fs::symlink("nowhere", folder.path().join("dangling")).unwrap();
+    fs::write(folder.path().join("state.json"), STATE).unwrap();
+    for directory in ["dangling", "dangling/below", "state.json", "state.json/below", "."] {
+        let [checked, run] = ["validate", "run"].map(|name| {
+            let mut command = program(&[name, "--id=a", "--log=off", "--max-entries=1"]);
+            command.args(["--set=new=1", "--state-dir", directory]);
+            command.current_dir(&folder).output().unwrap()
+        });
+        assert_eq!(checked, run, "{directory}");
+    }
+}
+
+#[test]
+fn the_files_get_the_warnings_of_run_and_stay_unchanged() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name| folder.path().join(name);
+    fs::write(path("keys"), format!("{} # retired {}", "0".repeat(64), "1".repeat(64))).unwrap();
+    fs::write(path("state.json"), STATE).unwrap();
+    fs::File::create(path("lock")).unwrap().set_modified(UNIX_EPOCH).unwrap();
+    let mut command = program(&["validate", "--id=a", "--key-file=keys", "--state-dir=."]);
+    let log = String::from_utf8(command.current_dir(&folder).output().unwrap().stderr).unwrap();
+    for warning in ["has a key in its comment", "has invalid entries", "this node was down for"] {
+        assert!(log.contains(warning), "{log}");
+    }
+    assert_eq!(fs::read_dir(&folder).unwrap().count(), 3);
+    assert_eq!(fs::read_to_string(path("state.json")).unwrap(), STATE);
+    assert_eq!(fs::metadata(path("lock")).unwrap().modified().unwrap(), UNIX_EPOCH);
 }
 
 #[test]

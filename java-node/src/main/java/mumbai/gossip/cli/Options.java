@@ -66,6 +66,8 @@ final class Options {
     private final Map<String, List<String>> values = new HashMap<>();
     /** The tables of the file, with the types that it gives their values. */
     private final Map<String, Map<String, JsonNode>> tables = new HashMap<>();
+    /** Keeps the warnings about a value from being logged twice. */
+    private final Map<String, Map<String, JsonNode>> parsedPairs = new HashMap<>();
     /** Where settings stand in the file, for errors. */
     private final Map<String, String> places = new HashMap<>();
 
@@ -289,6 +291,13 @@ final class Options {
 
     /** A table of the file, and the values {@code KEY=VALUE} of its flag as JSON or else text. */
     Map<String, JsonNode> pairs(String name) throws UsageException {
+        if (!parsedPairs.containsKey(name)) {
+            parsedPairs.put(name, parsePairs(name));
+        }
+        return parsedPairs.get(name);
+    }
+
+    private Map<String, JsonNode> parsePairs(String name) throws UsageException {
         Map<String, JsonNode> pairs = new LinkedHashMap<>(tables.getOrDefault(name, Map.of()));
         for (String pair : all(name)) {
             int equals = pair.indexOf('=');

@@ -251,7 +251,7 @@ final class RunCommand {
         return address(isHost ? text + ":0" : text, use);
     }
 
-    private static <T> T address(String text, BiFunction<String, Integer, T> use) throws UsageException {
+    static <T> T address(String text, BiFunction<String, Integer, T> use) throws UsageException {
         int colon = text.lastIndexOf(':');
         try {
             String host = text.substring(0, colon);

@@ -2,19 +2,31 @@ package mumbai.gossip.cli;
 
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.node.JsonNodeFactory;
+import com.fasterxml.jackson.databind.node.NullNode;
+import com.fasterxml.jackson.databind.node.TextNode;
 import java.io.IOException;
 import java.io.PrintStream;
+import java.net.InetAddress;
 import java.net.InetSocketAddress;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.TreeMap;
 import java.util.TreeSet;
+import mumbai.gossip.config.Parameter;
 import mumbai.gossip.config.Plain;
 import mumbai.gossip.protocol.Config;
+import mumbai.gossip.protocol.Event;
+import mumbai.gossip.protocol.Machine;
+import mumbai.gossip.protocol.Now;
+import mumbai.gossip.protocol.Snapshot;
 import mumbai.gossip.runtime.KeyFile;
+import mumbai.gossip.runtime.Seeds;
 import mumbai.gossip.runtime.StateFile;
 import mumbai.gossip.wire.Address;
+import mumbai.gossip.wire.CanonicalJson;
+import mumbai.gossip.wire.RefusedException;
 
 /** {@code validate}: checks the settings of {@code run} without opening a port or changing a file. */
 final class ValidateCommand {
@@ -29,13 +41,11 @@ final class ValidateCommand {
         } catch (IllegalArgumentException e) {
             throw new UsageException(e.getMessage());
         }
-        System.getLogger(ValidateCommand.class.getName())
-                .log(System.Logger.Level.INFO, RunCommand.describeEncryption(options));
-        out.writeBytes(new ObjectMapper().writerWithDefaultPrettyPrinter().writeValueAsBytes(effective(id, options)));
-        out.println();
+        log(System.Logger.Level.INFO, RunCommand.describeEncryption(options));
+        out.println(new ObjectMapper().writerWithDefaultPrettyPrinter().writeValueAsString(effective(id, options)));
     }
 
-    /** The checks that a node leaves to its start: its advertised address, its encryption keys and its state. */
+    /** Takes the steps of a start, with their errors and warnings, but opens no port and changes no file. */
     private static void checkStart(String id, InetSocketAddress listen, Options options)
             throws UsageException, IOException {
         InetSocketAddress advertised = options.has("advertise")
@@ -53,8 +63,54 @@ final class ValidateCommand {
                 0,
                 RunCommand.parameters(options));
         if (options.has("state-dir")) {
-            StateFile.inspect(Path.of(options.text("state-dir", null)), config.cluster());
+            checkState(config, options);
         }
+        Seeds seeds = new Seeds(listen.getAddress(), InetAddress::getAllByName);
+        for (String text : options.all("seed")) {
+            InetSocketAddress seed = RunCommand.address(text, InetSocketAddress::createUnresolved);
+            if (seed.getPort() != 0) {
+                seeds.add(seed);
+            }
+        }
+        seeds.check();
+    }
+
+    private static void checkState(Config config, Options options) throws UsageException, IOException {
+        try (StateFile file = StateFile.dryRun(Path.of(options.text("state-dir", null)), config.cluster())) {
+            Snapshot earlier = file.read();
+            if (earlier != null) {
+                file.checkAge(earlier, RunCommand.parameters(options).get(Parameter.TOMBSTONE_RETENTION));
+            }
+            Now now = new Now(System.currentTimeMillis(), 0);
+            Machine machine = new Machine(config, now, earlier, Map.of());
+            checkRoom(machine, now, options);
+            file.writeFirst(machine.snapshot());
+            for (Event event : machine.takeEffects().events()) {
+                if (event instanceof Event.NetworkWarning warning) {
+                    log(System.Logger.Level.WARNING, config.nodeId() + ": " + warning.text());
+                }
+            }
+        }
+    }
+
+    /** The entries are valid, because the node has queued them, but the restored entries may leave no room. */
+    private static void checkRoom(Machine machine, Now now, Options options) throws UsageException {
+        Set<String> keys = new TreeSet<>(options.pairs("set").keySet());
+        keys.addAll(options.pairs("register").keySet());
+        for (String key : keys) {
+            try {
+                machine.write(now, key, NullNode.getInstance(), false);
+            } catch (RefusedException e) {
+                String quoted = CanonicalJson.printable(new TextNode(key));
+                throw new UsageException("cannot store '" + quoted.substring(1, quoted.length() - 1)
+                        + "': the store is full; delete keys, or raise --max-entries on all nodes");
+            }
+        }
+    }
+
+    /** The logger is no constant, because the log starts after this class loads. */
+    private static void log(System.Logger.Level level, String text) {
+        System.getLogger(ValidateCommand.class.getName()).log(level, text);
     }
 
     /** Every setting by its key in the file. Entries appear without their values, which may be secret. */

@@ -70,6 +70,11 @@ public final class Seeds {
         }
     }
 
+    /** Looks up each seed once, and warns about the seeds that do not resolve. */
+    public void check() {
+        resolve((found, isComplete) -> {});
+    }
+
     /** Whether an address is that of a seed. */
     boolean contains(String address) {
         return addresses.values().stream().anyMatch(found -> found.contains(address));

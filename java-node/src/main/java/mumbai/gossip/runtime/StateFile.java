@@ -5,15 +5,12 @@ import com.fasterxml.jackson.databind.node.ArrayNode;
 import com.fasterxml.jackson.databind.node.JsonNodeFactory;
 import com.fasterxml.jackson.databind.node.TextNode;
 import java.io.BufferedReader;
-import java.io.BufferedWriter;
 import java.io.Closeable;
 import java.io.FileInputStream;
 import java.io.IOException;
 import java.io.InputStreamReader;
-import java.io.OutputStreamWriter;
 import java.io.Reader;
 import java.io.Writer;
-import java.nio.channels.Channels;
 import java.nio.channels.FileChannel;
 import java.nio.channels.OverlappingFileLockException;
 import java.nio.charset.CharacterCodingException;
@@ -21,10 +18,7 @@ import java.nio.charset.StandardCharsets;
 import java.nio.file.FileAlreadyExistsException;
 import java.nio.file.FileSystemException;
 import java.nio.file.Files;
-import java.nio.file.LinkOption;
 import java.nio.file.Path;
-import java.nio.file.StandardCopyOption;
-import java.nio.file.StandardOpenOption;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -58,6 +52,7 @@ public final class StateFile implements Closeable {
     private final Path path;
     private final String cluster;
     private final Path directory;
+    private final Disk disk;
     /** Holds the lock of the directory. The system releases it when the process ends. Null if it is missing. */
     private final FileChannel lock;
     /** Since a node last used the directory, in milliseconds. */
@@ -76,18 +71,22 @@ public final class StateFile implements Closeable {
      * @throws IllegalArgumentException when the path is that of a file
      */
     public StateFile(Path directory, String cluster) throws IOException {
+        this(directory, cluster, new Disk());
+    }
+
+    private StateFile(Path directory, String cluster, Disk disk) throws IOException {
+        this.disk = disk;
         this.path = directory.resolve("state.json");
         this.cluster = cluster;
         warnIfUnexpanded(directory);
         try {
-            Files.createDirectories(directory);
+            this.directory = disk.createDirectory(directory);
         } catch (FileAlreadyExistsException e) {
             throw new IllegalArgumentException(directory + " is not a directory; use a writable state directory", e);
         } catch (IOException e) {
             throw new IOException(
                     "cannot create the directory " + e.getMessage() + "; use a writable state directory", e);
         }
-        this.directory = directory.toRealPath();
         long lastRun = directory.resolve("lock").toFile().lastModified();
         if (!IN_USE.add(this.directory)) {
             throw inUse(directory);
@@ -102,22 +101,9 @@ public final class StateFile implements Closeable {
         touch();
     }
 
-    /** Reports what a start would find in a directory, without changing or locking it. */
-    public static void inspect(Path directory, String cluster) throws IOException {
-        warnIfUnexpanded(directory);
-        if (Files.isRegularFile(directory)) {
-            throw new IllegalArgumentException(directory + " is not a directory; use a writable state directory");
-        }
-        Path path = directory.resolve("state.json");
-        try {
-            if (Files.exists(path)) {
-                parse(path, cluster, new ArrayList<>());
-            }
-        } catch (RefusedException e) {
-            LOGGER.log(
-                    System.Logger.Level.WARNING,
-                    path + " is invalid, so the node would start without it: " + e.explanation());
-        }
+    /** Like the constructor, but the result only checks whether the directory could be changed. */
+    public static StateFile dryRun(Path directory, String cluster) throws IOException {
+        return new StateFile(directory, cluster, new DryRun());
     }
 
     private static void warnIfUnexpanded(Path directory) {
@@ -130,7 +116,7 @@ public final class StateFile implements Closeable {
     private void touch() {
         touched = System.nanoTime();
         // Without permission, the node only lacks a warning at a later start.
-        path.resolveSibling("lock").toFile().setLastModified(System.currentTimeMillis());
+        disk.touch(path.resolveSibling("lock"));
     }
 
     /** An unwritable directory without a state is probably a wrong path, unless the disk is full. */
@@ -144,22 +130,17 @@ public final class StateFile implements Closeable {
         FileChannel channel;
         boolean isReadOnly = false;
         try {
-            if (Files.isSymbolicLink(file)) {
-                Files.delete(file);
-            }
-            channel = FileChannel.open(
-                    file, StandardOpenOption.CREATE, StandardOpenOption.WRITE, LinkOption.NOFOLLOW_LINKS);
+            channel = disk.openLock(file);
         } catch (IOException e) {
             if (!mayStartWithoutSaving()) {
                 throw new IOException(
                         "cannot write " + e.getMessage() + "; check that the state directory is writable", e);
             }
-            try {
-                channel = FileChannel.open(file, StandardOpenOption.READ, LinkOption.NOFOLLOW_LINKS);
-                isReadOnly = true;
-            } catch (IOException missing) {
-                return null;
-            }
+            channel = disk.openLockForReading(file);
+            isReadOnly = true;
+        }
+        if (channel == null) {
+            return null;
         }
         boolean isFree;
         try {
@@ -294,7 +275,7 @@ public final class StateFile implements Closeable {
     private void keepCopy(List<String> skipped) throws IOException {
         Path copy = path.resolveSibling("state.json.invalid");
         try {
-            Files.copy(path, copy, StandardCopyOption.REPLACE_EXISTING);
+            disk.copy(path, copy);
         } catch (IOException e) {
             throw new IOException(
                     "cannot copy the file " + path + ", which has invalid entries, to " + copy
@@ -304,19 +285,20 @@ public final class StateFile implements Closeable {
         LOGGER.log(
                 System.Logger.Level.WARNING,
                 path + " has invalid entries or members: skipping " + skipped.size() + ", starting with "
-                        + skipped.get(0) + "; saved a copy of the file as " + copy);
+                        + skipped.get(0) + "; " + disk.describe("saved", "the node would save")
+                        + " a copy of the file as " + copy);
     }
 
     private Snapshot setAside(String cause) throws IOException {
         Path invalid = path.resolveSibling("state.json.invalid");
         try {
-            Files.move(path, invalid, StandardCopyOption.REPLACE_EXISTING);
+            disk.rename(path, invalid);
         } catch (IOException e) {
             throw new IOException("cannot rename the invalid file " + path + "; remove it", e);
         }
-        LOGGER.log(
-                System.Logger.Level.WARNING,
-                path + " is invalid; renamed it to " + invalid + " and starting without it: " + cause);
+        String effect = disk.describe(
+                "; renamed it to " + invalid + " and starting without it", ", so the node would start without it");
+        LOGGER.log(System.Logger.Level.WARNING, path + " is invalid" + effect + ": " + cause);
         return null;
     }
 
@@ -337,7 +319,7 @@ public final class StateFile implements Closeable {
     }
 
     /** Like {@link #write}, but only warns if the node can usefully run without saving. */
-    void writeFirst(Snapshot snapshot) throws IOException {
+    public void writeFirst(Snapshot snapshot) throws IOException {
         try {
             write(snapshot);
         } catch (IOException e) {
@@ -367,7 +349,7 @@ public final class StateFile implements Closeable {
         // An interrupted thread cannot use a channel, but it must still be able to save the final state.
         boolean wasInterrupted = Thread.interrupted();
         try {
-            replace(snapshot);
+            disk.replace(path, path.resolveSibling("state.json.new"), out -> write(snapshot, out));
         } catch (IOException e) {
             failedSaves++;
             throw new IOException("cannot write " + path + ": " + describe(e), e);
@@ -382,29 +364,6 @@ public final class StateFile implements Closeable {
     /** The message of a {@link FileSystemException} can be just a path, so its type is needed too. */
     private static String describe(IOException e) {
         return e instanceof FileSystemException cause && cause.getReason() == null ? e.toString() : e.getMessage();
-    }
-
-    /** Replaces the file atomically and durably. */
-    private void replace(Snapshot snapshot) throws IOException {
-        Path next = path.resolveSibling("state.json.new");
-        // Unlink rather than open whatever has the temporary name, because it may be a link to another file.
-        if (!Files.isDirectory(next, LinkOption.NOFOLLOW_LINKS)) {
-            Files.deleteIfExists(next);
-        }
-        try (FileChannel file = FileChannel.open(next, StandardOpenOption.CREATE_NEW, StandardOpenOption.WRITE);
-                Writer out = new BufferedWriter(
-                        new OutputStreamWriter(Channels.newOutputStream(file), StandardCharsets.UTF_8))) {
-            write(snapshot, out);
-            out.flush();
-            file.force(true);
-        }
-        Files.move(next, path, StandardCopyOption.ATOMIC_MOVE);
-        try (FileChannel parent = FileChannel.open(directory, StandardOpenOption.READ)) {
-            parent.force(true);
-        } catch (IOException e) {
-            // Windows and some network file systems cannot flush a directory.
-            LOGGER.log(System.Logger.Level.DEBUG, "cannot flush the state directory", e);
-        }
     }
 
     /** Writes entry by entry, because the text of all is long. */

@@ -432,6 +432,26 @@ class CommandLineTest {
     }
 
     @Test
+    void validateRefusesAStateDirectoryThatCannotBeCreatedOrIsFull(@TempDir Path folder) throws IOException {
+        String state = """
+                {"cluster":"","members":[],"updated":5,"version":1,
+                "entries":{"bad":5,"k":{"sourceNode":"a","timestamp":5,"value":1}}}""";
+        Files.writeString(folder.resolve("state.json"), state);
+        Files.createSymbolicLink(folder.resolve("dangling"), Path.of("nowhere"));
+        for (String directory : List.of("dangling", "state.json/below", ".")) {
+            String flag = "--state-dir=" + folder.resolve(directory);
+            err.reset();
+            int checked = run("", "validate", "--id=a", "--max-entries=1", "--set=new=1", flag);
+            String error = err.toString(StandardCharsets.UTF_8);
+            assertEquals(state, Files.readString(folder.resolve("state.json")));
+            assertFalse(Files.exists(folder.resolve("lock")));
+            err.reset();
+            assertEquals(run("", "run", "--id=a", "--max-entries=1", "--set=new=1", flag), checked, directory);
+            assertEquals(err.toString(StandardCharsets.UTF_8), error);
+        }
+    }
+
+    @Test
     void keygenPrintsALineForAKeyFile() {
         assertEquals(0, run("", "keygen"));
         String line = out.toString(StandardCharsets.UTF_8);

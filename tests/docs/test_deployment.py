@@ -1,0 +1,26 @@
+"""The manual's commands agree with the files in deploy/."""
+
+import re
+
+from support import ROOT
+
+UNIT = (ROOT / "deploy/systemd/mumbai-gossip.service").read_text("utf-8")
+
+
+def command(page, start):
+    """The first command on a page that starts with these words."""
+    text = (ROOT / page).read_text("utf-8").replace("\\\n", "")
+    return next(line for line in text.splitlines() if line.startswith(start))
+
+
+def flags(line):
+    return dict(re.findall(r"(--[a-z-]+) (\S+)", line))
+
+
+def test_the_example_of_validate_has_the_settings_of_the_systemd_unit():
+    unit = dict(re.findall(r"^(\w+)=(.*)", UNIT, re.MULTILINE))
+    name, source = unit["LoadCredential"].split(":")
+    start = unit["ExecStart"].replace("${CREDENTIALS_DIRECTORY}/" + name, source)
+    start = start.replace("${STATE_DIRECTORY}", "/var/lib/" + unit["StateDirectory"])
+    expected = {"--id": unit["Environment"].removeprefix("MUMBAI_GOSSIP_ID="), **flags(start)}
+    assert flags(command("docs/cli.md", "mumbai-gossip validate")) == expected
