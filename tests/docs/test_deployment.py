@@ -14,7 +14,7 @@ def command(page, start):
 
 
 def flags(line):
-    return dict(re.findall(r"(--[a-z-]+) (\S+)", line))
+    return dict(re.findall(r"(--[a-z-]+)[ =](\S+)", line))
 
 
 def test_the_example_of_validate_has_the_settings_of_the_systemd_unit():
@@ -24,3 +24,8 @@ def test_the_example_of_validate_has_the_settings_of_the_systemd_unit():
     start = start.replace("${STATE_DIRECTORY}", "/var/lib/" + unit["StateDirectory"])
     expected = {"--id": unit["Environment"].removeprefix("MUMBAI_GOSSIP_ID="), **flags(start)}
     assert flags(command("docs/cli.md", "mumbai-gossip validate")) == expected
+
+
+def test_a_container_gets_as_much_time_to_stop_as_the_systemd_unit():
+    seconds = flags(command("docs/deploy.md", "podman run --network"))["--stop-timeout"]
+    assert f"\nTimeoutStopSec={seconds}\n" in UNIT
