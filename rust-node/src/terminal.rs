@@ -5,8 +5,10 @@ use std::io::{self, Write};
 
 /// Prints a message as one line on standard error.
 pub(crate) fn report(message: &str) {
+    // Standard error is unbuffered, and `register` shares it with a service, so write one piece.
+    let line = format!("mumbai-gossip: {}\n", one_line(message));
     // Standard error may be closed.
-    let _ = writeln!(io::stderr(), "mumbai-gossip: {}", one_line(message));
+    let _ = io::stderr().write_all(line.as_bytes());
 }
 
 /// Escapes every character that could end the line or control the terminal.

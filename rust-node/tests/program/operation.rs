@@ -156,3 +156,20 @@ fn restored_keys_can_be_written_again_even_if_they_exceed_the_limit() {
     first.0.wait().unwrap();
     Process::start(&[&flags[..], &["--max-entries=1"]].concat());
 }
+
+#[cfg(unix)]
+#[test]
+fn each_line_of_output_is_written_in_one_piece() {
+    use std::os::{fd::OwnedFd, unix::net::UnixDatagram};
+    for arguments in [["run", "--id=a", "--log=off"], ["run", "--id=a", "--port=x"]] {
+        // Unlike a pipe, a datagram socket shows where each write ends.
+        let (reader, writer) = UnixDatagram::pair().unwrap();
+        reader.set_read_timeout(Some(crate::DEADLINE)).unwrap();
+        let mut command = program(&arguments);
+        command.stdout(OwnedFd::from(writer.try_clone().unwrap())).stderr(OwnedFd::from(writer));
+        let _process = Process(command.spawn().unwrap(), ([0; 4], 0).into());
+        let mut piece = [0; 1024];
+        let length = reader.recv(&mut piece).unwrap();
+        assert!(piece[..length].ends_with(b"\n"), "{arguments:?}");
+    }
+}
