@@ -70,11 +70,13 @@ pub(crate) struct Client {
     token: Option<Token>,
     /// The idle connection to the agent in use.
     session: Option<Session>,
+    /// The last search found no ready agent, and settled for one that responds.
+    has_settled: bool,
 }
 
 impl Client {
     pub(crate) fn new(agents: Vec<String>, token: Option<Token>) -> Self {
-        Self { agents, token, session: None }
+        Self { agents, token, session: None, has_settled: false }
     }
 
     /// The address of the agent in use.
@@ -149,10 +151,7 @@ impl Client {
         response: Response<Incoming>,
     ) -> Result<Bytes, ClientError> {
         let result = self.read(response).await;
-        // Without a session, the next request looks for a ready agent again.
-        if session.is_ready || !self.can_fail_over() {
-            self.session = Some(session);
-        }
+        self.session = Some(session);
         result
     }
 
@@ -162,6 +161,8 @@ impl Client {
         path: &str,
         silence: Duration,
     ) -> Result<Lines, ClientError> {
+        // No registration can expire here, so even a slow agent is better than one that is not ready.
+        self.has_settled = false;
         let (_, response) = self.send(&Method::GET, path, "").await?;
         if response.status().is_success() {
             return Ok(Lines::new(response.into_body(), silence));

@@ -31,7 +31,7 @@ impl Client {
             return None;
         }
         let left = self.agent().to_owned();
-        let errors = self.race(CONNECTED, SIDE_REQUEST).await;
+        let errors = self.race(CONNECTED, SIDE_REQUEST, SIDE_REQUEST).await;
         let (Some(_), Some(ClientError::Failed(reason))) = (&self.session, errors.get(&0)) else {
             return None;
         };
@@ -39,17 +39,25 @@ impl Client {
         Some(left)
     }
 
+    /// Chooses an agent now, so that a request with a short time limit does not have to.
+    pub(crate) async fn select_agent(&mut self) {
+        self.session = self.connect().await.ok();
+    }
+
     /// Takes the idle connection. Without one, connects to the first agent that is ready, or
     /// failing that, to the first that responds.
     pub(super) async fn connect(&mut self) -> Result<Session, ClientError> {
         let mut errors = BTreeMap::new();
         if self.session.is_none() && self.can_fail_over() {
-            errors = self.race("/ready", FAILOVER_TIMEOUT).await;
+            // Waiting for a silent agent at every renewal would let a registration expire.
+            let others = if self.has_settled { HEAD_START } else { FAILOVER_TIMEOUT };
+            errors = self.race("/ready", FAILOVER_TIMEOUT, others).await;
         }
         if let Some(session) = self.session.take() {
             return Ok(session);
         }
         let unready = errors.iter().find(|(_, it)| !matches!(it, ClientError::Unreachable(_)));
+        self.has_settled = unready.is_some();
         if let Some((position, _)) = unready {
             self.agents.rotate_left(*position);
         } else if let Some(error) = errors.remove(&0) {
@@ -59,14 +67,21 @@ impl Client {
     }
 
     /// Asks the agents for `path` in turn, and switches to the first that responds with success.
-    /// If none does within its `limit`, the client has no session. Returns the errors so far, by
-    /// the positions that the agents had before the call.
-    async fn race(&mut self, path: &'static str, limit: Duration) -> BTreeMap<usize, ClientError> {
+    /// The agent in use gets the time `in_use`, and each other agent gets `others`. If no agent
+    /// succeeds, the client has no session. Returns the errors so far, by the positions that the
+    /// agents had before the call.
+    async fn race(
+        &mut self,
+        path: &'static str,
+        in_use: Duration,
+        others: Duration,
+    ) -> BTreeMap<usize, ClientError> {
         let (mut probes, mut errors) = (JoinSet::new(), BTreeMap::new());
         let mut waiting = 0..self.agents.len();
         loop {
             if let Some(position) = waiting.next() {
                 let (client, idle) = (self.only(&self.agents[position]), self.session.take());
+                let limit = if position == 0 { in_use } else { others };
                 probes.spawn(async move {
                     let result = timeout(limit, client.probe(idle, path)).await;
                     (position, result.unwrap_or_else(|_| Err(client.failure("timed out"))))
@@ -81,6 +96,7 @@ impl Client {
                 Some(Ok((position, Ok(connection)))) => {
                     self.agents.rotate_left(position);
                     self.session = Some(Session { connection, is_ready: true });
+                    self.has_settled = false;
                     return errors;
                 }
                 Some(Ok((position, Err(error)))) => errors.insert(position, error),

@@ -2,14 +2,22 @@
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
+use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::DEADLINE;
 use crate::agent::Agent;
 
 /// A ready agent at which `api/1` is `a:1`. Requests that begin with `start` get this `status`, or
 /// lose their connection if there is no status.
 fn mock(start: &'static str, status: Option<u16>) -> Agent {
+    recording_mock(start, status).0
+}
+
+/// A [`mock`], and the first line of each request that it gets.
+fn recording_mock(start: &'static str, status: Option<u16>) -> (Agent, Receiver<String>) {
+    let (record, requests) = channel();
     let serve = move |mut client: &TcpStream| -> Option<()> {
         let mut reader = BufReader::new(client);
         loop {
@@ -17,6 +25,7 @@ fn mock(start: &'static str, status: Option<u16>) -> Agent {
             let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
             let length = head.iter().find_map(|line| line.strip_prefix("content-length: "));
             reader.read_exact(&mut vec![0; length.unwrap_or("0").parse().ok()?]).ok()?;
+            let _ = record.send(head.first()?.clone());
             let status = if head.first()?.starts_with(start) { status? } else { 200 };
             let response = format!("HTTP/1.1 {status} X\r\ncontent-length: 5\r\n\r\n\"a:1\"");
             client.write_all(response.as_bytes()).ok()?;
@@ -26,10 +35,11 @@ fn mock(start: &'static str, status: Option<u16>) -> Agent {
     let listener = TcpListener::bind(agent.address()).unwrap();
     thread::spawn(move || {
         for client in listener.incoming().flatten() {
+            let serve = serve.clone();
             thread::spawn(move || serve(&client));
         }
     });
-    agent
+    (agent, requests)
 }
 
 #[test]
@@ -107,4 +117,15 @@ fn an_unanswered_deletion_succeeds_if_the_key_is_gone_and_spares_a_later_value()
 fn a_write_needs_no_read_if_no_agent_is_ready() {
     let [first, second] = [(); 2].map(|()| mock("GET", Some(503)));
     assert_eq!(first.says("set", &["api/1", "b:1", "--http", &second.port]), "");
+}
+
+#[test]
+fn renewals_at_an_unready_fallback_do_not_wait_for_a_frozen_agent() {
+    let (frozen, (unready, requests)) = (Agent::new(), recording_mock("GET /ready", Some(503)));
+    let _listener = TcpListener::bind(frozen.address()).unwrap();
+    let _register = frozen.register_with("a:1", &["--http", &unready.port], "exec cat");
+    let requests = std::iter::from_fn(|| requests.recv_timeout(DEADLINE).ok());
+    let mut renewals = requests.filter(|line| line.starts_with("PUT")).map(|_| Instant::now());
+    let (first, second) = (renewals.next().unwrap(), renewals.next().unwrap());
+    assert!(second - first < Duration::from_secs(6), "it waited for the response timeout");
 }

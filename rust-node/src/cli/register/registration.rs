@@ -111,6 +111,7 @@ impl Registration {
                     self.set_status(None, self.ttl).await;
                 }
                 Condition::Failing(failure) => {
+                    self.client.select_agent().await;
                     // The status goes first, so that other hosts log the reason with the removal.
                     let _ = timeout(SIDE_REQUEST, self.set_status(Some(&failure), self.ttl)).await;
                     self.end(Ending::Failed(Cause::Check)).await;
