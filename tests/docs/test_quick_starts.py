@@ -7,13 +7,15 @@ a network namespace.
 
 import os
 import re
+import shutil
 import signal
 import subprocess
+import tempfile
 from contextlib import suppress
 
 import pytest
 
-from support import NODE, ROOT, SUITE, built, require, wait_until
+from support import NODE, PATIENCE, ROOT, SUITE, built, require, wait_until
 from support.namespaces import run_isolated
 
 pytestmark = pytest.mark.binaries
@@ -96,7 +98,25 @@ def follow_the_readme():
     expect(query, "{}")
 
 
-@pytest.mark.parametrize("tutorial", [follow_the_quick_start, follow_the_readme])
+def follow_the_token_rotation():
+    """The manual's curl command works at each step, even with the previous step's file and a comment."""
+    (create, _), (run, _), (curl, _), variables, *rotation = steps("docs/http.md", "Other hosts")[:7]
+    curl = curl.replace("bkc.example", "localhost").replace("curl", "curl -fsS -o /dev/null")
+    directory = tempfile.mkdtemp()
+    expect(f"cd {directory}; {create}", "")
+    start_node(f"cd {directory}; exec {run} 2>log", "")
+    script = ["set -e", f"cd {directory}", f"until {curl}; do sleep 0.1; done", variables[0]]
+    for number, (step, _) in enumerate(rotation, 1):
+        script += ['mkdir -p late; echo "$(cat http.token) # a comment" > late/http.token', step]
+        script += [f"until [ $(grep -c 'loaded a new token' log) = {number} ]; do sleep 0.1; done"]
+        script += [curl, f"(cd late; {curl})"]
+    process = start("\n".join(script))
+    status = process.wait(PATIENCE)
+    shutil.rmtree(directory)
+    assert status == 0
+
+
+@pytest.mark.parametrize("tutorial", [follow_the_quick_start, follow_the_readme, follow_the_token_rotation])
 def test_running_a_cluster(tutorial):
     built(NODE)
     require("curl")

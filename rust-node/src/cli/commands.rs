@@ -1,22 +1,18 @@
 //! The commands that use a running node through its HTTP API.
 
 use std::io::{self, Write};
-use std::time::Duration;
 
 use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use hyper::Method;
 
 use super::arguments::host_and_port;
 use super::error::CliError;
-use super::{follow, register, table};
+use super::{follow, register, table, watch};
 use crate::client::{Client, ClientError, encoded, path};
 use crate::services::Retirement;
 use crate::terminal::{printable, report};
 use crate::text::json_or_text;
 use crate::token::Token;
-
-/// The silence after which `watch` gives up. A node sends a keep-alive every 10 seconds.
-const SILENCE: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Subcommand)]
 enum Action {
@@ -163,7 +159,7 @@ async fn execute(
             return Ok(Ok(()));
         }
         Action::Retire { host } => retire(&mut client, &host).await?,
-        Action::Watch { prefix } => return watch(client, &prefix, output).await,
+        Action::Watch { prefix } => return watch::run(client, &prefix, output).await,
         Action::Register(options) => return register::run(client, options).await.map(Ok),
         Action::Follow(options) => return follow::run(client, options).await.map(Ok),
     };
@@ -192,21 +188,4 @@ fn or_missing<T>(result: Result<T, ClientError>, status: Option<u8>) -> Result<T
         (ClientError::UnknownKey(_), Some(status)) => CliError::silent(status),
         (error, _) => error.into(),
     })
-}
-
-async fn watch(
-    mut client: Client,
-    prefix: &str,
-    mut output: impl Write,
-) -> Result<io::Result<()>, CliError> {
-    let mut lines = client.stream(&format!("/events?prefix={}", encoded(prefix)), SILENCE).await?;
-    let lost = |error| CliError::failure(format!("lost the node at {}: {error}", client.agent()));
-    while let Some(text) = lines.next().await.map_err(lost)? {
-        let mut events = text.lines().filter_map(|line| line.strip_prefix("data: "));
-        let written = events.try_for_each(|data| writeln!(output, "{}", printable(data)));
-        if let Err(error) = written.and_then(|()| output.flush()) {
-            return Ok(Err(error));
-        }
-    }
-    Err(CliError::failure("the node has stopped"))
 }

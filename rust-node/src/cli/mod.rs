@@ -25,6 +25,7 @@ mod table;
 #[cfg(unix)]
 mod tty;
 mod validate;
+mod watch;
 
 use std::ffi::OsString;
 use std::io::{self, BufWriter, IsTerminal, Write};
@@ -111,7 +112,7 @@ fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Result<(), CliErro
         }
         Some(("keygen", _)) => writeln!(output, "{}", new_key()).and_then(|()| output.flush()),
         Some(("token", _)) => {
-            // A newline would become a part of the header in which clients send it.
+            // Scripts store this output as a secret, and a line feed would end up in the clients' header.
             let end = if io::stdout().is_terminal() { "\n" } else { "" };
             let token = hex::encode(rand::random::<[u8; 32]>());
             write!(output, "{token}{end}").and_then(|()| output.flush())

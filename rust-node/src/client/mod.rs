@@ -44,6 +44,9 @@ pub(crate) enum ClientError {
     /// The request is malformed or too large, so retrying it is pointless.
     #[error("{0}")]
     Invalid(String),
+    /// The token is missing or wrong.
+    #[error("{0}")]
+    Unauthorized(String),
     #[error("{0}")]
     Failed(String),
 }
@@ -86,6 +89,11 @@ impl Client {
 
     pub(crate) fn can_fail_over(&self) -> bool {
         self.agents.len() > 1
+    }
+
+    /// Whether a token that an agent has rejected may yet be replaced.
+    pub(crate) fn reloads_token(&self) -> bool {
+        self.token.as_ref().is_some_and(Token::is_reloaded)
     }
 
     /// Switches to the next agent.
@@ -257,7 +265,7 @@ impl Client {
             None => message,
         };
         Err(match status {
-            StatusCode::UNAUTHORIZED => ClientError::Failed(match self.token {
+            StatusCode::UNAUTHORIZED => ClientError::Unauthorized(match self.token {
                 Some(_) => {
                     "the node rejected the token; use the file from its --http-token-file".into()
                 }

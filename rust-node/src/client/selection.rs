@@ -19,7 +19,7 @@ impl Client {
     /// The agent's reason, if it responds but is cut off or not ready.
     pub(crate) async fn why_cut_off(&mut self) -> Option<String> {
         match self.request(Method::GET, CONNECTED, "").await {
-            Err(ClientError::Failed(reason)) => Some(reason),
+            Err(ClientError::Failed(reason) | ClientError::Unauthorized(reason)) => Some(reason),
             _ => None,
         }
     }
@@ -32,7 +32,9 @@ impl Client {
         }
         let left = self.agent().to_owned();
         let errors = self.race(CONNECTED, SIDE_REQUEST, SIDE_REQUEST).await;
-        let (Some(_), Some(ClientError::Failed(reason))) = (&self.session, errors.get(&0)) else {
+        let (Some(_), Some(ClientError::Failed(reason) | ClientError::Unauthorized(reason))) =
+            (&self.session, errors.get(&0))
+        else {
             return None;
         };
         report(&format!("switching from the node at {left} to {}: {reason}", self.agent()));

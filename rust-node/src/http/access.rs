@@ -1,5 +1,6 @@
 //! Who may use the HTTP interface.
 
+use std::future::pending;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -7,11 +8,12 @@ use axum::extract::{Request, State};
 use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use futures_util::future::select_all;
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
 use super::failure::Failure;
-use crate::token::{self, Token, Warn, without_comment};
+use crate::token::{self, Token, Warn, first_word};
 
 /// Probes cannot send a token, and a browser gets the page before its user can enter one. None of
 /// these responses tells anything about the cluster.
@@ -45,7 +47,9 @@ impl Access {
     pub(crate) fn new(full: Option<&Token>, read_only: Option<&Token>) -> Result<Self, String> {
         match (full, read_only) {
             (None, None) => Ok(Self::Local),
-            (Some(full), read_only) if read_only.map(Token::current) != Some(full.current()) => {
+            (Some(full), read_only)
+                if !read_only.is_some_and(|it| it.accepts_any(&full.accepted())) =>
+            {
                 Ok(Self::Tokens { full: full.clone(), read_only: read_only.cloned() })
             }
             _ => Err("a read-only token needs a different token for writing; generate one with \
@@ -61,6 +65,16 @@ impl Access {
         }
     }
 
+    /// Completes when a request with these headers may no longer read.
+    pub(super) async fn revoked(self: Arc<Self>, headers: HeaderMap) {
+        let Self::Tokens { full, read_only } = &*self else { return pending().await };
+        let mut reloads: Vec<_> = read_only.iter().chain([full]).map(Token::subscribe).collect();
+        while self.check(&Method::GET, &headers).is_ok() {
+            // `self` keeps the senders alive, so the wait cannot fail.
+            let _ = select_all(reloads.iter_mut().map(|it| Box::pin(it.changed()))).await;
+        }
+    }
+
     fn check(&self, method: &Method, headers: &HeaderMap) -> Result<(), Failure> {
         let text = |name| headers.get(name).and_then(|value| str::from_utf8(value.as_bytes()).ok());
         match self {
@@ -68,10 +82,10 @@ impl Access {
                 let (scheme, given) = text(header::AUTHORIZATION)
                     .and_then(|value| value.split_once(' '))
                     .unwrap_or_default();
-                let given = Secret::of(without_comment(given));
+                let given = Secret::of(first_word(given));
                 let has = |it: &Token| {
                     scheme.eq_ignore_ascii_case("bearer")
-                        && Secret::of(&it.current()).matches(&given)
+                        && it.accepted().iter().any(|secret| Secret::of(secret).matches(&given))
                 };
                 let may_read = read_only.as_ref().is_some_and(has);
                 // The method decides, so that a new route is closed to the read-only token too.
@@ -110,7 +124,7 @@ fn is_own_name(host: &str) -> bool {
 /// Refuses requests without access.
 pub(super) async fn require(
     State(access): State<Arc<Access>>,
-    request: Request,
+    mut request: Request,
     next: Next,
 ) -> Response {
     if !PUBLIC.contains(&request.uri().path())
@@ -118,6 +132,7 @@ pub(super) async fn require(
     {
         return failure.into_response();
     }
+    request.extensions_mut().insert(access);
     next.run(request).await
 }
 

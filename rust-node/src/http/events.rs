@@ -19,6 +19,7 @@ use super::members;
 use super::shared::Shared;
 use super::streams::Place;
 use crate::services::Overrides;
+use crate::token::REVOKED;
 use mumbai_gossip::wire::Entry;
 use mumbai_gossip::{KeyChange, MemberChange, Missed, NodeError, State, Subscription};
 
@@ -50,8 +51,15 @@ struct Changes {
     snapshot: Parts,
 }
 
-/// The events of one client. They end when the node stops, or when the client loses its place.
-pub(super) fn stream(shared: Arc<Shared>, prefix: String, retains: bool, place: Place) -> Body {
+/// The events of one client. They end when the node stops, when the client loses its place, or when
+/// its token is `revoked`.
+pub(super) fn stream(
+    shared: Arc<Shared>,
+    prefix: String,
+    retains: bool,
+    place: Place,
+    revoked: impl Future<Output = ()> + Send + 'static,
+) -> Body {
     let changes = Changes {
         keys: shared.node.watch_keys(&prefix).limit(MAX_WAITING),
         members: shared.node.watch_members().limit(MAX_WAITING),
@@ -62,10 +70,20 @@ pub(super) fn stream(shared: Arc<Shared>, prefix: String, retains: bool, place: 
         was_loaded: false,
         snapshot: Box::new(iter::empty()),
     };
-    let events = stream::unfold(changes, async |mut changes| {
-        changes.next().await.map(|part| (Ok::<_, Infallible>(part), changes))
+    let events = stream::unfold(Some((changes, Box::pin(revoked))), async |open| {
+        let (mut changes, mut revoked) = open?;
+        // An event that has begun is finished, so that the client can parse it.
+        let part = match changes.snapshot.next() {
+            Some(part) => part,
+            None => tokio::select! {
+                biased;
+                () = &mut revoked => return Some((format!("{REVOKED}\n\n"), None)),
+                part = changes.next() => part?,
+            },
+        };
+        Some((part, Some((changes, revoked))))
     });
-    Body::from_stream(events.take_until(place))
+    Body::from_stream(events.map(Ok::<_, Infallible>).take_until(place))
 }
 
 impl Changes {

@@ -305,6 +305,7 @@ fn instance_failure(uri: &Uri) -> Result<Option<services::Failure>, Failure> {
 async fn follow(
     State(shared): State<Arc<Shared>>,
     Extension(address): Extension<IpAddr>,
+    Extension(access): Extension<Arc<Access>>,
     headers: HeaderMap,
     uri: Uri,
 ) -> Result<Response, Failure> {
@@ -315,7 +316,8 @@ async fn follow(
         let error = format!("{MAX_STREAMS} event streams are already open; close some of them");
         Failure::new(StatusCode::SERVICE_UNAVAILABLE, error)
     })?;
-    let events = events::stream(shared, prefix.unwrap_or_default(), retains, place);
+    let events =
+        events::stream(shared, prefix.unwrap_or_default(), retains, place, access.revoked(headers));
     // nginx would keep the events until it has a whole buffer.
     let unbuffered = HeaderName::from_static("x-accel-buffering");
     let kind = (header::CONTENT_TYPE, "text/event-stream");

@@ -1,10 +1,14 @@
 //! The token that authenticates clients of the HTTP API.
 
+mod flaws;
 mod parse;
 mod reload;
 
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::path::Path;
+use std::sync::Arc;
+
+use tokio::sync::watch;
 
 use crate::terminal::report;
 pub(crate) use reload::follow;
@@ -12,14 +16,28 @@ pub(crate) use reload::follow;
 pub(crate) const VARIABLE: &str = "MUMBAI_GOSSIP_HTTP_TOKEN";
 pub(crate) const READ_VARIABLE: &str = "MUMBAI_GOSSIP_HTTP_READ_TOKEN";
 
+/// The last line of an event stream whose token is no longer valid.
+pub(crate) const REVOKED: &str = ": token revoked";
+
 /// Tells the user about a problem. An agent has a log for that, and a client command does not.
 pub(crate) type Warn = fn(&str);
 
-/// The secret that clients send in `Authorization: Bearer …`. All clones see a reloaded secret.
+/// The secrets that an agent accepts. Never empty, and clients send the first.
+pub(crate) type Secrets = Arc<[String]>;
+
+/// The secret that clients send in `Authorization: Bearer …`, and any further secrets that an agent
+/// accepts during a rotation. All clones see a reload.
 #[derive(Clone)]
 pub(crate) struct Token {
-    secret: Arc<Mutex<Arc<str>>>,
-    file: Option<Arc<str>>,
+    secrets: watch::Sender<Secrets>,
+    /// The file to reload. A pipe can be read only once, so it does not count.
+    file: Option<Arc<Source>>,
+}
+
+struct Source {
+    path: String,
+    /// The text at startup, whose warnings have been given.
+    first_text: String,
 }
 
 impl Token {
@@ -44,20 +62,34 @@ impl Token {
                 _ => return Ok(None),
             },
         };
-        let (secret, doubt) = parse::parse(&text).map_err(|why| format!("{source}: {why}"))?;
-        if let Some(doubt) = doubt {
-            warn(&format!("{source}: {doubt}"));
-        }
-        Ok(Some(Self { secret: Arc::new(Mutex::new(secret.into())), file: file.map(Arc::from) }))
+        let contents = parse::parse(&text).map_err(|why| format!("{source}: {why}"))?;
+        let (secrets, warnings) = contents.at_startup();
+        warnings.iter().for_each(|warning| warn(&format!("{source}: {warning}")));
+        let file = file.filter(|path| Path::new(path).is_file());
+        let file = file.map(|path| Arc::new(Source { path: path.to_owned(), first_text: text }));
+        Ok(Some(Self { secrets: watch::Sender::new(secrets.into()), file }))
     }
 
-    /// The current secret.
-    pub(crate) fn current(&self) -> Arc<str> {
-        Arc::clone(&self.lock())
+    /// The secret that a client sends.
+    pub(crate) fn current(&self) -> String {
+        self.accepted().first().cloned().unwrap_or_default()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Arc<str>> {
-        self.secret.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn accepted(&self) -> Secrets {
+        Arc::clone(&self.secrets.borrow())
+    }
+
+    pub(crate) fn accepts_any(&self, secrets: &[String]) -> bool {
+        self.accepted().iter().any(|own| secrets.contains(own))
+    }
+
+    pub(crate) fn is_reloaded(&self) -> bool {
+        self.file.is_some()
+    }
+
+    /// Reports each reload from now on.
+    pub(crate) fn subscribe(&self) -> watch::Receiver<Secrets> {
+        self.secrets.subscribe()
     }
 }
 
@@ -67,7 +99,7 @@ impl fmt::Debug for Token {
     }
 }
 
-/// Ignores a leading byte-order mark and the comment that `keygen` appends.
-pub(crate) fn without_comment(token: &str) -> &str {
+/// The first word, without a byte-order mark. Clients such as curl send a token file's whole line.
+pub(crate) fn first_word(token: &str) -> &str {
     token.trim_start_matches('\u{feff}').split_whitespace().next().unwrap_or_default()
 }

@@ -1,12 +1,11 @@
 //! Replaces tokens when their files change.
 
-use std::path::Path;
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use super::parse::{Doubt, parse};
-use super::{Token, Warn};
+use super::parse::parse;
+use super::{Source, Token, Warn};
 
 /// The time between two reads. An agent and its clients can disagree on the token for this long.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -30,51 +29,50 @@ pub(crate) fn follow(tokens: Vec<Token>, warn: Warn) {
 }
 
 struct TokenFile {
-    path: Arc<str>,
+    source: Arc<Source>,
     token: Token,
     last_read: Option<Result<String, String>>,
     last_warning: Option<String>,
 }
 
 impl TokenFile {
-    /// `None` for a token from the environment or from a pipe, which can be read only once.
     fn of(token: &Token) -> Option<Self> {
-        let path = token.file.clone().filter(|path| Path::new(&**path).is_file())?;
-        Some(Self { path, token: token.clone(), last_read: None, last_warning: None })
+        let source = token.file.clone()?;
+        Some(Self { source, token: token.clone(), last_read: None, last_warning: None })
     }
 
     /// Reads the file, and returns a warning if there is a new one. A text counts once two reads in
     /// a row have found it, because the file could be half written.
     fn check(&mut self, all: &[Token]) -> Option<String> {
-        let read = crate::text::read(&self.path);
+        let read = crate::text::read(&self.source.path);
         if self.last_read.replace(read.clone())? != read {
             return None;
         }
-        let path = &self.path;
+        let path = &self.source.path;
         let adopt = |text: String| self.adopt(&text, all).map_err(|why| format!("{path}: {why}"));
         let warning = match read.and_then(adopt) {
-            Ok(doubt) => doubt.map(|doubt| format!("{path}: {doubt}")),
+            Ok(warning) => warning.map(|warning| format!("{path}: {warning}")),
             Err(why) => Some(format!("{why}; keeping the current token")),
         };
         let previous = std::mem::replace(&mut self.last_warning, warning.clone());
         warning.filter(|_| previous != self.last_warning)
     }
 
-    fn adopt(&self, text: &str, all: &[Token]) -> Result<Option<Doubt>, String> {
-        let (secret, doubt) = parse(text)?;
-        if *self.token.current() == *secret {
-            return Ok(None);
+    /// Returns a warning about a text that was adopted.
+    fn adopt(&self, text: &str, all: &[Token]) -> Result<Option<String>, String> {
+        let current = self.token.accepted();
+        let (secrets, warning) = parse(text).map_err(|why| why.to_string())?.at_reload(&current)?;
+        if secrets == *current {
+            return Ok(warning.filter(|_| text != self.source.first_text));
         }
-        // A template that has lost its secret must not open the API to whoever knows the template.
-        if let Some(doubt @ (Doubt::Comment | Doubt::Variable)) = doubt {
-            return Err(doubt.to_string());
-        }
-        if all.iter().any(|other| *other.current() == *secret) {
+        let mut others = all.iter().filter(|it| !it.secrets.same_channel(&self.token.secrets));
+        if others.any(|other| other.accepts_any(&secrets)) {
             return Err("the read-only token must differ from the token for writing".to_owned());
         }
-        *self.token.lock() = secret.into();
-        tracing::info!(file = %self.path, "loaded a new token");
-        Ok(doubt)
+        let accepted = secrets.len();
+        self.token.secrets.send_replace(secrets.into());
+        tracing::info!(file = %self.source.path, accepted, "loaded a new token");
+        Ok(warning)
     }
 }
 
@@ -103,6 +101,25 @@ mod tests {
             fs::write(&path, text).unwrap();
             assert_eq!((file.check(&[]), &*file.token.current()), (None, used));
         }
+    }
+
+    #[test]
+    fn appended_text_keeps_the_token_and_warns_once() {
+        for appended in ["# note", &format!("\n{NEW}")] {
+            let (path, mut file) = file_with(OLD);
+            fs::write(&path, format!("{OLD}{appended}")).unwrap();
+            let warnings = (0..4).filter_map(|_| file.check(&[])).count();
+            assert_eq!((warnings, &*file.token.current()), (1, OLD));
+        }
+    }
+
+    #[test]
+    fn a_token_of_the_other_kind_is_not_accepted_as_a_second_token() {
+        let (path, mut file) = file_with(OLD);
+        let all = [file.token.clone(), file_with(NEW).1.token];
+        fs::write(&path, format!("{OLD} also-accept={NEW}")).unwrap();
+        assert_eq!((0..4).filter_map(|_| file.check(&all)).count(), 1);
+        assert_eq!(*file.token.accepted(), [OLD]);
     }
 
     #[test]

@@ -1,9 +1,50 @@
 //! Token files that change while an agent and its clients run.
 
 use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
 
-use crate::agent::Agent;
-use crate::until;
+use tempfile::NamedTempFile;
+
+use crate::agent::{Agent, List, Running};
+use crate::{DEADLINE, until};
+
+struct TokenFile(NamedTempFile);
+
+impl TokenFile {
+    fn new(text: &str) -> Self {
+        let file = Self(NamedTempFile::new().unwrap());
+        file.write(text);
+        file
+    }
+
+    fn write(&self, text: &str) {
+        fs::write(&self.0, text).unwrap();
+    }
+
+    fn path(&self) -> &str {
+        self.0.path().to_str().unwrap()
+    }
+
+    fn flag(&self) -> [&str; 2] {
+        ["--http-token-file", self.path()]
+    }
+}
+
+fn accepts(agent: &Agent, token: &str) -> bool {
+    let mut command = agent.command("members", &[]);
+    command.env("MUMBAI_GOSSIP_HTTP_TOKEN", token).output().unwrap().status.success()
+}
+
+/// The lines of an event stream after its first event.
+fn events(agent: &Agent, token: &str) -> impl Iterator<Item = String> + use<> {
+    let mut stream = TcpStream::connect(agent.address()).unwrap();
+    stream.set_read_timeout(Some(DEADLINE)).unwrap();
+    write!(stream, "GET /events HTTP/1.0\r\nauthorization: Bearer {token}\r\n\r\n").unwrap();
+    let mut lines = BufReader::new(stream).lines().map(Result::unwrap);
+    assert!(lines.any(|line| line.starts_with("data: ")));
+    lines.filter(|line| !["", ":"].contains(&line.as_str()))
+}
 
 #[tokio::test]
 async fn an_agent_and_its_running_clients_switch_to_a_replaced_token() {
@@ -23,4 +64,94 @@ async fn an_agent_and_its_running_clients_switch_to_a_replaced_token() {
     assert!(!old.status.success());
     assert_eq!(agent.says("delete", &["api/1", flags[0], flags[1]]), "");
     until("the service is registered again", is_registered).await;
+}
+
+#[tokio::test]
+async fn register_and_follow_work_at_every_step_of_a_rotation_of_both_tokens() {
+    let [old, new] = [
+        ["old-token-for-writing", "old-token-for-reading"],
+        ["new-token-for-writing", "new-token-for-reading"],
+    ];
+    let [at_agent, at_clients] = [(); 2].map(|()| old.map(TokenFile::new));
+    let (agent, list) = (Agent::new(), List::new());
+    let [full, read_only] = &at_agent;
+    let _node = agent.start(&[
+        "--http-token-file",
+        full.path(),
+        "--http-read-token-file",
+        read_only.path(),
+    ]);
+    let register = agent.register_with("a:1", &at_clients[0].flag(), "cat");
+    let follow = list.follow(&agent, &at_clients[1].flag());
+    list.becomes("[a:1]").await;
+    let mut round = 0;
+    // `register` must write the key again, and `follow` must see a new one.
+    let mut clients_work = async || {
+        round += 1;
+        let run = |name, words: &[&str]| agent.says(name, &[words, &full.flag()].concat());
+        assert_eq!(run("delete", &["api/1"]), "");
+        assert_eq!(run("set", &["api/2", &format!("b:{round}")]), "");
+        list.becomes(&format!("[a:1 b:{round}]")).await;
+        until("the key is back", async || run("get", &["api/1"]).contains("a:1")).await;
+    };
+    let write = |files: &[TokenFile; 2], first: [&str; 2], second: [&str; 2]| {
+        (0..2).for_each(|at| files[at].write(&format!("{} also-accept={}", first[at], second[at])));
+    };
+
+    write(&at_agent, old, new);
+    until("the new tokens work", async || new.iter().all(|it| accepts(&agent, it))).await;
+    clients_work().await;
+    write(&at_clients, new, old);
+    clients_work().await;
+    write(&at_agent, new, old);
+    clients_work().await;
+    at_agent.iter().zip(new).for_each(|(file, token)| file.write(token));
+    until("the old tokens fail", async || !old.iter().any(|it| accepts(&agent, it))).await;
+    clients_work().await;
+    let said: Vec<_> = register.log.try_iter().chain(follow.log.try_iter()).collect();
+    assert!(!said.iter().any(|line| line.contains("token") || line.contains("lost")), "{said:?}");
+}
+
+#[tokio::test]
+async fn a_stream_closes_when_its_token_is_revoked_and_other_streams_stay_open() {
+    let [full, old, new] =
+        ["the-token-for-writing", "old-token-for-reading", "new-token-for-reading"];
+    let files = [full, &format!("{old} also-accept={new}")].map(TokenFile::new);
+    let agent = Agent::new();
+    let _node = agent.start(&[
+        "--http-token-file",
+        files[0].path(),
+        "--http-read-token-file",
+        files[1].path(),
+    ]);
+    let [revoked, mut kept] = [old, new].map(|token| events(&agent, token));
+    files[1].write(new);
+    until("the old token fails", async || !accepts(&agent, old)).await;
+    assert_eq!(agent.says("set", &["k", "1", "--http-token-file", files[0].path()]), "");
+    assert_eq!(revoked.take(2).collect::<Vec<_>>(), [": token revoked"]);
+    assert_eq!(kept.next().unwrap(), "event: key");
+}
+
+#[tokio::test]
+async fn watch_waits_for_its_file_to_get_the_new_token_but_exits_if_it_has_no_file() {
+    let [old, new] = ["the-old-token-of-ours", "the-new-token-of-ours"];
+    let [at_agent, at_client] = [old, old].map(TokenFile::new);
+    let (agent, output) = (Agent::new(), List::new());
+    let _node = agent.start(&at_agent.flag());
+    let [with_file, mut without] =
+        [("with", &at_client.flag()[..]), ("without", &[])].map(|(name, flags)| {
+            let mut command = agent.command("watch", flags);
+            command
+                .env("MUMBAI_GOSSIP_HTTP_TOKEN", old)
+                .stdout(fs::File::create(output.path(name)).unwrap());
+            Running::start(command)
+        });
+    until("both watch", async || ["with", "without"].iter().all(|it| !output.read(it).is_empty()))
+        .await;
+    at_agent.write(new);
+    with_file.told("rejected the token");
+    assert_eq!(without.status().await, Some(1));
+    assert_eq!(agent.says("set", &["later", "1", "--http-token-file", at_agent.path()]), "");
+    at_client.write(new);
+    until("it has reconnected", async || output.read("with").contains("later")).await;
 }

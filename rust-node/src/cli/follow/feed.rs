@@ -12,6 +12,7 @@ use super::view::{RENEWAL, View};
 use crate::client::{Client, ClientError, Lines, SIDE_REQUEST, encoded};
 use crate::services::Instance;
 use crate::terminal::Problem;
+use crate::token::REVOKED;
 
 /// The pause before reconnecting.
 const RETRY: Duration = Duration::from_millis(500);
@@ -48,6 +49,8 @@ enum Progress {
     Applied,
     /// The agent has not finished its initial sync.
     Loading,
+    /// The agent has closed the stream, because its token is no longer valid.
+    Revoked,
 }
 
 impl Feed<'_> {
@@ -71,6 +74,9 @@ impl Feed<'_> {
             match self.advance(&mut stream).await {
                 Ok(Progress::Applied) => {}
                 Ok(Progress::Loading) => return Err(self.not_ready()),
+                Ok(Progress::Revoked) => {
+                    stream = self.connect().await.map_err(|error| error.to_string())?
+                }
                 Err(reason) => {
                     return Err(format!("lost the node at {}: {reason}", self.client.agent()));
                 }
@@ -115,6 +121,7 @@ impl Feed<'_> {
                         return;
                     }
                 }
+                Ok(Progress::Revoked) => return,
                 Err(reason) => break reason,
             }
         };
@@ -150,7 +157,9 @@ impl Feed<'_> {
         };
         let mut progress = Progress::Applied;
         for line in text.lines() {
-            if let Some(name) = line.strip_prefix("event: ") {
+            if line == REVOKED {
+                return Ok(Progress::Revoked);
+            } else if let Some(name) = line.strip_prefix("event: ") {
                 name.clone_into(&mut stream.event);
             } else if let Some(comment) = line.strip_prefix(": ") {
                 comment.clone_into(&mut stream.comment);

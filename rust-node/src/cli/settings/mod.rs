@@ -76,7 +76,8 @@ pub(super) struct Settings {
     #[arg(long, value_name = "ADDRESS")]
     http: Option<String>,
     /// File with the token that HTTP clients must send (see `token`); required unless --http is a
-    /// loopback address; reloaded when it changes [default: the value of MUMBAI_GOSSIP_HTTP_TOKEN]
+    /// loopback address; reloaded when it changes; during a rotation, write `NEW also-accept=OLD`
+    /// [default: the value of MUMBAI_GOSSIP_HTTP_TOKEN]
     #[arg(long, value_name = "FILE")]
     http_token_file: Option<String>,
     /// File with a second token that can only read, for monitoring and `follow`
