@@ -7,7 +7,7 @@ import socket
 import subprocess
 
 import pytest
-from process import COMMAND, ENVIRONMENT
+from process import COMMAND, ENVIRONMENT, run
 
 
 @pytest.mark.skipif(os.name != "posix", reason="needs a socket as standard output")
@@ -25,3 +25,18 @@ def test_an_unbuffered_command_writes_each_line_in_one_piece(arguments: list[str
         finally:
             process.kill()
     assert piece.endswith(b"\n")
+
+
+@pytest.mark.parametrize(
+    ("argument", "secret"),
+    [
+        ("--config={}", "1f" * 32),
+        ("--seed={}", "1f" * 32),
+        ("--key-file={}", "pUqJrVyVRj5jsiYEkM/tFQ+WyJIv4s3X"),
+        ("--advertise=http://me:{}@host", "passphrase"),
+        ("--http-token={}", "passphrase"),
+    ],
+)
+def test_an_error_does_not_repeat_a_secret_in_the_wrong_place(argument: str, secret: str) -> None:
+    got = run("validate", "--id=a", argument.format(secret))
+    assert got.returncode != 0 and secret not in got.stderr

@@ -156,6 +156,8 @@ mod key_file;
 mod runtime;
 pub mod sealed;
 #[cfg(feature = "cli")]
+mod secrets;
+#[cfg(feature = "cli")]
 mod services;
 mod state_file;
 #[cfg(feature = "cli")]

@@ -19,6 +19,7 @@ from .demo import mumbai_distributed_system_demo
 from .options import OPTIONS
 from .output import write_line
 from .run import run
+from .secrets import hide_secrets
 from .validate import validate
 
 
@@ -39,7 +40,7 @@ class _Parser(argparse.ArgumentParser):
 def main(arguments: Sequence[str] | None = None) -> int:
     """Runs the program; returns its exit status."""
     try:
-        options = vars(_parser().parse_args(arguments))
+        options = _parse(arguments)
         command = options.pop("command")
         if command == "run":
             run(options)
@@ -57,11 +58,20 @@ def main(arguments: Sequence[str] | None = None) -> int:
         # The reader closed the output: the interpreter must not write the rest at its end.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
     except (StartError, OSError, ValueError) as why:
-        write_line(" ".join(["mumbai-gossip:", *str(why).split()]), sys.stderr)
+        write_line(" ".join(["mumbai-gossip:", *hide_secrets(str(why)).split()]), sys.stderr)
         return 2 if isinstance(why, ValueError) else 1
     except KeyboardInterrupt:
         return 130
     return 0
+
+
+def _parse(arguments: Sequence[str] | None) -> dict[str, Any]:
+    parser = _parser()
+    options, unknown = parser.parse_known_args(arguments)
+    if unknown:
+        # The value of a misspelled flag may be a secret.
+        parser.error(f"unrecognized arguments: {unknown[0].partition('=')[0]}")
+    return vars(options)
 
 
 def _parser() -> argparse.ArgumentParser:

@@ -31,9 +31,11 @@ use std::ffi::OsString;
 use std::io::{self, BufWriter, IsTerminal, Write};
 use std::process::ExitCode;
 
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgMatches, Command, FromArgMatches, value_parser};
 use clap_complete::Shell;
 
+use crate::secrets;
 use crate::terminal::report;
 use error::CliError;
 use mumbai_gossip::sealed::new_key;
@@ -47,7 +49,7 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(CliError { status, line }) => {
             if !line.is_empty() {
-                report(&line);
+                report(&secrets::hide(&line));
             }
             ExitCode::from(status)
         }
@@ -103,7 +105,7 @@ fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Result<(), CliErro
             let _ = why.print();
             return Ok(());
         }
-        Err(why) => return Err(CliError::usage(one_line(&why.to_string()))),
+        Err(why) => return Err(CliError::usage(one_line(&without_credentials(why).to_string()))),
     };
     let mut output = BufWriter::new(io::stdout().lock());
     let written = match matches.subcommand() {
@@ -145,6 +147,17 @@ fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Result<(), CliErro
 fn settings(arguments: &ArgMatches) -> Result<Settings, CliError> {
     let flags = Settings::from_arg_matches(arguments).map_err(CliError::usage)?;
     flags.with_parameters(arguments).with_file()
+}
+
+/// Hides the value of a flag that often carries a password, whatever the password looks like.
+fn without_credentials(mut error: clap::Error) -> clap::Error {
+    let flag = error.get(ContextKind::InvalidArg).map(ContextValue::to_string).unwrap_or_default();
+    if error.kind() == ErrorKind::ValueValidation
+        && ["--check <", "--check-header <"].iter().any(|it| flag.starts_with(it))
+    {
+        error.insert(ContextKind::InvalidValue, ContextValue::String(secrets::HIDDEN.to_owned()));
+    }
+    error
 }
 
 /// Reduces one of clap's messages to its first paragraph and its first tip.

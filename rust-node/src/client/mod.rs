@@ -16,6 +16,7 @@ use serde_json::Value;
 use thiserror::Error;
 use tokio::time::timeout;
 
+use crate::secrets;
 use crate::token::Token;
 use mumbai_gossip::wire::Reason;
 
@@ -225,7 +226,7 @@ impl Client {
             ClientError::Unreachable(format!(
                 "cannot connect to a node at {}: {error}; start one with `run --http`, or pass \
                  its address with --http",
-                self.agent()
+                secrets::hide(self.agent())
             ))
         })
     }
@@ -288,7 +289,7 @@ impl Client {
     fn failure(&self, reason: impl std::fmt::Display) -> ClientError {
         ClientError::Unreachable(format!(
             "no valid response from the node at {}: {reason}",
-            self.agent()
+            secrets::hide(self.agent())
         ))
     }
 }

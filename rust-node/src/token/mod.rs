@@ -8,6 +8,7 @@ use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
+use mumbai_gossip_proto::internal::shell_advice;
 use tokio::sync::watch;
 
 use crate::terminal::report;
@@ -56,7 +57,7 @@ impl Token {
         warn: Warn,
     ) -> Result<Option<Self>, String> {
         let (text, source) = match file {
-            Some(path) => (crate::text::read(path)?, path),
+            Some(path) => (read_file(path)?, path),
             None => match std::env::var(variable) {
                 Ok(text) if !text.trim().is_empty() => (text, variable),
                 _ => return Ok(None),
@@ -91,6 +92,19 @@ impl Token {
     pub(crate) fn subscribe(&self) -> watch::Receiver<Secrets> {
         self.secrets.subscribe()
     }
+}
+
+/// Reads a token file. Any text can be a token, so an error hides a path that could be one.
+fn read_file(path: &str) -> Result<String, String> {
+    let mut parts = Path::new(path).ancestors().filter(|part| part.file_name().is_some());
+    let is_path = parts.any(|part| part.symlink_metadata().is_ok())
+        || Path::new(path).extension().is_some_and(|extension| extension.len() <= "token".len());
+    if path.len() >= flaws::MIN_TOKEN && !is_path {
+        let advice =
+            shell_advice(path).unwrap_or("; pass the path of a file, not the token itself");
+        return Err(format!("cannot read the token file, because its path does not exist{advice}"));
+    }
+    crate::text::read(path)
 }
 
 impl fmt::Debug for Token {

@@ -173,3 +173,30 @@ fn each_line_of_output_is_written_in_one_piece() {
         assert!(piece[..length].ends_with(b"\n"), "{arguments:?}");
     }
 }
+
+#[test]
+fn an_error_does_not_repeat_a_secret_in_the_wrong_place() {
+    let (key, phrase) = ("1f".repeat(32), "our-secret-passphrase");
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("list"), format!("http_token_file = ['{phrase}']")).unwrap();
+    for arguments in [
+        format!("run --id=a --config={key}"),
+        format!("run --id=a {key}"),
+        format!("run --id=a --seed={key}"),
+        format!("run --id=a --set={key}"),
+        format!("run --id=a --http=0 --http-token-file={phrase}"),
+        format!("run --id=a --http=0 --http-read-token-file={phrase}"),
+        format!("run --id=a --http-token={phrase}"),
+        "run --id=a --config=list".to_owned(),
+        format!("members --http-token-file={phrase}"),
+        format!("members --http=http://me:{phrase}@localhost"),
+        format!("register k v --check-header={phrase} -- true"),
+        format!("register k v --check=https://localhost/?token={phrase} -- true"),
+    ] {
+        let mut command = program(&arguments.split(' ').collect::<Vec<_>>());
+        let output = command.current_dir(&folder).output().unwrap();
+        let error = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.code(), Some(2), "{arguments}");
+        assert!(!error.contains(&key) && !error.contains(phrase), "{error}");
+    }
+}

@@ -3,6 +3,7 @@
 use clap::{Arg, Command};
 
 use super::Settings;
+use crate::secrets::HIDDEN;
 use crate::text::check_integers;
 use mumbai_gossip::protocol::Parameters;
 
@@ -61,6 +62,8 @@ fn check_keys(text: &str) -> Result<(), String> {
             return Err(format!("line {}: `{key}` must be {expected}, not {value}", line(key)));
         }
         if let Some(expected) = other_kind(key, value) {
+            // A secret may stand in place of its file.
+            let value = if key.ends_with("_file") { HIDDEN.to_owned() } else { value.to_string() };
             return Err(format!("line {}: `{key}` must be {expected}, not {value}", line(key)));
         }
     }

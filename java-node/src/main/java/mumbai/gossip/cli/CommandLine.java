@@ -54,15 +54,19 @@ public final class CommandLine {
             dispatch(arguments, in, out);
             return 0;
         } catch (UsageException e) {
-            err.println("mumbai-gossip: " + FlagNames.translate(e.getMessage()));
+            report(e, err);
             return WRONG_USAGE;
         } catch (IOException e) {
-            err.println("mumbai-gossip: " + FlagNames.translate(e.getMessage()));
+            report(e, err);
             return FAILURE;
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
             return FAILURE;
         }
+    }
+
+    private static void report(Exception error, PrintStream err) {
+        err.println("mumbai-gossip: " + Secrets.hide(FlagNames.translate(error.getMessage())));
     }
 
     private static void dispatch(List<String> arguments, InputStream in, PrintStream out)

@@ -451,6 +451,19 @@ class CommandLineTest {
         }
     }
 
+    @ParameterizedTest
+    @CsvSource({
+        "--config=SECRET, 1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f",
+        "SECRET, 1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f",
+        "--key-file=SECRET, pUqJrVyVRj5jsiYEkM/tFQ+WyJIv4s3X",
+        "--seed=http://me:SECRET@host, passphrase",
+        "--http-token=SECRET, passphrase"
+    })
+    void anErrorDoesNotRepeatASecretInTheWrongPlace(String argument, String secret) {
+        assertEquals(2, run("", "validate", "--id=a", argument.replace("SECRET", secret)));
+        assertFalse(err.toString(StandardCharsets.UTF_8).contains(secret), err::toString);
+    }
+
     @Test
     void keygenPrintsALineForAKeyFile() {
         assertEquals(0, run("", "keygen"));
