@@ -96,7 +96,9 @@ def on_site(scenario: Callable[[Site], None], node: str, directory: Path) -> Non
         the_agents_name_is_resolved_again,
     ],
 )
-def test_in_a_container(scenario: Callable[[Site], None], tmp_path: Path) -> None:
+def test_client_commands_work_in_the_conditions_of_a_container(
+    scenario: Callable[[Site], None], tmp_path: Path
+) -> None:
     require("pgrep")
     run_isolated(on_site, scenario, built(NODE), tmp_path)
 

@@ -166,7 +166,7 @@ def test_the_page_shows_changes_and_large_clusters(scene):
     assert not scene.checks.broken
 
 
-def test_the_page_explains_services(scene):
+def test_the_page_shows_each_instance_with_its_state_and_the_reason(scene):
     with Node(built(NODE), "proxy", "--http", "0") as node:
         with Node(built(NODE), "host-2", "--seed", node.udp, "--http", "0", "--lease-ms", "0") as lost:
             lost.put({"api/host-2": "192.0.2.12:8000"}, "register")

@@ -22,11 +22,10 @@ const PUBLIC: [&str; 4] = ["/health", "/ready", "/", "/openapi.json"];
 /// Which requests are answered.
 #[derive(Debug, Clone)]
 pub(crate) enum Access {
-    /// Those that have a token.
+    /// Requests that have a token.
     Tokens { full: Token, read_only: Option<Token> },
-    /// Those of this host. A web page of a stranger can send requests to this host too: once its
-    /// name resolves to 127.0.0.1, the browser also shows it the answers. Only the Host header
-    /// tells them apart.
+    /// Requests from this host. With DNS rebinding, a foreign web page can send such requests and
+    /// read the responses. Only the Host header tells them apart.
     Local,
 }
 
@@ -110,7 +109,7 @@ impl Access {
     }
 }
 
-/// Whether a Host header cannot come from the page of a stranger.
+/// Whether a Host header cannot come from a foreign web page.
 fn is_own_name(host: &str) -> bool {
     let (name, port) = match host.rsplit_once(':') {
         Some((name, port)) if !port.ends_with(']') => (name, port),
@@ -141,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pages_of_strangers_have_other_hosts() {
+    fn only_localhost_and_ip_addresses_are_accepted_as_the_host() {
         for own in
             ["localhost", "LOCALHOST:7100", "127.0.0.1:80", "[::1]:7100", "[::1]", "10.0.0.1"]
         {

@@ -69,7 +69,7 @@ impl Connections {
             let is_idle = !connection.activity.is_busy.load(Ordering::Relaxed);
             (is_idle, counts[&connection.client])
         };
-        // Of equal ones, `max_by_key` finds the last: here the oldest.
+        // `max_by_key` returns the last of equal elements, which here is the oldest connection.
         let last = self.0.iter().enumerate().rev().max_by_key(|(_, connection)| rank(connection));
         let Some((at, (is_idle, count))) = last.map(|(at, connection)| (at, rank(connection)))
         else {
@@ -89,7 +89,7 @@ impl Connections {
     /// Returns when all have ended.
     pub(super) async fn ended(self) {
         for connection in self.0 {
-            // One that was aborted has ended too.
+            // An error means that the task was aborted, which also closes its connection.
             let _ = connection.task.await;
         }
     }

@@ -71,7 +71,7 @@ async fn a_crashed_host_a_deletion_and_a_typo_are_told_apart() {
 }
 
 #[tokio::test]
-async fn an_agent_that_starts_later_knows_that_a_service_was_killed_and_no_reader_sees_how() {
+async fn a_new_agent_learns_of_a_killed_service_without_any_visible_key() {
     let (host, late) = (Agent::new(), Agent::new());
     let _host = host.start(&[]);
     host.says("set", &["api/1", "a:1", "--ttl=1"]);

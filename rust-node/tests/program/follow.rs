@@ -27,7 +27,7 @@ async fn a_template_may_set_a_variable_in_a_branch() {
 }
 
 #[tokio::test]
-async fn a_list_is_written_when_its_node_loads_late() {
+async fn an_unready_agent_creates_a_missing_file_but_replaces_a_file_only_once_it_is_ready() {
     let (agent, seed, list, old) = (Agent::new(), Agent::new(), List::new(), List::new());
     fs::write(old.path("list"), "[b:1]").unwrap();
     let _node = agent.start(&["--seed", &seed.address()]);
@@ -42,7 +42,7 @@ async fn a_list_is_written_when_its_node_loads_late() {
 }
 
 #[tokio::test]
-async fn a_list_does_not_become_empty_because_a_node_is_away() {
+async fn the_file_does_not_become_empty_while_an_agent_is_down() {
     let (agent, other, list) = (Agent::new(), Agent::new(), List::new());
     let fast =
         ["--gossip-interval-ms=200", "--suspect-timeout-ms=700", "--failure-timeout-ms=1200"];
@@ -65,7 +65,7 @@ async fn a_list_does_not_become_empty_because_a_node_is_away() {
 }
 
 #[tokio::test]
-async fn a_node_that_starts_while_an_agent_is_away_has_its_services_at_once() {
+async fn a_new_node_sees_the_services_of_an_agent_that_has_just_crashed() {
     let [first, away, new] = [(); 3].map(|()| Agent::new());
     let _first = first.start(&[]);
     let agent = away.start(&["--seed", &first.address()]);
@@ -77,7 +77,7 @@ async fn a_node_that_starts_while_an_agent_is_away_has_its_services_at_once() {
 }
 
 #[tokio::test]
-async fn the_list_of_an_earlier_run_stays_until_services_could_register_again() {
+async fn the_file_of_a_previous_run_stays_until_services_have_had_time_to_register() {
     let (agent, list) = (Agent::new(), List::new());
     fs::write(list.path("list"), "[a:1]").unwrap();
     let started = Instant::now();
@@ -88,7 +88,7 @@ async fn the_list_of_an_earlier_run_stays_until_services_could_register_again() 
 }
 
 #[tokio::test]
-async fn a_list_follows_the_next_node_when_one_hangs() {
+async fn follow_switches_to_the_next_agent_when_its_agent_hangs() {
     let (first, second, list) = (Agent::new(), Agent::new(), List::new());
     let hanging = first.start(&["--set", "api/1=a:1"]);
     let follow = list.follow(&first, &["--http", &second.port]);
@@ -122,7 +122,7 @@ async fn the_read_only_token_is_enough_to_follow_but_not_to_write() {
 }
 
 #[tokio::test]
-async fn a_link_to_a_list_stays_a_link() {
+async fn an_output_that_is_a_symbolic_link_stays_a_link() {
     let (agent, list) = (Agent::new(), List::new());
     std::os::unix::fs::symlink("real", list.path("list")).unwrap();
     let _processes = (agent.start(&[]), list.follow(&agent, &[]));

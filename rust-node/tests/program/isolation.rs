@@ -48,7 +48,7 @@ async fn an_isolated_agent_keeps_its_services_for_a_bounded_time() {
 }
 
 #[tokio::test]
-async fn retiring_the_lost_hosts_ends_a_partition_and_they_come_back_whole() {
+async fn retiring_the_lost_hosts_ends_a_partition_and_their_instances_return_with_them() {
     let (agent, _node, peers) = cluster(&[]).await;
     let list = List::new();
     let _follow = list.follow(&agent, &[]);
@@ -100,7 +100,7 @@ async fn retention_can_be_turned_off() {
 }
 
 #[tokio::test]
-async fn an_agent_is_not_isolated_if_a_peer_said_goodbye() {
+async fn an_agent_is_not_isolated_if_a_peer_has_left_cleanly() {
     let (agent, _node, [crashing, mut leaving]) = cluster(&[]).await;
     leaving.signal("TERM");
     leaving.0.wait().unwrap();

@@ -147,7 +147,7 @@ fn a_node_without_keys_names_the_remedy_for_sealed_datagrams() {
 
 #[cfg(unix)]
 #[test]
-fn a_key_file_that_blocks_does_not_keep_a_node_from_ending() {
+fn a_key_file_that_blocks_does_not_keep_a_node_from_exiting() {
     let folder = tempfile::tempdir().unwrap();
     let [path, pipe] = ["keys", "pipe"].map(|name| folder.path().join(name));
     fs::write(&path, keygen()).unwrap();

@@ -22,7 +22,7 @@ fn a_check_that_can_never_pass_is_refused() {
 }
 
 #[tokio::test]
-async fn a_node_that_restarts_gets_a_registration_again_whatever_its_ttl() {
+async fn a_service_registers_again_after_its_agent_restarts_whatever_its_ttl() {
     let agent = Agent::new();
     let node = agent.start(&[]);
     let register = agent.register("a:1", "exec cat");
@@ -33,7 +33,7 @@ async fn a_node_that_restarts_gets_a_registration_again_whatever_its_ttl() {
 }
 
 #[tokio::test]
-async fn a_key_belongs_to_the_later_program_while_that_has_it() {
+async fn a_replaced_instance_registers_again_only_when_the_key_is_free() {
     let agent = Agent::new();
     let _node = agent.start(&[]);
     let mut old = agent.register("a:1", "exec cat");
@@ -99,7 +99,7 @@ async fn a_service_gets_signals_and_ctrl_c_only_after_its_key_is_gone() {
 }
 
 #[tokio::test]
-async fn a_value_that_no_node_takes_is_wrong_usage() {
+async fn a_value_that_every_node_would_refuse_is_a_usage_error() {
     let agent = Agent::new();
     let _node = agent.start(&[]);
     for (value, said) in [(&*"x".repeat(700), "must fit into"), (r#"{"a":1,"a":2}"#, "twice")] {

@@ -17,7 +17,7 @@ async fn start(folder: &Path, id: &str, seeds: &[&Node]) -> Node {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_founder_finds_its_cluster_from_another_port() {
+async fn a_node_without_seeds_rejoins_its_cluster_after_a_restart_on_another_port() {
     let folder = tempfile::tempdir().unwrap();
     let founder = start(folder.path(), "founder", &[]).await;
     let port = founder.local_addr().port();
@@ -109,7 +109,7 @@ fn a_node_that_missed_deletions_warns() {
 }
 
 #[tokio::test]
-async fn an_error_says_what_to_do() {
+async fn a_state_directory_that_is_locked_or_from_another_cluster_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let node = start(folder.path(), "a", &[]).await;
     let mut config = Config::new("a", "127.0.0.1:0".parse().unwrap());
@@ -185,7 +185,7 @@ fn entry(key: &str, value: &str) -> String {
 }
 
 #[tokio::test]
-async fn an_invalid_entry_or_member_costs_no_other() {
+async fn only_the_invalid_entries_and_members_of_a_state_are_skipped() {
     let folder = tempfile::tempdir().unwrap();
     fs::create_dir(folder.path().join("a")).unwrap();
     let file = folder.path().join("a/state.json");

@@ -321,7 +321,8 @@ impl Settings {
     pub(super) fn node(&self) -> Result<(SocketAddr, Config), CliError> {
         let missing = "--id is missing, and MUMBAI_GOSSIP_ID is not set; see --help";
         let id = self.id.clone().ok_or_else(|| self.explain_missing("id", missing))?;
-        // `a,b:9100` passes for a host name, so it gets only a warning.
+        // A list with only one port, such as `a,b:9100`, parses as HOST:PORT, so it causes only a
+        // warning.
         let is_list = |seed: &&String| seed.contains(',') && seed.matches(':').count() != 1;
         if let Some(list) = self.seed.iter().find(is_list) {
             return Err(CliError::usage(several_seeds(list)));
@@ -388,7 +389,7 @@ fn listen_address(text: &str) -> Result<SocketAddr, CliError> {
     resolve(host_and_port(text).map_err(CliError::usage)?, text)
 }
 
-/// An address with or without a port. Kubernetes gives that of a pod as a bare IP address.
+/// An address with or without a port. Kubernetes gives a pod's address without a port.
 fn advertised(text: &str) -> Result<SocketAddr, CliError> {
     let host = text.trim_matches(['[', ']']);
     match host.parse::<IpAddr>() {
