@@ -65,7 +65,7 @@ pub(super) fn shares(faults: &[Fault], rows: &[Row], suite: &[Case]) -> String {
     };
     format!(
         "Of {} planted faults, the suite finds {} over UDP alone, and {} with an adapter as well.\n\
-         Of the faults that UDP misses, {excused} are invisible to peers, or need a local write or a wrong clock.\n\
+         Of the faults that UDP misses, {excused} are invisible to peers, or need a write at run time or a wrong clock.\n\
          The other {} are gaps in the UDP cases.\n",
         faults.len(),
         share(over_udp),
