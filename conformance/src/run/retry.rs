@@ -150,7 +150,8 @@ pub(super) enum Next {
 #[derive(Default)]
 pub(super) struct TimelineAttempts {
     pub(super) hindsight: Hindsight,
-    failed_steps: Vec<usize>,
+    /// The step of each failure, and whether the player was patient.
+    failures: Vec<(usize, bool)>,
     first_failure: Option<Box<Outcome>>,
     has_had_error: bool,
     /// What the last late attempt lacked.
@@ -164,13 +165,15 @@ impl TimelineAttempts {
         let outcome = match (&outcome.verdict, doubt) {
             (Verdict::Pass | Verdict::Skipped(_), _) | (Verdict::Fail(_), Doubt::None) => outcome,
             (Verdict::Fail(_), _) => {
-                self.failed_steps.push(self.hindsight.step);
-                let repeats =
-                    self.failed_steps.iter().filter(|step| **step == self.hindsight.step).count();
+                let Hindsight { step, is_patient, .. } = self.hindsight;
+                self.failures.push((step, is_patient));
+                self.hindsight.is_patient = !is_patient;
+                let repeats = self.failures.iter().filter(|(earlier, _)| *earlier == step).count();
                 // The player cannot see every delay of the node's own timers on a busy machine.
-                if repeats >= if doubt == Doubt::Load { 3 } else { 2 } {
+                let needed = if doubt == Doubt::Load { 3 } else { 2 };
+                if repeats >= needed && self.failures.contains(&(step, !is_patient)) {
                     outcome
-                } else if self.failed_steps.len() == MAX_TIMELINE_FAILURES {
+                } else if self.failures.len() == MAX_TIMELINE_FAILURES {
                     let reason = "the timeline failed repeatedly, but not at the same step";
                     Outcome::omitted(Omission::Unmeasured, reason.to_owned())
                 } else {
@@ -264,6 +267,7 @@ mod tests {
     fn a_timeline_fails_only_if_the_same_step_fails_again() {
         let at = |step| Some((step, Doubt::Timing));
         assert_eq!(play(&[at(1), at(1)]).status(), OutcomeStatus::Fail);
+        assert_eq!(play(&[at(1), at(2), at(1), None]).status(), OutcomeStatus::Pass);
         assert_eq!(play(&[at(1), at(2), None]).status(), OutcomeStatus::Pass);
         assert_eq!(play(&[Some((1, Doubt::Load)); 3]).status(), OutcomeStatus::Fail);
     }

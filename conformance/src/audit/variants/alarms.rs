@@ -8,7 +8,7 @@ use super::{Original, Variant, groups};
 use crate::audit::Silent;
 use crate::cases::{Case, Needs};
 use crate::checks::{self, expect};
-use crate::run::{self, Claim, Conformance, Outcome, OutcomeStatus, Results};
+use crate::run::{self, Claim, Conformance, Omission, Outcome, OutcomeStatus, Results};
 use crate::verdict::Verdict;
 
 /// A result that a correct node must not get.
@@ -138,7 +138,8 @@ fn is_alarm(outcome: &Outcome, group: &[&Variant]) -> bool {
         // A retry would hide a race between a case and a concurrent variant. Larger groups run beside
         // each other, so load causes their retries.
         OutcomeStatus::Pass if group.len() == 1 => outcome.retry.is_some(),
-        // The verdicts show whether a skipped case matters.
+        OutcomeStatus::Skipped if outcome.omission == Some(Omission::Unmeasured) => true,
+        // The verdicts show whether any other skipped case matters.
         OutcomeStatus::Pass | OutcomeStatus::Skipped => false,
         OutcomeStatus::Warning => !outcome.violated().iter().all(is_ignored),
         OutcomeStatus::Fail

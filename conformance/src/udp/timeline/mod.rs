@@ -132,9 +132,12 @@ struct Play {
 /// What the attempts at a timeline so far mean for the next one.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Hindsight {
-    /// The step that has failed last, or 0. The player reads the node's state only from this step on,
-    /// so that a second attempt can rule out the readings as a cause.
+    /// The step that has failed last, or 0. The player checks the node only from this step on, so that a
+    /// second attempt can rule out the readings as a cause.
     pub(crate) step: usize,
+    /// Whether the player waits longer after the node's first message of each kind. That delays later
+    /// inputs, so a failure has to occur both with and without patience.
+    pub(crate) is_patient: bool,
     was_late: bool,
 }
 
@@ -158,9 +161,9 @@ pub(crate) fn attempt(
             "{late}\n  a late attempt expected {}, but got {}",
             it.expected, it.actual
         ))),
-        (Ok(()), _) if play.checks == 0 => Err(CaseError::Skipped(
-            "no peer could see the state that the timeline expects".to_owned(),
-        )),
+        (Ok(()), _) if play.checks == 0 => {
+            Err(CaseError::disturbed("a member that can read the state"))
+        }
         (result, _) => result.inspect_err(|_| hindsight.step = play.step),
     }
 }

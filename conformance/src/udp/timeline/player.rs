@@ -69,7 +69,8 @@ pub(super) fn play(
     if layout.depends_on_start {
         clock.note_delay(origin.saturating_sub(updated));
     }
-    let mut stage = Stage::new(link, layout, TimelinePeers::new(&peers, updated), clock);
+    let mut stage =
+        Stage::new(link, layout, TimelinePeers::new(&peers, updated), clock, hindsight.is_patient);
     stage.take(SentDatagram { at: 0, ..first });
     let mut player = Player {
         stage,
@@ -125,6 +126,7 @@ struct Player<'a> {
     stage: Stage<'a>,
     vector: &'a WaitingTimeline,
     requirement: &'a str,
+    /// The first step that is checked.
     first_read: usize,
     /// How long the steps with `within` have waited.
     postponed: u64,
@@ -281,7 +283,7 @@ impl Player<'_> {
     }
 
     fn add_window(&mut self, expect: Expect, places: Range<usize>, times: Range<u64>) {
-        if !(expect.sent.is_empty() && expect.not_sent.is_empty()) {
+        if self.step >= self.first_read && !(expect.sent.is_empty() && expect.not_sent.is_empty()) {
             self.windows.push(Window { step: self.step, expect, places, times });
         }
     }

@@ -16,6 +16,8 @@ use crate::virtual_time::{SentDatagram, TimelinePeers};
 
 /// [`HANDLING_TIME`] in milliseconds.
 pub(super) const HANDLING: u64 = HANDLING_TIME.as_millis() as u64;
+/// How long a patient stage lets the node work on its first message of each kind, in milliseconds.
+const FIRST_HANDLING: u64 = 170;
 /// How long the stage waits for the reply to one of its own questions, in milliseconds.
 const REPLY_TIMEOUT: u64 = 5_000;
 /// After this many milliseconds, a question is sent again.
@@ -62,8 +64,10 @@ pub(super) struct Stage<'a> {
     /// The stage's open questions, and their replies.
     questions: BTreeMap<Question, Option<SentDatagram>>,
     asked: u64,
-    /// The kinds of message that the node has got: the type, and whether it had entries.
-    used: BTreeSet<Option<(String, bool)>>,
+    /// The types and the fields of the messages that the node has got.
+    used: BTreeSet<String>,
+    /// Until when the node may be working on a first use, if the stage is patient.
+    first_use_until: Option<u64>,
     /// When a peer last replied to the node.
     last_reply: Option<u64>,
     /// The inputs, which explain a failure.
@@ -85,6 +89,7 @@ impl<'a> Stage<'a> {
         layout: &'a Layout,
         peers: TimelinePeers,
         clock: Clock,
+        is_patient: bool,
     ) -> Self {
         Self {
             link,
@@ -101,6 +106,7 @@ impl<'a> Stage<'a> {
             questions: BTreeMap::new(),
             asked: 0,
             used: BTreeSet::new(),
+            first_use_until: is_patient.then_some(0),
             last_reply: None,
             evidence: Vec::new(),
         }
@@ -159,6 +165,7 @@ impl<'a> Stage<'a> {
     pub(super) fn wait_for_handling(&mut self) {
         self.run_until(self.now() + HANDLING, |_| false);
         self.clock.plan(self.clock.planned() + HANDLING);
+        self.wait_for_first_uses();
     }
 
     pub(super) fn measure(&mut self) {
@@ -182,6 +189,7 @@ impl<'a> Stage<'a> {
 
     /// Waits until the node has had time for the peers' replies, so that nothing overtakes them.
     pub(super) fn let_replies_settle(&mut self) {
+        self.wait_for_first_uses();
         // A node with many members never stops getting replies.
         let limit = self.now() + 2 * HANDLING;
         while let Some(end) =
@@ -200,12 +208,24 @@ impl<'a> Stage<'a> {
     }
 
     fn note_use(&mut self, datagram: &[u8]) {
-        let kind = |message: &Value| {
-            let entries = message["data"]["localData"].as_object();
-            (message["type"].to_string(), entries.is_some_and(|it| !it.is_empty()))
-        };
-        if self.used.insert(oracle::decode(&sealed::readable(datagram)).message().map(kind)) {
+        let decoded = oracle::decode(&sealed::readable(datagram));
+        let message = decoded.message().unwrap_or(&Value::Null);
+        let (data, known) = (&message["data"], self.used.len());
+        self.used.insert(format!("{} {}", message["type"], data["digests"].is_null()));
+        let has_items = |name: &&str| data[name].as_object().is_some_and(|it| !it.is_empty());
+        self.used
+            .extend(["heartbeats", "localData"].into_iter().filter(has_items).map(str::to_owned));
+        if self.used.len() > known {
             self.clock.note_first_use();
+            self.first_use_until = self.first_use_until.map(|_| self.now() + FIRST_HANDLING);
+        }
+    }
+
+    /// A concurrent node can answer a barrier while it is still loading the code for an earlier message.
+    fn wait_for_first_uses(&mut self) {
+        while let Some(end) = self.first_use_until.filter(|end| *end > self.now()) {
+            self.clock.plan(self.clock.planned() + end.saturating_sub(self.now()));
+            self.run_until(end, |_| false);
         }
     }
 
@@ -244,7 +264,9 @@ impl<'a> Stage<'a> {
         }
         // The node measures clock skew with the reply's timestamp, which must not include delays.
         if let Some((from, reply)) = self.peers.receive(&sent, self.clock.origin() + sent.at) {
-            self.link.send(from, &self.layout.datagram(&reply));
+            let datagram = self.layout.datagram(&reply);
+            self.link.send(from, &datagram);
+            self.note_use(&datagram);
             self.last_reply = Some(self.now());
             if sent.is_probe() {
                 self.note_answer(sent.to, &reply);
