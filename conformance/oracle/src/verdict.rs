@@ -79,7 +79,8 @@ pub struct Violation {
     pub evidence: Vec<LoggedDatagram>,
     /// Whether the test case says that a broken precondition would have this same result.
     pub may_be_symptom: bool,
-    /// Whether the node only departs from a default that the requirement relies on.
+    /// Whether the case could not set a parameter, and the failure may only mean that the node's
+    /// default differs from the specification's. Such a failure is a warning.
     pub is_about_default: bool,
     /// Whether it comes from a check of the model that has not been tried on enough nodes.
     pub is_unproven: bool,

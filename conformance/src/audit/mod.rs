@@ -92,11 +92,11 @@ pub enum Way {
 }
 
 /// A selection of test cases, and the number of failures after which the rest are skipped.
-type Stage = (fn(&Case) -> bool, Option<usize>);
+type CaseGroup = (fn(&Case) -> bool, Option<usize>);
 
 impl Way {
     /// Returns the groups of cases to try. The first group is faster, and often enough.
-    fn stages(self) -> [Stage; 2] {
+    fn groups(self) -> [CaseGroup; 2] {
         /// The optional cases check defaults or run the model.
         fn is_written(case: &Case, needs: Needs) -> bool {
             case.needs == needs && !case.is_optional && case.timeline().is_none()
@@ -136,7 +136,7 @@ pub fn find(
     // Several audits run at once, and their nodes must not wait for each other to start.
     copy.implementation.limits.is_shared = true;
     let mut found = FirstFailure::default();
-    for (is_wanted, max_failures) in way.stages() {
+    for (is_wanted, max_failures) in way.groups() {
         copy.implementation.limits.failures = max_failures;
         let cases = Vec::from_iter(cases.iter().copied().filter(|case| is_wanted(case)));
         if cases.is_empty() {

@@ -84,7 +84,7 @@ pub enum Severity {
 
 /// What some test cases say about a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-pub struct Finding {
+pub struct WorstResult {
     /// The most serious result.
     pub severity: Severity,
     /// The first test case with that result, unless all cases passed or none could run.
@@ -93,7 +93,11 @@ pub struct Finding {
     pub summary: Option<String>,
 }
 
-impl Finding {
+// A name from an earlier release.
+#[doc(hidden)]
+pub use WorstResult as Finding;
+
+impl WorstResult {
     /// Whether `run` would exit with a status other than 0.
     pub fn fails_the_run(&self) -> bool {
         self.severity >= Severity::Error
@@ -128,9 +132,9 @@ impl Finding {
 #[serde(rename_all = "camelCase")]
 pub struct Measurement {
     /// The result of all other test cases.
-    pub without_model: Finding,
+    pub without_model: WorstResult,
     /// The result of all test cases.
-    pub with_model: Finding,
+    pub with_model: WorstResult,
 }
 
 /// Runs the cases on the Python node with a mutant or without one, until the run would fail.
@@ -155,26 +159,26 @@ pub fn measure(
         .partition(|case| case.needs == Needs::Wire);
     // The cheapest cases come first.
     adapter.sort_by_key(|case| case.needs);
-    let mut found = Finding::of(&run_on(node, &adapter));
+    let mut found = WorstResult::of(&run_on(node, &adapter));
     if !found.fails_the_run() {
         found = found.or_worse(confirmed_over_udp(node, udp));
     }
     let without_model = found.clone();
     if !found.fails_the_run() {
-        found = found.or_worse(Finding::of(&run_on(node, &model)));
+        found = found.or_worse(WorstResult::of(&run_on(node, &model)));
     }
     Ok(Measurement { without_model, with_model: found })
 }
 
 /// Runs the cases, and then again those that did not pass. The audit overloads the machine, and a
 /// failure that the load has caused must not count as a find.
-fn confirmed_over_udp(node: &Implementation, mut cases: Vec<&Case>) -> Finding {
+fn confirmed_over_udp(node: &Implementation, mut cases: Vec<&Case>) -> WorstResult {
     for outcome in run_on(node, &cases).outcomes {
         if outcome.status() == OutcomeStatus::Pass {
             cases.retain(|case| case.id != outcome.case);
         }
     }
-    Finding::of(&run_on(node, &cases))
+    WorstResult::of(&run_on(node, &cases))
 }
 
 fn run_on(node: &Implementation, cases: &[&Case]) -> Results {

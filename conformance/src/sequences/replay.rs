@@ -16,7 +16,7 @@ const MAX_STEPS: usize = 10_000;
 /// The settings of a node that the model does not cover.
 const NOT_COVERED: [&str; 3] = ["legacy", "keys", "saved"];
 
-/// What the model saw in a test case.
+/// The result of running a test case while the model checks every response of the adapter.
 pub(crate) enum Replay {
     /// The first violation that can fail a run, with its time.
     Violated(Finding),

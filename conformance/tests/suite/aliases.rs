@@ -2,6 +2,7 @@
 
 #[allow(unused_imports, reason = "the test is that these imports compile")]
 use conformance::{
+    audit::mutants::Finding as _,
     audit::{FILE as _, Finding as _, Node as _, in_parallel as _},
     cases::Rung as _,
     cluster::{Broken as _, Departure as _, Node as _, Promise as _},

@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn what_never_happens_has_no_mean() {
+    fn the_mean_of_no_samples_is_printed_as_never() {
         let none: [f64; 0] = [];
         assert_eq!(Row::mean("x", "", none).cells()[2], "never ");
     }

@@ -55,7 +55,7 @@ fn parameters_are_built_with_all_fields() {
 }
 
 #[test]
-fn event_is_matched_completely() {
+fn a_match_on_event_needs_no_wildcard_arm() {
     fn _name(event: Event) -> &'static str {
         match event {
             Event::Member(MemberChange { id: _, address: _, before: _, after: _ }) => "member",
@@ -73,7 +73,7 @@ fn event_is_matched_completely() {
 }
 
 #[test]
-fn state_is_matched_completely() {
+fn a_match_on_state_needs_no_wildcard_arm() {
     fn _name(state: State) -> &'static str {
         match state {
             State::Alive => "alive",
@@ -84,7 +84,7 @@ fn state_is_matched_completely() {
 }
 
 #[test]
-fn errors_of_the_start_are_matched_completely() {
+fn a_match_on_a_startup_error_needs_no_wildcard_arm() {
     fn _start(error: StartError) {
         match error {
             StartError::Bind { address: _, why: _ }
@@ -112,7 +112,7 @@ fn errors_of_the_start_are_matched_completely() {
 }
 
 #[test]
-fn errors_of_keys_are_matched_completely() {
+fn a_match_on_a_key_error_needs_no_wildcard_arm() {
     fn _file(error: KeyFileError) {
         match error {
             KeyFileError::Read { path: _, why: _ } | KeyFileError::KeyAsName => {}
@@ -125,7 +125,7 @@ fn errors_of_keys_are_matched_completely() {
 }
 
 #[test]
-fn errors_of_calls_are_matched_completely() {
+fn a_match_on_node_error_needs_no_wildcard_arm() {
     fn _call(error: NodeError) {
         match error {
             NodeError::Stopped => {}
@@ -135,7 +135,7 @@ fn errors_of_calls_are_matched_completely() {
 }
 
 #[test]
-fn plain_type_and_dialect_are_matched_completely() {
+fn a_match_on_plain_type_or_dialect_needs_no_wildcard_arm() {
     fn _match(plain: Plain, kind: Type, dialect: Dialect) {
         match plain {
             Plain::Send | Plain::Accept | Plain::Refuse => {}

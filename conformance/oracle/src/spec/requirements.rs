@@ -364,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_replaces_something_else_is_a_fault() {
+    fn a_requirement_that_replaces_an_invalid_id_is_reported() {
         let page = PAGE.replace("instead of MGP1-LIV-001", "instead of LIV-1");
         let (_, faults) = read_page("05-members.md", &page);
         assert_eq!(

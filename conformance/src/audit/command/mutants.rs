@@ -7,7 +7,7 @@ use comfy_table::{Table, presets};
 use serde_json::{Value, json};
 
 use super::{Audit, Report, select, workers};
-use crate::audit::mutants::{self, Finding, Measurement, Mutant, Severity};
+use crate::audit::mutants::{self, Measurement, Mutant, Severity, WorstResult};
 use crate::cases;
 use crate::run::in_parallel;
 use crate::spec::message::with;
@@ -55,7 +55,7 @@ pub(super) fn try_sample(audit: &Audit, repository: &Path, count: usize) -> Resu
     Ok(Report { text, json: rows, has_problems: unchanged.severity != Severity::Pass })
 }
 
-fn cell(finding: &Finding) -> String {
+fn cell(finding: &WorstResult) -> String {
     let case = finding.case.as_deref().unwrap_or("the node's start");
     match finding.severity {
         Severity::Pass => "survives".to_owned(),
@@ -75,7 +75,7 @@ fn table(mutants: &[Mutant], measured: &[Measurement]) -> Table {
     table
 }
 
-fn totals<'a>(findings: impl Iterator<Item = &'a Finding> + Clone) -> String {
+fn totals<'a>(findings: impl Iterator<Item = &'a WorstResult> + Clone) -> String {
     let [failed, errors, warned, passed] =
         [Severity::Fail, Severity::Error, Severity::Warning, Severity::Pass]
             .map(|severity| findings.clone().filter(|it| it.severity == severity).count());

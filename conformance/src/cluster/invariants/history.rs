@@ -48,7 +48,7 @@ struct ClockPeriod {
     fastest: i64,
 }
 
-pub(super) struct History {
+pub(super) struct ClusterHistory {
     /// The writes of each key, in the order of their requests.
     pub(super) writes: BTreeMap<String, Vec<Accepted>>,
     /// The runs that were told to stop.
@@ -106,7 +106,7 @@ fn wall(at: Micros, error: i64) -> u64 {
     (EPOCH + at.as_millis()).saturating_add_signed(error)
 }
 
-impl History {
+impl ClusterHistory {
     pub(super) fn new(scenario: &Scenario, cluster: &Cluster<'_>) -> Self {
         let clocks = clock_periods(scenario);
         let (mut disruptions, mut outages) = (Vec::new(), Vec::new());

@@ -1,6 +1,6 @@
 //! The invariants that a cluster must keep whatever faults it meets.
 //!
-//! The [`InvariantChecker`] compares the nodes with a [`History`] of what the scenario requested. It
+//! The [`InvariantChecker`] compares the nodes with a [`ClusterHistory`] of what the scenario requested. It
 //! takes only timestamps from the nodes, and checks those too. A check covers one write, key or event, and ends in one of
 //! three ways: it holds, a named [`Exemption`] applies, or a requirement is violated.
 
@@ -24,7 +24,7 @@ use std::fmt;
 
 use simulation::time::Micros;
 
-use self::history::{History, Loss, Snapshot, read_store, store_of};
+use self::history::{ClusterHistory, Loss, Snapshot, read_store, store_of};
 use self::leases::LeaseWatch;
 use super::{Cluster, Scenario};
 use crate::spec::requirements::{RequirementId, reason_not_to_judge};
@@ -164,7 +164,7 @@ pub(super) struct InvariantChecker<'s> {
     scenario: &'s Scenario,
     /// The profiles that all nodes claim.
     profiles: Vec<String>,
-    history: History,
+    history: ClusterHistory,
     /// For each node in its initial sync, the entries that all of its peers held when it started.
     baselines: BTreeMap<usize, initial_sync::Baseline>,
     lease_watches: Vec<LeaseWatch>,
@@ -179,7 +179,7 @@ impl<'s> InvariantChecker<'s> {
         Self {
             scenario,
             profiles: cluster.support.profiles(),
-            history: History::new(scenario, cluster),
+            history: ClusterHistory::new(scenario, cluster),
             baselines: BTreeMap::new(),
             lease_watches: Vec::new(),
             reports_read: 0,

@@ -2,7 +2,7 @@
 
 use simulation::time::Micros;
 
-use super::history::{Accepted, History, Loss, covers};
+use super::history::{Accepted, ClusterHistory, Loss, covers};
 use super::local_writes::same_content;
 use super::{CheckResult, Exemption, FinalState, Invariant, InvariantChecker, describe};
 use crate::cluster::{Cluster, EPOCH};
@@ -137,7 +137,7 @@ impl InvariantChecker<'_> {
 
 /// Whether the write, or a later one, has expired, and what the nodes hold is consistent with that.
 fn is_explained_by_expiry(
-    history: &History,
+    history: &ClusterHistory,
     key: &str,
     write: &Accepted,
     held: Option<&Entry>,
@@ -154,7 +154,7 @@ fn is_explained_by_expiry(
 /// If the writer of an older registration has replaced a write, returns the rule against that.
 pub(super) fn overwritten_by_registration(
     cluster: &Cluster<'_>,
-    history: &History,
+    history: &ClusterHistory,
     key: &str,
     held: Option<&Entry>,
 ) -> Option<&'static str> {

@@ -19,8 +19,9 @@ const FIRST: Revision = 1;
 const TIMELINES_OVER_UDP: Revision = 7;
 
 /// The history of this suite's test cases.
-pub(super) static HISTORY: LazyLock<History> = LazyLock::new(|| {
-    History::parse(include_str!("../../../case-history.toml")).expect("a test parses the history")
+pub(super) static HISTORY: LazyLock<CaseRevisions> = LazyLock::new(|| {
+    CaseRevisions::parse(include_str!("../../../case-history.toml"))
+        .expect("a test parses the history")
 });
 
 #[derive(Deserialize)]
@@ -44,13 +45,13 @@ struct Changes {
 
 /// The revisions in which test cases were added, and in which they last changed.
 #[derive(Debug, Default)]
-pub(super) struct History {
+pub(super) struct CaseRevisions {
     current: Revision,
     added: BTreeMap<String, Revision>,
     changed: BTreeMap<String, Revision>,
 }
 
-impl History {
+impl CaseRevisions {
     pub(super) fn parse(text: &str) -> Result<Self, toml::de::Error> {
         let mut history = Self { current: FIRST, ..Self::default() };
         let cases = LazyCell::new(|| cases::quick(1));
@@ -105,7 +106,9 @@ mod tests {
     #[test]
     fn changed_kinds_marks_exactly_the_cases_of_that_kind_as_changed() {
         let parse = |kind| {
-            History::parse(&format!("[[revisions]]\nrevision = 2\nchanged_kinds = [{kind:?}]"))
+            CaseRevisions::parse(&format!(
+                "[[revisions]]\nrevision = 2\nchanged_kinds = [{kind:?}]"
+            ))
         };
         let history = parse("cluster").unwrap();
         for case in cases::quick(1).iter().filter(|case| case.timeline().is_none()) {

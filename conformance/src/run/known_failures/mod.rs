@@ -13,7 +13,7 @@ mod stale;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use self::history::{HISTORY, History, Revision};
+use self::history::{CaseRevisions, HISTORY, Revision};
 use self::renamed::{ANY, is_renamed};
 use super::{Outcome, OutcomeStatus};
 use crate::cases::{OVER_UDP, glob::matches};
@@ -63,7 +63,7 @@ fn settle(
     implementation: &str,
     outcomes: &mut [Outcome],
     is_strict: bool,
-    history: &History,
+    history: &CaseRevisions,
 ) -> Vec<String> {
     let is_interop = outcomes.iter().any(|it| it.cluster.is_some());
     let known = known.iter().filter(|it| it.is_for_interop() == is_interop);
@@ -108,7 +108,7 @@ fn is_coverable(outcome: &Outcome) -> bool {
 /// A known failure, with what a run has shown about it.
 struct Entry<'a> {
     known: &'a KnownFailure,
-    history: &'a History,
+    history: &'a CaseRevisions,
     revision: Revision,
     /// The requirements that the entry's bug violates.
     requirements: BTreeSet<&'a str>,
@@ -123,7 +123,7 @@ struct Entry<'a> {
 }
 
 impl<'a> Entry<'a> {
-    fn new(known: &'a KnownFailure, history: &'a History) -> Self {
+    fn new(known: &'a KnownFailure, history: &'a CaseRevisions) -> Self {
         let in_id = known.case.split('/').next().unwrap_or_default();
         Self {
             known,
@@ -280,18 +280,18 @@ impl KnownFailure {
 
     /// Returns the revision that the entry describes. Without the field, that can be any revision
     /// that has its test case, so the entry gets the benefit of the oldest.
-    fn revision(&self, history: &History) -> Revision {
+    fn revision(&self, history: &CaseRevisions) -> Revision {
         self.revision.unwrap_or_else(|| history.added(&self.case))
     }
 
     /// Returns whether a test case was added or changed after the entry was written.
-    fn predates(&self, case: &str, history: &History) -> bool {
+    fn predates(&self, case: &str, history: &CaseRevisions) -> bool {
         history.is_newer(case, self.revision(history))
     }
 
     /// Returns whether a pass of this test case makes the entry stale. Over UDP, a timeline can miss a
     /// bug that it finds in virtual time or in another run.
-    fn is_refuted_by(&self, case: &str, history: &History) -> bool {
+    fn is_refuted_by(&self, case: &str, history: &CaseRevisions) -> bool {
         !self.predates(case, history) && !case.ends_with(OVER_UDP)
     }
 }

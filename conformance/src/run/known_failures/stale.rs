@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use super::history::{HISTORY, History};
+use super::history::{CaseRevisions, HISTORY};
 use crate::cases::glob::matches;
 use crate::implementation::KnownFailure;
 use crate::run::{INTEROP_ID_PREFIX, Outcome};
@@ -38,7 +38,7 @@ pub(super) fn stale<'a>(
     implementation: &str,
     outcomes: &[Outcome],
     ids: impl Iterator<Item = &'a str>,
-    history: &History,
+    history: &CaseRevisions,
 ) -> Vec<StaleFailure> {
     const SHOWN: usize = 5;
     let ids: BTreeSet<&str> = ids.collect();

@@ -93,9 +93,9 @@ fn an_interop_entry_may_name_the_cluster_in_any_order() {
 const ADDED: &str = "MGP1-FRM-010/added";
 const CHANGED: &str = "MGP1-JSN-004/changed";
 
-fn history() -> History {
+fn history() -> CaseRevisions {
     let text = format!("[[revisions]]\nrevision = 2\nadded = ['{ADDED}']\nchanged = ['{CHANGED}']");
-    History::parse(&text).unwrap()
+    CaseRevisions::parse(&text).unwrap()
 }
 
 /// Returns the status of an outcome in a run in which the entry's own case still fails.

@@ -40,7 +40,7 @@ impl Item {
 }
 
 #[derive(Debug, Default, Clone, Copy, PartialEq)]
-enum Stage {
+enum Freshness {
     /// No agent has sent its entries yet.
     #[default]
     Empty,
@@ -51,7 +51,7 @@ enum Stage {
 
 #[derive(Debug, Default)]
 pub(super) struct View {
-    stage: Stage,
+    freshness: Freshness,
     items: BTreeMap<String, Arc<Item>>,
     /// Keys in `items` that the agent did not have when the connection was reestablished.
     unconfirmed: BTreeSet<String>,
@@ -69,7 +69,7 @@ impl View {
         let mut items: BTreeMap<_, _> =
             self.hidden.iter().filter(|(_, it)| is_needed(it)).collect();
         items.extend(&self.items);
-        (self.stage == Stage::Current).then(|| items.into_values().cloned().collect())
+        (self.freshness == Freshness::Current).then(|| items.into_values().cloned().collect())
     }
 
     fn has_service(&self) -> bool {
@@ -83,7 +83,7 @@ impl View {
     }
 
     pub(super) fn is_current(&self) -> bool {
-        self.stage == Stage::Current
+        self.freshness == Freshness::Current
     }
 
     /// Replaces all entries.
@@ -93,14 +93,14 @@ impl View {
         if self.has_service() {
             self.hidden.clear();
         }
-        if self.stage == Stage::Empty {
-            self.stage = Stage::Current;
+        if self.freshness == Freshness::Empty {
+            self.freshness = Freshness::Current;
         }
     }
 
     /// Replaces all entries, but holds the file back until [`settle`](Self::settle).
     pub(super) fn replace_deferred(&mut self, entries: BTreeMap<String, Value>) {
-        self.stage = Stage::Deferred;
+        self.freshness = Freshness::Deferred;
         self.replace(entries);
     }
 
@@ -143,7 +143,7 @@ impl View {
         for key in mem::take(&mut self.unconfirmed) {
             self.items.remove(&key);
         }
-        self.stage = Stage::Current;
+        self.freshness = Freshness::Current;
     }
 
     pub(super) fn set(&mut self, key: String, value: Value) {
