@@ -58,6 +58,7 @@ pub mod sequences;
 pub mod spec;
 mod text;
 pub mod udp;
+mod warnings;
 
 /// The assertions of test cases, and the record of which requirements they checked.
 pub mod checks {

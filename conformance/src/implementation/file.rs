@@ -9,7 +9,6 @@ use serde::Deserialize;
 use toml::Spanned;
 use toml::de::DeTable;
 
-use super::command::shell_syntax;
 use super::{Implementation, KnownFailure, Transport, check_profiles, misplaced};
 use crate::implementation::command::{CommandLine, PROGRAM, quote};
 use crate::implementation::node::placeholders;
@@ -178,9 +177,6 @@ impl Source<'_> {
         let command = |field: &str, text: &Spanned<String>| {
             let command = CommandLine::parse(text.get_ref())
                 .map_err(|why| self.mistake(text.span(), format!("`{field}`: {why}")))?;
-            if field == "build" {
-                shell_syntax::warn_about_second_line(text.get_ref());
-            }
             if !is_own && command.starts_with(PROGRAM) {
                 return Err(self.mistake(
                     text.span(),
@@ -458,7 +454,7 @@ mod tests {
         std::fs::write(&path, &text).unwrap();
         assert!(read(&path).unwrap().adapter_command.is_none());
         let line = text.lines().count();
-        assert!(misplaced::has_warned(&format!("appended.toml:{line}: `adapter` is below")));
+        assert!(crate::warnings::has_warned(&format!("appended.toml:{line}: `adapter` is below")));
     }
 
     const REFERENCE: &str = include_str!("../../../docs/implementation-file.md");

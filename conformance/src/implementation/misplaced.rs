@@ -1,34 +1,20 @@
 //! Finds fields of a TOML file that stand below a `[section]`, where TOML takes them for its data.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Mutex;
 
 use mumbai_gossip::cli::sections::section_keys;
 use serde::de::DeserializeOwned;
 use toml::de::DeTable;
 
-use crate::lock;
-
-/// The warnings so far. A command can read a file more than once.
-static WARNED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-
 /// Warns about each field of `T` that stands in or below a table with one of the `free_form` names.
 pub(crate) fn warn<T: DeserializeOwned>(file: &str, text: &str, free_form: &[&str]) {
     for (line, key) in find(text, field_names::<T>(), free_form) {
-        let warning = format!(
-            "warning: {file}:{line}: `{key}` is below a [section], so it is data and not a setting; \
+        crate::warnings::warn(&format!(
+            "{file}:{line}: `{key}` is below a [section], so it is data and not a setting; \
              move it above the first [section], or write the table inline if it is data"
-        );
-        if lock(&WARNED).insert(warning.clone()) {
-            eprintln!("{warning}");
-        }
+        ));
     }
-}
-
-#[cfg(test)]
-pub(crate) fn has_warned(about: &str) -> bool {
-    lock(&WARNED).iter().any(|warning| warning.contains(about))
 }
 
 /// Returns the misplaced keys by line number.

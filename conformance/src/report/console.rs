@@ -173,7 +173,7 @@ pub(super) fn notes(results: &Results) -> String {
     printable(&(remarks(results) + &exercised(results) + &skipped(results)))
 }
 
-/// Lists what did not run, outdated known failures, and retries.
+/// Lists what did not run, outdated known failures, warnings and retries.
 fn remarks(results: &Results) -> String {
     let mut notes = not_run(results);
     for stale in results.stale.iter().take(MAX_SHOWN) {
@@ -183,7 +183,7 @@ fn remarks(results: &Results) -> String {
         let _ =
             writeln!(notes, "{more} more known failures are out of date; --json FILE lists them");
     }
-    for warning in &results.outdated {
+    for warning in results.warnings() {
         let _ = writeln!(notes, "warning: {warning}");
     }
     for (outcome, retry) in results.retried() {

@@ -146,6 +146,8 @@ pub struct Results {
     pub stale: Vec<StaleFailure>,
     /// Warnings about known failures that can hide a regression. They do not change the exit status.
     pub outdated: Vec<String>,
+    /// Warnings about the user's commands and files. They do not change the exit status either.
+    pub input_warnings: Vec<String>,
     /// One timing for each implementation.
     pub timings: Vec<RunTiming>,
     /// The wall-clock time of the run.
@@ -164,6 +166,11 @@ pub struct Results {
 }
 
 impl Results {
+    /// Returns the warnings that concern no single test case.
+    pub fn warnings(&self) -> Vec<&str> {
+        self.input_warnings.iter().chain(&self.outdated).map(String::as_str).collect()
+    }
+
     /// Returns the outcomes that passed only after a retry.
     pub fn retried(&self) -> impl Iterator<Item = (&Outcome, &Retry)> {
         self.outcomes.iter().filter_map(|outcome| Some((outcome, outcome.retry.as_ref()?)))

@@ -213,6 +213,18 @@ fn a_report_named_dash_is_alone_on_standard_output() {
 }
 
 #[test]
+fn every_report_repeats_a_warning_about_the_command() {
+    let job = Job::new();
+    let formats = ["json", "junit", "html", "markdown"];
+    let mut run = job.ping(&["--wire", "sh node --id {id} --port {port} --cluster a;b"]);
+    run.args(formats.iter().flat_map(|format| [format!("--{format}"), format.to_string()]));
+    run.output().unwrap();
+    for format in formats {
+        assert!(job.read(format).contains("`;` is passed on as an argument"), "{format}");
+    }
+}
+
+#[test]
 fn a_failing_python_node_gets_the_matrix_and_its_legend_unless_the_user_names_cases() {
     let job = Job::new();
     let named = expect(job.ping(&SCRIPTED).env("MODE", "talkative"), 1);

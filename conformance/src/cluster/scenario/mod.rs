@@ -235,7 +235,7 @@ mod tests {
     #[test]
     fn a_field_below_the_parameters_gets_a_warning() {
         assert!(!read("below.toml", b"[parameters]\nencrypted = true").unwrap().encrypted);
-        assert!(misplaced::has_warned("below.toml:2: `encrypted` is below"));
+        assert!(crate::warnings::has_warned("below.toml:2: `encrypted` is below"));
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 mod diagnosis;
 pub mod process_group;
-pub(crate) mod shell_syntax;
+mod shell_syntax;
 pub mod tail;
 pub mod template;
 #[cfg(unix)]
@@ -30,7 +30,7 @@ impl CommandLine {
     /// # Errors
     /// The text is empty or has an unclosed quote; see [`template::split`].
     pub fn parse(text: &str) -> Result<Self, TemplateError> {
-        shell_syntax::warn_about_operator(text);
+        shell_syntax::warn(text);
         Ok(Self { words: template::split(text)?, directory: None, environment: BTreeMap::new() })
     }
 

@@ -2,60 +2,57 @@
 //!
 //! It is only a warning, because a program such as `find` can take `;` as an argument.
 
-use std::collections::BTreeSet;
-use std::sync::Mutex;
-
 use super::template::join_lines;
-use crate::lock;
+use crate::text::shorten;
 
 /// Longer operators come before their prefixes.
 const OPERATORS: [&str; 9] = ["&&", "||", "$(", "&", "|", ";", ">", "<", "`"];
 
-/// The warnings so far. The suite can read a command more than once.
-static WARNED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-
-pub(super) fn warn_about_operator(command: &str) {
-    if let Some(operator) = find_unquoted(command, &OPERATORS) {
-        warn(command, &format!("`{operator}` is passed on as an argument"));
-    }
+pub(super) fn warn(command: &str) {
+    let command = join_lines(command, !cfg!(windows));
+    let effect = match (operator(&command), second_command(&command)) {
+        (Some(operator), _) => format!("`{operator}` is passed on as an argument"),
+        (None, Some(line)) => format!("the line `{}` is passed on as arguments", shorten(line, 60)),
+        (None, None) => return,
+    };
+    let start = shorten(command.trim().lines().next().unwrap_or_default().trim_end(), 60);
+    crate::warnings::warn(&format!(
+        "`{start}` runs without a shell, so {effect}; use `sh -c '…'` or a script"
+    ));
 }
 
-/// Only for a command that is usually short, because a long command may span lines on purpose.
-pub(crate) fn warn_about_second_line(command: &str) {
-    if find_unquoted(command.trim(), &["\n"]).is_some() {
-        warn(command, "the later lines are passed on as arguments");
-    }
+fn operator(command: &str) -> Option<&'static str> {
+    unquoted(command).find_map(|rest| OPERATORS.into_iter().find(|it| rest.starts_with(it)))
 }
 
-fn warn(command: &str, effect: &str) {
-    let start = crate::text::shorten(command.trim().lines().next().unwrap_or_default(), 60);
-    let warning = format!(
-        "warning: `{start}` runs without a shell, so {effect}; use `sh -c '…'` or a script"
-    );
-    if lock(&WARNED).insert(warning.clone()) {
-        eprintln!("{}", crate::text::printable(&warning));
-    }
+/// Returns a later line that looks like a command of its own. A long command may span lines, which
+/// are then indented further, or start with an option, a placeholder or a quote.
+fn second_command(command: &str) -> Option<&str> {
+    let indent = |line: &str| line.len() - line.trim_start().len();
+    let later = unquoted(command).filter_map(|rest| rest.strip_prefix('\n'));
+    let mut lines = std::iter::once(command)
+        .chain(later)
+        .filter_map(|rest| rest.lines().next())
+        .filter(|line| !line.trim().is_empty());
+    let first = indent(lines.next()?);
+    let mut aligned = lines.filter(|line| indent(line) <= first).map(str::trim);
+    aligned.find(|line| !line.starts_with(['-', '{', '\'', '"']))
 }
 
-/// Returns the first of these texts that is neither quoted nor escaped.
-fn find_unquoted(command: &str, texts: &[&'static str]) -> Option<&'static str> {
-    let has_escapes = !cfg!(windows);
-    let command = join_lines(command, has_escapes);
-    let (mut quote, mut characters) = (None, command.char_indices());
-    while let Some((place, character)) = characters.next() {
+/// Yields the rest of the command from each character that is neither quoted nor escaped.
+fn unquoted(command: &str) -> impl Iterator<Item = &str> {
+    let (mut quote, mut is_escaped) = (None, false);
+    command.char_indices().filter_map(move |(place, character)| {
         match (character, quote) {
+            _ if is_escaped => is_escaped = false,
             (_, Some(open)) if character == open => quote = None,
-            ('\\', None | Some('"')) if has_escapes => drop(characters.next()),
+            ('\\', None | Some('"')) if !cfg!(windows) => is_escaped = true,
             ('\'' | '"', None) => quote = Some(character),
-            (_, None) => {
-                if let Some(text) = texts.iter().find(|it| command[place..].starts_with(**it)) {
-                    return Some(text);
-                }
-            }
+            (_, None) => return Some(&command[place..]),
             (_, Some(_)) => {}
         }
-    }
-    None
+        None
+    })
 }
 
 #[cfg(test)]
@@ -63,17 +60,31 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_an_unquoted_operator_counts() {
-        let find = |command| find_unquoted(command, &OPERATORS);
+    fn only_an_operator_outside_of_quotes_and_comments_counts() {
+        let find = |command| operator(&join_lines(command, true));
         assert_eq!(find("mkdir -p out && make"), Some("&&"));
         assert_eq!(find("cd src;make 'all'"), Some(";"));
         assert_eq!(find("./node 2>log"), Some(">"));
+        assert_eq!(find("# Don't skip this.\nmkdir -p out && make"), Some("&&"));
+        assert_eq!(find("./node --tag a#b | cat"), Some("|"));
         assert_eq!(find(r#"sh -c 'a && b' "c | d" "it's;" {id}"#), None);
+        assert_eq!(find("./node # needs Ruby >= 3; see `README`\n  --id {id}"), None);
     }
 
     #[test]
-    fn a_continued_line_is_no_second_line() {
-        assert_eq!(find_unquoted("make \\\n all", &["\n"]), None);
-        assert_eq!(find_unquoted("mkdir out\nmake", &["\n"]), Some("\n"));
+    fn a_second_command_differs_from_further_arguments() {
+        let find = |command| second_command(&join_lines(command, true)).map(str::to_owned);
+        assert_eq!(find("mkdir out\nmake\n").unwrap(), "make");
+        assert_eq!(find("\n  cd src\n\n  ./node {id}\n").unwrap(), "./node {id}");
+        assert_eq!(find("# It's slow.\nmkdir out\r\nmake").unwrap(), "make");
+        for command in [
+            "make \\\nall",
+            "# Build the node.\nmake\n# Nothing else.\n",
+            "g++ -o node\n    main.cpp\n",
+            "./node\n--id {id}\n{seed}",
+            "sh -c '\nmkdir out\nmake\n'",
+        ] {
+            assert_eq!(find(command), None, "{command}");
+        }
     }
 }

@@ -62,9 +62,11 @@ fn split_with(command: &str, has_escapes: bool) -> Result<Vec<String>, TemplateE
 }
 
 /// Removes each backslash that continues a line, together with the line break. `shlex` would turn
-/// the pair into an empty word. Outside of single quotes, CRLF counts as a line break.
+/// the pair into an empty word. Outside of single quotes, CRLF counts as a line break. Comments are
+/// removed too, because a quote in a comment opens no string.
 pub(super) fn join_lines(command: &str, has_escapes: bool) -> String {
     let (mut joined, mut quote, mut rest) = (String::new(), None, command);
+    let mut starts_word = true;
     while let Some(character) = rest.chars().next() {
         let mut length = character.len_utf8();
         let continuation = ["\\\n", "\\\r\n"].iter().find_map(|it| rest.strip_prefix(it));
@@ -79,16 +81,27 @@ pub(super) fn join_lines(command: &str, has_escapes: bool) -> String {
                 rest = &rest[1..];
                 continue;
             }
+            ('#', None, _) if starts_word => {
+                rest = after_comment(rest);
+                continue;
+            }
             ('\\', _, _) if has_escapes => {
                 length += rest[1..].chars().next().map_or(0, char::len_utf8)
             }
             ('\'' | '"', None, _) => quote = Some(character),
             _ => {}
         }
+        starts_word = matches!(character, ' ' | '\t' | '\n');
         joined.push_str(&rest[..length]);
         rest = &rest[length..];
     }
     joined
+}
+
+/// Returns the text from the first line break that no backslash continues.
+fn after_comment(text: &str) -> &str {
+    let ends_line = |end: &usize| !text[..*end].trim_end_matches('\r').ends_with('\\');
+    text.match_indices('\n').map(|(end, _)| end).find(ends_line).map_or("", |end| &text[end..])
 }
 
 /// Fills the placeholders of a command that [`split`] has split.
@@ -177,6 +190,12 @@ mod tests {
 
     fn filled(command: &str) -> Result<Vec<String>, TemplateError> {
         fill(&split(command)?, &values())
+    }
+
+    #[test]
+    fn a_quote_in_a_comment_does_not_change_later_lines() {
+        let words = split_with("# Don't log.\n./node \\\n a#b '#c' # d\n e", true).unwrap();
+        assert_eq!(words, ["./node", "a#b", "#c", "e"]);
     }
 
     #[test]

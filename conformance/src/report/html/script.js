@@ -379,9 +379,13 @@
   // ---- what did not pass --------------------------------------------------------------------------------------------------------------
   function problems() {
     const list = data.problems.map(index => outcomes[index]);
-    if (!list.length && !data.stale.length) return;
+    if (!list.length && !data.stale.length && !data.warnings.length) return;
     $('problems').hidden = false;
     const place = $('problems').querySelector('.list');
+    for (const warning of data.warnings) {
+      place.append(el('article', { class: 'problem' }, el('div', { class: 'head' }, el('span', { class: 'mark is-warning' }, '! warning')),
+        el('pre', { class: 'stale' }, warning)));
+    }
     for (const stale of data.stale) {
       place.append(el('article', { class: 'problem' }, el('div', { class: 'head' }, el('span', { class: 'mark is-fail' }, '✗ known failure to remove'),
         el('strong', {}, stale.place), el('span', { class: 'mono' }, stale.case)), el('pre', { class: 'stale' }, stale.why)));
