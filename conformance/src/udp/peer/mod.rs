@@ -1,0 +1,331 @@
+//! A scripted peer on a UDP socket of its own. This file sends datagrams and waits for them.
+
+mod queries;
+mod received;
+mod responder;
+mod settling;
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Condvar, Mutex, PoisonError, Weak};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+pub use self::received::ReceivedDatagram;
+pub use self::responder::Behaviour;
+use self::responder::PeerState;
+use super::order::InputOrder;
+use super::{DatagramLog, Node, Timeout};
+use crate::checks::Evidence;
+use crate::lock;
+use crate::spec::message::wall_ms;
+use crate::verdict::LoggedDatagram;
+
+/// The host on which peers listen by default.
+pub const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+
+/// The size of a peer's send buffer in bytes, with room for several of the largest datagrams.
+const SEND_BUFFER: usize = 256 << 10;
+
+/// Interval at which a wait checks its timeout.
+const CHECK_INTERVAL: Duration = Duration::from_millis(20);
+
+/// A peer shows the last datagram that the case sent from it, and the last three that it received.
+impl Evidence for UdpPeer {
+    fn datagrams(&self) -> Vec<LoggedDatagram> {
+        let received = self.received_since(self.mark().saturating_sub(3));
+        self.last_sent().into_iter().chain(received.datagrams()).collect()
+    }
+}
+
+/// A scripted peer of one node. It receives on a thread of its own until it is dropped.
+///
+/// The peers of a test case let the earlier inputs settle before they send or read.
+pub struct UdpPeer {
+    shared: Arc<PeerState>,
+    receiver: Option<JoinHandle<()>>,
+    timeout: Duration,
+    requests: AtomicUsize,
+    last_sent: Mutex<Option<LoggedDatagram>>,
+    /// The node whose exit ends every wait.
+    watched: Weak<Node>,
+    order: Option<Arc<InputOrder>>,
+}
+
+impl UdpPeer {
+    /// Binds a peer of the node at that address. `timeout` is how long it waits for an answer.
+    pub fn bind(
+        id: &str,
+        bind: SocketAddr,
+        node: SocketAddr,
+        timeout: Duration,
+        log: DatagramLog,
+    ) -> io::Result<Self> {
+        Self::new(id, UdpSocket::bind(bind)?, node, timeout, log)
+    }
+
+    pub(super) fn new(
+        id: &str,
+        socket: UdpSocket,
+        node: SocketAddr,
+        timeout: Duration,
+        log: DatagramLog,
+    ) -> io::Result<Self> {
+        // macOS refuses to send a datagram that is larger than this buffer, 9,216 bytes by default.
+        // If the system refuses the size, sending a large datagram reports the problem.
+        let _ = socket2::SockRef::from(&socket).set_send_buffer_size(SEND_BUFFER);
+        let address = socket.local_addr()?;
+        let behaviour = Behaviour {
+            id: id.to_owned(),
+            address,
+            cluster: String::new(),
+            updated: wall_ms(),
+            clock: 0,
+            answers: true,
+            key: None,
+            heartbeats: json!({}),
+            run: Value::Null,
+            lease: Value::Null,
+            sync: None,
+        };
+        let shared = Arc::new(PeerState {
+            address,
+            node,
+            socket,
+            log,
+            behaviour: Mutex::new(behaviour),
+            stop: AtomicBool::new(false),
+            inbox: Mutex::default(),
+            barriers: Mutex::default(),
+            arrived: Condvar::new(),
+        });
+        let receiver = std::thread::Builder::new().name(format!("peer {id}")).spawn({
+            let shared = Arc::clone(&shared);
+            move || shared.receive_until_stopped()
+        })?;
+        Ok(Self {
+            shared,
+            receiver: Some(receiver),
+            timeout,
+            requests: AtomicUsize::new(0),
+            last_sent: Mutex::default(),
+            watched: Weak::new(),
+            order: None,
+        })
+    }
+
+    /// Ends every wait early once this node has exited on its own or hangs, because no datagram can follow.
+    pub(super) fn stop_waiting_after_exit_of(&mut self, node: &Arc<Node>) {
+        self.watched = Arc::downgrade(node);
+    }
+
+    /// The address it is bound to.
+    pub fn address(&self) -> SocketAddr {
+        self.shared.address
+    }
+
+    /// The address of its node.
+    pub fn node(&self) -> SocketAddr {
+        self.shared.node
+    }
+
+    /// Whether its node has keys.
+    pub fn has_keys(&self) -> bool {
+        self.shared.log.key(self.node()).is_some()
+    }
+
+    /// Whether the node sent an entry with that message. A node with keys sends it right after the
+    /// message, in a GOSSIP of its own (MGP1-SEA-002).
+    pub fn has_entry(&self, message: &ReceivedDatagram, key: &str) -> bool {
+        let follows = |received: &ReceivedDatagram| {
+            received.follows(message)
+                && received.kind() == "GOSSIP"
+                && !received.is_probe()
+                && received.entry(key).is_some()
+        };
+        message.entry(key).is_some()
+            || self.has_keys() && self.wait_within(0, self.timeout / 4, follows).is_some()
+    }
+
+    /// A copy of its current behaviour.
+    pub fn behaviour(&self) -> Behaviour {
+        lock(&self.shared.behaviour).clone()
+    }
+
+    /// Changes its behaviour. A reply that it has begun is sent before this returns.
+    pub fn change(&self, change: impl FnOnce(&mut Behaviour)) {
+        let inbox = lock(&self.shared.inbox);
+        change(&mut lock(&self.shared.behaviour));
+        // The node may still be working on an automatic reply with the old behaviour.
+        if !inbox.is_empty() {
+            self.note_input();
+        }
+    }
+
+    /// Answers no more probes.
+    pub fn stop_answering(&self) {
+        self.change(|behaviour| behaviour.answers = false);
+    }
+
+    /// A message of that type from this peer.
+    pub fn message(&self, kind: &str, data: Value) -> Value {
+        self.shared.message(kind, data)
+    }
+
+    /// Sends bytes, sealed if the node has keys.
+    pub fn send_bytes(&self, bytes: &[u8]) {
+        // The seal has the time of sending.
+        self.wait_for_turn();
+        self.send_unsealed(&self.shared.seal(bytes));
+    }
+
+    /// Sends bytes as they are. If the system cannot send them, the case ends in an error.
+    pub fn send_unsealed(&self, bytes: &[u8]) {
+        self.wait_for_turn();
+        self.transmit(bytes);
+        self.note_input();
+    }
+
+    fn transmit(&self, bytes: &[u8]) {
+        let logged = self.shared.log.received(self.node(), self.address(), bytes);
+        self.shared.log.note_input(&logged);
+        self.shared.log.focus_on(logged.clone());
+        *lock(&self.last_sent) = Some(logged);
+        self.shared.transmit(bytes);
+    }
+
+    /// Returns the last datagram that the case sent from this peer. Automatic answers do not count.
+    pub fn last_sent(&self) -> Option<LoggedDatagram> {
+        lock(&self.last_sent).clone()
+    }
+
+    /// Names the vector in the last datagram from this peer, for a violation that the traffic
+    /// checker traces back to that datagram.
+    pub(crate) fn note_vector(&self, description: String) {
+        if let Some(datagram) = self.last_sent() {
+            self.shared.log.note_vector(&datagram, description);
+        }
+    }
+
+    /// Sends a message of that type as JSON text.
+    pub fn send(&self, kind: &str, data: Value) {
+        // The message has the time of sending.
+        self.wait_for_turn();
+        self.send_bytes(self.message(kind, data).to_string().as_bytes());
+    }
+
+    /// Sends entries in a GOSSIP without a `pingId`.
+    pub fn send_entries(&self, entries: Value) {
+        self.send("GOSSIP", json!({"localData": entries}));
+    }
+
+    /// The number of datagrams received so far, for the methods that take a mark.
+    pub fn mark(&self) -> usize {
+        lock(&self.shared.inbox).len()
+    }
+
+    /// Waits for a datagram after a mark that satisfies the predicate.
+    pub fn wait_since(
+        &self,
+        mark: usize,
+        predicate: impl FnMut(&ReceivedDatagram) -> bool,
+    ) -> Option<ReceivedDatagram> {
+        self.wait_within(mark, self.timeout, predicate)
+    }
+
+    /// Waits like [`UdpPeer::wait_since`], but with this timeout.
+    pub fn wait_within(
+        &self,
+        mark: usize,
+        timeout: Duration,
+        mut predicate: impl FnMut(&ReceivedDatagram) -> bool,
+    ) -> Option<ReceivedDatagram> {
+        let mut next = mark;
+        let found = self.wait_for(timeout, |inbox| {
+            let unseen = &inbox[next.min(inbox.len())..];
+            next = next.max(inbox.len());
+            unseen.iter().find(|received| predicate(received)).cloned()
+        })?;
+        found.datagrams().into_iter().for_each(|it| self.shared.log.focus_on(it));
+        Some(found)
+    }
+
+    /// Calls `find` with the inbox after each datagram, until it finds something.
+    fn wait_for<T>(
+        &self,
+        timeout: Duration,
+        mut find: impl FnMut(&[ReceivedDatagram]) -> Option<T>,
+    ) -> Option<T> {
+        let (timeout, mut is_quiet) = (Timeout::after(timeout), false);
+        let mut inbox = lock(&self.shared.inbox);
+        loop {
+            let found = find(&inbox);
+            let is_gone = || self.watched.upgrade().is_some_and(|node| node.is_gone());
+            if found.is_some() || timeout.is_over() || is_quiet && is_gone() {
+                return found;
+            }
+            let waited = self.shared.arrived.wait_timeout(inbox, CHECK_INTERVAL);
+            let result;
+            (inbox, result) = waited.unwrap_or_else(PoisonError::into_inner);
+            is_quiet = result.timed_out();
+        }
+    }
+
+    /// The probes that were received after a mark.
+    pub fn probes_since(&self, mark: usize) -> Vec<ReceivedDatagram> {
+        self.received_since(mark).into_iter().filter(ReceivedDatagram::is_probe).collect()
+    }
+
+    /// All datagrams that were received after a mark.
+    pub fn received_since(&self, mark: usize) -> Vec<ReceivedDatagram> {
+        lock(&self.shared.inbox)[mark..].to_vec()
+    }
+}
+
+impl Drop for UdpPeer {
+    fn drop(&mut self) {
+        self.shared.stop.store(true, Ordering::Relaxed);
+        // Wakes the thread. If this cannot be sent, the thread ends with the next datagram.
+        let is_woken = self.shared.socket.send_to(&[], self.shared.address).is_ok();
+        if let Some(receiver) = self.receiver.take().filter(|_| is_woken) {
+            // A panic of that thread has already been printed.
+            let _ = receiver.join();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::oracle;
+    use crate::spec::message;
+
+    #[test]
+    fn a_peer_answers_probes_until_it_is_told_to_stop() {
+        let node = UdpSocket::bind((LOCALHOST, 0)).unwrap();
+        let address = node.local_addr().unwrap();
+        let log = DatagramLog::new(Arc::default());
+        let timeout = Duration::from_secs(10);
+        let peer =
+            UdpPeer::bind("a", (LOCALHOST, 0).into(), address, timeout, log.clone()).unwrap();
+        let probe = || {
+            let ping = message::envelope("PING", "n", address, 1, 1, json!({"pingId": "q"}));
+            node.send_to(ping.to_string().as_bytes(), peer.address()).unwrap();
+        };
+        probe();
+        let mut buffer = [0; 1_400];
+        let length = node.recv(&mut buffer).unwrap();
+        assert_eq!(oracle::decode(&buffer[..length]).message().unwrap()["data"]["pingId"], "q");
+
+        // A peer answers a probe before it is visible here.
+        assert!(peer.wait_since(0, ReceivedDatagram::is_probe).is_some());
+        peer.stop_answering();
+        let mark = peer.mark();
+        probe();
+        assert!(peer.wait_since(mark, ReceivedDatagram::is_probe).is_some());
+        assert_eq!(log.datagrams().len(), 3);
+    }
+}

@@ -1,0 +1,84 @@
+//! A datagram that a peer received, and the fields that cases read from it.
+
+use std::net::SocketAddr;
+
+use serde_json::Value;
+
+use super::queries::PROBE_PREFIX;
+use crate::checks::Evidence;
+use crate::oracle::{Decoded, Extensions};
+use crate::verdict::{Direction, LoggedDatagram};
+
+/// A datagram that a peer received.
+#[derive(Debug, Clone)]
+pub struct ReceivedDatagram {
+    /// The payload.
+    pub bytes: Vec<u8>,
+    /// The message, or why it is invalid.
+    pub decoded: Decoded,
+    /// Its `run`, `lease` and `leases`.
+    pub extensions: Extensions,
+    /// When it arrived, in milliseconds since the case began.
+    pub(super) at_ms: u64,
+    pub(super) peer: SocketAddr,
+}
+
+impl Evidence for ReceivedDatagram {
+    fn datagrams(&self) -> Vec<LoggedDatagram> {
+        let (at_ms, peer, bytes) = (self.at_ms, Some(self.peer), self.bytes.clone());
+        vec![LoggedDatagram { at_ms, direction: Direction::Sent, peer, bytes }]
+    }
+}
+
+impl ReceivedDatagram {
+    /// The field at a path of names separated by `/`, or null.
+    pub fn get(&self, path: &str) -> &Value {
+        let message = self.decoded.message().unwrap_or(&Value::Null);
+        path.split('/').try_fold(message, |place, name| place.get(name)).unwrap_or(&Value::Null)
+    }
+
+    /// The message type, or an empty text.
+    pub fn kind(&self) -> &str {
+        self.get("type").as_str().unwrap_or_default()
+    }
+
+    /// The node's wall clock when it sent this, in milliseconds. Delays of the suite do not
+    /// change it.
+    pub fn sent(&self) -> u64 {
+        self.get("timestamp").as_u64().unwrap_or_default()
+    }
+
+    /// Whether the node sent this at the same time as another message, or right after it.
+    pub fn follows(&self, other: &Self) -> bool {
+        (other.sent()..other.sent() + 5).contains(&self.sent())
+    }
+
+    /// The entry with that key, if the message has it.
+    pub fn entry(&self, key: &str) -> Option<&Value> {
+        self.get("data/localData").get(key)
+    }
+
+    /// The heartbeat of a member, if the message has it.
+    pub fn heartbeat(&self, address: SocketAddr) -> Option<u64> {
+        self.get("data/heartbeats").get(address.to_string())?.as_u64()
+    }
+
+    /// Whether it is a PONG whose `pingId` the case has chosen itself, for example in a vector.
+    pub(crate) fn answers_written_probe(&self) -> bool {
+        self.kind() == "PONG" && !self.has_ping_id_with(PROBE_PREFIX)
+    }
+
+    pub(super) fn has_ping_id_with(&self, prefix: &str) -> bool {
+        self.get("data/pingId").as_str().is_some_and(|id| id.starts_with(prefix))
+    }
+
+    /// Whether it is a GOSSIP without a `pingId`.
+    pub fn is_broadcast(&self) -> bool {
+        self.kind() == "GOSSIP" && !self.is_probe()
+    }
+
+    /// Whether it is a probe: a PING, or a GOSSIP with a `pingId`.
+    pub fn is_probe(&self) -> bool {
+        matches!(self.kind(), "PING" | "GOSSIP") && !self.get("data/pingId").is_null()
+    }
+}
