@@ -83,6 +83,8 @@ pub struct UdpHarness<'a> {
     /// How a node crashed before it answered.
     crash_at_start: Mutex<Option<String>>,
     starting: Mutex<Duration>,
+    /// The node that stands for all others within [`Self::with_node`].
+    only_node: Mutex<Option<Arc<Node>>>,
     timeout: Duration,
 }
 
@@ -99,6 +101,7 @@ impl<'a> UdpHarness<'a> {
             refused: Mutex::default(),
             crash_at_start: Mutex::default(),
             starting: Mutex::default(),
+            only_node: Mutex::default(),
             timeout: nodes.timeout(),
         }
     }
@@ -161,11 +164,20 @@ impl<'a> UdpHarness<'a> {
         self.log.claims(profile)
     }
 
+    /// Returns whether the implementation claims the profile of a requirement.
+    pub(crate) fn applies(&self, requirement: &str) -> bool {
+        requirements::find(requirement).is_some_and(|it| self.claims(&it.profile))
+    }
+
+    /// Returns whether the node's command has this placeholder.
+    pub(crate) fn has_placeholder(&self, name: &str) -> bool {
+        self.nodes.has_placeholder(name)
+    }
+
     /// Returns whether a requirement applies to the node and the traffic checker has not checked it,
     /// so that only an assertion of the case can check it.
     pub(crate) fn must_be_asserted(&self, requirement: &str) -> bool {
-        let applies = requirements::find(requirement).is_some_and(|it| self.claims(&it.profile));
-        applies && !self.log.checked().contains(requirement)
+        self.applies(requirement) && !self.log.checked().contains(requirement)
     }
 
     /// Creates a [`Pacer`] for deadlines that a busy machine must not make the node miss.
@@ -177,7 +189,7 @@ impl<'a> UdpHarness<'a> {
     }
 
     /// Returns a harness for an experiment whose datagrams and nodes stay out of the case's report.
-    pub(super) fn aside(&self) -> Self {
+    pub(crate) fn aside(&self) -> Self {
         Self::new(self.case, self.nodes)
     }
 
@@ -236,6 +248,14 @@ impl<'a> UdpHarness<'a> {
     /// for traffic whose order does not matter, and that has to keep its pace.
     pub(crate) fn in_any_order<T>(&self, work: impl FnOnce() -> T) -> T {
         self.order.suspended(work)
+    }
+
+    /// Runs `work`, which gets this node whenever it shares or starts a node, whatever the settings.
+    pub(crate) fn with_node<T>(&self, node: &Arc<Node>, work: impl FnOnce() -> T) -> T {
+        *lock(&self.only_node) = Some(Arc::clone(node));
+        let result = work();
+        *lock(&self.only_node) = None;
+        result
     }
 
     /// Sleeps until the wall clock shows that many milliseconds.
@@ -340,7 +360,13 @@ impl<'a> UdpHarness<'a> {
         self.timed(|| self.nodes.start(settings))
     }
 
-    fn timed<T>(&self, start: impl FnOnce() -> T) -> T {
+    fn timed(
+        &self,
+        start: impl FnOnce() -> Result<Arc<Node>, NotLaunched>,
+    ) -> Result<Arc<Node>, NotLaunched> {
+        if let Some(node) = lock(&self.only_node).clone() {
+            return Ok(node);
+        }
         let (began, started) = (Instant::now(), start());
         *lock(&self.starting) += began.elapsed();
         started
@@ -413,6 +439,7 @@ impl<'a> UdpHarness<'a> {
         let mut peer = bound.map_err(|error| no_socket(&error))?;
         if let Some(node) = lock(&self.used).iter().rfind(|used| used.address == node) {
             peer.stop_waiting_after_exit_of(node);
+            peer.change(|behaviour| behaviour.cluster.clone_from(&node.settings().cluster));
         }
         Ok(peer)
     }

@@ -56,6 +56,11 @@ impl Node {
         lock(&self.process)
     }
 
+    /// The settings with which it was started.
+    pub(crate) fn settings(&self) -> &NodeSettings {
+        &self.settings
+    }
+
     /// Returns whether the node has hung, or has exited on its own. An exit does not show while
     /// another thread uses the process, because that thread may wait for a long time.
     pub(super) fn is_gone(&self) -> bool {
@@ -179,6 +184,10 @@ impl Nodes {
     /// The times of a node with the usual settings.
     pub fn timing(&self) -> Timing {
         self.launcher.timing(&self.adapted(NodeSettings::default()))
+    }
+
+    pub(super) fn has_placeholder(&self, name: &str) -> bool {
+        self.launcher.has_placeholder(name)
     }
 
     /// Whether all nodes have keys.

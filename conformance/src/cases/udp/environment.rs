@@ -20,6 +20,14 @@ pub(super) fn cases() -> Vec<Case> {
     vec![steady_traffic(), send_errors(), closed_ports(), restored_key_file(), each_start()]
 }
 
+/// Names a part of [`send_errors`].
+pub(super) const DUTIES: &str = "MGP1-DIS-001/duties";
+
+/// Returns the parts of this file's cases that `deployments` repeats. They are not cases of a run.
+pub(super) fn parts() -> Vec<Case> {
+    vec![declare(DUTIES, "").over_udp(|harness| check_duties(harness, &*harness.shared_node()?))]
+}
+
 /// Checks that a node admits members, gossips, broadcasts and detects a failure.
 fn check_duties(harness: &UdpHarness<'_>, node: &Node) -> Result<(), CaseError> {
     let (reader, writer) = (harness.member("reader", node)?, harness.member("writer", node)?);

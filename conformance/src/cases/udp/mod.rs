@@ -1,17 +1,19 @@
 //! Test cases that check any node over UDP, without an adapter.
 //!
-//! To add a case, copy `expiry` in `store.rs` and add the copy to `cases` in its file. Cases run at
-//! the same time and share nodes, so each case needs its own peers and keys. Whatever a case is
-//! about, the [traffic checker](crate::oracle::TrafficChecker) also checks every datagram that the
-//! node sends. Peers keep their datagrams in order, even for a concurrent node, except within
-//! `in_any_order`. Check for an effect with `read_until`, and wait for that effect before you send
-//! anything that relies on it. Measure times with the timestamps in the node's messages, because a
-//! busy machine delays the suite too. If load spoils a measurement, return
+//! To add a case, copy `expiry` in `store.rs` and add the copy to `cases` in its file. To repeat a
+//! case with other settings, add its id to `deployments`. Cases run at the same time and share
+//! nodes, so each case needs its own peers and keys. Whatever a case is about, the [traffic
+//! checker](crate::oracle::TrafficChecker) also checks every datagram that the node sends. Peers
+//! keep their datagrams in order, even for a concurrent node, except within `in_any_order`. Check
+//! for an effect with `read_until`, and wait for that effect before you send anything that relies
+//! on it. Measure times with the timestamps in the node's messages, because a busy machine delays
+//! the suite too. If load spoils a measurement, return
 //! [`CaseError::Disturbed`](crate::verdict::CaseError::Disturbed) instead of trying again.
 
 mod basic_messages;
 mod contents;
 mod defaults;
+mod deployments;
 mod digests;
 mod dissemination;
 mod edges;
@@ -20,7 +22,6 @@ mod environment;
 mod exchanges;
 mod failure_detection;
 mod forged_datagrams;
-mod ipv6;
 mod joining;
 mod leases;
 mod legacy;
@@ -52,6 +53,7 @@ pub(super) fn cases(seed: Seed) -> Vec<Case> {
         probes::cases(),
         environment::cases(),
         defaults::cases(),
+        deployments::cases(seed),
         silent_member::cases(),
         failure_detection::cases(),
         sealed::cases(),
@@ -72,7 +74,6 @@ pub(super) fn cases(seed: Seed) -> Vec<Case> {
         networks::cases(seed),
         leases::cases(),
         operations::cases(seed),
-        ipv6::cases(),
         timelines(),
     ]
     .into_iter()

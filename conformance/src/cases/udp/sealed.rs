@@ -20,7 +20,7 @@ use crate::udp::{Node, ReceivedDatagram, Timeout, UdpHarness, UdpPeer, relying_o
 use crate::verdict::{CaseError, LoggedDatagram};
 
 /// The key that the node does not have. It has 0 and 1.
-const UNKNOWN: u8 = 2;
+pub(super) const UNKNOWN: u8 = 2;
 /// How long a node program may take to use a changed key file: the 5 seconds of MGP1-SEA-013, and a
 /// tick of a node with the default `gossipInterval`.
 pub(super) const KEY_CHANGE: Duration = Duration::from_millis(5_250);
@@ -614,6 +614,10 @@ fn check_refused(
         .that(!is_started, "it started")
 }
 
+pub(super) fn nine_keys() -> String {
+    (0..9).map(|byte| format!("{}\n", hex::encode([byte; 32]))).collect()
+}
+
 fn invalid_key_files() -> Case {
     let case = declare(
         "MGP1-SEA-012/invalid-key-files",
@@ -623,13 +627,12 @@ fn invalid_key_files() -> Case {
         // An exit counts as a refusal only if the node starts with a valid key file.
         shared_node(harness)?;
         let key = key_line(0);
-        let nine: String = (0..9).map(|byte| format!("{}\n", hex::encode([byte; 32]))).collect();
         for (what, text) in [
             ("a key file without keys", "# none\n"),
             ("a key file with half a key", &key[..32]),
             ("a key file with an invalid line after a key", &format!("{key}key\n")),
             ("a key file with a key twice", &key.repeat(2)),
-            ("a key file with 9 keys", &nine),
+            ("a key file with 9 keys", &nine_keys()),
         ] {
             let key_file = Some(KeyFile::with_text(text));
             let settings = NodeSettings { key_file, ..NodeSettings::default() };
@@ -676,7 +679,7 @@ fn plain() -> Case {
 }
 
 /// A node with a key file, and two members that must stay ALIVE while the file changes.
-struct Rotation<'a> {
+pub(super) struct Rotation<'a> {
     harness: &'a UdpHarness<'a>,
     node: Arc<Node>,
     peers: [UdpPeer; 2],
@@ -684,9 +687,12 @@ struct Rotation<'a> {
 
 impl<'a> Rotation<'a> {
     fn start(harness: &'a UdpHarness<'a>) -> Result<Self, CaseError> {
-        let node = harness.start_node(with_keys(&[0]))?;
-        let peers = [harness.member("rotation-1", &node)?, harness.member("rotation-2", &node)?];
-        let rotation = Self { harness, node, peers };
+        Self::of(harness, &harness.start_node(with_keys(&[0]))?)
+    }
+
+    pub(super) fn of(harness: &'a UdpHarness<'a>, node: &Arc<Node>) -> Result<Self, CaseError> {
+        let peers = [harness.member("rotation-1", node)?, harness.member("rotation-2", node)?];
+        let rotation = Self { harness, node: Arc::clone(node), peers };
         rotation.seal_with(0);
         Ok(rotation)
     }
@@ -695,12 +701,12 @@ impl<'a> Rotation<'a> {
         self.peers.iter().for_each(|peer| peer.change(|behaviour| behaviour.key = Some(key)));
     }
 
-    fn change_keys(&self, text: &str) {
+    pub(super) fn change_keys(&self, text: &str) {
         self.harness.change_keys(&self.node, text);
     }
 
     /// Waits for a condition while members write all the time, and none may become SUSPECT.
-    fn wait(
+    pub(super) fn wait(
         &self,
         time: Duration,
         while_: &str,
@@ -743,13 +749,13 @@ impl<'a> Rotation<'a> {
     }
 
     /// Whether the node opens datagrams that are sealed with that key.
-    fn opens(&self, key: u8) -> Result<bool, CaseError> {
+    pub(super) fn opens(&self, key: u8) -> Result<bool, CaseError> {
         let datagram = datagram_of("", move |text| seal(&own_key(key), text));
         answered(self.harness, &self.peers[0], &[datagram]).map(|answered| answered.is_some())
     }
 
     /// Makes the key file unusable, and checks that the node warns and keeps its keys.
-    fn check_warns(&self, state: &str, spoil: impl FnOnce()) -> Result<(), CaseError> {
+    pub(super) fn check_warns(&self, state: &str, spoil: impl FnOnce()) -> Result<(), CaseError> {
         let log = || self.node.process().log_tail();
         // The lines about the new members must not pass for the warning.
         self.harness.pacer(&self.node)?.wait(2 * self.node.timing.gossip_interval)?;
@@ -769,7 +775,7 @@ impl<'a> Rotation<'a> {
         expect("MGP1-SEA-013", expected).that(opens, "no answer to datagrams with that key")
     }
 
-    fn seals_with(&self, key: u8) -> Result<bool, CaseError> {
+    pub(super) fn seals_with(&self, key: u8) -> Result<bool, CaseError> {
         let pong = self.peers[0].probe("PING", json!({}))?;
         Ok(pong.bytes.get(1..5) == Some(&own_key(key).id()[..]))
     }

@@ -1,10 +1,11 @@
 //! Key files for node processes (chapter 15).
 
-use std::path::Path;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 
-use tempfile::{NamedTempFile, TempPath};
+use tempfile::{NamedTempFile, TempDir};
 
 use crate::oracle::Keyring;
 use crate::oracle::sealed::key_line;
@@ -18,30 +19,73 @@ pub struct KeyFile(Arc<KeyFileState>);
 
 #[derive(Debug)]
 struct KeyFileState {
-    path: Option<TempPath>,
+    /// Holds nothing but the file and its links.
+    directory: Option<TempDir>,
+    path: PathBuf,
+    replacement: Replacement,
     problem: OnceLock<String>,
 }
+
+/// How a tool gives a file a new text.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Replacement {
+    /// As a shell's redirection does.
+    InPlace,
+    /// As editors and configuration tools do.
+    Rename,
+    /// As Kubernetes does for a secret. A system without symbolic links gets a rename instead.
+    SwappedLink,
+}
+
+impl std::fmt::Display for Replacement {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::InPlace => "rewriting the key file",
+            Self::Rename => "renaming another file to the key file",
+            Self::SwappedLink => "swapping a symbolic link in the key file's path",
+        })
+    }
+}
+
+const NAME: &str = "keys";
 
 impl KeyFile {
     /// Creates a file with the suite's own keys that have these numbers.
     pub fn new(keys: &[u8]) -> Self {
-        Self::with_text(&keys.iter().copied().map(key_line).collect::<String>())
+        Self::replaced_by(Replacement::InPlace, keys)
+    }
+
+    /// Works like [`Self::new`], and sets how [`Self::write`] replaces the text.
+    pub(crate) fn replaced_by(replacement: Replacement, keys: &[u8]) -> Self {
+        Self::create(replacement, &keys.iter().copied().map(key_line).collect::<String>())
     }
 
     /// Creates a file with this text.
     pub fn with_text(text: &str) -> Self {
-        let (path, problem) = match NamedTempFile::new() {
-            Ok(file) => (Some(file.into_temp_path()), OnceLock::new()),
+        Self::create(Replacement::InPlace, text)
+    }
+
+    fn create(replacement: Replacement, text: &str) -> Self {
+        let (directory, problem) = match TempDir::new() {
+            Ok(directory) => (Some(directory), OnceLock::new()),
             Err(error) => (None, describe(&error).into()),
         };
-        let file = Self(Arc::new(KeyFileState { path, problem }));
+        let path = directory.as_ref().map(|it| it.path().join(NAME)).unwrap_or_default();
+        let file = Self(Arc::new(KeyFileState { directory, path, replacement, problem }));
         file.write(text);
         file
     }
 
     /// Replaces the file's text.
     pub fn write(&self, text: &str) {
-        if let Err(error) = std::fs::write(self.path(), text) {
+        let Some(directory) = self.0.directory.as_ref().map(TempDir::path) else { return };
+        let result = match self.0.replacement {
+            Replacement::InPlace if self.path().exists() => std::fs::write(self.path(), text),
+            #[cfg(unix)]
+            Replacement::SwappedLink => swap_link(directory, text),
+            _ => rename_into(directory, text),
+        };
+        if let Err(error) = result {
             self.0.problem.get_or_init(|| describe(&error));
         }
     }
@@ -67,7 +111,7 @@ impl KeyFile {
 
     /// Returns the file's path, which is empty if the file could not be created.
     pub fn path(&self) -> &Path {
-        self.0.path.as_deref().unwrap_or(Path::new(""))
+        &self.0.path
     }
 
     /// Returns the keys in the file, or `None` if the file is missing or invalid.
@@ -76,11 +120,53 @@ impl KeyFile {
     }
 }
 
-fn describe(error: &std::io::Error) -> String {
+/// Creates a file that only its owner can read, and moves it to the key file's place.
+fn rename_into(directory: &Path, text: &str) -> io::Result<()> {
+    let mut file = NamedTempFile::new_in(directory)?;
+    file.write_all(text.as_bytes())?;
+    file.persist(directory.join(NAME)).map(drop).map_err(|error| error.error)
+}
+
+/// The key file is a link to `..data/keys`, and `..data` is a link to the current version.
+#[cfg(unix)]
+fn swap_link(directory: &Path, text: &str) -> io::Result<()> {
+    use std::os::unix::fs::symlink;
+
+    let (current, next) = (directory.join("..data"), directory.join("..data_tmp"));
+    let previous = std::fs::read_link(&current);
+    let version = format!("..{:016x}", rand::random::<u64>());
+    std::fs::create_dir(directory.join(&version))?;
+    rename_into(&directory.join(&version), text)?;
+    symlink(version, &next)?;
+    std::fs::rename(next, current)?;
+    match previous {
+        Ok(previous) => std::fs::remove_dir_all(directory.join(previous)),
+        Err(_) => symlink(Path::new("..data").join(NAME), directory.join(NAME)),
+    }
+}
+
+fn describe(error: &io::Error) -> String {
     let variable = if cfg!(windows) { "TMP" } else { "TMPDIR" };
     format!(
         "cannot write a key file in {}: {}; set {variable} to a writable directory",
         std::env::temp_dir().display(),
         error.kind()
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_way_of_replacing_gives_the_same_path_the_new_keys() {
+        for replacement in [Replacement::InPlace, Replacement::Rename, Replacement::SwappedLink] {
+            let file = KeyFile::replaced_by(replacement, &[0]);
+            for count in [2, 3] {
+                file.write(&(0..count).map(key_line).collect::<String>());
+                assert_eq!(file.keyring().unwrap().keys.len(), usize::from(count));
+            }
+            assert_eq!(file.problem(), None);
+        }
+    }
 }

@@ -165,6 +165,10 @@ impl Launcher for ProcessLauncher {
     fn timing(&self, settings: &NodeSettings) -> Timing {
         placeholders::timing(&self.command, settings)
     }
+
+    fn has_placeholder(&self, name: &str) -> bool {
+        self.command.has(name)
+    }
 }
 
 #[cfg_attr(not(unix), allow(dead_code))]

@@ -86,6 +86,7 @@ impl UdpPeer {
             clock: 0,
             answers: true,
             key: None,
+            seals: true,
             heartbeats: json!({}),
             run: Value::Null,
             lease: Value::Null,

@@ -31,6 +31,8 @@ pub struct Behaviour {
     pub answers: bool,
     /// The number of the suite's own key that it seals with, instead of the first key of its node.
     pub key: Option<u8>,
+    /// Whether it seals its messages if its node has keys.
+    pub seals: bool,
     /// The `heartbeats` in its answers to a GOSSIP, or null to leave them out.
     pub heartbeats: Value,
     /// The `run` in its messages, valid or not. Null leaves it out.
@@ -68,8 +70,8 @@ impl PeerState {
     }
 
     pub(super) fn seal(&self, bytes: &[u8]) -> Vec<u8> {
-        let key = lock(&self.behaviour).key.map(sealed::own_key);
-        match key.or_else(|| self.log.key(self.node)) {
+        let Behaviour { key, seals, .. } = *lock(&self.behaviour);
+        match key.map(sealed::own_key).or_else(|| self.log.key(self.node)).filter(|_| seals) {
             // The seal has the true time even if `clock` is wrong, or the node would reject the
             // datagram (MGP1-SEA-008).
             Some(key) => key.seal(bytes, wall_ms()),
