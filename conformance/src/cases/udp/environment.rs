@@ -1,10 +1,10 @@
 //! What a node program gets from the operating system, and how that can fail or change. An adapter
 //! replaces all of it. `untestable.toml` lists the failures that no case can provoke.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::{Duration, Instant, SystemTime};
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::sealed::KEY_CHANGE;
 use super::{Case, declare, sorted_gaps};
@@ -20,12 +20,28 @@ pub(super) fn cases() -> Vec<Case> {
     vec![steady_traffic(), send_errors(), closed_ports(), restored_key_file(), each_start()]
 }
 
-/// Names a part of [`send_errors`].
 pub(super) const DUTIES: &str = "MGP1-DIS-001/duties";
+pub(super) const BATCHES: &str = "MGP1-ERR-004/batches";
 
-/// Returns the parts of this file's cases that `deployments` repeats. They are not cases of a run.
+/// Linux refuses the first address unless the socket may broadcast, and a socket cannot send to the
+/// other IP version. Neither address is outside this host.
+const UNREACHABLE: [SocketAddr; 2] = [
+    SocketAddr::new(IpAddr::V4(Ipv4Addr::new(127, 255, 255, 255)), 9),
+    SocketAddr::new(IpAddr::V6(Ipv6Addr::LOCALHOST), 9),
+];
+
+/// Returns the parts of [`send_errors`] that `deployments` repeats. They are not cases of a run.
 pub(super) fn parts() -> Vec<Case> {
-    vec![declare(DUTIES, "").over_udp(|harness| check_duties(harness, &*harness.shared_node()?))]
+    let batches = |harness: &UdpHarness<'_>| {
+        let node = harness.shared_node()?;
+        blame_send_errors(check_batches(harness, &node, &UNREACHABLE), || {
+            check_batches(harness, &node, &[])
+        })
+    };
+    vec![
+        declare(DUTIES, "").over_udp(|harness| check_duties(harness, &*harness.shared_node()?)),
+        declare(BATCHES, "").over_udp(batches),
+    ]
 }
 
 /// Checks that a node admits members, gossips, broadcasts and detects a failure.
@@ -85,49 +101,104 @@ fn send_errors() -> Case {
         "stops, or neglects its other peers, when the system refuses to send a datagram",
     );
     case.conditional().over_udp(|harness| {
-        // Linux refuses the first address unless the socket may broadcast, and an IPv4 socket cannot
-        // send to the second. Neither address is outside this host.
-        let (broadcast, ipv6) =
-            (SocketAddr::from((Ipv4Addr::new(127, 255, 255, 255), 9)), "[::1]:9");
-        let check = |seeds: &[SocketAddr], named: &[&str]| {
+        let check = |seeds: &[SocketAddr], named: &[SocketAddr]| {
             let listen = harness.free_address()?;
-            let seed = harness.silent_peer("seed", listen)?;
-            // The node keeps probing the addresses in these answers as candidates.
-            seed.change(|it| it.heartbeats = named.iter().map(|address| (*address, 1)).collect());
-            let seeds = [seeds, &[seed.address()]].concat();
+            let [first, last] = around_unreachable(harness, listen)?;
+            let seeds = [&[first.address()], seeds, &[last.address()]].concat();
             let node = harness.start_unless_refused(NodeSettings {
                 listen,
                 seeds,
                 ..NodeSettings::default()
             })?;
             let Some(node) = node else { return Ok(None) };
-            expect("MGP1-LIV-014", "repeated probes to each silent seed")
-                .some(seed.wait_since(2, ReceivedDatagram::is_probe), "fewer than three")?;
-            seed.change(|it| it.answers = true);
-            harness.join(&seed)?;
-            for address in named {
-                let ping = seed.message("PING", json!({"pingId": "unreachable"}));
-                seed.send_bytes(with(ping, "address", json!(address)).to_string().as_bytes());
+            for seed in [&first, &last] {
+                expect("MGP1-LIV-014", "repeated probes to each silent seed")
+                    .some(seed.wait_since(2, ReceivedDatagram::is_probe), "fewer than three")?;
             }
+            check_batches(harness, &node, named)?;
+            // The node keeps probing the addresses in these answers as candidates.
+            first.change(|it| (it.answers, it.heartbeats) = (true, heartbeats(named)));
+            harness.join(&first)?;
             check_duties(harness, &node).map(Some)
         };
-        let unreachable = [&broadcast.to_string(), ipv6];
         // A node may refuse such a seed as a mistake in its configuration.
-        let result = check(&[broadcast], &unreachable).transpose();
-        let neglected = match result.or_else(|| check(&[], &unreachable).transpose()) {
-            None => {
-                return Err(CaseError::Skipped("the node does not start with a seed".to_owned()));
-            }
-            // A node that neglects the duty without any error has another bug.
-            Some(Err(CaseError::Violated(duty))) => check(&[], &[]).map(|_| Some(duty))?,
-            Some(result) => result.map(|()| None)?,
+        let result = check(&UNREACHABLE[..1], &UNREACHABLE).transpose();
+        let Some(result) = result.or_else(|| check(&[], &UNREACHABLE).transpose()) else {
+            return Err(CaseError::Skipped("the node does not start with a seed".to_owned()));
         };
-        expect(
-            "MGP1-ERR-004",
-            format!("a node that keeps working although it cannot send to {broadcast} and {ipv6}"),
-        )
-        .none(neglected, |duty| format!("{}, instead of {}", duty.actual, duty.expected))
+        blame_send_errors(result, || check(&[], &[]).map(drop))
     })
+}
+
+/// Returns two silent peers, whose addresses sort before and after the first unreachable address as
+/// strings. As numbers, only the addresses of an IPv6 node's peers can sort after it.
+fn around_unreachable(
+    harness: &UdpHarness<'_>,
+    node: SocketAddr,
+) -> Result<[UdpPeer; 2], CaseError> {
+    let on_later_host = || harness.peer_on(Ipv4Addr::new(127, 3, 0, 1).into(), "last", node).ok();
+    let last = node.is_ipv4().then(on_later_host).flatten();
+    let last = last.map_or_else(|| harness.peer("last", node), Ok)?;
+    last.stop_answering();
+    Ok([harness.silent_peer("first", node)?, last])
+}
+
+fn heartbeats(addresses: &[SocketAddr]) -> Value {
+    addresses.iter().map(|address| (address.to_string(), 1)).collect()
+}
+
+/// Makes the node send to these addresses in one step with other datagrams, which must arrive.
+fn check_batches(
+    harness: &UdpHarness<'_>,
+    node: &Node,
+    unreachable: &[SocketAddr],
+) -> Result<(), CaseError> {
+    let member = harness.member("batches", node)?;
+    for address in unreachable {
+        // The node answers this PING, and probes its `address`.
+        let id = format!("unreachable-{}", address.is_ipv4());
+        let ping = with(
+            member.message("PING", json!({"pingId": id})),
+            "address",
+            json!(address.to_string()),
+        );
+        member.send_bytes(ping.to_string().as_bytes());
+        member.answer(&id)?;
+    }
+    // By then, MGP1-DIS-005 lets the node probe all candidates in the same step.
+    harness.sleep_until(wall_ms() + node.timing.gossip_interval);
+    // In the order of a hash table, the unreachable addresses are unlikely to come last of eight.
+    let mut candidates = Vec::new();
+    for _ in 0..3 {
+        candidates.extend(around_unreachable(harness, node.address)?);
+    }
+    // A host without a member would get only one probe at a time (MGP1-DIS-006).
+    let neighbor = harness.peer_on(candidates[1].address().ip(), "neighbor", node.address)?;
+    harness.join(&neighbor)?;
+    let named = candidates.iter().map(UdpPeer::address).chain(unreachable.iter().copied());
+    let named = heartbeats(&Vec::from_iter(named));
+    [&member, &neighbor].iter().for_each(|peer| peer.change(|it| it.heartbeats = named.clone()));
+    candidates.iter().try_for_each(|candidate| {
+        expect("MGP1-LIV-015", "repeated probes to each address in the heartbeats of an answer")
+            .some(candidate.wait_since(2, ReceivedDatagram::is_probe).map(drop), "fewer than three")
+    })
+}
+
+/// Reports a neglected duty under MGP1-ERR-004, unless the node neglects it without any error too.
+fn blame_send_errors(
+    result: Result<(), CaseError>,
+    without_errors: impl FnOnce() -> Result<(), CaseError>,
+) -> Result<(), CaseError> {
+    let neglected = match result {
+        Err(CaseError::Violated(duty)) => without_errors().map(|()| Some(duty))?,
+        result => result.map(|()| None)?,
+    };
+    let [one, other] = UNREACHABLE;
+    expect(
+        "MGP1-ERR-004",
+        format!("a node that keeps working although it cannot send to {one} or {other}"),
+    )
+    .none(neglected, |duty| format!("{}, instead of {}", duty.actual, duty.expected))
 }
 
 fn closed_ports() -> Case {

@@ -107,7 +107,7 @@ const DEPLOYMENTS: [Deployment; 7] = [
         fault: "listens on an IPv6 address, but cannot send to one or writes it in another form",
         also: &["MGP1-LIV-002", "MGP1-LIV-015", "MGP1-DIS-003"],
         network: Network::Ipv6,
-        checks: &[OWN_ADDRESS],
+        checks: &[OWN_ADDRESS, environment::BATCHES],
         ..USUAL
     },
 ];
