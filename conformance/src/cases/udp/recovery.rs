@@ -252,6 +252,20 @@ impl LeavingNode {
         Some(leave.sent().saturating_sub(self.signaled))
     }
 
+    /// How long the node waits is only a SHOULD, but it must leave and exit in the end.
+    fn check_leaves(&self, harness: &UdpHarness<'_>) -> Result<(), CaseError> {
+        let limit = Duration::from_millis(3 * LEAVE_TIMEOUT);
+        let has_exited = harness.wait_longer(limit, || Ok(!self.node.process().is_running()))?;
+        let expected = "exit status 0 after SIGTERM, even if no member confirms the last write";
+        // A second signal would cut the wait short, but the process has exited by now.
+        let status = has_exited.then(|| self.node.process().terminate(Duration::ZERO)).flatten();
+        let status = expect("MGP1-LIV-020", expected).some(status, "it is still running")?;
+        let has_left = harness.wait_briefly(|| self.left_after().is_some());
+        expect("MGP1-LIV-019", "a MEMBERSHIP message, even if no member confirms the last write")
+            .that(has_left, format!("an exit with status {status} without one"))?;
+        expect("MGP1-LIV-020", expected).that(status == 0, format!("status {status}"))
+    }
+
     /// Checks that the node has not left long before its five seconds are over.
     fn check_has_waited(&self) -> Result<(), CaseError> {
         let early = self.left_after().filter(|after| *after < LEAVE_TIMEOUT * 4 / 5);
@@ -265,13 +279,14 @@ fn unanswered() -> Case {
     let case = declare(
         "MGP1-REC-002/unanswered",
         "leaves before a member has confirmed its last write, or waits forever",
-    );
+    )
+    .also(&["MGP1-LIV-019", "MGP1-LIV-020"]);
     case.over_udp(|harness| {
         let leaving = LeavingNode::start(harness)?;
-        let limit = LEAVE_TIMEOUT + 2_000;
-        let has_left = leaving.pacer.within(limit, || leaving.left_after().is_some())?;
-        let expected = "a MEMBERSHIP message at most 5 s after SIGTERM";
-        expect("MGP1-REC-002", expected).that(has_left, format!("none in {limit} ms"))?;
+        leaving.check_leaves(harness)?;
+        let after = leaving.left_after().unwrap_or_default();
+        expect("MGP1-REC-002", "a MEMBERSHIP message at most 5 s after SIGTERM")
+            .that(after <= LEAVE_TIMEOUT + 2_000, format!("one after {after} ms"))?;
         leaving.check_has_waited()
     })
 }
