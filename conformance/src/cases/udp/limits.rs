@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use super::{Case, declare};
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
-use crate::oracle::store::path;
-use crate::spec::message::{entry, tombstone, wall_ms};
+use crate::oracle::store::{Entry, MAX_ENTRY_SIZE, path};
+use crate::spec::message::{entry, registration, tombstone, wall_ms};
 use crate::udp::{Node, Pacer, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
@@ -18,10 +18,18 @@ const MAX_ENTRIES: usize = 4;
 const MAX_MEMBERS: usize = 3;
 
 pub(super) fn cases() -> Vec<Case> {
-    vec![full_lists(), full_store(), metadata(), too_deep(), one_too_many()]
+    vec![
+        full_lists(),
+        full_store(),
+        metadata(),
+        too_deep(),
+        one_too_many(),
+        too_large(),
+        too_many_registrations(),
+    ]
 }
 
-/// Checks that a node refuses the last entry of its command, either by exiting or by running without
+/// Checks that a node refuses one of the entries of its command, either by exiting or by running without
 /// that entry. A crash is not a refusal.
 fn check_refused(
     harness: &UdpHarness<'_>,
@@ -29,12 +37,13 @@ fn check_refused(
     what: &str,
     settings: NodeSettings,
 ) -> Result<(), CaseError> {
-    let key = settings.set.last().map(|(key, _)| key.clone()).unwrap_or_default();
+    let keys = Vec::from_iter(settings.set.iter().chain(&settings.register).map(|it| it.0.clone()));
     // An exit counts as a refusal only if the node starts with valid settings.
     harness.shared_node()?;
     let held = match harness.start_unless_refused(settings)? {
         Some(node) => {
-            let held = harness.member("reader", &node).and_then(|peer| peer.read(&key));
+            let read_all = |peer: UdpPeer| keys.iter().map(|key| peer.read(key)).collect();
+            let held: Result<Option<Value>, _> = harness.member("reader", &node).and_then(read_all);
             // A node may answer its first PING before it writes its entries and exits.
             if harness.has_refused(&node) { None } else { held? }
         }
@@ -257,5 +266,28 @@ fn one_too_many() -> Case {
         let limits = vec![("max_entries", 1)];
         let settings = NodeSettings { set, limits, ..Default::default() };
         check_refused(harness, "MGP1-STO-011", "two entries with maxEntries 1", settings)
+    })
+}
+
+/// A node that holds this entry sends it too, which the traffic checker reports.
+fn too_large() -> Case {
+    let case =
+        declare("MGP1-STO-005/too-large", "does not count `registered` in the size of a write");
+    case.conditional().over_udp(|harness| {
+        let empty = Entry::read(&registration(json!(""), wall_ms(), "iut"));
+        let room = MAX_ENTRY_SIZE - empty.map_or(0, |it| it.canonical("large").len());
+        let register = vec![("large".to_owned(), json!("x".repeat(room + 1)))];
+        let settings = NodeSettings { register, ..Default::default() };
+        check_refused(harness, "MGP1-STO-005", "a registration of 641 bytes", settings)
+    })
+}
+
+fn too_many_registrations() -> Case {
+    let case = declare("MGP1-STO-011/registrations", "applies maxEntries only to plain values");
+    case.conditional().over_udp(|harness| {
+        let register = ["1", "2"].map(|key| (key.to_owned(), json!(1))).to_vec();
+        let limits = vec![("max_entries", 1)];
+        let settings = NodeSettings { register, limits, ..Default::default() };
+        check_refused(harness, "MGP1-STO-011", "two registrations with maxEntries 1", settings)
     })
 }

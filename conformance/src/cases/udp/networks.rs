@@ -11,6 +11,7 @@ use crate::cases::noise;
 use crate::cases::seed::Seed;
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
+use crate::implementation::node::key_file::KeyFile;
 use crate::spec::message::{entry, wall_ms};
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
@@ -26,6 +27,7 @@ pub(super) fn cases(seed: Seed) -> Vec<Case> {
         where_replies_go(),
         heartbeat_keeps_aging(),
         full_datagrams(seed),
+        full_sealed_datagrams(seed),
     ]
 }
 
@@ -302,26 +304,41 @@ fn heartbeat_keeps_aging() -> Case {
     })
 }
 
-/// Gives the node entries of many sizes, so that some datagram of each type is nearly full.
 fn full_datagrams(seed: Seed) -> Case {
     let case = declare("MGP1-NET-005/full-datagrams", "sends datagrams that some networks lose");
-    case.over_udp(move |harness| {
-        let node = harness.start_node(NodeSettings::patient())?;
-        let member = harness.member("member", &node)?;
-        let mut random = seed.rng("full datagrams");
-        for batch in 0..24 {
-            let entries = (0..12).map(|index| {
-                let length = random.random_range(20..60 + 15 * batch);
-                let value = json!(noise(&mut random, length));
-                (format!("key-{batch}-{index}"), entry(value, wall_ms(), "member"))
-            });
-            let entries: Value = entries.collect();
-            hold(&member, &format!("key-{batch}-0"), || member.send_entries(entries.clone()))?;
-            member.probe("GOSSIP", json!({}))?;
-            for prefix in [String::new(), format!("{:x}", batch % 16)] {
-                member.ask(|| member.request(&prefix, &json!({})))?;
-            }
-        }
-        check_sizes(&member.received_since(0), |message| message.bytes.len(), SAFE_SIZE)
+    case.over_udp(move |harness| check_full_datagrams(harness, NodeSettings::patient(), seed))
+}
+
+fn full_sealed_datagrams(seed: Seed) -> Case {
+    let case = declare("MGP1-NET-005/with-keys", "does not count the 37 bytes of a seal");
+    case.needs_profile("sealed").conditional().over_udp(move |harness| {
+        let settings =
+            NodeSettings { key_file: Some(KeyFile::new(&[0])), ..NodeSettings::patient() };
+        check_full_datagrams(harness, settings, seed)
     })
+}
+
+/// Gives the node entries of many sizes, so that some datagram of each type is nearly full.
+fn check_full_datagrams(
+    harness: &UdpHarness<'_>,
+    settings: NodeSettings,
+    seed: Seed,
+) -> Result<(), CaseError> {
+    let node = harness.start_node(settings)?;
+    let member = harness.member("member", &node)?;
+    let mut random = seed.rng("full datagrams");
+    for batch in 0..24 {
+        let entries = (0..12).map(|index| {
+            let length = random.random_range(20..60 + 15 * batch);
+            let value = json!(noise(&mut random, length));
+            (format!("key-{batch}-{index}"), entry(value, wall_ms(), "member"))
+        });
+        let entries: Value = entries.collect();
+        hold(&member, &format!("key-{batch}-0"), || member.send_entries(entries.clone()))?;
+        member.probe("GOSSIP", json!({}))?;
+        for prefix in [String::new(), format!("{:x}", batch % 16)] {
+            member.ask(|| member.request(&prefix, &json!({})))?;
+        }
+    }
+    check_sizes(&member.received_since(0), |message| message.bytes.len(), SAFE_SIZE)
 }

@@ -34,7 +34,8 @@ pub(super) fn cases() -> Vec<Case> {
         key_rotation(),
         unusable_key_file(),
         missing_key_file(),
-        plain_warning(),
+        plain_warning("MGP1-SEA-017/warning", Plain::Accept),
+        plain_warning("MGP1-SEA-017/warning-while-sending-plain", Plain::Send),
         invalid_key_files(),
         key_file(),
         legacy(),
@@ -305,13 +306,10 @@ fn check_is_not_repeated(requirement: &str, node: &Node, lines: usize) -> Result
 }
 
 /// MGP1-SEA-017 leaves the wording to the node, so any output counts as the warning.
-fn plain_warning() -> Case {
-    let case = declare(
-        "MGP1-SEA-017/warning",
-        "accepts plain datagrams without a warning, or warns of each one",
-    );
-    case.over_udp(|harness| {
-        let node = harness.start_node(NodeSettings { plain: Plain::Accept, ..with_keys(&[0]) })?;
+fn plain_warning(id: &str, plain: Plain) -> Case {
+    let case = declare(id, "accepts plain datagrams without a warning, or warns of each one");
+    case.over_udp(move |harness| {
+        let node = harness.start_node(NodeSettings { plain, ..with_keys(&[0]) })?;
         // This peer never becomes a member, so the node has nothing else to log.
         let peer = harness.silent_peer("plain-warning", node.address)?;
         let ping = || peer.message("PING", json!({"pingId": "plain"})).to_string().into_bytes();
@@ -627,18 +625,20 @@ fn invalid_key_files() -> Case {
         // An exit counts as a refusal only if the node starts with a valid key file.
         shared_node(harness)?;
         let key = key_line(0);
-        for (what, text) in [
-            ("a key file without keys", "# none\n"),
-            ("a key file with half a key", &key[..32]),
-            ("a key file with an invalid line after a key", &format!("{key}key\n")),
-            ("a key file with a key twice", &key.repeat(2)),
-            ("a key file with 9 keys", &nine_keys()),
+        // A node that may use plaintext is the most likely to continue without keys.
+        let mode = |plain| if harness.has_placeholder("plain") { plain } else { Plain::Refuse };
+        for (what, text, plain) in [
+            ("a key file without keys", "# none\n", Plain::Accept),
+            ("a key file with half a key", &key[..32], Plain::Refuse),
+            ("a key file with an invalid line after a key", &format!("{key}key\n"), Plain::Refuse),
+            ("a key file with a key twice", &key.repeat(2), Plain::Refuse),
+            ("a key file with 9 keys", &nine_keys(), Plain::Refuse),
         ] {
             let key_file = Some(KeyFile::with_text(text));
-            let settings = NodeSettings { key_file, ..NodeSettings::default() };
+            let settings = NodeSettings { key_file, plain: mode(plain), ..NodeSettings::default() };
             check_refused(harness, "MGP1-SEA-012", what, settings)?;
         }
-        let settings = with_keys(&[0]);
+        let settings = NodeSettings { plain: mode(Plain::Send), ..with_keys(&[0]) };
         settings.key_file.iter().for_each(KeyFile::delete);
         check_refused(harness, "MGP1-SEA-012", "a key file that is missing", settings)
     })
