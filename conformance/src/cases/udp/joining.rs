@@ -21,7 +21,7 @@ const AT_A_TIME: usize = 32;
 const NAMED: usize = AT_A_TIME + 1;
 
 pub(super) fn cases() -> Vec<Case> {
-    vec![silent_seeds(), no_members_left(), candidates(), sigterm(), sigint()]
+    vec![silent_seeds(), no_members_left(), candidates(), sigterm(), sigint(), before_joining()]
 }
 
 fn silent_seeds() -> Case {
@@ -384,4 +384,27 @@ fn sigterm() -> Case {
 fn sigint() -> Case {
     let case = declare("MGP1-LIV-020/sigint", "does not leave on SIGINT").also(&["MGP1-LIV-019"]);
     case.over_udp(|harness| leaves(harness, "SIGINT"))
+}
+
+fn before_joining() -> Case {
+    let case = declare("MGP1-LIV-020/before-joining", "does not exit while no seed has answered");
+    case.conditional().over_udp(|harness| {
+        if cfg!(not(unix)) {
+            return Err(CaseError::Skipped("this system has no SIGTERM".to_owned()));
+        }
+        let listen = harness.free_address()?;
+        let seed = harness.silent_peer("seed", listen)?;
+        // A node may wait for a member to take this entry, but not for long (MGP1-REC-002).
+        let set =
+            Vec::from_iter(harness.has_placeholder("set").then(|| ("k".to_owned(), json!(1))));
+        let seeds = vec![seed.address()];
+        let node = harness.start_node(NodeSettings { listen, seeds, set, ..Default::default() })?;
+        // A program may install its signal handlers only after it has opened its socket.
+        harness.pacer(&node)?.wait(10 * node.timing.gossip_interval)?;
+        let status = node.process().terminate(Duration::from_millis(3 * LEAVE_TIMEOUT));
+        expect("MGP1-LIV-020", "exit status 0 after SIGTERM, even without a member").that(
+            status == Some(0),
+            status.map_or("it is still running".to_owned(), |status| format!("status {status}")),
+        )
+    })
 }

@@ -1,14 +1,16 @@
 //! Chapter 6: entries that a node writes or drops itself. `vectors.rs` tests how it merges.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::sync::hold;
+use super::sync::{Held, PeerStore, hold, starts_exchange};
 use super::vectors::HOUR;
 use super::{Case, declare};
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
+use crate::oracle::store::Entry;
 use crate::spec::message::{entry, registration, tombstone, wall_ms};
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
@@ -63,6 +65,7 @@ fn registrations() -> Case {
         writer.check_entries_of_command()?;
         writer.check_previous_registration_is_deleted()?;
         writer.check_own_registration_is_restored()?;
+        writer.check_digests_have_own_writes()?;
         writer.check_only_holder_deletes()
     })
 }
@@ -179,6 +182,32 @@ impl<'a> Writer<'a> {
             expect("MGP1-STO-008", expected).that(written >= now, written.to_string())?;
         }
         Ok(())
+    }
+
+    /// By now, the node has written a value, a registration and a tombstone.
+    fn check_digests_have_own_writes(&self) -> Result<(), CaseError> {
+        if !self.harness.claims("anti-entropy") {
+            return Ok(());
+        }
+        let (peer, mut store) = (&self.peer, PeerStore::default());
+        for key in ["plain", "service", "old", "value"] {
+            let entry = peer.read(key)?.as_ref().and_then(Entry::read);
+            store.0.extend(entry.map(|entry| (key.to_owned(), Held::new(key, entry))));
+        }
+        let (wanted, mut sent) = (Value::Object(store.digests("")), Value::Null);
+        // A repeated request may have the digests of its first copy, so the next exchange counts.
+        let times = self.node.timing;
+        let delay = Duration::from_millis(times.suspect_timeout + times.sync_interval);
+        let is_right = self.harness.wait_longer(delay, || {
+            let request = peer.received_since(0).into_iter().rfind(starts_exchange);
+            sent = json!(request.as_ref().map(|it| it.get("data/digests")));
+            Ok(sent == wanted)
+        })?;
+        expect(
+            "MGP1-SYN-001",
+            format!("a request with the digests {wanted}, including its own writes"),
+        )
+        .that(is_right, sent.to_string())
     }
 
     fn check_only_holder_deletes(&self) -> Result<(), CaseError> {

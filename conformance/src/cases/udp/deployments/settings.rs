@@ -95,6 +95,14 @@ impl<'a> Deployed<'a> {
             let held = json!(seed.read_until(|| seed.read(key), Option::is_some)?);
             expect("MGP1-STO-008", format!("the entry {key:?} of the command line"))
                 .that(held["value"] == *value, held.to_string())?;
+            if held["registered"] == true && self.harness.claims("leases") {
+                let updated = seed.probe("PING", json!({}))?.get("updated").as_u64();
+                expect(
+                    "MGP1-LEA-003",
+                    format!("a `timestamp` of at least its `updated`, {}", json!(updated)),
+                )
+                .that(held["timestamp"].as_u64() >= updated, held.to_string())?;
+            }
         }
         if let Some(lease) = settings.lease_ms {
             let answer = seed.probe("PING", json!({}))?;
