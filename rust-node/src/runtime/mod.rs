@@ -1,5 +1,6 @@
 //! A node with its own socket, task and clocks around the [`protocol`](crate::protocol) machine.
 
+mod builder;
 mod calls;
 mod error;
 mod log;
@@ -20,6 +21,7 @@ pub(crate) use rate_limit::Interval;
 pub(crate) use seeds::check_seed_names;
 pub(crate) use workers::Worker;
 
+pub use builder::{NodeBuilder, StartError};
 pub use error::{NodeError, WriteError};
-pub use node::{Diagnostics, Node, NodeBuilder, StartError, Statistics};
+pub use node::{Diagnostics, Node, Statistics};
 pub use subscription::{KeyChange, Missed, Subscription};

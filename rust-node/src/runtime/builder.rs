@@ -1,0 +1,219 @@
+//! Starts a node: binds its socket, restores its state, and spawns its task and threads.
+
+use std::io;
+use std::net::SocketAddr;
+use std::path::{self, Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::mpsc as std_mpsc;
+use std::time::Duration;
+
+use mumbai_gossip_proto::internal::canonical_address;
+use thiserror::Error;
+use tokio::sync::mpsc;
+use tokio::task::spawn_blocking;
+
+use super::node::{Node, milliseconds};
+use super::seeds::{self, Resolver, Seed, Seeds};
+use super::socket::Sockets;
+use super::task::{Clocks, Reports, Task};
+use crate::protocol::{Config, ConfigError, Machine};
+use crate::state_file::{self, StateError, StateFile};
+
+/// The number of calls that can be queued for the node's task.
+const CALLS: usize = 64;
+
+/// The reason why a node did not start. The node has sent nothing, and has released its port.
+#[derive(Debug, Error)]
+pub enum StartError {
+    /// The port is in use, or the address does not belong to this host.
+    #[error("cannot listen on {address}: {why}")]
+    Bind {
+        /// The address on which the node tried to listen.
+        address: SocketAddr,
+        /// The operating system's error.
+        why: io::Error,
+    },
+    /// The configuration is invalid.
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    /// The state directory cannot be used.
+    #[error(transparent)]
+    State(#[from] StateError),
+}
+
+/// Prepares a [`Node`]. [`Config`] holds the protocol settings, and the builder adds local ones,
+/// such as the listen address.
+#[derive(Debug, Clone)]
+#[must_use = "it does nothing before `start`"]
+pub struct NodeBuilder {
+    config: Config,
+    listen: SocketAddr,
+    seeds: Vec<String>,
+    pub(super) resolver: Resolver,
+    state_dir: Option<PathBuf>,
+    lease: Duration,
+}
+
+impl NodeBuilder {
+    pub(super) fn new(config: Config) -> Self {
+        Self {
+            listen: config.address,
+            config,
+            seeds: Vec::new(),
+            resolver: seeds::resolve,
+            state_dir: None,
+            lease: Duration::ZERO,
+        }
+    }
+
+    /// Keeps the previous run's registrations for `lease` after this node starts, so that external
+    /// services have time to renew them. This run's registrations outlive the node by at least as
+    /// long. Set it on a node that uses [`Node::register_leased`].
+    pub fn lease(mut self, lease: Duration) -> Self {
+        self.lease = lease;
+        self
+    }
+
+    /// Listens on `address` instead of [`Config::address`], which remains the address that is
+    /// advertised to peers.
+    pub fn listen(mut self, address: SocketAddr) -> Self {
+        self.listen = address;
+        self
+    }
+
+    /// Adds a seed node as `HOST:PORT`.
+    ///
+    /// The node uses all addresses of a host name. It resolves the name again every minute, and
+    /// every two seconds while it has no live member. If the name does not resolve, the node logs a
+    /// warning and retries.
+    pub fn seed(mut self, seed: impl Into<String>) -> Self {
+        self.seeds.push(seed.into());
+        self
+    }
+
+    /// Saves the node's entries and its members' addresses in `directory`, and restores them after
+    /// a restart. Each node needs its own directory. The state is written at most once per second,
+    /// and does not include registrations. A relative path is resolved now, so a later change of
+    /// the working directory has no effect.
+    ///
+    /// A node that was down for longer than `tombstoneRetention` can bring back keys that were
+    /// deleted in the meantime. It logs a warning in that case.
+    ///
+    /// If the disk is full, or if the directory has a state but is not writable, the node starts
+    /// with a warning and keeps trying to save. [`Node::diagnostics`] counts the failures.
+    pub fn state_dir(mut self, directory: impl Into<PathBuf>) -> Self {
+        self.state_dir = Some(absolute(directory.into()));
+        self
+    }
+
+    /// The valid configuration, and the seeds that have yet to be resolved.
+    pub(crate) fn checked_config(&self) -> Result<(Config, Vec<(String, u16)>), StartError> {
+        let mut config = self.config.clone();
+        let mut names = Vec::new();
+        for seed in &self.seeds {
+            match seed.parse()? {
+                Seed::Address(address) => config.seeds.push(address),
+                Seed::Name(host, port) => names.push((host, port)),
+            }
+        }
+        config.awaits_seeds |= !names.is_empty();
+        config.address = canonical_address(config.address);
+        // Validate with a placeholder port, so that errors are reported before binding.
+        if config.address.port() == 0 {
+            config.address.set_port(1);
+        }
+        config.check()?;
+        Ok((config, names))
+    }
+
+    /// Starts the node on the current Tokio runtime. Port 0 selects a free port.
+    ///
+    /// # Errors
+    /// Fails if the configuration is invalid, or if the address or the state directory cannot be
+    /// used.
+    pub async fn start(self) -> Result<Node, StartError> {
+        let (mut config, names) = self.checked_config()?;
+        let any_port = self.config.address.port() == 0;
+        let Self { listen, resolver, state_dir, lease, .. } = self;
+        let bind = |why| StartError::Bind { address: listen, why };
+        let socket = Sockets::bind(listen, config.address.ip()).map_err(bind)?;
+        let address = socket.local_addr().map_err(bind)?;
+        if any_port {
+            config.address.set_port(address.port());
+        }
+        let (id, has_keys) = (config.node_id.clone(), config.keyring.is_some());
+        let seeds = Seeds::new(config.seeds.clone(), names, resolver, address.is_ipv6());
+        let clocks = Clocks::new();
+        let (machine, file) = match state_dir {
+            None => (Machine::new(config, clocks.now(), rand::random())?, None),
+            Some(directory) => {
+                let path = directory.clone();
+                // A file system can block.
+                let restarted = spawn_blocking(move || restart(config, clocks, &directory)).await;
+                let aborted = |why| StateError::Access { path, why: io::Error::from(why) };
+                let (machine, file) = restarted.map_err(aborted)??;
+                (machine, Some(file))
+            }
+        };
+        let mut machine = machine;
+        if !lease.is_zero() {
+            machine.inherit_registrations(milliseconds(lease));
+        }
+        let (calls, waiting) = mpsc::channel(CALLS);
+        let reports = Arc::new(Reports::new());
+        let workers = Arc::clone(&reports.workers);
+        let (finished, running) = mpsc::channel(1);
+        let running = Arc::new(running);
+        if seeds.has_names() {
+            workers.spawn(&calls, move |worker| seeds::follow(seeds, worker));
+        }
+        let last_state = file.map(|file| {
+            let (last_state, last) = std_mpsc::channel();
+            // `stopped` must wait for the directory's lock even if the runtime has shut down.
+            let running = Arc::clone(&running);
+            let failures = Arc::clone(&reports.failed_saves);
+            workers.spawn(&calls, move |worker| {
+                state_file::follow(file, worker, &last, &failures);
+                drop(running);
+            });
+            last_state
+        });
+        let task = Task::new(machine, socket, clocks, waiting, Arc::clone(&reports), last_state);
+        let task = tokio::spawn(task.run());
+        let abort = task.abort_handle();
+        tokio::spawn(async move {
+            // The threads are joined no matter whether the task left, was killed or panicked.
+            let _ = task.await;
+            workers.join().await;
+            drop(running);
+        });
+        let has_warned = AtomicBool::new(false);
+        Ok(Node { id, address, calls, reports, task: abort, has_keys, finished, has_warned })
+    }
+}
+
+/// Resolves a path against the current working directory. An empty path means that directory.
+pub(super) fn absolute(path: PathBuf) -> PathBuf {
+    // Without a working directory, the first access fails with an error that names the path.
+    path::absolute(Path::new(".").join(&path)).unwrap_or(path)
+}
+
+/// Creates a machine from the state in a directory. The new state is saved before anything is sent,
+/// so that the next run's `updated` is higher than one that peers have seen. If that fails, only a
+/// wall clock that is set back can break the order.
+fn restart(
+    config: Config,
+    clocks: Clocks,
+    directory: &Path,
+) -> Result<(Machine, StateFile), StartError> {
+    let mut file = StateFile::open(directory, &config.cluster)?;
+    let earlier = file.read()?;
+    if let Some(earlier) = &earlier {
+        let retention = Duration::from_millis(config.parameters.tombstone_retention);
+        file.check_age(earlier, retention);
+    }
+    let machine = Machine::restart(config, clocks.now(), rand::random(), earlier)?;
+    file.write_first(machine.snapshot())?;
+    Ok((machine, file))
+}
