@@ -20,7 +20,7 @@ NEW_NAMES = {
     "demo": "_cli.demo",
     "entry": "_wire.entry",
     "event_log": "_runtime.event_log",
-    "handover": "_protocol.handover",
+    "handover": "_protocol.handoff",
     "identifiers": "_wire.identifiers",
     "json_text": "_wire.json_text",
     "key_file": "_runtime.key_file",

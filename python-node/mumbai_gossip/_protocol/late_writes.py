@@ -1,4 +1,4 @@
-"""Keeps writes that arrive during a handover from prolonging it."""
+"""Keeps writes that arrive during a handoff from prolonging it."""
 
 from __future__ import annotations
 
@@ -6,14 +6,14 @@ from enum import Enum, auto
 
 from .._time import NEVER, Mono
 
-# For how long a handover still takes on new writes.
+# For how long a handoff still takes on new writes.
 _WINDOW_MS = 1_000
-# By how much the broadcast queue may grow during a handover. A round adds up to 1,000 entries.
+# By how much the broadcast queue may grow during a handoff. A round adds up to 1,000 entries.
 _MAX_GROWTH = 1_500
 
 
 class Delivery(Enum):
-    """How a local write reaches the peers. During a handover, it only moves down this list."""
+    """How a local write reaches the peers. During a handoff, it only moves down this list."""
 
     # The node waits for a peer to acknowledge the write.
     CONFIRMED = auto()
@@ -33,7 +33,7 @@ class LateWrites:
         self._has_late_write = False
 
     def limit(self, mono: Mono, queued: int) -> None:
-        """Notes that a handover begins, with `queued` entries waiting for their broadcast."""
+        """Notes that a handoff begins, with `queued` entries waiting for their broadcast."""
         self._window_end = mono + _WINDOW_MS
         self._max_queued = queued + _MAX_GROWTH
 
@@ -47,5 +47,5 @@ class LateWrites:
         return self._delivery
 
     def expects_more(self, mono: Mono) -> bool:
-        """Returns whether a write has arrived during the handover, and there is still time for another."""
+        """Returns whether a write has arrived during the handoff, and there is still time for another."""
         return self._has_late_write and mono < self._window_end

@@ -2,7 +2,7 @@
 
     Bootstrap   Loading -> Discovering -> Ready
     Join        Probing -> Accepted or FirstNode; a new seed leads back to Probing
-    Shutdown    Running -> HandingOver -> Left
+    Shutdown    Running -> HandingOff -> Left
 
 They are independent because, for example, a node can shut down while it is still loading.
 """
@@ -13,7 +13,7 @@ from dataclasses import dataclass
 
 from .._time import Mono, Wall
 from ..parameters import Parameters
-from .handover import Handover
+from .handoff import Handoff
 
 # Fewer heartbeats than this fit into one answer, even with IPv6 addresses.
 _SMALL_CLUSTER = 32
@@ -103,14 +103,14 @@ class Running:
 
 
 @dataclass(frozen=True, slots=True)
-class HandingOver:
+class HandingOff:
     """The node is retransmitting its last writes before it leaves."""
 
-    handover: Handover
+    handoff: Handoff
 
 
 class Left:
     """The node has sent its leave message, and sends nothing more (MGP1-LIV-019)."""
 
 
-Shutdown = Running | HandingOver | Left
+Shutdown = Running | HandingOff | Left

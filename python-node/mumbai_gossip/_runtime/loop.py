@@ -65,7 +65,7 @@ class Runtime:
         self._blocked_until = 0.0
         self._has_reported_sync = False
         self._was_loaded = machine.is_loaded
-        self._is_handing_over = False
+        self._is_handing_off = False
         self._is_leave_cancelled = False
         # The deadline of each call of `stop`. The earliest one applies.
         self._leave_deadlines: list[float] = []
@@ -117,7 +117,7 @@ class Runtime:
             machine.end_registrations(read_clocks())
             machine.limit_late_writes(read_clocks())
             machine.confirm_entries(read_clocks())
-            self._is_handing_over = True
+            self._is_handing_off = True
 
         self.limit_leave(seconds)
         self.call(begin)
@@ -125,16 +125,16 @@ class Runtime:
             time.sleep(0.005)
 
     def _leave_if_due(self) -> bool:
-        """Leaves if the handover is complete or out of time. Returns whether nothing is left to wait for.
+        """Leaves if the handoff is complete or out of time. Returns whether nothing is left to wait for.
 
         Each tick calls this too, because a busy writer refills the broadcast queue as soon as the lock is free.
         """
-        if self._is_leave_cancelled or not self._is_handing_over:
+        if self._is_leave_cancelled or not self._is_handing_off:
             return True
         must_wait = self.machine.has_unsent_entries or self.machine.expects_late_writes(read_clocks())
         if must_wait and time.monotonic() < min(self._leave_deadlines):
             return False
-        self._is_handing_over = False
+        self._is_handing_off = False
         self.machine.leave(read_clocks())
         return True
 

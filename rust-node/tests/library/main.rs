@@ -23,7 +23,7 @@ async fn start() -> Node {
     Node::start(config("a")).await.unwrap()
 }
 
-/// Starts a node with a write that it cannot hand over, because its seed never answers.
+/// Starts a node with a write that it cannot hand off, because its seed never answers.
 async fn start_with_silent_seed() -> (Node, UdpSocket) {
     let seed = UdpSocket::bind("127.0.0.1:0").unwrap();
     let mut config = Config::new("a", "127.0.0.1:0".parse().unwrap());

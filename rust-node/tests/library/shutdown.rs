@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::{config, soon, start, start_with_silent_seed, until};
 
 #[tokio::test]
-async fn a_write_during_stop_is_either_handed_over_or_refused() {
+async fn a_write_during_stop_is_either_handed_off_or_refused() {
     let peer = start().await;
     let node = Node::builder(config("b")).seed(peer.local_addr().to_string());
     let node = node.start().await.unwrap();

@@ -69,9 +69,9 @@ class Machine:
     def _finish_step(self) -> None:
         """Runs what follows each call that can change members or entries, in a fixed order."""
         node = self._node
-        shutdown.begin_handover_round(node)
+        shutdown.begin_handoff_round(node)
         tick.run_timers(node)
-        shutdown.end_handover_round(node)
+        shutdown.end_handoff_round(node)
         node.visible.set_visible_from(node.leases.visible_from())
         node.update_readiness()
 
@@ -130,7 +130,7 @@ class Machine:
         self._finish_step()
 
     def limit_late_writes(self, now: Now) -> None:
-        """Keeps further writes from prolonging the handover. Call it just before `confirm_entries`."""
+        """Keeps further writes from prolonging the handoff. Call it just before `confirm_entries`."""
         self._node.late_writes.limit(Mono(now.mono), self._node.broadcast.queued)
 
     def confirm_entries(self, now: Now) -> None:

@@ -78,8 +78,8 @@ def _on_sync_request(node: State, sender: str, prefix: str, digests: dict[str, s
     elif not prefix:
         # Equal digests prove that the sender has all of this node's writes (MGP1-REC-010).
         node.pending_writes.clear()
-        if node.handover is not None:
-            node.handover.rounds_needed = 0
+        if node.handoff is not None:
+            node.handoff.rounds_needed = 0
     datagram = fill_response(node.store, prefix, digests, node.outbox.max_text, partial(_encode_response, node, prefix))
     if datagram is not None:
         send.push(node, sender, datagram)

@@ -80,8 +80,8 @@ def _on_answer(node: State, m: Message, probe_sent: Mono) -> None:
             node.found_members()
         node.reachability.accepted(node.now.mono)
         node.pending_writes.acknowledge(probe_sent)
-        if node.handover is not None:
-            node.handover.answered(probe_sent)
+        if node.handoff is not None:
+            node.handoff.answered(probe_sent)
 
 
 def _warn_if_refused(node: State, node_id: str, address: str) -> None:

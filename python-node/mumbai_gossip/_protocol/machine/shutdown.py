@@ -1,11 +1,11 @@
-"""A clean stop: end the registrations, hand over the last writes, then leave (chapter 16)."""
+"""A clean stop: end the registrations, hand off the last writes, then leave (chapter 16)."""
 
 from __future__ import annotations
 
 from ..._time import NEVER
 from ..broadcast import Source
-from ..handover import Handover, Stakes
-from ..lifecycle import Accepted, HandingOver, Left, Running
+from ..handoff import Handoff, Stakes
+from ..lifecycle import Accepted, HandingOff, Left, Running
 from ..warnings import WarningKind
 from . import send, write
 from .state import State
@@ -22,26 +22,26 @@ def end_registrations(node: State) -> None:
 
 
 def confirm_entries(node: State) -> None:
-    """Begins the handover (MGP1-REC-010)."""
+    """Begins the handoff (MGP1-REC-010)."""
     if isinstance(node.shutdown, Running):
-        node.shutdown = HandingOver(Handover(node.half_interval))
-    if node.handover is not None:
-        node.handover.rounds_needed = node.pending_writes.rounds_needed
+        node.shutdown = HandingOff(Handoff(node.half_interval))
+    if node.handoff is not None:
+        node.handoff.rounds_needed = node.pending_writes.rounds_needed
 
 
-def begin_handover_round(node: State) -> None:
+def begin_handoff_round(node: State) -> None:
     """Queues the pending writes for a broadcast, if a round is due."""
-    if node.handover is not None and node.handover.begin_round(node.now.mono):
+    if node.handoff is not None and node.handoff.begin_round(node.now.mono):
         for entry in node.pending_writes.entries:
             if node.store.get(entry.key) is entry and not node.broadcast.is_waiting(entry.key):
                 node.broadcast.add(entry, node.now.mono, Source.GOSSIP)
 
 
-def end_handover_round(node: State) -> None:
+def end_handoff_round(node: State) -> None:
     """Probes members once a round's broadcast is out. Their answers acknowledge the round."""
-    if node.handover is None or node.broadcast.due != NEVER:
+    if node.handoff is None or node.broadcast.due != NEVER:
         return
-    if node.handover.end_round(node.now.mono) and not node.members.is_alone():
+    if node.handoff.end_round(node.now.mono) and not node.members.is_alone():
         send.probe_all(node, node.members.broadcast_targets())
 
 
@@ -50,7 +50,7 @@ def has_unsent_entries(node: State) -> bool:
     is_queued = node.broadcast.due != NEVER
     if (is_queued or node.pending_writes.is_unacknowledged) and node.members.has_staying_live_member():
         return True
-    if node.handover is not None and node.handover.is_running and node.members.may_hear_from_any():
+    if node.handoff is not None and node.handoff.is_running and node.members.may_hear_from_any():
         return True
     has_recent = is_queued or node.broadcast.has_recent(node.now.mono)
     return has_recent and _is_joining(node) and not node.members.have_all_departed()
@@ -69,7 +69,7 @@ def _is_joining(node: State) -> bool:
 def _may_lose_writes(node: State) -> bool:
     """Returns whether leaving now deserves a warning.
 
-    A handover that only DEAD members could answer does not, if a peer has acknowledged the writes before.
+    A handoff that only DEAD members could answer does not, if a peer has acknowledged the writes before.
     """
     return node.pending_writes.has_data_at_risk or (has_unsent_entries(node) and node.members.has_staying_live_member())
 

@@ -13,10 +13,10 @@ from ..._wire.message import Lease
 from ..broadcast import Broadcast
 from ..clock_repair import ClockRepair
 from ..config import Config
-from ..handover import Handover, PendingWrites
+from ..handoff import Handoff, PendingWrites
 from ..late_writes import LateWrites
 from ..leases import Leases
-from ..lifecycle import Bootstrap, Discovering, HandingOver, Join, Loading, Probing, Ready, Run, Running, Shutdown
+from ..lifecycle import Bootstrap, Discovering, HandingOff, Join, Loading, Probing, Ready, Run, Running, Shutdown
 from ..members import Members
 from ..outbox import Outbox
 from ..probes import Candidates, Probes
@@ -129,9 +129,9 @@ class State:
         return self.now.mono - bootstrap.synchronized >= self.limits.gossip_interval
 
     @property
-    def handover(self) -> Handover | None:
-        """The handover, while the node is shutting down."""
-        return self.shutdown.handover if isinstance(self.shutdown, HandingOver) else None
+    def handoff(self) -> Handoff | None:
+        """The handoff, while the node is shutting down."""
+        return self.shutdown.handoff if isinstance(self.shutdown, HandingOff) else None
 
     def set_synchronized(self) -> None:
         """Ends the initial sync, and reports that once (MGP1-SYN-007)."""

@@ -8,7 +8,7 @@ from ..._time import Wall
 from ..._wire.entry import local_entry
 from ...errors import Refused
 from ..broadcast import Source
-from ..handover import Stakes
+from ..handoff import Stakes
 from ..late_writes import Delivery
 from ..leases import registration_time
 from ..lifecycle import Left

@@ -1,13 +1,13 @@
-//! Keeps writes that arrive during a handover from prolonging it.
+//! Keeps writes that arrive during a handoff from prolonging it.
 
 use super::time::{Millis, Mono};
 
-/// For how long a handover still takes on new writes.
+/// For how long a handoff still takes on new writes.
 const WINDOW: Millis = Millis(1_000);
-/// By how much the broadcast queue may grow during a handover. A round adds up to 1,000 entries.
+/// By how much the broadcast queue may grow during a handoff. A round adds up to 1,000 entries.
 const MAX_GROWTH: usize = 1_500;
 
-/// How a local write reaches the peers. During a handover, it only moves down this list.
+/// How a local write reaches the peers. During a handoff, it only moves down this list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Delivery {
     /// The node waits for a peer to acknowledge the write.
@@ -26,7 +26,7 @@ pub(super) struct LateWrites {
 }
 
 impl LateWrites {
-    /// For a handover that begins now, with `queued` entries waiting for their broadcast.
+    /// For a handoff that begins now, with `queued` entries waiting for their broadcast.
     pub(super) fn new(now: Mono, queued: usize) -> Self {
         Self {
             delivery: Delivery::Confirmed,

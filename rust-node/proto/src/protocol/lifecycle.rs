@@ -4,11 +4,11 @@
 //! ```text
 //! Join       Probing <-> Accepted
 //! Bootstrap  Loading --> Discovering --> Ready
-//! Shutdown   Running --> HandingOver --> Left
+//! Shutdown   Running --> HandingOff --> Left
 //! ```
 
 use super::Parameters;
-use super::handover::Handover;
+use super::handoff::Handoff;
 use super::time::{Clocks, Millis, Mono, Wall};
 
 /// Fewer heartbeats than this fit into one answer, even with IPv6 addresses.
@@ -185,41 +185,41 @@ fn quiet_period(p: &Parameters, members: usize) -> Millis {
 pub(super) enum Shutdown {
     Running,
     /// The node broadcasts its last writes until peers acknowledge them (MGP1-REC-010).
-    HandingOver(Handover),
+    HandingOff(Handoff),
     /// The node has sent its leave message, and sends nothing more (MGP1-LIV-019).
     Left {
-        interrupted_handover: bool,
+        interrupted_handoff: bool,
     },
 }
 
 impl Shutdown {
-    /// The handover, while it still needs answers.
-    pub(super) fn handover(&mut self) -> Option<&mut Handover> {
+    /// The handoff, while it still needs answers.
+    pub(super) fn handoff(&mut self) -> Option<&mut Handoff> {
         match self {
-            Self::HandingOver(handover) if !handover.is_finished() => Some(handover),
+            Self::HandingOff(handoff) if !handoff.is_finished() => Some(handoff),
             _ => None,
         }
     }
 
-    /// Whether a handover has begun and has not received all the answers that it needs.
-    pub(super) fn has_unfinished_handover(&self) -> bool {
+    /// Whether a handoff has begun and has not received all the answers that it needs.
+    pub(super) fn has_unfinished_handoff(&self) -> bool {
         match self {
             Self::Running => false,
-            Self::HandingOver(handover) => !handover.is_finished(),
-            Self::Left { interrupted_handover } => *interrupted_handover,
+            Self::HandingOff(handoff) => !handoff.is_finished(),
+            Self::Left { interrupted_handoff } => *interrupted_handoff,
         }
     }
 
-    /// When the handover's next round begins.
+    /// When the handoff's next round begins.
     pub(super) fn next_round(&self) -> Option<Mono> {
         match self {
-            Self::HandingOver(handover) => handover.next_round(),
+            Self::HandingOff(handoff) => handoff.next_round(),
             Self::Running | Self::Left { .. } => None,
         }
     }
 
     pub(super) fn leave(&mut self) {
-        *self = Self::Left { interrupted_handover: self.has_unfinished_handover() };
+        *self = Self::Left { interrupted_handoff: self.has_unfinished_handoff() };
     }
 
     pub(super) fn has_left(&self) -> bool {
@@ -230,7 +230,7 @@ impl Shutdown {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::handover::{PendingWrites, Stakes};
+    use crate::protocol::handoff::{PendingWrites, Stakes};
     use crate::protocol::testing::{at, entry};
 
     #[test]
@@ -269,16 +269,16 @@ mod tests {
     }
 
     #[test]
-    fn leaving_ends_the_rounds_of_a_handover_but_does_not_finish_it() {
+    fn leaving_ends_the_rounds_of_a_handoff_but_does_not_finish_it() {
         let mut writes = PendingWrites::default();
         writes.record(entry("k", 0, "own"), Stakes::Data, Mono(0));
-        let mut handover = Handover::new(Millis(500), Mono(0), 0);
-        handover.cover(&writes);
-        let mut shutdown = Shutdown::HandingOver(handover);
+        let mut handoff = Handoff::new(Millis(500), Mono(0), 0);
+        handoff.cover(&writes);
+        let mut shutdown = Shutdown::HandingOff(handoff);
         assert_eq!(shutdown.next_round(), Some(Mono(0)));
         shutdown.leave();
         assert_eq!(shutdown.next_round(), None);
-        assert!(shutdown.has_left() && shutdown.has_unfinished_handover());
+        assert!(shutdown.has_left() && shutdown.has_unfinished_handoff());
     }
 
     /// When a node that synchronized at the time 0 and sees nothing missing becomes ready.

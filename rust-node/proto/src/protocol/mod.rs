@@ -7,7 +7,7 @@
 mod broadcast;
 mod candidates;
 mod clock_repair;
-mod handover;
+mod handoff;
 mod late_writes;
 mod leases;
 mod lifecycle;

@@ -9,7 +9,7 @@ use super::Machine;
 use crate::prelude::*;
 use crate::protocol::Now;
 use crate::protocol::broadcast::Source;
-use crate::protocol::handover::Stakes;
+use crate::protocol::handoff::Stakes;
 use crate::wire::{CanonicalJson, Entry, Reason};
 
 #[doc(hidden)]

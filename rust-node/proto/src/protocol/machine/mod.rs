@@ -10,7 +10,7 @@
 //! | `send` | PROBE |
 //! | `write` | local writes, and the repair of this node's registrations |
 //! | `exchange` | SYNC (chapter 8), and the recovery rules that depend on it (chapter 16) |
-//! | `shutdown` | the handover of the last writes, and the leave message |
+//! | `shutdown` | the handoff of the last writes, and the leave message |
 
 mod exchange;
 mod internal;
@@ -31,7 +31,7 @@ use self::tick::Timers;
 use super::broadcast::Broadcasts;
 use super::candidates::Candidates;
 use super::clock_repair::ClockRepair;
-use super::handover::PendingWrites;
+use super::handoff::PendingWrites;
 use super::leases::Leases;
 use super::lifecycle::{Bootstrap, Join, Run, Shutdown};
 use super::members::{MemberStatus, Members, State};
@@ -110,7 +110,7 @@ use crate::wire::{self, Entry, Reason};
 /// let node = nodes.get_mut(&b).expect("b exists");
 /// node.set(now, "last-words", &json!("goodbye"))?;
 ///
-/// // Shut down: hand over the last writes for at most five seconds, then leave.
+/// // Shut down: hand off the last writes for at most five seconds, then leave.
 /// node.end_registrations(now);
 /// node.confirm_entries(now);
 /// let deadline = now.mono + 5_000;
@@ -252,9 +252,9 @@ impl Machine {
     fn step<T>(&mut self, now: Now, call: impl FnOnce(&mut Self) -> T) -> T {
         self.advance_clocks(now.into());
         let result = call(self);
-        self.begin_handover_round();
+        self.begin_handoff_round();
         self.run_timers();
-        self.end_handover_round();
+        self.end_handoff_round();
         self.update_visibility();
         self.update_readiness();
         result

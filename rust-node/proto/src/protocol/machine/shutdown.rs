@@ -1,4 +1,4 @@
-//! A clean shutdown: end the registrations, hand over the last writes, and leave (MGP1-REC-002,
+//! A clean shutdown: end the registrations, hand off the last writes, and leave (MGP1-REC-002,
 //! MGP1-REC-010, MGP1-LIV-019).
 
 use core::time::Duration;
@@ -8,7 +8,7 @@ use super::tick::MAX_BURST;
 use crate::prelude::*;
 use crate::protocol::Now;
 use crate::protocol::broadcast::Source;
-use crate::protocol::handover::Handover;
+use crate::protocol::handoff::Handoff;
 use crate::protocol::late_writes::Delivery;
 use crate::protocol::lifecycle::Shutdown;
 use crate::protocol::time::Mono;
@@ -39,28 +39,28 @@ impl Machine {
         self.step(now, |machine| {
             if matches!(machine.shutdown, Shutdown::Running) {
                 let pause = machine.config.parameters.half_interval();
-                let handover = Handover::new(pause, machine.now.mono, machine.broadcasts.len());
-                machine.shutdown = Shutdown::HandingOver(handover);
+                let handoff = Handoff::new(pause, machine.now.mono, machine.broadcasts.len());
+                machine.shutdown = Shutdown::HandingOff(handoff);
             }
-            if let Shutdown::HandingOver(handover) = &mut machine.shutdown {
-                handover.cover(&machine.pending_writes);
+            if let Shutdown::HandingOff(handoff) = &mut machine.shutdown {
+                handoff.cover(&machine.pending_writes);
             }
         });
     }
 
-    /// Call this before a write, to keep the write from prolonging a handover. Returns whether the
+    /// Call this before a write, to keep the write from prolonging a handoff. Returns whether the
     /// node will still wait for a peer to acknowledge the write.
     #[doc(hidden)]
     pub fn admit_write(&mut self, now: Now) -> bool {
-        if let Shutdown::HandingOver(handover) = &mut self.shutdown {
-            handover.late_writes.admit(Mono(now.mono), self.broadcasts.len());
+        if let Shutdown::HandingOff(handoff) = &mut self.shutdown {
+            handoff.late_writes.admit(Mono(now.mono), self.broadcasts.len());
         }
         self.delivery() == Delivery::Confirmed
     }
 
     pub(super) fn delivery(&self) -> Delivery {
         match &self.shutdown {
-            Shutdown::HandingOver(handover) => handover.late_writes.delivery,
+            Shutdown::HandingOff(handoff) => handoff.late_writes.delivery,
             _ => Delivery::Confirmed,
         }
     }
@@ -79,7 +79,7 @@ impl Machine {
     /// Returns whether leaving now could lose entries that waiting might still deliver. Peers that
     /// have announced their own departure are not waited for.
     pub fn has_unsent_entries(&self) -> bool {
-        self.awaits_live_member() || self.awaits_handover() || self.awaits_acceptance()
+        self.awaits_live_member() || self.awaits_handoff() || self.awaits_acceptance()
     }
 
     /// Whether a live member has yet to receive or acknowledge entries (MGP1-REC-002).
@@ -88,9 +88,9 @@ impl Machine {
         has_entries && self.members.has_staying_live_member()
     }
 
-    /// Whether the handover needs more answers from members that may still return (MGP1-REC-010).
-    fn awaits_handover(&self) -> bool {
-        self.shutdown.has_unfinished_handover() && self.members.may_hear_from_any()
+    /// Whether the handoff needs more answers from members that may still return (MGP1-REC-010).
+    fn awaits_handoff(&self) -> bool {
+        self.shutdown.has_unfinished_handoff() && self.members.may_hear_from_any()
     }
 
     /// Whether a joining node has entries that peers may have ignored. Peers ignore its entries
@@ -103,7 +103,7 @@ impl Machine {
         is_joining && has_entries && !self.members.have_all_departed()
     }
 
-    /// Whether leaving now deserves a warning. A handover that only DEAD members could answer does
+    /// Whether leaving now deserves a warning. A handoff that only DEAD members could answer does
     /// not, if a peer has acknowledged the writes before.
     fn may_lose_writes(&self) -> bool {
         self.pending_writes.has_data_at_risk()
@@ -138,23 +138,23 @@ impl Machine {
     /// Records that a member has merged the entries of the GOSSIP that was `sent` then.
     pub(super) fn on_writes_acknowledged(&mut self, sent: Mono) {
         self.pending_writes.acknowledge(sent);
-        if let Shutdown::HandingOver(handover) = &mut self.shutdown {
-            handover.answered(sent);
+        if let Shutdown::HandingOff(handoff) = &mut self.shutdown {
+            handoff.answered(sent);
         }
     }
 
-    /// Records that a member's store equals ours, so no write is left to hand over.
+    /// Records that a member's store equals ours, so no write is left to hand off.
     pub(super) fn on_stores_equal(&mut self) {
         self.pending_writes.clear();
-        if let Some(handover) = self.shutdown.handover() {
-            handover.cover(&self.pending_writes);
+        if let Some(handoff) = self.shutdown.handoff() {
+            handoff.cover(&self.pending_writes);
         }
     }
 
     /// When a round is due, queues the pending writes that have not been replaced.
-    pub(super) fn begin_handover_round(&mut self) {
+    pub(super) fn begin_handoff_round(&mut self) {
         let now = self.now.mono;
-        if self.shutdown.handover().is_some_and(|handover| handover.begin_round(now)) {
+        if self.shutdown.handoff().is_some_and(|handoff| handoff.begin_round(now)) {
             let held = self.pending_writes.entries().filter(|entry| self.store.holds(entry));
             for entry in held.cloned().collect::<Vec<_>>() {
                 self.spread(entry, Source::Gossip);
@@ -163,10 +163,10 @@ impl Machine {
     }
 
     /// Once a round's broadcast has been sent, probes members to learn whether it arrived.
-    pub(super) fn end_handover_round(&mut self) {
+    pub(super) fn end_handoff_round(&mut self) {
         let now = self.now.mono;
         if self.broadcasts.is_empty()
-            && self.shutdown.handover().is_some_and(|handover| handover.end_round(now))
+            && self.shutdown.handoff().is_some_and(|handoff| handoff.end_round(now))
         {
             for member in self.members.broadcast_targets(&mut self.random) {
                 self.probe(member);

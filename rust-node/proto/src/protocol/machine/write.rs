@@ -8,7 +8,7 @@ use super::Machine;
 use crate::prelude::*;
 use crate::protocol::Now;
 use crate::protocol::broadcast::Source;
-use crate::protocol::handover::Stakes;
+use crate::protocol::handoff::Stakes;
 use crate::protocol::late_writes::Delivery;
 use crate::protocol::registrations::Repair;
 use crate::protocol::time::{Millis, Wall};

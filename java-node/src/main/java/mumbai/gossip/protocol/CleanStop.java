@@ -17,18 +17,18 @@ final class CleanStop {
         this.ticker = ticker;
     }
 
-    /** Begins the handover (MGP1-REC-010). */
+    /** Begins the handoff (MGP1-REC-010). */
     void confirmEntries() {
         if (node.shutdown instanceof Shutdown.Running) {
-            node.shutdown = new Shutdown.HandingOver(new Handover(node.config.halfInterval()));
+            node.shutdown = new Shutdown.HandingOff(new Handoff(node.config.halfInterval()));
         }
-        node.handover().ifPresent(handover -> handover.setRoundsNeeded(node.pendingWrites.roundsNeeded()));
+        node.handoff().ifPresent(handoff -> handoff.setRoundsNeeded(node.pendingWrites.roundsNeeded()));
     }
 
     /** Queues the pending writes for a broadcast, if a round is due. */
-    void beginHandoverRound() {
-        if (node.shutdown instanceof Shutdown.HandingOver state
-                && state.handover().beginRound(node.mono())) {
+    void beginHandoffRound() {
+        if (node.shutdown instanceof Shutdown.HandingOff state
+                && state.handoff().beginRound(node.mono())) {
             for (Entry entry : node.pendingWrites.entries()) {
                 if (entry.equals(node.store.get(entry.key()))) {
                     node.broadcast.add(entry, Source.GOSSIP, node.mono());
@@ -38,11 +38,11 @@ final class CleanStop {
     }
 
     /** Probes members once a round's broadcast is out. Their answers acknowledge the round. */
-    void endHandoverRound() {
-        if (node.shutdown instanceof Shutdown.HandingOver state
+    void endHandoffRound() {
+        if (node.shutdown instanceof Shutdown.HandingOff state
                 && !ticker.isBroadcastScheduled()
                 && !node.members.isAlone()
-                && state.handover().endRound(node.mono())) {
+                && state.handoff().endRound(node.mono())) {
             node.members.broadcastTargets().forEach(address -> node.probes.probe(address, node.now()));
         }
     }
@@ -56,7 +56,7 @@ final class CleanStop {
                 && node.members.hasStayingLiveMember()) {
             return true;
         }
-        if (node.handover().filter(Handover::isRunning).isPresent() && node.members.mayHearFromAny()) {
+        if (node.handoff().filter(Handoff::isRunning).isPresent() && node.members.mayHearFromAny()) {
             return true;
         }
         return node.hasSeeds
@@ -66,7 +66,7 @@ final class CleanStop {
     }
 
     /**
-     * Returns whether leaving now deserves a warning. A handover that only DEAD members could answer does not, if a
+     * Returns whether leaving now deserves a warning. A handoff that only DEAD members could answer does not, if a
      * peer has acknowledged the writes before.
      */
     private boolean mayLoseWrites() {

@@ -72,7 +72,7 @@ final class Exchanges {
             if (node.sync.digests("").equals(request.digests())) {
                 // Equal digests prove that the sender has all of this node's writes (MGP1-REC-010).
                 node.pendingWrites.clear();
-                node.handover().ifPresent(handover -> handover.setRoundsNeeded(0));
+                node.handoff().ifPresent(handoff -> handoff.setRoundsNeeded(0));
             } else {
                 node.sync.differs(sender, node.mono());
             }

@@ -87,9 +87,9 @@ public final class Machine {
         node.visible.setVisibleFrom(node.leases.visibleFrom());
         node.updateReadiness();
         if (!node.hasLeft()) {
-            cleanStop.beginHandoverRound();
+            cleanStop.beginHandoffRound();
             ticker.broadcast();
-            cleanStop.endHandoverRound();
+            cleanStop.endHandoffRound();
         }
     }
 

@@ -125,9 +125,9 @@ final class NodeState {
         return !probes.hasCandidates() && !visible.hasHiddenRegistrations();
     }
 
-    /** Returns the handover, while the node is shutting down. */
-    Optional<Handover> handover() {
-        return shutdown instanceof Shutdown.HandingOver state ? Optional.of(state.handover()) : Optional.empty();
+    /** Returns the handoff, while the node is shutting down. */
+    Optional<Handoff> handoff() {
+        return shutdown instanceof Shutdown.HandingOff state ? Optional.of(state.handoff()) : Optional.empty();
     }
 
     boolean hasLeft() {

@@ -55,7 +55,7 @@ final class PendingWrites {
         return unacknowledged.containsKey(Stakes.DATA);
     }
 
-    /** Returns how many rounds of a handover members must answer. */
+    /** Returns how many rounds of a handoff members must answer. */
     int roundsNeeded() {
         return entries.size() > WRITES_PER_PROBE ? 2 : Math.min(1, entries.size());
     }

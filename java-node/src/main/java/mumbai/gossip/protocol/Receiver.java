@@ -108,7 +108,7 @@ final class Receiver {
         if (answer.body().heartbeats() != null) {
             node.reachability.accepted(node.mono());
             node.pendingWrites.acknowledge(probeSent.mono());
-            node.handover().ifPresent(handover -> handover.answered(probeSent.mono()));
+            node.handoff().ifPresent(handoff -> handoff.answered(probeSent.mono()));
         }
     }
 

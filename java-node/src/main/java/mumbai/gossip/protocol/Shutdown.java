@@ -6,7 +6,7 @@ sealed interface Shutdown {
     record Running() implements Shutdown {}
 
     /** The node is retransmitting its last writes before it leaves. */
-    record HandingOver(Handover handover) implements Shutdown {}
+    record HandingOff(Handoff handoff) implements Shutdown {}
 
     /** The node has sent its leave message, and sends nothing more (MGP1-LIV-019). */
     record Left() implements Shutdown {}

@@ -94,8 +94,8 @@ public final class UdpNode {
     private volatile boolean leaves = true;
     /** When the node leaves, even if its writes are unacknowledged. */
     private volatile long leavesBy = Long.MAX_VALUE;
-    /** Whether the node's thread has begun to hand over the last writes. */
-    private boolean isHandingOver;
+    /** Whether the node's thread has begun to hand off the last writes. */
+    private boolean isHandingOff;
     /** Whether the machine was loaded after the last step. */
     private boolean wasLoaded;
     /** What ended the node; null unless it has failed. */
@@ -364,8 +364,8 @@ public final class UdpNode {
         // A request that arrives during this method must not skip the leave message.
         boolean isStopping = stopping;
         if (isStopping && leaves) {
-            if (!isHandingOver) {
-                isHandingOver = true;
+            if (!isHandingOff) {
+                isHandingOff = true;
                 underLock(() -> machine.endRegistrations(now()));
                 underLock(() -> machine.confirmEntries(now()));
             }

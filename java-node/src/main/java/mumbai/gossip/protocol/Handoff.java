@@ -4,7 +4,7 @@ import java.util.HashSet;
 import java.util.Set;
 
 /** The rounds before leaving. Each broadcasts the pending writes, then probes (MGP1-REC-010). */
-final class Handover {
+final class Handoff {
     private final long pause;
     /** When the probes of the unanswered rounds were sent. */
     private final Set<Mono> probed = new HashSet<>();
@@ -20,7 +20,7 @@ final class Handover {
     }
 
     /** {@code pause} is the time between two rounds. */
-    Handover(long pause) {
+    Handoff(long pause) {
         this.pause = pause;
     }
 

@@ -8,12 +8,12 @@ use super::time::{Millis, Mono};
 use crate::prelude::*;
 use crate::wire::Entry;
 
-/// The number of writes that are kept for the handover.
+/// The number of writes that are kept for the handoff.
 const MAX_WRITES: usize = 1_000;
 /// The number of entries that a probe is assumed to carry. With more writes than this, one answer
 /// does not show that all of them arrived.
 const WRITES_PER_PROBE: usize = 10;
-/// The number of answered rounds that end a handover of any size.
+/// The number of answered rounds that end a handoff of any size.
 const MAX_ROUNDS: usize = 2;
 
 /// What it costs if a write never reaches a peer.
@@ -86,7 +86,7 @@ enum Round {
 /// The rounds of MGP1-REC-010. Each round broadcasts the pending writes and then probes members,
 /// so an answer shows that the broadcast probably arrived.
 #[derive(Debug)]
-pub(super) struct Handover {
+pub(super) struct Handoff {
     /// How many more rounds must be answered.
     rounds_needed: usize,
     round: Round,
@@ -96,8 +96,8 @@ pub(super) struct Handover {
     pub(super) late_writes: LateWrites,
 }
 
-impl Handover {
-    /// Creates a handover that waits for `pause` between rounds. It has nothing to do until
+impl Handoff {
+    /// Creates a handoff that waits for `pause` between rounds. It has nothing to do until
     /// [`cover`](Self::cover) is called. `queued` entries are already waiting for their broadcast.
     pub(super) fn new(pause: Millis, now: Mono, queued: usize) -> Self {
         let late_writes = LateWrites::new(now, queued);
@@ -164,14 +164,14 @@ mod tests {
 
     /// Runs rounds that are all answered, and returns how many were needed.
     fn rounds_for(writes: &PendingWrites) -> u64 {
-        let mut handover = Handover::new(Millis(500), Mono(0), 0);
-        handover.cover(writes);
+        let mut handoff = Handoff::new(Millis(500), Mono(0), 0);
+        handoff.cover(writes);
         let mut rounds = 0;
-        while let Some(due) = handover.next_round() {
-            assert!(handover.begin_round(due) && handover.end_round(due));
+        while let Some(due) = handoff.next_round() {
+            assert!(handoff.begin_round(due) && handoff.end_round(due));
             // Several members answer, but the round counts once.
-            handover.answered(due);
-            handover.answered(due);
+            handoff.answered(due);
+            handoff.answered(due);
             rounds += 1;
         }
         rounds
@@ -200,10 +200,10 @@ mod tests {
 
     #[test]
     fn an_unanswered_round_is_repeated_after_a_pause() {
-        let mut handover = Handover::new(Millis(500), Mono(0), 0);
-        handover.cover(&writes(1));
-        assert!(handover.begin_round(Mono(0)) && handover.end_round(Mono(20)));
-        handover.answered(Mono(10));
-        assert!(!handover.begin_round(Mono(519)) && handover.begin_round(Mono(520)));
+        let mut handoff = Handoff::new(Millis(500), Mono(0), 0);
+        handoff.cover(&writes(1));
+        assert!(handoff.begin_round(Mono(0)) && handoff.end_round(Mono(20)));
+        handoff.answered(Mono(10));
+        assert!(!handoff.begin_round(Mono(519)) && handoff.begin_round(Mono(520)));
     }
 }

@@ -57,11 +57,11 @@ class PendingWrites:
 
     @property
     def rounds_needed(self) -> int:
-        """How many rounds of a handover members must answer."""
+        """How many rounds of a handoff members must answer."""
         return 2 if len(self.entries) > _WRITES_PER_PROBE else min(1, len(self.entries))
 
 
-class Handover:
+class Handoff:
     """The rounds before leaving. Each broadcasts the pending writes, then probes (MGP1-REC-010)."""
 
     def __init__(self, pause: Millis) -> None:
