@@ -33,7 +33,7 @@ class Sockets:
         self._source: str | None = None
         """The advertised host, if the node listens on all addresses. This machine can get or lose it at any time."""
         self._has_source = False
-        """Sending does not show this, because IPv6 keeps using an address that has left the machine."""
+        """Whether the host has the advertised address. IPv6 keeps sending from an address that has left the host."""
         self._next_check = 0.0
         self._selector: selectors.BaseSelector | None = None
         self._other: str | None = None
@@ -78,7 +78,7 @@ class Sockets:
 
     @staticmethod
     def _share_port(udp: socket.socket, is_shared: bool) -> None:
-        # Windows would let others share the port for ever.
+        # On Windows, this option would let other processes share the port permanently.
         if not _IS_WINDOWS:
             udp.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, int(is_shared))
 
@@ -97,7 +97,7 @@ class Sockets:
                 return datagram, address_of(source[0], source[1])
         # Only a second socket tells which datagrams were sent to the advertised address.
         is_for_other = self._advertised is not None
-        # Here, because only the receiving thread may change its selector.
+        # Register the second socket here, because only the receiving thread may change its selector.
         self._check_source()
         datagram, source = self._main.recvfrom(_LARGEST)
         sender = address_of(source[0], source[1])
@@ -105,7 +105,7 @@ class Sockets:
         return datagram, sender
 
     def answered(self) -> None:
-        """The last datagram is answered."""
+        """Forgets the source of the last datagram, so that later datagrams to it leave from the advertised address."""
         self._other = None
 
     def send(self, datagram: bytes, to: str) -> None:
@@ -125,7 +125,7 @@ class Sockets:
         self._main.sendto(datagram, (f"::ffff:{host}" if is_mapped else host, port))
 
     def remedy(self, to: str) -> str:
-        """What to do if it cannot send to an address."""
+        """Returns advice for the operator after a send to this address has failed."""
         own, host = self._main.getsockname()[0], socket_address(to)[0]
         if _is_loopback(own) and not _is_loopback(host):
             return "this node listens only on loopback: start it with --host"

@@ -1,12 +1,12 @@
-//! Limits for what others can cause: log lines, and time spent on datagrams.
+//! Limits on the log lines and the CPU time that other hosts can cause.
 
 use std::time::{Duration, Instant};
 
-/// Time available at once: enough for a cluster that starts together.
+/// The burst allowance, which is enough for a whole cluster that starts at once.
 const MAX: Duration = Duration::from_millis(100);
 
-/// A quarter of the time for datagrams from hosts that are not members. Without a limit, a few
-/// datagrams that are expensive to read could keep a node from its members.
+/// Limits datagrams from non-members to a quarter of the node's time. Without a limit, a few
+/// datagrams that are expensive to parse could keep a node from answering its members.
 #[derive(Debug)]
 pub(super) struct TimeBudget {
     /// Time spent, minus a quarter of the time since then.
@@ -42,7 +42,7 @@ impl Interval {
         Self { pause: Duration::from_secs(seconds), last: None }
     }
 
-    /// Whether the pause is over. Then the next one begins.
+    /// Returns whether the pause is over, and starts the next pause if so.
     pub(crate) fn begin(&mut self) -> bool {
         let is_over = self.last.is_none_or(|last| last.elapsed() >= self.pause);
         if is_over {

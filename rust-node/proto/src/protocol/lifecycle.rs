@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn leaving_ends_the_rounds_of_a_handoff_but_does_not_finish_it() {
+    fn a_node_that_leaves_during_a_handoff_starts_no_further_round() {
         let mut writes = PendingWrites::default();
         writes.record(entry("k", 0, "own"), Stakes::Data, Mono(0));
         let mut handoff = Handoff::new(Millis(500), Mono(0), 0);

@@ -16,7 +16,7 @@ public final class BackgroundLogger implements System.Logger {
     private static final int CAPACITY = 10_000;
     private static final long IDLE_MILLIS = 20;
     private static final AtomicLong MISSING = new AtomicLong();
-    /** One for all nodes, which ends when there is nothing to write. */
+    /** All nodes share this thread, which exits when there is nothing to write. */
     private static final ThreadPoolExecutor THREAD = new ThreadPoolExecutor(
             1,
             1,

@@ -60,7 +60,7 @@ public final class Seeds {
         // IP addresses first, because they need no name service.
         Comparator<InetSocketAddress> order = Comparator.comparing(seed -> !isIpAddress(seed.getHostString()));
         for (InetSocketAddress seed : addresses.keySet().stream().sorted(order).toList()) {
-            // Not within the map, where it would hold up others.
+            // Resolve outside the map's lock, so that a slow lookup does not block other threads.
             addresses.put(seed, resolve(seed, addresses.get(seed)));
             List<String> known = addresses.values().stream()
                     .flatMap(Collection::stream)

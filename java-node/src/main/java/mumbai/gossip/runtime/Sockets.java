@@ -33,7 +33,7 @@ final class Sockets implements Closeable {
      * lose the address at any time, and behind NAT it never has it.
      */
     private InetAddress source;
-    /** Sending does not show this, because IPv6 keeps using an address that has left the host. */
+    /** Whether the host has the advertised address. IPv6 keeps sending from an address that has left the host. */
     private boolean hasSource;
 
     private long nextCheck = System.nanoTime();
@@ -89,7 +89,7 @@ final class Sockets implements Closeable {
         DatagramChannel second = null;
         try {
             second = open(source);
-            // Windows would let others share the port for ever.
+            // On Windows, this option would let other processes share the port permanently.
             share(main, true);
             share(second, true);
             second.bind(new InetSocketAddress(source, local.getPort()));
@@ -129,7 +129,7 @@ final class Sockets implements Closeable {
         return from;
     }
 
-    /** The last datagram is answered. */
+    /** Forgets the source of the last datagram, so that later datagrams to it leave from the advertised address. */
     void answered() {
         other = null;
     }

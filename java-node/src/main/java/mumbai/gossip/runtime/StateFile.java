@@ -271,7 +271,7 @@ public final class StateFile implements Closeable {
         return String.format("%.80s (%s)", CanonicalJson.printable(name), reason.code());
     }
 
-    /** Keeps what the next write loses. */
+    /** Copies a state file with invalid items, because the next save would drop them. */
     private void keepCopy(List<String> skipped) throws IOException {
         Path copy = path.resolveSibling("state.json.invalid");
         try {
@@ -366,7 +366,7 @@ public final class StateFile implements Closeable {
         return e instanceof FileSystemException cause && cause.getReason() == null ? e.toString() : e.getMessage();
     }
 
-    /** Writes entry by entry, because the text of all is long. */
+    /** Writes one entry at a time, so that the whole JSON text is never in memory. */
     private void write(Snapshot snapshot, Writer out) throws IOException {
         out.write("{\"cluster\":" + CanonicalJson.text(new TextNode(cluster)) + ",\"entries\":{");
         String before = "";

@@ -36,7 +36,7 @@ public final class UdpNode {
     private static final int MAX_DATAGRAM = 65_507;
     /** Datagrams that are received in a row, unless a tick is due. */
     private static final int BATCH = 16;
-    /** An error that repeats must not take a whole processor. */
+    /** The pause after an error, in milliseconds, so that a persistent error does not cause a busy loop. */
     private static final long PAUSE_AFTER_ERROR = 20;
     /** How often a node that has failed tries to close its port and to report this. */
     private static final int LAST_TRIES = 50;
@@ -46,7 +46,7 @@ public final class UdpNode {
     private static final int RESOLVE = 60;
 
     private static final long SECOND = 1_000;
-    /** A state that takes long to write is written less often, in milliseconds. */
+    /** The longest pause between two saves, in milliseconds. A state that is slow to write is saved less often. */
     private static final long LONGEST_STATE_PAUSE = 10_000;
 
     private static final int STATE_SHARE = 20;
@@ -81,11 +81,11 @@ public final class UdpNode {
     private final CountDownLatch ended = new CountDownLatch(1);
     /** Has a permit when there is a seed that was not looked up. */
     private final Semaphore newSeeds = new Semaphore(1);
-    /** How long the next state waits, in milliseconds. */
+    /** The pause before the state is saved again, in milliseconds. */
     private long statePause = SECOND;
     /** Freed when memory is short, to close the port and report the failure. */
     private byte[] reserve = new byte[1 << 18];
-    // Created early, because a node without memory needs them.
+    // Allocated in advance, because they must still run after an OutOfMemoryError.
     private final Runnable closing = this::close;
     private final Runnable reporting = this::reportFailure;
     private final Runnable notifying = this::notifyObserver;
@@ -130,7 +130,7 @@ public final class UdpNode {
 
         /** The node has failed, and its port is free. */
         default void failed(Throwable cause) {
-            // The log has it.
+            // The node has already logged the failure.
         }
     }
 
@@ -258,7 +258,7 @@ public final class UdpNode {
         } finally {
             lock.unlock();
             if (urgent) {
-                // The node's thread sends: an interrupt of this one would close the socket.
+                // Only the node's thread sends, because an interrupt of the caller would close the socket.
                 selector.wakeup();
             }
         }
@@ -317,7 +317,7 @@ public final class UdpNode {
                 interrupted = true;
             }
         }
-        // The thread may have had no memory for it.
+        // After an OutOfMemoryError, the node's thread may have failed to close the sockets.
         close();
         try {
             for (Thread worker : workers) {
@@ -437,7 +437,7 @@ public final class UdpNode {
             nonMembers.spend(nonMember ? System.nanoTime() - begin : 0);
             if (outcome.rejected() == Reason.SEAL_TIME) {
                 if (machine.isAlive(source)) {
-                    // Its clock is right, so this is a copy of an old datagram.
+                    // An ALIVE member's clock is in range, so this is a replay of an old datagram.
                     return;
                 }
                 double seconds = (Keyring.time(datagram) - System.currentTimeMillis()) / 1_000.0;
@@ -477,7 +477,7 @@ public final class UdpNode {
 
         @Override
         public void interrupt() {
-            // See above.
+            // Ignored, because an interrupt would close the socket.
         }
     }
 
@@ -526,7 +526,7 @@ public final class UdpNode {
         }
     }
 
-    /** Like the two below, it waits before it works, so that an error that repeats costs little. */
+    /** Resolves the seeds periodically. It waits first, so that a persistent error does not cause a busy loop. */
     private void followSeeds() throws InterruptedException {
         for (int second = 1; ended.getCount() > 0; second++) {
             // A DEAD seed may have been replaced at another address.
