@@ -205,16 +205,16 @@ impl Machine {
     /// the next new entry is sent without a pause.
     fn broadcast(&mut self) -> Option<Millis> {
         let mut pause = None;
-        for _ in 0..MAX_BURST {
-            if self.broadcasts.is_empty() || self.members.live().is_empty() {
-                break;
-            }
+        let mut messages = 0;
+        while messages < MAX_BURST && !self.broadcasts.is_empty() && !self.members.live().is_empty()
+        {
             pause = Some(self.config.parameters.broadcast_interval());
             let mut entries = self.broadcasts.take();
             entries.retain(|entry| !self.store.has_newer(entry, self.now.wall));
             if entries.is_empty() {
                 continue;
             }
+            messages += 1;
             let to = self.members.broadcast_targets(&mut self.random);
             let data = Data { local_data: Some(entries.clone()), ..Data::default() };
             let sent = self.send(&to, Type::Gossip, data);
