@@ -161,6 +161,7 @@ impl NodeBuilder {
             machine.inherit_registrations(milliseconds(lease));
         }
         let (calls, waiting) = mpsc::channel(CALLS);
+        let (stops, requested) = mpsc::unbounded_channel();
         let reports = Arc::new(Reports::new());
         let workers = Arc::clone(&reports.workers);
         let (finished, running) = mpsc::channel(1);
@@ -179,7 +180,15 @@ impl NodeBuilder {
             });
             last_state
         });
-        let task = Task::new(machine, socket, clocks, waiting, Arc::clone(&reports), last_state);
+        let task = Task::new(
+            machine,
+            socket,
+            clocks,
+            waiting,
+            requested,
+            Arc::clone(&reports),
+            last_state,
+        );
         let task = tokio::spawn(task.run());
         let abort = task.abort_handle();
         tokio::spawn(async move {
@@ -189,7 +198,7 @@ impl NodeBuilder {
             drop(running);
         });
         let has_warned = AtomicBool::new(false);
-        Ok(Node { id, address, calls, reports, task: abort, has_keys, finished, has_warned })
+        Ok(Node { id, address, calls, stops, reports, task: abort, has_keys, finished, has_warned })
     }
 }
 

@@ -1,6 +1,9 @@
 //! What a node waits for and warns about when it stops.
 
-use mumbai_gossip::protocol::Machine;
+use std::time::Duration;
+
+use mumbai_gossip::protocol::{Config, Machine};
+use rand::RngExt;
 use serde_json::json;
 
 use crate::network::{Network, host};
@@ -12,14 +15,41 @@ fn must_wait(net: &mut Network, node: usize) -> bool {
     net.machine(host(node)).has_unsent_entries()
 }
 
-/// Shuts a node down as the runtime does, and returns whether it warned about lost writes.
-fn warns_at_shutdown(net: &mut Network, node: usize) -> bool {
-    must_wait(net, node);
-    let deadline = net.now + 5_000;
-    net.until(6_000, |net| !net.machine(host(node)).has_unsent_entries() || net.now >= deadline);
-    net.call(host(node), Machine::leave);
+fn begin_stop(net: &mut Network, node: usize) {
+    net.call(host(node), |machine, now| machine.stop(now, Duration::MAX));
+}
+
+/// Waits for a stopping node to leave, and returns whether it warned about lost writes.
+fn warns_when_leaving(net: &mut Network, node: usize) -> bool {
+    net.until(5_010, |net| net.machine(host(node)).has_left());
     let warnings = net.call(host(node), |machine, _| machine.take_warnings());
     warnings.iter().any(|warning| warning.starts_with("recent writes may be lost"))
+}
+
+fn warns_at_shutdown(net: &mut Network, node: usize) -> bool {
+    begin_stop(net, node);
+    warns_when_leaving(net, node)
+}
+
+/// Writes keys at node 0 whose values have `digits` random hex digits.
+fn write(net: &mut Network, prefix: &str, count: usize, digits: usize) {
+    for number in 0..count {
+        let digit = |_| char::from_digit(net.random.random_range(0..16), 16).unwrap();
+        let value: String = (0..digits).map(digit).collect();
+        net.set(host(0), &format!("{prefix}{number}"), value);
+    }
+}
+
+/// The number of node 0's entries that no peer holds.
+fn lost(net: &mut Network) -> usize {
+    net.run(20);
+    let peers = &net.addresses()[1..];
+    let is_held = |key: &str| peers.iter().any(|peer| net.machine(*peer).get(key).is_some());
+    net.machine(host(0)).entries("").filter(|entry| !is_held(&entry.key)).count()
+}
+
+fn encrypted(config: &mut Config) {
+    config.keyring = Some("1".repeat(64).parse().unwrap());
 }
 
 #[test]
@@ -107,45 +137,132 @@ fn a_write_after_leaving_stays_local_and_causes_a_warning() {
     );
 }
 
-/// Stops node 0 while it gets a write every 10 ms. Returns the time taken and the writes made.
-fn stop_under_writes(net: &mut Network) -> (u64, usize) {
-    net.set(host(0), "before", 1);
-    must_wait(net, 0);
-    let (began, mut written) = (net.now, 1);
-    while net.machine(host(0)).has_unsent_entries() && net.now - began < 5_000 {
-        net.call(host(0), |machine, now| {
-            machine.admit_write(now);
-            machine.set(now, &format!("k{written}"), &json!(1)).unwrap();
-        });
-        written += 1;
-        net.run(10);
+#[test]
+fn a_stop_with_packet_loss_delivers_every_write_and_does_not_warn() {
+    for (seed, (nodes, loss)) in (1..).zip([(2, 0.05), (2, 0.2), (3, 0.2), (10, 0.3)]) {
+        let mut net = Network::cluster(nodes, seed, |_| {});
+        net.loss = loss;
+        write(&mut net, "k", 3_000, 20);
+        net.run(500);
+        let outcome = (warns_at_shutdown(&mut net, 0), lost(&mut net));
+        assert_eq!(outcome, (false, 0), "{nodes} nodes, loss {loss}");
     }
-    (net.now - began, written)
+}
+
+#[test]
+fn a_stop_that_loses_a_write_always_warns() {
+    let mut losses = 0;
+    for seed in 0..60 {
+        let mut net = Network::cluster(2, seed, encrypted);
+        net.loss = [0.3, 0.5, 0.7][seed as usize % 3];
+        write(&mut net, "k", [1, 8, 30, 100][seed as usize % 4], 500);
+        let (warns, lost) = (warns_at_shutdown(&mut net, 0), lost(&mut net));
+        assert!(warns || lost == 0, "seed {seed}: {lost} writes were lost silently");
+        losses += usize::from(lost > 0);
+    }
+    assert!(losses > 5, "only {losses} stops lost a write");
+}
+
+#[test]
+fn a_stop_right_after_a_few_encrypted_writes_does_not_warn() {
+    for seed in 0..20 {
+        let mut net = Network::cluster(2, seed, encrypted);
+        write(&mut net, "k", 3, 20);
+        let began = net.now;
+        assert!(!warns_at_shutdown(&mut net, 0) && net.now - began < 100, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_stop_delivers_all_writes_from_a_partition() {
+    let mut net = Network::cluster(2, 1, |_| {});
+    net.cut = |_, _| true;
+    write(&mut net, "k", 3_000, 20);
+    net.run(2_000);
+    net.cut = |_, _| false;
+    assert_eq!((warns_at_shutdown(&mut net, 0), lost(&mut net)), (false, 0));
+}
+
+#[test]
+fn writes_that_a_busy_peer_has_fetched_by_sync_cause_no_warning() {
+    let mut net = Network::cluster(2, 1, |_| {});
+    net.cut = |_, _| true;
+    write(&mut net, "k", 3_000, 20);
+    net.run(4_000);
+    net.cut = |_, _| false;
+    // A write is always in flight, so the two stores are never equal.
+    for number in 0..5_000 {
+        net.set(host(1), "counter", number);
+        net.run(5);
+    }
+    net.cut = |_, _| true;
+    assert!(!warns_at_shutdown(&mut net, 0));
 }
 
 #[test]
 fn steady_writes_during_a_stop_reach_a_peer_without_using_up_the_wait() {
     let mut net = Network::cluster(2, 1, |_| {});
-    let (took, written) = stop_under_writes(&mut net);
-    assert!(took < 2_500, "{took}");
-    net.call(host(0), Machine::leave);
-    net.run(20);
-    assert_eq!(net.machine(host(1)).entry_count(), written);
+    net.set(host(0), "before", 1);
+    begin_stop(&mut net, 0);
+    let began = net.now;
+    while !net.machine(host(0)).has_left() {
+        net.set(host(0), &format!("k{}", net.now), 1);
+        net.run(10);
+    }
+    assert!(net.now - began < 2_500, "{}", net.now - began);
+    assert_eq!(lost(&mut net), 0);
 }
 
 #[test]
-fn writes_that_outpace_the_broadcasts_of_a_stopping_node_are_stored_with_a_warning() {
+fn a_key_that_is_rewritten_in_a_tight_loop_does_not_use_up_the_wait() {
     let mut net = Network::cluster(2, 1, |_| {});
-    must_wait(&mut net, 0);
-    let warnings = net.call(host(0), |machine, now| {
-        for number in 0..2_000 {
-            machine.admit_write(now);
-            machine.set(now, &format!("k{number}"), &json!(1)).unwrap();
-        }
-        assert!(!machine.admit_write(now));
-        assert_eq!(machine.entry_count(), 2_000);
-        machine.take_warnings()
+    net.set(host(0), "before", 1);
+    begin_stop(&mut net, 0);
+    net.until(2_500, |net| {
+        (0..500).for_each(|number| net.set(host(0), "k", number));
+        net.machine(host(0)).has_left()
     });
-    assert!(warnings[0].starts_with("recent writes may be lost"), "{warnings:?}");
-    net.until(2_500, |net| !net.machine(host(0)).has_unsent_entries());
+}
+
+#[test]
+fn a_large_batch_during_a_stop_is_delivered() {
+    let mut net = Network::cluster(2, 1, |_| {});
+    write(&mut net, "before", 1_000, 300);
+    begin_stop(&mut net, 0);
+    write(&mut net, "during", 3_000, 300);
+    assert_eq!((warns_when_leaving(&mut net, 0), lost(&mut net)), (false, 0));
+}
+
+#[test]
+fn a_batch_that_does_not_fit_into_the_time_uses_all_of_it_and_causes_a_warning() {
+    let mut net = Network::cluster(2, 1, encrypted);
+    net.set(host(0), "before", 1);
+    net.call(host(0), |machine, now| machine.stop(now, Duration::from_secs(2)));
+    let began = net.now;
+    write(&mut net, "during", 4_000, 500);
+    assert!(warns_when_leaving(&mut net, 0) && net.now - began == 2_000);
+    assert!((1..3_500).contains(&lost(&mut net)));
+}
+
+#[test]
+fn the_earliest_deadline_applies() {
+    let mut net = Network::cluster(2, 1, |_| {});
+    net.cut = |_, _| true;
+    net.set(host(0), "k", 1);
+    for millis in [3_000, 700, 2_000] {
+        net.call(host(0), |machine, now| machine.stop(now, Duration::from_millis(millis)));
+    }
+    assert_eq!(net.until(5_000, |net| net.machine(host(0)).has_left()), 700);
+}
+
+#[test]
+fn an_agent_takes_the_time_for_its_backlog_and_refuses_writes_after_a_second() {
+    let mut net = Network::cluster(2, 1, encrypted);
+    write(&mut net, "k", 4_000, 500);
+    net.call(host(0), Machine::stop_as_agent);
+    assert!(net.call(host(0), Machine::admit_write));
+    net.run(1_000);
+    assert!(!net.call(host(0), Machine::admit_write));
+    net.run(9_000);
+    assert_eq!((warns_when_leaving(&mut net, 0), lost(&mut net)), (false, 0));
 }

@@ -77,6 +77,20 @@ impl Broadcasts {
         self.waiting.is_empty()
     }
 
+    /// Whether another entry would displace the oldest entry that waits.
+    pub(super) fn is_full(&self) -> bool {
+        self.waiting.len() >= MAX_WAITING
+    }
+
+    /// Returns the entries that do not wait for a broadcast yet, without duplicates.
+    pub(super) fn not_waiting<'a>(
+        &'a self,
+        entries: impl Iterator<Item = &'a Arc<Entry>>,
+    ) -> Vec<Arc<Entry>> {
+        let mut seen: BTreeSet<_> = self.waiting.iter().map(Arc::as_ptr).collect();
+        entries.filter(|entry| seen.insert(Arc::as_ptr(entry))).cloned().collect()
+    }
+
     /// The number of entries that wait for their broadcast.
     pub(super) fn len(&self) -> usize {
         self.waiting.len()

@@ -1,9 +1,9 @@
-//! Makes sure that peers have this node's writes before it leaves (MGP1-REC-002, MGP1-REC-010).
+//! The rounds in which a leaving node repeats its writes (MGP1-REC-002, MGP1-REC-010).
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
+use core::net::SocketAddr;
 
-use super::late_writes::LateWrites;
 use super::time::{Millis, Mono};
 use crate::prelude::*;
 use crate::wire::Entry;
@@ -16,43 +16,27 @@ const WRITES_PER_PROBE: usize = 10;
 /// The number of answered rounds that end a handoff of any size.
 const MAX_ROUNDS: usize = 2;
 
-/// What it costs if a write never reaches a peer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Stakes {
-    /// The application's data is lost.
-    Data,
-    /// Nothing is lost. The write only retracts one of this node's registrations, which peers hide
-    /// anyway once this node is gone.
-    Cleanup,
-}
-
-/// The local writes that no peer is known to hold.
+/// The last writes, which MGP1-REC-010 repeats even if a peer has confirmed them.
 #[derive(Debug, Default)]
 pub(super) struct PendingWrites {
     /// The oldest write comes first.
     entries: VecDeque<Arc<Entry>>,
     /// The time of the last write, until a member answers a GOSSIP that was sent after it.
     unacknowledged: Option<Mono>,
-    /// Like `unacknowledged`, but only for writes of the application's data.
-    unacknowledged_data: Option<Mono>,
 }
 
 impl PendingWrites {
-    pub(super) fn record(&mut self, entry: Arc<Entry>, stakes: Stakes, now: Mono) {
+    pub(super) fn record(&mut self, entry: Arc<Entry>, now: Mono) {
         if self.entries.len() >= MAX_WRITES {
             self.entries.pop_front();
         }
         self.entries.push_back(entry);
         self.unacknowledged = Some(now);
-        if stakes == Stakes::Data {
-            self.unacknowledged_data = Some(now);
-        }
     }
 
     /// Records that a member has merged the recent entries of the GOSSIP that was `sent` then.
     pub(super) fn acknowledge(&mut self, sent: Mono) {
         self.unacknowledged.take_if(|written| *written <= sent);
-        self.unacknowledged_data.take_if(|written| *written <= sent);
     }
 
     /// Forgets all writes, because a member has shown that its store equals ours.
@@ -63,11 +47,6 @@ impl PendingWrites {
     /// Whether no member has answered a GOSSIP since the last write (MGP1-REC-002).
     pub(super) fn is_unacknowledged(&self) -> bool {
         self.unacknowledged.is_some()
-    }
-
-    /// Whether any of the application's data is unacknowledged.
-    pub(super) fn has_data_at_risk(&self) -> bool {
-        self.unacknowledged_data.is_some()
     }
 
     pub(super) fn entries(&self) -> impl ExactSizeIterator<Item = &Arc<Entry>> {
@@ -93,15 +72,22 @@ pub(super) struct Handoff {
     /// When the probes of each unanswered round were sent.
     probed: Vec<Mono>,
     pause: Millis,
-    pub(super) late_writes: LateWrites,
+    /// The member whose store is being compared with ours, and when it was probed. The member has
+    /// answered that probe, so its responses from now on are to later requests.
+    pub(super) comparison: Option<(SocketAddr, Mono)>,
 }
 
 impl Handoff {
     /// Creates a handoff that waits for `pause` between rounds. It has nothing to do until
-    /// [`cover`](Self::cover) is called. `queued` entries are already waiting for their broadcast.
-    pub(super) fn new(pause: Millis, now: Mono, queued: usize) -> Self {
-        let late_writes = LateWrites::new(now, queued);
-        Self { rounds_needed: 0, round: Round::Due(now), probed: Vec::new(), pause, late_writes }
+    /// [`cover`](Self::cover) is called.
+    pub(super) fn new(pause: Millis, now: Mono) -> Self {
+        Self {
+            rounds_needed: 0,
+            round: Round::Due(now),
+            probed: Vec::new(),
+            pause,
+            comparison: None,
+        }
     }
 
     /// Requires as many answered rounds as these writes need.
@@ -109,14 +95,16 @@ impl Handoff {
         self.rounds_needed = writes.entries().len().div_ceil(WRITES_PER_PROBE).min(MAX_ROUNDS);
     }
 
+    /// Whether members have answered as many rounds as MGP1-REC-010 asks for.
     pub(super) fn is_finished(&self) -> bool {
         self.rounds_needed == 0
     }
 
+    /// The earliest time of the next round, unless a round is under way.
     pub(super) fn next_round(&self) -> Option<Mono> {
         match self.round {
-            Round::Due(due) if !self.is_finished() => Some(due),
-            _ => None,
+            Round::Due(due) => Some(due),
+            Round::Broadcasting => None,
         }
     }
 
@@ -140,12 +128,15 @@ impl Handoff {
         was_broadcasting
     }
 
-    /// Records the answer to a GOSSIP that was `sent` then. Each round counts once.
-    pub(super) fn answered(&mut self, sent: Mono) {
-        if let Some(round) = self.probed.iter().position(|probed| *probed == sent) {
+    /// Records the answer to a GOSSIP that was `sent` then. Returns whether it is the first answer
+    /// to a round.
+    pub(super) fn answered(&mut self, sent: Mono) -> bool {
+        let round = self.probed.iter().position(|probed| *probed == sent);
+        if let Some(round) = round {
             self.probed.remove(round);
             self.rounds_needed = self.rounds_needed.saturating_sub(1);
         }
+        round.is_some()
     }
 }
 
@@ -156,18 +147,16 @@ mod tests {
 
     fn writes(count: usize) -> PendingWrites {
         let mut writes = PendingWrites::default();
-        (0..count).for_each(|n| {
-            writes.record(entry(&format!("k{n}"), 0, "own"), Stakes::Data, Mono(100))
-        });
+        (0..count).for_each(|n| writes.record(entry(&format!("k{n}"), 0, "own"), Mono(100)));
         writes
     }
 
     /// Runs rounds that are all answered, and returns how many were needed.
     fn rounds_for(writes: &PendingWrites) -> u64 {
-        let mut handoff = Handoff::new(Millis(500), Mono(0), 0);
+        let mut handoff = Handoff::new(Millis(500), Mono(0));
         handoff.cover(writes);
         let mut rounds = 0;
-        while let Some(due) = handoff.next_round() {
+        while let Some(due) = handoff.next_round().filter(|_| !handoff.is_finished()) {
             assert!(handoff.begin_round(due) && handoff.end_round(due));
             // Several members answer, but the round counts once.
             handoff.answered(due);
@@ -200,7 +189,7 @@ mod tests {
 
     #[test]
     fn an_unanswered_round_is_repeated_after_a_pause() {
-        let mut handoff = Handoff::new(Millis(500), Mono(0), 0);
+        let mut handoff = Handoff::new(Millis(500), Mono(0));
         handoff.cover(&writes(1));
         assert!(handoff.begin_round(Mono(0)) && handoff.end_round(Mono(20)));
         handoff.answered(Mono(10));

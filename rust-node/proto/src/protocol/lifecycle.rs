@@ -193,11 +193,11 @@ pub(super) enum Shutdown {
 }
 
 impl Shutdown {
-    /// The handoff, while it still needs answers.
+    /// The handoff, from its beginning until the node leaves.
     pub(super) fn handoff(&mut self) -> Option<&mut Handoff> {
         match self {
-            Self::HandingOff(handoff) if !handoff.is_finished() => Some(handoff),
-            _ => None,
+            Self::HandingOff(handoff) => Some(handoff),
+            Self::Running | Self::Left { .. } => None,
         }
     }
 
@@ -210,7 +210,7 @@ impl Shutdown {
         }
     }
 
-    /// When the handoff's next round begins.
+    /// The earliest time of the handoff's next round.
     pub(super) fn next_round(&self) -> Option<Mono> {
         match self {
             Self::HandingOff(handoff) => handoff.next_round(),
@@ -230,7 +230,7 @@ impl Shutdown {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::handoff::{PendingWrites, Stakes};
+    use crate::protocol::handoff::PendingWrites;
     use crate::protocol::testing::{at, entry};
 
     #[test]
@@ -271,8 +271,8 @@ mod tests {
     #[test]
     fn a_node_that_leaves_during_a_handoff_starts_no_further_round() {
         let mut writes = PendingWrites::default();
-        writes.record(entry("k", 0, "own"), Stakes::Data, Mono(0));
-        let mut handoff = Handoff::new(Millis(500), Mono(0), 0);
+        writes.record(entry("k", 0, "own"), Mono(0));
+        let mut handoff = Handoff::new(Millis(500), Mono(0));
         handoff.cover(&writes);
         let mut shutdown = Shutdown::HandingOff(handoff);
         assert_eq!(shutdown.next_round(), Some(Mono(0)));

@@ -8,7 +8,6 @@ mod broadcast;
 mod candidates;
 mod clock_repair;
 mod handoff;
-mod late_writes;
 mod leases;
 mod lifecycle;
 mod machine;
@@ -20,11 +19,13 @@ mod parameters;
 mod probes;
 mod reachability;
 mod registrations;
+mod stop;
 mod store;
 mod sync;
 #[cfg(test)]
 mod testing;
 mod time;
+mod unconfirmed;
 mod visible;
 mod warnings;
 

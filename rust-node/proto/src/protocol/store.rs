@@ -14,9 +14,9 @@ use crate::prelude::*;
 use crate::wire::{Digests, Entry, Reason};
 
 /// The SHA-256 of a key.
-type Path = [u8; 32];
+pub(super) type Path = [u8; 32];
 
-fn path(key: &str) -> Path {
+pub(super) fn path(key: &str) -> Path {
     Sha256::digest(key).into()
 }
 

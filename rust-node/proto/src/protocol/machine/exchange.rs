@@ -20,6 +20,7 @@ impl Machine {
             self.on_sync_request(m.address, prefix, digests);
             return;
         }
+        self.on_comparison(m);
         if found_new {
             self.reachability.progressed(self.now.mono);
         }
@@ -35,6 +36,7 @@ impl Machine {
     /// Responds to a request (MGP1-SYN-002). A request for the empty prefix also shows whether the
     /// two stores are equal.
     fn on_sync_request(&mut self, from: SocketAddr, prefix: &str, theirs: &Digests) {
+        self.unconfirmed.on_request(&self.store, prefix, theirs);
         if prefix.is_empty() {
             if self.store.digests(prefix) == *theirs {
                 self.on_stores_equal();

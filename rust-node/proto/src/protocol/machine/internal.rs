@@ -9,7 +9,6 @@ use super::Machine;
 use crate::prelude::*;
 use crate::protocol::Now;
 use crate::protocol::broadcast::Source;
-use crate::protocol::handoff::Stakes;
 use crate::wire::{CanonicalJson, Entry, Reason};
 
 #[doc(hidden)]
@@ -21,7 +20,8 @@ impl Machine {
         }
         self.step(now, |machine| {
             let tombstone = machine.write_and_delete(key)?;
-            machine.pending_writes.record(tombstone, Stakes::Data, machine.now.mono);
+            machine.unconfirmed.record(Arc::clone(&tombstone), &machine.store, machine.now.mono);
+            machine.add_to_handoff(tombstone);
             Ok(())
         })
     }

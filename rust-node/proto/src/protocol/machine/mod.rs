@@ -40,9 +40,11 @@ use super::outbox::Outbox;
 use super::probes::{Probes, token};
 use super::reachability::Reachability;
 use super::registrations::Registrations;
+use super::stop::Stop;
 use super::store::Store;
 use super::sync::Sync;
 use super::time::{Clocks, Wall};
+use super::unconfirmed::UnconfirmedWrites;
 use super::warnings::Warnings;
 use super::{Config, ConfigError, Counters, Effects, Event, Now, Snapshot, Status};
 use crate::prelude::*;
@@ -67,6 +69,7 @@ use crate::wire::{self, Entry, Reason};
 /// ```
 /// use std::collections::BTreeMap;
 /// use std::net::SocketAddr;
+/// use std::time::Duration;
 ///
 /// # use mumbai_gossip_proto as mumbai_gossip;
 /// use mumbai_gossip::protocol::{Config, Machine, Now};
@@ -110,14 +113,11 @@ use crate::wire::{self, Entry, Reason};
 /// let node = nodes.get_mut(&b).expect("b exists");
 /// node.set(now, "last-words", &json!("goodbye"))?;
 ///
-/// // Shut down: hand off the last writes for at most five seconds, then leave.
-/// node.end_registrations(now);
-/// node.confirm_entries(now);
-/// let deadline = now.mono + 5_000;
-/// while nodes[&b].has_unsent_entries() && now.mono < deadline {
+/// // Hand off the last writes for at most five seconds, and then leave.
+/// node.stop(now, Duration::from_secs(5));
+/// while !nodes[&b].has_left() {
 ///     turn(&mut nodes, &mut now);
 /// }
-/// nodes.get_mut(&b).expect("b exists").leave(now);
 /// // The leave message is an effect too, so run one more turn to send it.
 /// turn(&mut nodes, &mut now);
 ///
@@ -138,6 +138,8 @@ pub struct Machine {
     join: Join,
     bootstrap: Bootstrap,
     shutdown: Shutdown,
+    /// Set if the node decides by itself when to leave.
+    stop: Option<Stop>,
 
     // Membership.
     members: Members,
@@ -153,6 +155,7 @@ pub struct Machine {
     leases: Leases,
     registrations: Registrations,
     pending_writes: PendingWrites,
+    unconfirmed: UnconfirmedWrites,
     broadcasts: Broadcasts,
     sync: Sync,
     clock_repair: ClockRepair,
@@ -208,6 +211,7 @@ impl Machine {
             join: Join::Probing,
             bootstrap: Bootstrap::new(p, config.has_seeds(), remembers_members, now.mono),
             shutdown: Shutdown::Running,
+            stop: None,
             members: Members::new(&config),
             member_revision: 0,
             probes: Probes::new(p),
@@ -218,6 +222,7 @@ impl Machine {
             leases: Leases::new(&config, run.updated),
             registrations: Registrations::default(),
             pending_writes: PendingWrites::default(),
+            unconfirmed: UnconfirmedWrites::default(),
             broadcasts: Broadcasts::new(p),
             sync: Sync::new(p),
             clock_repair: ClockRepair::Idle,
@@ -255,6 +260,7 @@ impl Machine {
         self.begin_handoff_round();
         self.run_timers();
         self.end_handoff_round();
+        self.leave_if_stopped();
         self.update_visibility();
         self.update_readiness();
         result

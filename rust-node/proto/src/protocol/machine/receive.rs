@@ -162,7 +162,7 @@ impl Machine {
                 self.bootstrap.found_members(now);
             }
             self.reachability.accepted(now);
-            self.on_writes_acknowledged(probed.mono);
+            self.on_writes_acknowledged(address, probed.mono);
         }
     }
 
@@ -261,6 +261,9 @@ impl Machine {
         let source = if m.kind == Type::Sync { Source::Sync } else { Source::Gossip };
         let mut found_new = false;
         for entry in m.data.local_data.iter().flatten() {
+            if entry.source_node == self.config.node_id {
+                self.unconfirmed.received(entry);
+            }
             match self.store.merge(entry, self.now.wall, &mut self.counters, &mut self.events) {
                 Ok(Merged::Old) => {}
                 Ok(Merged::Evicted) => self.registrations.received(entry, &self.config.node_id),

@@ -1,6 +1,8 @@
 //! A clean shutdown: end the registrations, hand off the last writes, and leave (MGP1-REC-002,
-//! MGP1-REC-010, MGP1-LIV-019).
+//! MGP1-REC-010, MGP1-LIV-019). [`Stop`] has the policy, and this file carries it out.
 
+use alloc::sync::Arc;
+use core::net::SocketAddr;
 use core::time::Duration;
 
 use super::Machine;
@@ -9,71 +11,134 @@ use crate::prelude::*;
 use crate::protocol::Now;
 use crate::protocol::broadcast::Source;
 use crate::protocol::handoff::Handoff;
-use crate::protocol::late_writes::Delivery;
 use crate::protocol::lifecycle::Shutdown;
-use crate::protocol::time::Mono;
+use crate::protocol::stop::{Awaiting, MAX_WAIT, Stop};
+use crate::protocol::time::{Millis, Mono};
 use crate::protocol::warnings::Warning;
-use crate::wire::{Data, Type};
+use crate::wire::{Data, Entry, Message, Type};
 
 impl Machine {
-    /// Deletes this node's registrations, except leased ones. This is the first step of a
-    /// [clean shutdown](Self#example).
-    pub fn end_registrations(&mut self, now: Now) {
-        if self.has_left() {
-            return;
-        }
+    /// Begins a [clean shutdown](Self#example). Keep running the node until it
+    /// [has left](Self::has_left), which it does once peers have its writes, and at the latest
+    /// after `timeout` or five seconds. Another call can only shorten the wait.
+    ///
+    /// Writes keep working, and are sent for as long as there is time. Only a write in the first
+    /// second restarts the handoff, so a steady writer does not prolong the wait.
+    ///
+    /// To control the steps yourself, call [`end_registrations`](Self::end_registrations),
+    /// [`confirm_entries`](Self::confirm_entries) and [`leave`](Self::leave) instead.
+    pub fn stop(&mut self, now: Now, timeout: Duration) {
+        let timeout = Millis(u64::try_from(timeout.as_millis()).unwrap_or(MAX_WAIT.0));
         self.step(now, |machine| {
-            for key in machine.registrations.ending() {
-                machine.retract_registration(&key);
-            }
+            let now = machine.now.mono;
+            machine.begin_stop(Stop::new(now));
+            machine.stop.iter_mut().for_each(|stop| stop.limit(now + timeout));
         });
     }
 
-    /// Starts retransmitting this node's last writes until a peer acknowledges them. This is the
-    /// second step of a [clean shutdown](Self#example). Keep running the node afterwards while it
-    /// [has unsent entries](Self::has_unsent_entries), for at most five seconds.
-    pub fn confirm_entries(&mut self, now: Now) {
-        if self.has_left() {
-            return;
-        }
+    /// Like [`stop`](Self::stop), for a node whose writers can turn to another node. Its queued
+    /// broadcasts get extra time, and it does not [admit](Self::admit_write) every write.
+    #[doc(hidden)]
+    pub fn stop_as_agent(&mut self, now: Now) {
         self.step(now, |machine| {
-            if matches!(machine.shutdown, Shutdown::Running) {
-                let pause = machine.config.parameters.half_interval();
-                let handoff = Handoff::new(pause, machine.now.mono, machine.broadcasts.len());
-                machine.shutdown = Shutdown::HandingOff(handoff);
-            }
-            if let Shutdown::HandingOff(handoff) = &mut machine.shutdown {
-                handoff.cover(&machine.pending_writes);
-            }
+            machine.begin_stop(Stop::of_agent(machine.now.mono, machine.broadcast_backlog()));
         });
     }
 
-    /// Call this before a write, to keep the write from prolonging a handoff. Returns whether the
-    /// node will still wait for a peer to acknowledge the write.
+    /// Returns false if a stopping agent must refuse a write, because it could not hand it off.
     #[doc(hidden)]
     pub fn admit_write(&mut self, now: Now) -> bool {
-        if let Shutdown::HandingOff(handoff) = &mut self.shutdown {
-            handoff.late_writes.admit(Mono(now.mono), self.broadcasts.len());
-        }
-        self.delivery() == Delivery::Confirmed
+        let backlog = self.stop.as_ref().map_or(Millis::ZERO, |_| self.broadcast_backlog());
+        self.stop.as_mut().is_none_or(|stop| stop.admit(Mono(now.mono), backlog))
     }
 
-    pub(super) fn delivery(&self) -> Delivery {
-        match &self.shutdown {
-            Shutdown::HandingOff(handoff) => handoff.late_writes.delivery,
-            _ => Delivery::Confirmed,
+    fn begin_stop(&mut self, stop: Stop) {
+        if self.stop.is_none() && !self.has_left() {
+            self.retract_ending_registrations();
+            self.begin_handoff();
+            self.stop = Some(stop);
         }
     }
 
     /// How long the queued broadcasts take if each entry needs a datagram of its own. Zero if there
     /// is no member to send them to.
-    #[doc(hidden)]
-    pub fn broadcast_backlog(&self) -> Duration {
+    fn broadcast_backlog(&self) -> Millis {
         if !self.members.has_staying_live_member() {
-            return Duration::ZERO;
+            return Millis::ZERO;
         }
-        let bursts = (self.broadcasts.len() / MAX_BURST) as u64;
-        Duration::from_millis(bursts.saturating_mul(self.config.parameters.broadcast_interval))
+        self.config.parameters.broadcast_interval() * (self.broadcasts.len() / MAX_BURST) as u64
+    }
+
+    /// Leaves if a stop has been requested and is over.
+    pub(super) fn leave_if_stopped(&mut self) {
+        if self.stop.is_none() || self.has_left() {
+            return;
+        }
+        let awaiting = if self.has_unsent_entries() {
+            Awaiting::Handoff
+        } else if self.may_lose_writes() && self.members.has_staying_live_member() {
+            Awaiting::Confirmation
+        } else {
+            Awaiting::Nothing
+        };
+        if self.stop.as_mut().is_some_and(|stop| stop.is_over(self.now.mono, awaiting)) {
+            self.send_leave_message();
+        }
+    }
+
+    /// When the next round begins, or the stop may be over.
+    pub(super) fn shutdown_wake(&self) -> Option<Mono> {
+        let now = self.now.mono;
+        let round = self.shutdown.next_round().filter(|_| self.needs_round());
+        let stop = self.stop.as_ref().map(|stop| stop.wake(now));
+        round.into_iter().chain(stop).min().map(|wake| wake.max(now + Millis(1)))
+    }
+
+    /// Deletes this node's registrations, except leased ones. This is the first step of
+    /// [`stop`](Self::stop).
+    pub fn end_registrations(&mut self, now: Now) {
+        if !self.has_left() {
+            self.step(now, Self::retract_ending_registrations);
+        }
+    }
+
+    fn retract_ending_registrations(&mut self) {
+        for key in self.registrations.ending() {
+            self.retract_registration(&key);
+        }
+    }
+
+    /// Starts retransmitting this node's writes until a peer has them. This is the second step of
+    /// [`stop`](Self::stop). Keep running the node afterwards while it
+    /// [has unsent entries](Self::has_unsent_entries), for at most five seconds.
+    pub fn confirm_entries(&mut self, now: Now) {
+        if !self.has_left() {
+            self.step(now, Self::begin_handoff);
+        }
+    }
+
+    /// Begins the handoff, or starts its rounds again.
+    fn begin_handoff(&mut self) {
+        if matches!(self.shutdown, Shutdown::Running) {
+            let pause = self.config.parameters.half_interval();
+            self.shutdown = Shutdown::HandingOff(Handoff::new(pause, self.now.mono));
+        }
+        if let Some(handoff) = self.shutdown.handoff() {
+            handoff.cover(&self.pending_writes);
+        }
+    }
+
+    /// Makes the rounds of MGP1-REC-010 cover a write, unless it comes too late in a stop.
+    pub(super) fn add_to_handoff(&mut self, entry: Arc<Entry>) {
+        let now = self.now.mono;
+        match &self.stop {
+            None => self.pending_writes.record(entry, now),
+            Some(stop) if stop.is_late(now) => {}
+            Some(_) => {
+                self.pending_writes.record(entry, now);
+                self.begin_handoff();
+            }
+        }
     }
 
     /// Returns whether leaving now could lose entries that waiting might still deliver. Peers that
@@ -88,9 +153,23 @@ impl Machine {
         has_entries && self.members.has_staying_live_member()
     }
 
-    /// Whether the handoff needs more answers from members that may still return (MGP1-REC-010).
+    /// Whether the handoff needs more rounds, and a member may still answer them (MGP1-REC-010).
     fn awaits_handoff(&self) -> bool {
-        self.shutdown.has_unfinished_handoff() && self.members.may_hear_from_any()
+        (self.shutdown.has_unfinished_handoff() || self.has_missing_writes())
+            && self.members.may_hear_from_any()
+    }
+
+    /// Whether the handoff has evidence of packet loss: peers send this node's writes back, but
+    /// have not sent back all of them. A late write gets some time first, because a steady writer
+    /// always has a write in flight.
+    fn has_missing_writes(&self) -> bool {
+        let overdue = self.now.mono - self.config.parameters.half_interval();
+        let is_missing = |(_, written)| {
+            written <= overdue || !self.stop.as_ref().is_some_and(|stop| stop.is_late(written))
+        };
+        matches!(self.shutdown, Shutdown::HandingOff(_))
+            && self.unconfirmed.are_relayed()
+            && self.unconfirmed.held(&self.store).any(is_missing)
     }
 
     /// Whether a joining node has entries that peers may have ignored. Peers ignore its entries
@@ -103,43 +182,56 @@ impl Machine {
         is_joining && has_entries && !self.members.have_all_departed()
     }
 
-    /// Whether leaving now deserves a warning. A handoff that only DEAD members could answer does
-    /// not, if a peer has acknowledged the writes before.
     fn may_lose_writes(&self) -> bool {
-        self.pending_writes.has_data_at_risk()
-            || (self.has_unsent_entries() && self.members.has_staying_live_member())
+        self.unconfirmed.held(&self.store).next().is_some()
     }
 
-    /// Tells all live members that this node is leaving. This is the last step of a
-    /// [clean shutdown](Self#example). The node sends nothing after these
-    /// [effects](Self::take_effects).
+    /// Tells all live members that this node is leaving. This is the last step of
+    /// [`stop`](Self::stop). The node sends nothing after these [effects](Self::take_effects).
     ///
-    /// If the node holds writes that no peer has acknowledged, it raises a
+    /// If the node has a write that no peer is known to hold, it raises a
     /// [warning](Self::take_warnings), even if it had no peer to wait for.
     pub fn leave(&mut self, now: Now) {
-        if self.has_left() {
-            return;
+        if !self.has_left() {
+            self.step(now, Self::send_leave_message);
         }
-        self.step(now, |machine| {
-            if machine.may_lose_writes() {
-                machine.warnings.raise(Warning::UnacknowledgedWrites, machine.now.mono);
-            }
-            let members = machine.members.live().to_vec();
-            machine.send(&members, Type::Membership, Data::default());
-            machine.shutdown.leave();
-        });
     }
 
-    /// Returns whether [`leave`](Self::leave) has been called.
+    fn send_leave_message(&mut self) {
+        if self.may_lose_writes() {
+            self.warnings.raise(Warning::UnacknowledgedWrites, self.now.mono);
+        }
+        let members = self.members.live().to_vec();
+        self.send(&members, Type::Membership, Data::default());
+        self.shutdown.leave();
+    }
+
+    /// Returns whether the node has sent its leave message.
     pub fn has_left(&self) -> bool {
         self.shutdown.has_left()
     }
 
-    /// Records that a member has merged the entries of the GOSSIP that was `sent` then.
-    pub(super) fn on_writes_acknowledged(&mut self, sent: Mono) {
+    /// Records that a member has merged the entries of the GOSSIP that was `sent` then. If writes
+    /// are still missing after a round, an exchange finds out whether the member holds them.
+    pub(super) fn on_writes_acknowledged(&mut self, member: SocketAddr, sent: Mono) {
         self.pending_writes.acknowledge(sent);
-        if let Shutdown::HandingOff(handoff) = &mut self.shutdown {
-            handoff.answered(sent);
+        let has_missing_writes = self.has_missing_writes();
+        if let Some(handoff) = self.shutdown.handoff()
+            && handoff.answered(sent)
+            && has_missing_writes
+        {
+            handoff.comparison = Some((member, sent));
+            self.sync.restart_with(member, self.now.mono);
+            self.send_sync_requests();
+        }
+    }
+
+    /// Takes the confirmations from a SYNC response, if it belongs to such an exchange.
+    pub(super) fn on_comparison(&mut self, response: &Message) {
+        if let Some((member, asked)) = self.shutdown.handoff().and_then(|it| it.comparison)
+            && member == response.address
+        {
+            self.unconfirmed.on_response(&self.store, &response.data, asked);
         }
     }
 
@@ -151,15 +243,30 @@ impl Machine {
         }
     }
 
-    /// When a round is due, queues the pending writes that have not been replaced.
+    fn needs_round(&self) -> bool {
+        (self.shutdown.has_unfinished_handoff() || self.has_missing_writes())
+            && !self.members.live().is_empty()
+    }
+
+    /// When a round is due, queues its writes.
     pub(super) fn begin_handoff_round(&mut self) {
         let now = self.now.mono;
-        if self.shutdown.handoff().is_some_and(|handoff| handoff.begin_round(now)) {
-            let held = self.pending_writes.entries().filter(|entry| self.store.holds(entry));
-            for entry in held.cloned().collect::<Vec<_>>() {
+        if self.needs_round() && self.shutdown.handoff().is_some_and(|it| it.begin_round(now)) {
+            for entry in self.writes_to_repeat() {
                 self.spread(entry, Source::Gossip);
             }
         }
+    }
+
+    /// All unconfirmed writes, and the last writes while MGP1-REC-010 asks for them. Confirmed
+    /// writes come last, because time can run out during the round.
+    fn writes_to_repeat(&self) -> Vec<Arc<Entry>> {
+        let is_due = self.shutdown.has_unfinished_handoff();
+        let last = self.pending_writes.entries().filter(|entry| is_due && self.store.holds(entry));
+        let (open, confirmed): (Vec<_>, Vec<_>) =
+            last.partition(|it| self.unconfirmed.contains(it));
+        let older = self.unconfirmed.held(&self.store).map(|(entry, _)| entry);
+        self.broadcasts.not_waiting(open.into_iter().chain(older).chain(confirmed))
     }
 
     /// Once a round's broadcast has been sent, probes members to learn whether it arrived.

@@ -62,7 +62,7 @@ impl Machine {
             return u64::MAX;
         }
         let timers = self.timers.0.values().copied();
-        timers.chain(self.shutdown.next_round()).min().map_or(u64::MAX, |wake| wake.0)
+        timers.chain(self.shutdown_wake()).min().map_or(u64::MAX, |wake| wake.0)
     }
 
     /// Sets the current time. If TICK is far overdue, this node was paused and its peers were not,

@@ -8,8 +8,6 @@ use super::Machine;
 use crate::prelude::*;
 use crate::protocol::Now;
 use crate::protocol::broadcast::Source;
-use crate::protocol::handoff::Stakes;
-use crate::protocol::late_writes::Delivery;
 use crate::protocol::registrations::Repair;
 use crate::protocol::time::{Millis, Wall};
 use crate::protocol::warnings::Warning;
@@ -40,12 +38,19 @@ impl Machine {
     }
 
     /// Writes a registration: a value that is visible only while this node is a live member. Use
-    /// [`delete`](Self::delete) to remove it earlier.
+    /// [`delete`](Self::delete) to remove it earlier. After [`stop`](Self::stop), it is deleted at
+    /// once.
     ///
     /// # Errors
     /// Refuses the same writes as [`set`](Self::set).
     pub fn register(&mut self, now: Now, key: &str, value: &Value) -> Result<(), Reason> {
-        self.step(now, |machine| machine.write(key, to_json(value)?, EntryKind::Registered))
+        self.step(now, |machine| {
+            machine.write(key, to_json(value)?, EntryKind::Registered)?;
+            if machine.stop.is_some() {
+                machine.retract_registration(key);
+            }
+            Ok(())
+        })
     }
 
     /// Registers a value on behalf of an external service. When this node leaves or restarts, the
@@ -85,7 +90,7 @@ impl Machine {
     /// [ready](Self::is_loaded): peers ignore broadcasts from a node that they have not verified
     /// yet, so a registration from before then may otherwise spread only by anti-entropy.
     pub fn renew_registrations(&mut self, now: Now) {
-        if self.has_left() || self.members.live().is_empty() {
+        if self.has_left() || self.stop.is_some() || self.members.live().is_empty() {
             return;
         }
         self.step(now, |machine| {
@@ -135,13 +140,14 @@ impl Machine {
             self.warnings.raise(Warning::WriteAfterLeave, self.now.mono);
         }
         self.registrations.wrote(&entry);
-        let stakes = if kind == EntryKind::Retracted { Stakes::Cleanup } else { Stakes::Data };
-        if self.delivery() == Delivery::Confirmed {
-            self.pending_writes.record(Arc::clone(&entry), stakes, self.now.mono);
-        } else if stakes == Stakes::Data {
-            self.warnings.raise(Warning::UnacknowledgedWrites, self.now.mono);
+        // Losing a retraction costs nothing, because peers hide the registration anyway once this
+        // node is gone.
+        if kind != EntryKind::Retracted {
+            self.unconfirmed.record(Arc::clone(&entry), &self.store, self.now.mono);
         }
-        if self.delivery() != Delivery::Unsent {
+        self.add_to_handoff(Arc::clone(&entry));
+        // A stopping node has no later exchange to make up for a displaced entry.
+        if self.stop.is_none() || !self.broadcasts.is_full() {
             self.spread(entry, Source::Gossip);
         }
         Ok(())

@@ -1,0 +1,184 @@
+//! The local writes that no peer is known to hold.
+//!
+//! The answers of MGP1-REC-010 show only that a broadcast probably arrived. Two kinds of messages
+//! *confirm* that a peer holds a write. A peer that finds an entry new relays it to its neighbors,
+//! which include the writer (MGP1-DIS-003). If that datagram is lost, equal digests in an exchange
+//! confirm the write instead.
+
+use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
+
+use super::store::{Path, Store, path};
+use super::time::Mono;
+use crate::prelude::*;
+use crate::wire::{Data, Digests, Entry};
+
+/// Once peers have sent back more writes than this, a write that stays away was probably lost.
+const MIN_RELAYED: usize = 10;
+/// Writes that the store has dropped are not purged from a list that is shorter than this.
+const MIN_PURGE: usize = 1_000;
+/// Digests below longer prefixes are ignored, because each comparison scans all writes.
+const MAX_PREFIX: usize = 1;
+
+#[derive(Debug)]
+struct Write {
+    entry: Arc<Entry>,
+    written: Mono,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct UnconfirmedWrites {
+    /// The last write of each key. The store may have replaced or dropped it since.
+    writes: BTreeMap<Path, Write>,
+    /// The length at which such writes are purged.
+    purge_at: usize,
+    /// How many writes peers have sent back.
+    relayed: usize,
+}
+
+impl UnconfirmedWrites {
+    pub(super) fn record(&mut self, entry: Arc<Entry>, store: &Store, now: Mono) {
+        if self.writes.len() >= self.purge_at {
+            self.writes.retain(|_, write| store.holds(&write.entry));
+            self.purge_at = MIN_PURGE.max(2 * self.writes.len());
+        }
+        self.writes.insert(path(&entry.key), Write { entry, written: now });
+    }
+
+    /// Whether peers relay this node's writes, so that it is worth waiting for confirmations.
+    pub(super) fn are_relayed(&self) -> bool {
+        self.relayed > MIN_RELAYED
+    }
+
+    pub(super) fn contains(&self, entry: &Entry) -> bool {
+        !self.writes.is_empty()
+            && self.writes.get(&path(&entry.key)).is_some_and(|write| *write.entry == *entry)
+    }
+
+    /// The writes that the store still holds, with the time of each.
+    pub(super) fn held(&self, store: &Store) -> impl Iterator<Item = (&Arc<Entry>, Mono)> {
+        let held = self.writes.values().filter(|write| store.holds(&write.entry));
+        held.map(|write| (&write.entry, write.written))
+    }
+
+    /// Confirms a write that a peer has sent back.
+    pub(super) fn received(&mut self, entry: &Entry) {
+        if self.contains(entry) {
+            self.writes.remove(&path(&entry.key));
+            self.relayed = self.relayed.saturating_add(1);
+        }
+    }
+
+    /// Confirms the writes below each digit for which a peer's SYNC request has our digest.
+    pub(super) fn on_request(&mut self, store: &Store, prefix: &str, theirs: &Digests) {
+        if prefix.len() <= MAX_PREFIX && !self.writes.is_empty() {
+            let ours = store.digests(prefix);
+            let is_equal = |digit: usize| ours[digit] == theirs[digit];
+            self.writes.retain(|path, _| !next_digit(path, prefix).is_some_and(is_equal));
+        }
+    }
+
+    /// Confirms the writes below each digit that a SYNC response leaves out. The request must have
+    /// been sent after `asked`, so that its digests covered all writes until then.
+    ///
+    /// A peer leaves a digit out if it has the same entries there, but also if it has none. So the
+    /// digit counts only if it has another entry, which the peer can be expected to hold.
+    pub(super) fn on_response(&mut self, store: &Store, response: &Data, asked: Mono) {
+        let prefix = response.prefix.as_deref().unwrap_or_default();
+        if prefix.len() > MAX_PREFIX {
+            return;
+        }
+        let more = response.more.as_deref().unwrap_or_default();
+        let mut is_equal = b"0123456789abcdef".map(char::from).map(|digit| {
+            let mut below = store.entries_below(&format!("{prefix}{digit}"));
+            !more.contains(digit) && below.any(|entry| !self.contains(&entry))
+        });
+        for entry in response.local_data.iter().flatten() {
+            if let Some(digit) = next_digit(&path(&entry.key), prefix) {
+                is_equal[digit] = false;
+            }
+        }
+        self.writes.retain(|path, write| {
+            write.written > asked || !next_digit(path, prefix).is_some_and(|digit| is_equal[digit])
+        });
+    }
+}
+
+/// The digit that follows a prefix of at most one digit, if the path lies below that prefix.
+fn next_digit(path: &Path, prefix: &str) -> Option<usize> {
+    let (first, second) = (usize::from(path[0] >> 4), usize::from(path[0] & 15));
+    match prefix {
+        "" => Some(first),
+        _ => (usize::from_str_radix(prefix, 16) == Ok(first)).then_some(second),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::testing::{entry, store_with};
+
+    // The paths of the keys `a` and `w7` start with `c`, and the path of `b` starts with `3`.
+
+    /// A store with three entries, of which `a` and `b` were written at the time 100.
+    fn written() -> (Store, UnconfirmedWrites) {
+        let writes = [entry("a", 1, "own"), entry("b", 1, "own")];
+        let store = store_with(writes.iter().cloned().chain([entry("w7", 1, "peer")]));
+        let mut unconfirmed = UnconfirmedWrites::default();
+        writes.into_iter().for_each(|entry| unconfirmed.record(entry, &store, Mono(100)));
+        (store, unconfirmed)
+    }
+
+    fn keys(unconfirmed: &UnconfirmedWrites, store: &Store) -> Vec<String> {
+        unconfirmed.held(store).map(|(entry, _)| entry.key.clone()).collect()
+    }
+
+    fn after_response(response: &Data, asked: u64) -> Vec<String> {
+        let (store, mut unconfirmed) = written();
+        unconfirmed.on_response(&store, response, Mono(asked));
+        keys(&unconfirmed, &store)
+    }
+
+    #[test]
+    fn only_the_same_version_of_a_key_confirms_a_write() {
+        let (store, mut unconfirmed) = written();
+        unconfirmed.received(&entry("a", 0, "own"));
+        unconfirmed.received(&entry("b", 1, "own"));
+        assert_eq!(keys(&unconfirmed, &store), ["a"]);
+    }
+
+    #[test]
+    fn a_request_confirms_the_writes_below_the_digits_that_are_equal() {
+        let (store, mut unconfirmed) = written();
+        let theirs = store_with([entry("b", 1, "own"), entry("w7", 1, "peer")]);
+        unconfirmed.on_request(&store, "", &theirs.digests(""));
+        assert_eq!(keys(&unconfirmed, &store), ["a"]);
+    }
+
+    #[test]
+    fn an_empty_response_does_not_confirm_a_write_that_is_alone_below_its_digit() {
+        assert_eq!(after_response(&Data::default(), 100), ["b"]);
+    }
+
+    #[test]
+    fn a_response_confirms_nothing_below_a_digit_that_differs() {
+        let more = Data { more: Some("c".to_owned()), ..Data::default() };
+        let entries = Data { local_data: Some(vec![entry("w7", 1, "peer")]), ..Data::default() };
+        assert_eq!([more, entries].map(|it| after_response(&it, 100)), [["b", "a"]; 2]);
+    }
+
+    #[test]
+    fn a_response_does_not_confirm_a_write_that_came_after_its_request() {
+        assert_eq!(after_response(&Data::default(), 99), ["b", "a"]);
+    }
+
+    #[test]
+    fn writes_that_the_store_has_dropped_do_not_accumulate() {
+        let (store, mut unconfirmed) = written();
+        for n in 0..3 * MIN_PURGE {
+            unconfirmed.record(entry(&format!("k{n}"), 1, "own"), &store, Mono(0));
+        }
+        assert!(unconfirmed.writes.len() <= MIN_PURGE);
+        assert_eq!(keys(&unconfirmed, &store), ["b", "a"]);
+    }
+}
