@@ -6,7 +6,6 @@ import asyncio
 import signal
 import socket
 import threading
-import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -16,10 +15,8 @@ import pytest
 from support import eventually
 
 from mumbai_gossip import Event, NodeStopped, Parameters, ProductionGossipProtocol, Refused
-from mumbai_gossip._protocol.machine import Machine
 from mumbai_gossip._protocol.store import Store
 from mumbai_gossip._runtime.loop import Runtime
-from mumbai_gossip._time import Now
 from mumbai_gossip.aio import AsyncNode
 from mumbai_gossip.events import Synchronized
 
@@ -204,20 +201,3 @@ def test_an_exception_from_a_signal_handler_does_not_interrupt_a_write() -> None
             assert sorted(node.entries()) == ["k", "later"]
     finally:
         signal.signal(signal.SIGUSR1, previous)
-
-
-def test_a_write_during_a_stop_keeps_the_node_for_the_first_second() -> None:
-    confirm = Machine.confirm_entries
-
-    def confirm_and_write(machine: Machine, now: Now) -> None:
-        confirm(machine, now)
-        node.set_local_data("late", 1)
-
-    with new_node() as node, new_node("b", initial_nodes=[node.address]) as peer:
-        peer.set_local_data("k", 1)
-        eventually(lambda: node.get_cluster_data("k") == 1, "the nodes have joined")
-        began = time.monotonic()
-        with mock.patch.object(Machine, "confirm_entries", confirm_and_write):
-            node.stop()
-        assert time.monotonic() - began > 0.99
-        assert peer.get_cluster_data("late") == 1

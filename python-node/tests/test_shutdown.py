@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import unittest
+from unittest import mock
 
 from virtual import Cluster, address
 
-from mumbai_gossip._protocol.machine import Machine
+from mumbai_gossip._protocol.store import path
+from mumbai_gossip._wire.message import inflate
 
 
 def joined(size: int) -> Cluster:
@@ -15,13 +17,29 @@ def joined(size: int) -> Cluster:
     return cluster
 
 
+def begin_stop(cluster: Cluster, number: int, timeout: int = 5_000) -> None:
+    cluster.do(number, lambda machine, now: machine.stop(now, timeout))
+
+
 def stop(cluster: Cluster, number: int) -> int:
-    """Stops a node as the runtime does, and returns how long the node waited."""
-    cluster.do(number, Machine.end_registrations)
-    cluster.do(number, Machine.confirm_entries)
-    waited = cluster.run(5_000, until=lambda: not cluster[number].has_unsent_entries)
-    cluster.do(number, Machine.leave)
-    return waited
+    """Stops a node, and returns how long the node waited."""
+    begin_stop(cluster, number)
+    return cluster.run(6_000, until=lambda: cluster[number].has_left)
+
+
+def write(cluster: Cluster, prefix: str, count: int, size: int = 10) -> None:
+    """Writes keys at node 0 whose values have `size` random bytes in hex."""
+    for number in range(count):
+        cluster.write(0, f"{prefix}{number}", cluster.random.randbytes(size).hex())
+
+
+def outcome(cluster: Cluster) -> tuple[bool, int]:
+    """Stops node 0. Returns whether it warned, and how many of its entries no peer holds."""
+    stop(cluster, 0)
+    cluster.run(20)
+    held = {key for number in range(1, len(cluster.nodes)) for key in cluster.contents(number)}
+    warns = any(text.startswith("recent writes may be lost") for text in cluster[0].take_warnings())
+    return warns, len(cluster.contents(0).keys() - held)
 
 
 class DepartedPeers(unittest.TestCase):
@@ -100,26 +118,94 @@ class UnacknowledgedWrites(unittest.TestCase):
         self.assert_warns_at_stop(cluster, 1, warns=False)
 
 
+class PacketLoss(unittest.TestCase):
+    def test_a_stop_delivers_every_write_and_does_not_warn(self) -> None:
+        for size, loss in ((2, 0.05), (2, 0.2), (3, 0.2)):
+            with self.subTest(size=size, loss=loss):
+                cluster = joined(size)
+                cluster.loss = loss
+                write(cluster, "k", 3_000)
+                cluster.run(500)
+                self.assertEqual(outcome(cluster), (False, 0))
+
+    def test_a_stop_that_loses_a_write_always_warns(self) -> None:
+        losses = 0
+        for seed in range(36):
+            cluster = Cluster(2, seed)
+            cluster.run(4_000)
+            cluster.loss = (0.3, 0.5, 0.7)[seed % 3]
+            write(cluster, "k", (1, 8, 20, 40)[seed % 4], 250)
+            warns, lost = outcome(cluster)
+            self.assertTrue(warns or lost == 0, f"seed {seed}: {lost} writes were lost silently")
+            losses += lost > 0
+        self.assertGreater(losses, 3)
+
+    def test_a_stop_delivers_all_writes_from_a_partition(self) -> None:
+        cluster = joined(2)
+        cluster.loss = 1
+        write(cluster, "k", 3_000)
+        cluster.run(2_000)
+        cluster.loss = 0
+        self.assertEqual(outcome(cluster), (False, 0))
+
+    def test_an_empty_sync_response_does_not_confirm_a_write_that_is_alone_below_its_digit(self) -> None:
+        cluster = joined(2)
+        write(cluster, "k", 12)
+        cluster.run(3_500)
+        taken = {path(key)[0] for key in cluster.contents(0)}
+        key = next(key for key in map(str, range(100)) if path(key)[0] not in taken)
+        send = cluster.send
+
+        def send_without_the_write(source: str, to: str, datagram: bytes, delay: int) -> None:
+            if b"never arrives" not in inflate(datagram):
+                send(source, to, datagram, delay)
+
+        with mock.patch.object(cluster, "send", send_without_the_write):
+            cluster.write(0, key, "never arrives")
+            self.assertEqual(outcome(cluster), (True, 1))
+
+    def test_writes_that_a_busy_peer_has_fetched_by_sync_cause_no_warning(self) -> None:
+        cluster = joined(2)
+        cluster.loss = 1
+        write(cluster, "k", 2_000)
+        cluster.run(4_000)
+        cluster.loss = 0
+        # A write is always in flight, so the two stores are never equal.
+        for number in range(4_000):
+            cluster.write(1, "counter", number)
+            cluster.run(5)
+        cluster.loss = 1
+        self.assertEqual(outcome(cluster), (False, 0))
+
+
 class WritesDuringAStop(unittest.TestCase):
     def setUp(self) -> None:
         self.cluster = joined(2)
-        self.cluster.write(1, "before")
-        self.cluster.do(1, Machine.limit_late_writes)
-        self.cluster.do(1, Machine.confirm_entries)
+        self.cluster.write(0, "before")
+        begin_stop(self.cluster, 0)
 
-    def test_a_write_after_the_first_second_reaches_a_peer_but_is_not_waited_for(self) -> None:
-        self.cluster.run(1_000)
-        self.cluster.is_cut = lambda _source, to: to == address(1)
-        self.cluster.write(1, "late")
-        self.cluster.run(50)
-        self.assertFalse(self.cluster[1].has_unsent_entries)
-        self.assertIsNotNone(self.cluster[0].read("late"))
+    def test_a_write_keeps_the_node_for_the_first_second(self) -> None:
+        self.cluster.write(0, "during")
+        self.assertEqual(stop(self.cluster, 0), 1_000)
 
-    def test_writes_that_outpace_the_broadcasts_are_stored_with_a_warning(self) -> None:
-        for number in range(2_000):
-            self.cluster.write(1, f"k{number}")
-        self.assertIsNotNone(self.cluster[1].read("k1999"))
-        self.assertIn("recent writes may be lost", self.cluster[1].take_warnings()[0])
+    def test_steady_writes_reach_a_peer_without_using_up_the_wait(self) -> None:
+        began = self.cluster.mono
+        while not self.cluster[0].has_left:
+            self.cluster.write(0, f"k{self.cluster.mono}")
+            self.cluster.run(10)
+        self.assertLess(self.cluster.mono - began, 2_500)
+        self.assertEqual(outcome(self.cluster)[1], 0)
+
+    def test_a_large_batch_is_delivered(self) -> None:
+        write(self.cluster, "during", 3_000, 150)
+        self.assertEqual(outcome(self.cluster), (False, 0))
+
+    def test_a_batch_that_does_not_fit_into_the_time_uses_all_of_it_and_causes_a_warning(self) -> None:
+        begin_stop(self.cluster, 0, 500)
+        write(self.cluster, "during", 2_000, 250)
+        self.assertEqual(stop(self.cluster, 0), 500)
+        warns, lost = outcome(self.cluster)
+        self.assertTrue(warns and 0 < lost < 2_000, lost)
 
 
 class AfterLeaving(unittest.TestCase):

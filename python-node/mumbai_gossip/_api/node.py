@@ -307,20 +307,22 @@ class ProductionGossipProtocol:
         """Leaves the cluster, closes the port and ends all subscriptions.
 
         Does nothing if the node is not running. Other threads can use the node while it is stopping.
-        The node waits for a peer to acknowledge their writes only if they come in the first second.
+        Their writes are sent for as long as there is time, but a steady writer cannot keep the node
+        from leaving.
         Listeners get up to one more second to handle their remaining events.
 
         Do not call this from a signal handler, which may have interrupted a call to this node.
         Raise SystemExit there instead.
 
         Args:
-            timeout: Seconds to wait for a peer to acknowledge the last writes. If no peer does, the
-                node logs a warning and leaves anyway.
+            timeout: Seconds to wait for peers to confirm the node's writes. If a write remains
+                unconfirmed, the node logs a warning and leaves anyway.
         """
         seconds = arguments.seconds(timeout)
         # Another thread may be stopping the node with a longer timeout, and hold the lock.
-        if (runtime := self._runtime) is not None and runtime.is_running:
-            runtime.limit_leave(seconds)
+        if (runtime := self._runtime) is not None:
+            with contextlib.suppress(NodeStopped):
+                runtime.begin_leave(seconds)
         with self._lifecycle:
             if self._runtime is None:
                 return

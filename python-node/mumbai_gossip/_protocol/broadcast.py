@@ -52,11 +52,6 @@ class Broadcast:
         self._recent.pop(key, None)
         self._loaded.pop(key, None)
 
-    @property
-    def queued(self) -> int:
-        """How many entries wait for their broadcast."""
-        return len(self._new)
-
     def is_waiting(self, key: str) -> bool:
         """Whether the entry of a key waits for its broadcast."""
         return key in self._new

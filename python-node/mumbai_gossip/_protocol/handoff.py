@@ -1,9 +1,8 @@
-"""Making sure that a peer has this node's writes before the node leaves (chapter 16)."""
+"""The rounds in which a leaving node repeats its writes (chapter 16)."""
 
 from __future__ import annotations
 
 from collections import deque
-from enum import Enum, auto
 
 from .._time import Millis, Mono
 from .._wire.entry import Entry
@@ -13,47 +12,34 @@ _MAX_WRITES = 1_000
 _WRITES_PER_PROBE = 10
 
 
-class Stakes(Enum):
-    """What it costs if a write never reaches a peer."""
-
-    # The application's data is lost.
-    DATA = auto()
-    # Nothing is lost: the write retracts a registration that peers hide anyway once this node is gone.
-    CLEANUP = auto()
-
-
 class PendingWrites:
-    """This node's last writes, which its peers may lack (MGP1-REC-002)."""
+    """The last writes, which MGP1-REC-010 repeats even if a peer has confirmed them."""
 
     def __init__(self) -> None:
         # Oldest first.
         self.entries: deque[Entry] = deque(maxlen=_MAX_WRITES)
-        # The time of the last write of each kind, until a member answers a later GOSSIP.
-        self._unacknowledged: dict[Stakes, Mono] = {}
+        # The time of the last write, until a member answers a later GOSSIP.
+        self._unacknowledged: Mono | None = None
 
-    def record(self, entry: Entry, stakes: Stakes, mono: Mono) -> None:
+    def record(self, entry: Entry, mono: Mono) -> None:
         """Records a local write."""
         self.entries.append(entry)
-        self._unacknowledged[stakes] = mono
+        self._unacknowledged = mono
 
     def acknowledge(self, probe_sent: Mono) -> None:
         """Records that a member has merged the entries of a GOSSIP sent at `probe_sent`."""
-        self._unacknowledged = {stakes: time for stakes, time in self._unacknowledged.items() if time > probe_sent}
+        if self._unacknowledged is not None and self._unacknowledged <= probe_sent:
+            self._unacknowledged = None
 
     def clear(self) -> None:
         """Records that a member has the same digests as this node, and therefore all its writes."""
         self.entries.clear()
-        self._unacknowledged.clear()
+        self._unacknowledged = None
 
     @property
     def is_unacknowledged(self) -> bool:
         """Whether no member has answered a GOSSIP that was sent after the last write."""
-        return bool(self._unacknowledged)
-
-    @property
-    def has_data_at_risk(self) -> bool:
-        """Whether any of the application's data is unacknowledged."""
-        return Stakes.DATA in self._unacknowledged
+        return self._unacknowledged is not None
 
     @property
     def rounds_needed(self) -> int:
@@ -73,29 +59,34 @@ class Handoff:
         self._next_round: Mono | None = Mono(0)
         # When the probes of the unanswered rounds were sent.
         self._probed: list[Mono] = []
+        # The member whose store is being compared with ours, and when it was probed. The member has
+        # answered that probe, so its responses from now on are to later requests.
+        self.comparison: tuple[str, Mono] | None = None
 
     @property
     def is_running(self) -> bool:
-        """Whether a member has yet to answer a round."""
+        """Whether members have yet to answer a round that MGP1-REC-010 asks for."""
         return self.rounds_needed > 0
 
     def begin_round(self, mono: Mono) -> bool:
         """Returns whether a round begins now. The caller then broadcasts the pending writes."""
-        if not self.is_running or self._next_round is None or mono < self._next_round:
+        if self._next_round is None or mono < self._next_round:
             return False
         self._next_round = None
         return True
 
     def end_round(self, mono: Mono) -> bool:
         """Returns whether a round ends now, with probes. Call it when the broadcast queue is empty."""
-        if not self.is_running or self._next_round is not None:
+        if self._next_round is not None:
             return False
         self._next_round = mono + self._pause
         self._probed.append(mono)
         return True
 
-    def answered(self, probe_sent: Mono) -> None:
-        """Records that a member has merged the entries of a GOSSIP sent at `probe_sent`."""
-        if probe_sent in self._probed:
-            self._probed.remove(probe_sent)
-            self.rounds_needed -= 1
+    def answered(self, probe_sent: Mono) -> bool:
+        """Records the answer to a GOSSIP sent at `probe_sent`. Returns whether it is a round's first answer."""
+        if probe_sent not in self._probed:
+            return False
+        self._probed.remove(probe_sent)
+        self.rounds_needed -= 1
+        return True

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import selectors
 import socket
 import threading
@@ -65,10 +66,8 @@ class Runtime:
         self._blocked_until = 0.0
         self._has_reported_sync = False
         self._was_loaded = machine.is_loaded
-        self._is_handing_off = False
+        self._is_leaving = False
         self._is_leave_cancelled = False
-        # The deadline of each call of `stop`. The earliest one applies.
-        self._leave_deadlines: list[float] = []
         self._seeds = seeds
         self._state_file = state_file
         self._look_up = threading.Event()
@@ -112,38 +111,21 @@ class Runtime:
 
     def leave(self, seconds: float) -> None:
         """Delivers the last writes for at most `seconds`, and then sends the leave message."""
-
-        def begin(machine: Machine) -> None:
-            machine.end_registrations(read_clocks())
-            machine.limit_late_writes(read_clocks())
-            machine.confirm_entries(read_clocks())
-            self._is_handing_off = True
-
-        self.limit_leave(seconds)
-        self.call(begin)
-        while not self.call(lambda _: self._leave_if_due()):
+        self.begin_leave(seconds)
+        while not self._is_leave_cancelled and not self.call(lambda machine: machine.has_left):
             time.sleep(0.005)
 
-    def _leave_if_due(self) -> bool:
-        """Leaves if the handoff is complete or out of time. Returns whether nothing is left to wait for.
+    def begin_leave(self, seconds: float) -> None:
+        """Makes the node leave within `seconds`, even if `leave` is already waiting. Raises NodeStopped."""
 
-        Each tick calls this too, because a busy writer refills the broadcast queue as soon as the lock is free.
-        """
-        if self._is_leave_cancelled or not self._is_handing_off:
-            return True
-        must_wait = self.machine.has_unsent_entries or self.machine.expects_late_writes(read_clocks())
-        if must_wait and time.monotonic() < min(self._leave_deadlines):
-            return False
-        self._is_handing_off = False
-        self.machine.leave(read_clocks())
-        return True
+        def stop(machine: Machine) -> None:
+            self._is_leaving = True
+            machine.stop(read_clocks(), math.ceil(1000 * seconds))
 
-    def limit_leave(self, seconds: float) -> None:
-        """Makes `leave` wait for at most `seconds` from now, even if it is already waiting."""
-        self._leave_deadlines.append(time.monotonic() + seconds)
+        self.call(stop)
 
     def cancel_leave(self) -> None:
-        """Makes `leave` return at once, without sending the leave message."""
+        """Makes `leave` return at once, even if the node has not sent its leave message."""
         self._is_leave_cancelled = True
 
     def stop(self) -> list[threading.Thread]:
@@ -192,8 +174,7 @@ class Runtime:
     def _renew_after_loading(self) -> None:
         """Peers ignore a broadcast until they have verified its sender, so early registrations need another."""
         was_loaded, self._was_loaded = self._was_loaded, self.machine.is_loaded
-        is_leaving = bool(self._leave_deadlines)
-        if self._was_loaded and not was_loaded and not is_leaving and not self.machine.members.is_alone():
+        if self._was_loaded and not was_loaded and not self._is_leaving and not self.machine.members.is_alone():
             self.machine.renew_registrations(read_clocks())
 
     def _flush(self) -> None:
@@ -301,7 +282,6 @@ class Runtime:
                 now = read_clocks()
                 if now.mono >= self.machine.wake:
                     self.machine.tick(now)
-                    self._leave_if_due()
                     self._flush()
                 elif not self._receive(now):
                     break

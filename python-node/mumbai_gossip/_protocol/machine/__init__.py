@@ -11,13 +11,13 @@ from collections.abc import Iterable
 from random import Random
 from typing import Any, NamedTuple, cast
 
-from ..._time import Clocks, Mono, Now, Wall
+from ..._time import NEVER, Clocks, Millis, Now, Wall
 from ..._wire.entry import Entry
 from ..._wire.message import Skip
 from ...errors import Rejected
 from ...events import Event
 from ..config import Config
-from ..lifecycle import Ready
+from ..lifecycle import Left, Ready
 from . import receive, send, shutdown, tick, write
 from .state import State
 
@@ -72,6 +72,7 @@ class Machine:
         shutdown.begin_handoff_round(node)
         tick.run_timers(node)
         shutdown.end_handoff_round(node)
+        shutdown.leave_if_stopped(node)
         node.visible.set_visible_from(node.leases.visible_from())
         node.update_readiness()
 
@@ -122,19 +123,28 @@ class Machine:
         """Probes an address, unless it was probed very recently."""
         send.probe(self._begin_step(now), address)
 
-    # A clean stop calls these in order, and waits while `has_unsent_entries` is true.
+    def stop(self, now: Now, timeout: Millis) -> None:
+        """Begins a clean stop. The node leaves once peers have its writes, and at the latest after `timeout`.
+
+        Keep running the node until it `has_left`. Another call can only shorten the wait.
+        """
+        shutdown.stop(self._begin_step(now), timeout)
+        self._finish_step()
+
+    @property
+    def has_left(self) -> bool:
+        """Whether the node has sent its leave message."""
+        return isinstance(self._node.shutdown, Left)
+
+    # The steps of `stop`, for a caller that keeps the time itself and waits while `has_unsent_entries` is true.
 
     def end_registrations(self, now: Now) -> None:
         """Deletes the registrations that end with this node."""
         shutdown.end_registrations(self._begin_step(now))
         self._finish_step()
 
-    def limit_late_writes(self, now: Now) -> None:
-        """Keeps further writes from prolonging the handoff. Call it just before `confirm_entries`."""
-        self._node.late_writes.limit(Mono(now.mono), self._node.broadcast.queued)
-
     def confirm_entries(self, now: Now) -> None:
-        """Retransmits this node's last writes until a peer acknowledges them."""
+        """Retransmits this node's writes until a peer has them."""
         shutdown.confirm_entries(self._begin_step(now))
         self._finish_step()
 
@@ -143,14 +153,10 @@ class Machine:
         """Whether leaving now could lose entries that the peers lack."""
         return shutdown.has_unsent_entries(self._node)
 
-    def expects_late_writes(self, now: Now) -> bool:
-        """Returns whether leaving now could cut off a writer whose next writes a peer would still get."""
-        return self._node.late_writes.expects_more(Mono(now.mono)) and self.members.has_staying_live_member()
-
     def leave(self, now: Now) -> None:
         """Sends the leave message to all live members. The node sends nothing afterwards.
 
-        It warns if no peer has acknowledged its last writes. Later writes only change the local store.
+        It warns about a write that no peer is known to hold. Later writes only change the local store.
         """
         shutdown.leave(self._begin_step(now))
 
@@ -160,7 +166,8 @@ class Machine:
     def wake(self) -> int:
         """The monotonic time at which `tick` is due."""
         timers = self._node.timers
-        return int(max(min(timers.check, timers.gossip, timers.broadcast), self._node.now.mono + 1))
+        stop = NEVER if self._node.stop is None else self._node.stop.wake(self._node.now.mono)
+        return int(max(min(timers.check, timers.gossip, timers.broadcast, stop), self._node.now.mono + 1))
 
     def take_effects(self) -> tuple[list[tuple[str, bytes]], list[Event]]:
         """Returns the datagrams to send, with their addresses, and the events since the last call."""

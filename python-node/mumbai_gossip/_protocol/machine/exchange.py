@@ -63,6 +63,10 @@ def on_sync(node: State, m: Message, skipped: list[Skip], *, has_changes: bool) 
     if m.digests is not None:
         _on_sync_request(node, m.address, m.prefix, m.digests)
         return
+    if node.handoff is not None and node.handoff.comparison is not None:
+        member, asked = node.handoff.comparison
+        if member == m.address:
+            node.unconfirmed.on_response(m, asked)
     if has_changes:
         node.reachability.progressed(node.now.mono)
     skipped_future = any(skip.reason == "entry.future" for skip in skipped)
@@ -73,6 +77,7 @@ def on_sync(node: State, m: Message, skipped: list[Skip], *, has_changes: bool) 
 
 
 def _on_sync_request(node: State, sender: str, prefix: str, digests: dict[str, str]) -> None:
+    node.unconfirmed.on_request(prefix, digests, node.now.mono)
     if not prefix and digests != node.store.digests(""):
         node.sync.differs(sender, node.now.mono)
     elif not prefix:

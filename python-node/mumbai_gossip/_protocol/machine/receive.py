@@ -13,7 +13,7 @@ from ..members import Member
 from ..origin import Origin, classify, is_sign_of_life
 from ..store import Merge
 from ..warnings import WarningKind
-from . import exchange, send
+from . import exchange, send, shutdown
 from .state import State
 
 
@@ -81,7 +81,7 @@ def _on_answer(node: State, m: Message, probe_sent: Mono) -> None:
         node.reachability.accepted(node.now.mono)
         node.pending_writes.acknowledge(probe_sent)
         if node.handoff is not None:
-            node.handoff.answered(probe_sent)
+            shutdown.on_answer(node, node.handoff, m.address, probe_sent)
 
 
 def _warn_if_refused(node: State, node_id: str, address: str) -> None:
@@ -132,6 +132,8 @@ def _merge(node: State, m: Message, skipped: list[Skip]) -> bool:
         node.leases.adopt(m.leases, node.now.mono)
     has_changes = False
     for entry in m.entries or ():
+        if entry.source_node == node.config.node_id:
+            node.unconfirmed.received(entry)
         result = node.store.merge(entry, node.now.wall, skipped)
         if result is not Merge.LOST:
             node.registrations.received(entry, node.now.mono)

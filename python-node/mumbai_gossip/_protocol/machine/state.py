@@ -14,7 +14,6 @@ from ..broadcast import Broadcast
 from ..clock_repair import ClockRepair
 from ..config import Config
 from ..handoff import Handoff, PendingWrites
-from ..late_writes import LateWrites
 from ..leases import Leases
 from ..lifecycle import Bootstrap, Discovering, HandingOff, Join, Loading, Probing, Ready, Run, Running, Shutdown
 from ..members import Members
@@ -22,8 +21,10 @@ from ..outbox import Outbox
 from ..probes import Candidates, Probes
 from ..reachability import Reachability
 from ..registrations import Registrations
+from ..stop import Stop
 from ..store import Store
 from ..sync import Sync
+from ..unconfirmed import UnconfirmedWrites
 from ..visible import VisibleEntries
 from ..warnings import Warnings
 
@@ -62,6 +63,8 @@ class State:
         )
         self.join: Join = Probing()
         self.shutdown: Shutdown = Running()
+        # Set if the node decides by itself when to leave.
+        self.stop: Stop | None = None
         self.clock_repair = ClockRepair.IDLE
         self.seeds: list[str] = []
         # True while the runtime is still resolving seed names.
@@ -84,7 +87,7 @@ class State:
         self.registrations = Registrations(config.node_id, limits.tombstone_retention // 2)
         self.broadcast = Broadcast(limits.broadcast_interval, 3 * limits.gossip_interval)
         self.pending_writes = PendingWrites()
-        self.late_writes = LateWrites()
+        self.unconfirmed = UnconfirmedWrites(self.store)
         self.sync = Sync(limits, random)
 
     def random_token(self) -> str:

@@ -8,8 +8,6 @@ from ..._time import Wall
 from ..._wire.entry import local_entry
 from ...errors import Refused
 from ..broadcast import Source
-from ..handoff import Stakes
-from ..late_writes import Delivery
 from ..leases import registration_time
 from ..lifecycle import Left
 from ..warnings import WarningKind
@@ -38,9 +36,13 @@ def write_at(
     *,
     deleted: bool = False,
     registered: bool = False,
-    stakes: Stakes = Stakes.DATA,
+    is_retraction: bool = False,
 ) -> None:
-    """Writes an entry dated `wall`, or just after the held entry if that is later (MGP1-STO-008)."""
+    """Writes an entry dated `wall`, or just after the held entry if that is later (MGP1-STO-008).
+
+    A retraction deletes one of this node's registrations. It needs no confirmation, because peers
+    hide the registration anyway once this node is gone.
+    """
     timestamp = node.store.next_timestamp(key, wall)
     if registered:
         timestamp = max(timestamp, registration_time(wall, node.run.updated, node.limits.max_future_skew))
@@ -58,13 +60,14 @@ def write_at(
     if isinstance(node.shutdown, Left):
         node.warnings.warn(WarningKind.WRITE_AFTER_LEAVE, node.now.mono)
     node.registrations.wrote(entry)
-    delivery = node.late_writes.admit(node.now.mono, node.broadcast.queued)
-    if delivery is not Delivery.UNSENT:
-        node.broadcast.add(entry, node.now.mono, Source.GOSSIP)
-    if delivery is not Delivery.CONFIRMED:
-        node.warnings.warn(WarningKind.UNACKNOWLEDGED_WRITES, node.now.mono)
-        return
-    node.pending_writes.record(entry, stakes, node.now.mono)
+    node.broadcast.add(entry, node.now.mono, Source.GOSSIP)
+    if not is_retraction:
+        node.unconfirmed.record(entry, node.now.mono)
+    if node.stop is not None:
+        node.stop.expect_more_writes()
+        if node.stop.is_late(node.now.mono):
+            return
+    node.pending_writes.record(entry, node.now.mono)
 
 
 def renew_registrations(node: State) -> None:
@@ -97,6 +100,4 @@ def _retract_registration(node: State, key: str) -> None:
     """
     held = node.store.get(key)
     is_past = held is not None and not node.store.is_ahead(held, node.now.wall)
-    write_at(
-        node, held.timestamp if held and is_past else node.now.wall, key, None, deleted=True, stakes=Stakes.CLEANUP
-    )
+    write_at(node, held.timestamp if held and is_past else node.now.wall, key, None, deleted=True, is_retraction=True)

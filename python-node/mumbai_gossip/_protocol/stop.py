@@ -1,0 +1,67 @@
+"""The policy of a clean stop: when the node leaves, and what it does with writes in the meantime.
+
+`docs/guarantees.md` describes it for users.
+"""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+
+from .._time import NEVER, Mono
+
+# For how long the handoff covers new writes. After that, a steady writer cannot prolong it.
+_WINDOW_MS = 1_000
+# The wait for confirmations that are still in flight when the handoff ends.
+_GRACE_MS = 250
+
+
+class Awaiting(Enum):
+    """What a stopping node is waiting for."""
+
+    # Entries have yet to be sent or acknowledged.
+    HANDOFF = auto()
+    # The handoff is over, but a live member may be about to confirm a write.
+    CONFIRMATION = auto()
+    # Peers have all writes, but the application may be in the middle of a batch.
+    WRITER = auto()
+    # There is no live member to wait for.
+    NOTHING = auto()
+
+
+class Stop:
+    """A stop that has been requested."""
+
+    def __init__(self, mono: Mono) -> None:
+        self._window_end = mono + _WINDOW_MS
+        self._deadline = NEVER
+        self._grace_end = NEVER
+        # Once the application has written during the stop, the node stays for the whole window.
+        self._stays_until = mono
+
+    def limit(self, deadline: Mono) -> None:
+        """Makes the node leave by `deadline`, unless it has an earlier deadline."""
+        self._deadline = min(self._deadline, deadline)
+
+    def is_late(self, written: Mono) -> bool:
+        """Returns whether a write at this time is too late for the rounds of the handoff."""
+        return written >= self._window_end
+
+    def expect_more_writes(self) -> None:
+        """Records a write during the stop."""
+        self._stays_until = self._window_end
+
+    def is_over(self, mono: Mono, awaiting: Awaiting) -> bool:
+        """Decides whether the node leaves now."""
+        if mono >= self._deadline or awaiting is Awaiting.NOTHING:
+            return True
+        if awaiting is Awaiting.HANDOFF or mono < self._stays_until:
+            return False
+        if awaiting is Awaiting.CONFIRMATION:
+            self._grace_end = min(self._grace_end, mono + _GRACE_MS)
+            return mono >= self._grace_end
+        return True
+
+    def wake(self, mono: Mono) -> Mono:
+        """Returns the next time at which `is_over` can change without any input."""
+        times = self._stays_until, self._grace_end, self._deadline
+        return min((time for time in times if time > mono), default=NEVER)
