@@ -119,11 +119,11 @@ public class MumbaiGossipProtocol implements AutoCloseable {
     }
 
     /**
-     * Waits for a peer to acknowledge recent writes, leaves the cluster, saves the state and frees the
+     * Waits for peers to confirm this node's writes, leaves the cluster, saves the state and frees the
      * port. Other threads can read and write in the meantime, but their writes are queued for the
      * next start. Does nothing if the node is not running.
      *
-     * @param timeout how long to wait for the acknowledgment. After the timeout, the node leaves
+     * @param timeout how long to wait for the confirmations. After the timeout, the node leaves
      *     anyway and logs a warning. Saving the state and flushing the log take additional time
      * @throws IllegalArgumentException if the timeout is negative
      */

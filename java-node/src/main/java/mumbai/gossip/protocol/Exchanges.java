@@ -58,6 +58,10 @@ final class Exchanges {
             onSyncRequest(message.address(), message.body());
             return;
         }
+        node.handoff()
+                .map(handoff -> handoff.comparison)
+                .filter(comparison -> comparison.member().equals(message.address()))
+                .ifPresent(comparison -> node.unconfirmed.onResponse(message.body(), comparison.asked()));
         if (hasChanges) {
             node.reachability.progressed(node.mono());
         }
@@ -68,6 +72,7 @@ final class Exchanges {
     }
 
     private void onSyncRequest(String sender, Body request) {
+        node.unconfirmed.onRequest(request, node.mono());
         if (request.prefix().isEmpty()) {
             if (node.sync.digests("").equals(request.digests())) {
                 // Equal digests prove that the sender has all of this node's writes (MGP1-REC-010).

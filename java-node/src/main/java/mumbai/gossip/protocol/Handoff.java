@@ -2,6 +2,7 @@ package mumbai.gossip.protocol;
 
 import java.util.HashSet;
 import java.util.Set;
+import org.jspecify.annotations.Nullable;
 
 /** The rounds before leaving. Each broadcasts the pending writes, then probes (MGP1-REC-010). */
 final class Handoff {
@@ -12,6 +13,13 @@ final class Handoff {
     private int roundsNeeded;
 
     private Round round = new Round.Due(Mono.ALWAYS);
+
+    /** The member whose store is being compared with ours, or null. */
+    @Nullable
+    Comparison comparison;
+
+    /** The member has answered a probe from the time {@code asked}, so its responses are to later requests. */
+    record Comparison(String member, Mono asked) {}
 
     private sealed interface Round {
         record Due(Mono at) implements Round {}
@@ -28,14 +36,14 @@ final class Handoff {
         roundsNeeded = rounds;
     }
 
-    /** Returns whether a member has yet to answer a round. */
+    /** Returns whether members have yet to answer a round that MGP1-REC-010 asks for. */
     boolean isRunning() {
         return roundsNeeded > 0;
     }
 
     /** Returns whether a round begins now. The caller then broadcasts the pending writes. */
     boolean beginRound(Mono now) {
-        boolean begins = isRunning() && round instanceof Round.Due due && now.hasReached(due.at());
+        boolean begins = round instanceof Round.Due due && now.hasReached(due.at());
         if (begins) {
             round = new Round.Broadcasting();
         }
@@ -44,7 +52,7 @@ final class Handoff {
 
     /** Returns whether a round ends now, with probes. Call it when the broadcast queue is empty. */
     boolean endRound(Mono now) {
-        boolean ends = isRunning() && round instanceof Round.Broadcasting;
+        boolean ends = round instanceof Round.Broadcasting;
         if (ends) {
             round = new Round.Due(now.plus(pause));
             probed.add(now);
@@ -52,10 +60,12 @@ final class Handoff {
         return ends;
     }
 
-    /** Records that a member has merged the entries of a GOSSIP sent at {@code probeSent}. */
-    void answered(Mono probeSent) {
-        if (probed.remove(probeSent)) {
+    /** Records the answer to a GOSSIP sent at {@code probeSent}. Returns whether it is a round's first answer. */
+    boolean answered(Mono probeSent) {
+        boolean isFirst = probed.remove(probeSent);
+        if (isFirst) {
             roundsNeeded--;
         }
+        return isFirst;
     }
 }

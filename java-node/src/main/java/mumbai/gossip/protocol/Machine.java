@@ -55,9 +55,9 @@ public final class Machine {
         this.node = new NodeState(config, Clocks.of(now), updated, !remembered.isEmpty(), seen);
         this.replica = new Replica(node);
         Exchanges exchanges = new Exchanges(node, replica);
-        this.receiver = new Receiver(node, exchanges);
         this.ticker = new Ticker(node, replica, exchanges);
         this.cleanStop = new CleanStop(node, ticker);
+        this.receiver = new Receiver(node, exchanges, cleanStop);
         if (earlier != null) {
             earlier.entries().forEach(node.store::restore);
         }
@@ -90,6 +90,7 @@ public final class Machine {
             cleanStop.beginHandoffRound();
             ticker.broadcast();
             cleanStop.endHandoffRound();
+            cleanStop.leaveIfStopped();
         }
     }
 
@@ -193,7 +194,27 @@ public final class Machine {
         node.counters.add(Reason.SENDER_UNKNOWN);
     }
 
-    /** Deletes the registrations that end with this node. This is the first step of a clean stop. */
+    /**
+     * Begins a clean stop. The node leaves once peers have its writes, and at the latest after
+     * {@code timeout} milliseconds. Keep running it until it {@linkplain #hasLeft has left}. Another
+     * call can only shorten the wait.
+     */
+    public void stop(Now now, long timeout) {
+        beginStep(now);
+        if (!cleanStop.isRequested() && !node.hasLeft()) {
+            replica.endRegistrations();
+            cleanStop.confirmEntries();
+        }
+        cleanStop.leaveWithin(timeout);
+        finishStep();
+    }
+
+    /** Returns whether the node has sent its leave message. */
+    public boolean hasLeft() {
+        return node.hasLeft();
+    }
+
+    /** Deletes the registrations that end with this node. This is the first step of {@link #stop}. */
     public void endRegistrations(Now now) {
         beginStep(now);
         if (!node.hasLeft()) {
@@ -203,7 +224,7 @@ public final class Machine {
     }
 
     /**
-     * Retransmits this node's last writes until a peer acknowledges them. Call {@link #leave} once
+     * Retransmits this node's writes until a peer has them. Call {@link #leave} once
      * {@link #hasUnsentEntries} is false.
      */
     public void confirmEntries(Now now) {
@@ -218,8 +239,8 @@ public final class Machine {
     }
 
     /**
-     * Sends the leave message to all live members, and warns if no peer has acknowledged the last
-     * writes. The node sends nothing afterwards, so later writes only change the local store.
+     * Sends the leave message to all live members, and warns about a write that no peer is known to
+     * hold. The node sends nothing afterwards, so later writes only change the local store.
      */
     public void leave(Now now) {
         beginStep(now);
@@ -234,7 +255,11 @@ public final class Machine {
         if (!node.outbox.isEmpty() || !node.events.isEmpty()) {
             return soon;
         }
-        return Math.max(soon, node.hasLeft() ? Json.MAX_INTEGER : ticker.due().millis());
+        return Math.max(
+                soon,
+                node.hasLeft()
+                        ? Json.MAX_INTEGER
+                        : ticker.due().min(cleanStop.due()).millis());
     }
 
     /** Returns the datagrams to send and the events since the last call of this method. */

@@ -25,6 +25,7 @@ final class NodeState {
     final Registrations registrations = new Registrations();
     final Broadcast broadcast;
     final PendingWrites pendingWrites = new PendingWrites();
+    final UnconfirmedWrites unconfirmed;
     final Sync sync;
     final Sender sender;
 
@@ -54,6 +55,7 @@ final class NodeState {
         this.reachability = new Reachability(config, start.mono());
         this.visible = new VisibleEntries(leases.visibleFrom(), events::add, seen);
         this.store = new Store(config, counters, visible);
+        this.unconfirmed = new UnconfirmedWrites(store);
         this.broadcast = new Broadcast(config);
         this.sync = new Sync(config, store, members, outbox);
         this.bootstrap = new Bootstrap.Loading(

@@ -21,11 +21,13 @@ import mumbai.gossip.wire.RefusedException;
 final class Receiver {
     private final NodeState node;
     private final Exchanges exchanges;
+    private final CleanStop cleanStop;
     private final Codec codec;
 
-    Receiver(NodeState node, Exchanges exchanges) {
+    Receiver(NodeState node, Exchanges exchanges, CleanStop cleanStop) {
         this.node = node;
         this.exchanges = exchanges;
+        this.cleanStop = cleanStop;
         this.codec = new Codec(node.config.cluster(), node.config.legacy(), node.store::get);
     }
 
@@ -107,8 +109,7 @@ final class Receiver {
         // A peer sends heartbeats only to its members, and only after it has merged their entries.
         if (answer.body().heartbeats() != null) {
             node.reachability.accepted(node.mono());
-            node.pendingWrites.acknowledge(probeSent.mono());
-            node.handoff().ifPresent(handoff -> handoff.answered(probeSent.mono()));
+            cleanStop.onAnswer(answer.address(), probeSent.mono());
         }
     }
 
@@ -196,6 +197,7 @@ final class Receiver {
         }
         boolean hasChanges = false;
         for (Entry entry : message.body().localData()) {
+            node.unconfirmed.received(entry);
             try {
                 Store.Merge result = node.store.merge(entry, node.wall());
                 if (result != Store.Merge.LOST) {

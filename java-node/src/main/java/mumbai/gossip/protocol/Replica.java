@@ -3,7 +3,6 @@ package mumbai.gossip.protocol;
 import com.fasterxml.jackson.databind.JsonNode;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.protocol.Broadcast.Source;
-import mumbai.gossip.protocol.PendingWrites.Stakes;
 import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.Reason;
 import mumbai.gossip.wire.RefusedException;
@@ -18,31 +17,36 @@ final class Replica {
 
     void write(String key, JsonNode value, boolean registered) throws RefusedException {
         Wall earliest = registered ? node.leases.registrationTime(node.wall()) : node.wall();
-        written(node.store.write(key, value, registered, node.wall(), earliest), Stakes.DATA);
+        written(node.store.write(key, value, registered, node.wall(), earliest));
     }
 
     void delete(String key) throws RefusedException {
         if (!node.visible.byKey().containsKey(key)) {
             throw new RefusedException(Reason.ENTRY_UNKNOWN);
         }
-        written(node.store.delete(key, node.wall()), Stakes.DATA);
+        written(node.store.delete(key, node.wall()));
     }
 
     /** Writes a future-dated entry again, dated now. It stays as it is if this node's id does not fit. */
     void rewrite(Entry entry) {
         try {
-            written(node.store.writeAgain(entry, node.wall()), Stakes.DATA);
+            written(node.store.writeAgain(entry, node.wall()));
         } catch (RefusedException e) {
             node.counters.add(e.reason());
         }
     }
 
-    private void written(Entry entry, Stakes stakes) {
+    private void written(Entry entry) {
+        node.unconfirmed.record(entry, node.mono());
+        spread(entry);
+    }
+
+    private void spread(Entry entry) {
         if (node.hasLeft()) {
             node.warnings.warn(Warning.WRITE_AFTER_LEAVE, node.mono());
         }
         node.registrations.wrote(entry);
-        node.pendingWrites.record(entry, stakes, node.mono());
+        node.pendingWrites.record(entry, node.mono());
         node.broadcast.add(entry, Source.GOSSIP, node.mono());
     }
 
@@ -93,7 +97,8 @@ final class Replica {
         }
         try {
             Wall time = node.store.isAhead(held, node.wall()) ? node.wall() : Wall.timestamp(held);
-            written(node.store.delete(key, time), Stakes.CLEANUP);
+            // This needs no confirmation, because peers hide the registration anyway once this node is gone.
+            spread(node.store.delete(key, time));
         } catch (RefusedException e) {
             node.counters.add(e.reason());
         }

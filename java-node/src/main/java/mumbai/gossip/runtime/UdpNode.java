@@ -94,8 +94,6 @@ public final class UdpNode {
     private volatile boolean leaves = true;
     /** When the node leaves, even if its writes are unacknowledged. */
     private volatile long leavesBy = Long.MAX_VALUE;
-    /** Whether the node's thread has begun to hand off the last writes. */
-    private boolean isHandingOff;
     /** Whether the machine was loaded after the last step. */
     private boolean wasLoaded;
     /** What ended the node; null unless it has failed. */
@@ -293,7 +291,7 @@ public final class UdpNode {
 
     /**
      * Makes the node stop, without waiting. If {@code leave} is true, the node first waits up to
-     * {@code timeout} for a peer to acknowledge its last writes, and then leaves the cluster. A later
+     * {@code timeout} for peers to confirm its writes, and then leaves the cluster. A later
      * request can shorten a stop, but cannot extend it.
      */
     public synchronized void requestStop(boolean leave, Duration timeout) {
@@ -359,21 +357,16 @@ public final class UdpNode {
         }
     }
 
-    /** Whether the loop ends. A node that leaves sends its last entries before. */
+    /** Passes a stop request on to the machine, and returns whether the node's thread can exit. */
     private boolean isDone() {
         // A request that arrives during this method must not skip the leave message.
         boolean isStopping = stopping;
         if (isStopping && leaves) {
-            if (!isHandingOff) {
-                isHandingOff = true;
-                underLock(() -> machine.endRegistrations(now()));
-                underLock(() -> machine.confirmEntries(now()));
-            }
-            boolean hasUnsentEntries = call((node, now) -> node.hasUnsentEntries());
-            if (hasUnsentEntries && now().mono() < leavesBy) {
-                return false;
-            }
-            underLock(() -> machine.leave(now()));
+            underLock(() -> {
+                Now now = now();
+                machine.stop(now, leavesBy - now.mono());
+            });
+            return call((node, now) -> node.hasLeft());
         }
         return isStopping;
     }
@@ -402,8 +395,7 @@ public final class UdpNode {
     }
 
     private void step() throws IOException {
-        long wake = Math.min(due, leavesBy);
-        selector.select(Math.max(1, wake - now().mono()));
+        selector.select(Math.max(1, due - now().mono()));
         selector.selectedKeys().clear();
         for (int i = 0; i < BATCH && receive() && now().mono() < due; i++) {
             // A tick that waited for a slow batch would mark silent members too late.

@@ -1,10 +1,15 @@
 package mumbai.gossip.protocol;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.util.HashSet;
+import java.util.HexFormat;
 import java.util.List;
+import java.util.Set;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.protocol.Simulation.Node;
+import mumbai.gossip.wire.RefusedException;
 import org.junit.jupiter.api.Test;
 
 /** A clean stop (chapter 16), in virtual time. */
@@ -114,6 +119,89 @@ class CleanStopTest {
         nodes.get(0).stop();
         network.run(50);
         assertEquals(List.of(), warningsDuring(last::stop, last));
+    }
+
+    /** Whether a stop warned, and how many of the node's entries no peer holds. */
+    private record Outcome(boolean warns, int lost) {}
+
+    private Outcome stopFirst(List<Node> nodes) {
+        boolean warns = !warningsDuring(nodes.get(0)::stop, nodes.get(0)).isEmpty();
+        network.run(50);
+        Set<String> lost = new HashSet<>(nodes.get(0).machine.visibleEntries().keySet());
+        nodes.subList(1, nodes.size())
+                .forEach(peer -> lost.removeAll(peer.machine.visibleEntries().keySet()));
+        return new Outcome(warns, lost.size());
+    }
+
+    /** Writes keys whose values have {@code size} random bytes in hex. */
+    private void write(Node node, int count, int size) throws RefusedException {
+        byte[] value = new byte[size];
+        for (int i = 0; i < count; i++) {
+            network.random.nextBytes(value);
+            node.write("k" + i, HexFormat.of().formatHex(value));
+        }
+    }
+
+    /** Replaces the running nodes with a new cluster. */
+    private List<Node> replaced(int count) {
+        network.nodes.values().forEach(Node::kill);
+        network.loss = 0;
+        network.run(50);
+        return joined(count);
+    }
+
+    @Test
+    void aStopWithPacketLossDeliversEveryWriteAndDoesNotWarn() throws RefusedException {
+        for (double loss : List.of(0.05, 0.2)) {
+            for (int size : List.of(2, 3)) {
+                List<Node> nodes = replaced(size);
+                network.loss = loss;
+                write(nodes.get(0), 3_000, 10);
+                network.run(500);
+                assertEquals(new Outcome(false, 0), stopFirst(nodes), size + " nodes, loss " + loss);
+            }
+        }
+    }
+
+    @Test
+    void aStopThatLosesAWriteAlwaysWarns() throws RefusedException {
+        int losses = 0;
+        for (int i = 0; i < 60; i++) {
+            List<Node> nodes = replaced(2);
+            network.loss = List.of(0.3, 0.5, 0.7).get(i % 3);
+            write(nodes.get(0), List.of(1, 8, 30, 200).get(i % 4), 250);
+            Outcome outcome = stopFirst(nodes);
+            assertTrue(outcome.warns() || outcome.lost() == 0, "stop " + i + ": " + outcome);
+            losses += Math.min(1, outcome.lost());
+        }
+        assertTrue(losses > 5, "only " + losses + " stops lost a write");
+    }
+
+    @Test
+    void aStopDeliversAllWritesFromAPartition() throws RefusedException {
+        List<Node> nodes = joined(2);
+        network.loss = 1;
+        write(nodes.get(0), 3_000, 10);
+        network.run(2_000);
+        network.loss = 0;
+        assertEquals(new Outcome(false, 0), stopFirst(nodes));
+    }
+
+    @Test
+    void writesThatABusyPeerHasFetchedBySyncCauseNoWarning() throws RefusedException {
+        List<Node> nodes = joined(2);
+        network.loss = 1;
+        write(nodes.get(0), 2_000, 10);
+        network.run(4_000);
+        network.loss = 0;
+        // A write is always in flight, so the two stores are never equal.
+        for (int i = 0; i < 4_000; i++) {
+            int value = i;
+            network.at(network.now() + 5L * i, () -> nodes.get(1).write("counter", value));
+        }
+        network.run(20_000);
+        network.loss = 1;
+        assertEquals(new Outcome(false, 0), stopFirst(nodes));
     }
 
     @Test

@@ -2,6 +2,7 @@ package mumbai.gossip.protocol;
 
 import com.fasterxml.jackson.databind.node.IntNode;
 import com.fasterxml.jackson.databind.node.JsonNodeFactory;
+import com.fasterxml.jackson.databind.node.TextNode;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.EnumMap;
@@ -86,6 +87,11 @@ final class Simulation {
             write(key, value, false);
         }
 
+        void write(String key, String value) throws RefusedException {
+            machine.write(time(), key, new TextNode(value), false);
+            finish();
+        }
+
         void register(String key, int value) {
             write(key, value, true);
         }
@@ -135,11 +141,10 @@ final class Simulation {
         /** Stops as the runtime does, and returns how long the node waited. */
         long stop() {
             long begin = now;
-            machine.endRegistrations(time());
-            machine.confirmEntries(time());
+            machine.stop(time(), 5_000);
             finish();
-            until(() -> !machine.hasUnsentEntries(), 5_000);
-            leave();
+            until(machine::hasLeft, 5_000);
+            up = false;
             return now - begin;
         }
 
