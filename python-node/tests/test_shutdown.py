@@ -188,13 +188,26 @@ class WritesDuringAStop(unittest.TestCase):
         self.cluster.write(0, "during")
         self.assertEqual(stop(self.cluster, 0), 1_000)
 
-    def test_steady_writes_reach_a_peer_without_using_up_the_wait(self) -> None:
+    def write_every(self, pause: int, count: int) -> int:
+        """Writes until the node has left, at most `count` times. Returns how long that took."""
         began = self.cluster.mono
-        while not self.cluster[0].has_left:
-            self.cluster.write(0, f"k{self.cluster.mono}")
-            self.cluster.run(10)
-        self.assertLess(self.cluster.mono - began, 2_500)
-        self.assertEqual(outcome(self.cluster)[1], 0)
+        for number in range(count):
+            self.cluster.write(0, f"k{number}")
+            self.cluster.run(pause, until=lambda: self.cluster[0].has_left)
+            if self.cluster[0].has_left:
+                break
+        return self.cluster.mono - began
+
+    def test_a_slow_batch_is_delivered(self) -> None:
+        self.assertEqual(self.write_every(10, 400), 4_000)
+        self.assertEqual(outcome(self.cluster), (False, 0))
+
+    def test_an_endless_batch_does_not_extend_the_timeout(self) -> None:
+        self.assertEqual(self.write_every(10, 1_000), 5_000)
+
+    def test_a_writer_that_pauses_does_not_use_up_the_wait(self) -> None:
+        self.assertLess(self.write_every(500, 20), 2_500)
+        self.assertEqual(outcome(self.cluster), (False, 0))
 
     def test_a_large_batch_is_delivered(self) -> None:
         write(self.cluster, "during", 3_000, 150)

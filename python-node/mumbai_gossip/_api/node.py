@@ -307,8 +307,7 @@ class ProductionGossipProtocol:
         """Leaves the cluster, closes the port and ends all subscriptions.
 
         Does nothing if the node is not running. Other threads can use the node while it is stopping.
-        Their writes are sent for as long as there is time, but a steady writer cannot keep the node
-        from leaving.
+        The node stays while they keep writing, until the timeout.
         Listeners get up to one more second to handle their remaining events.
 
         Do not call this from a signal handler, which may have interrupted a call to this node.

@@ -9,8 +9,10 @@ from enum import Enum, auto
 
 from .._time import NEVER, Mono
 
-# For how long the handoff covers new writes. After that, a steady writer cannot prolong it.
+# A write to a stopped node raises no error, so the node stays for a writer that is in the middle of a batch.
+# It stays for this long after the stop began, and until the writer has paused for `_PAUSE_MS`.
 _WINDOW_MS = 1_000
+_PAUSE_MS = 250
 # The wait for confirmations that are still in flight when the handoff ends.
 _GRACE_MS = 250
 
@@ -35,20 +37,15 @@ class Stop:
         self._window_end = mono + _WINDOW_MS
         self._deadline = NEVER
         self._grace_end = NEVER
-        # Once the application has written during the stop, the node stays for the whole window.
         self._stays_until = mono
 
     def limit(self, deadline: Mono) -> None:
         """Makes the node leave by `deadline`, unless it has an earlier deadline."""
         self._deadline = min(self._deadline, deadline)
 
-    def is_late(self, written: Mono) -> bool:
-        """Returns whether a write at this time is too late for the rounds of the handoff."""
-        return written >= self._window_end
-
-    def expect_more_writes(self) -> None:
+    def expect_more_writes(self, mono: Mono) -> None:
         """Records a write during the stop."""
-        self._stays_until = self._window_end
+        self._stays_until = max(self._window_end, mono + _PAUSE_MS)
 
     def is_over(self, mono: Mono, awaiting: Awaiting) -> bool:
         """Decides whether the node leaves now."""

@@ -62,15 +62,8 @@ def _needs_round(node: State) -> bool:
 
 
 def _has_missing_writes(node: State) -> bool:
-    """Returns whether there is evidence of packet loss: peers send writes back, but have not sent back all.
-
-    A late write gets some time first, because a steady writer always has a write in flight.
-    """
-    overdue = node.now.mono - node.half_interval
-    return node.unconfirmed.are_relayed and any(
-        written <= overdue or node.stop is None or not node.stop.is_late(written)
-        for _, written, _ in node.unconfirmed.held()
-    )
+    """Returns whether there is evidence of packet loss: peers send writes back, but have not sent back all."""
+    return node.unconfirmed.are_relayed and _may_lose_writes(node)
 
 
 def begin_handoff_round(node: State) -> None:

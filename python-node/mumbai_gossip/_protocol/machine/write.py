@@ -64,9 +64,7 @@ def write_at(
     if not is_retraction:
         node.unconfirmed.record(entry, node.now.mono)
     if node.stop is not None:
-        node.stop.expect_more_writes()
-        if node.stop.is_late(node.now.mono):
-            return
+        node.stop.expect_more_writes(node.now.mono)
     node.pending_writes.record(entry, node.now.mono)
 
 
