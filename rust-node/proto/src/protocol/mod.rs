@@ -8,6 +8,7 @@ mod broadcast;
 mod candidates;
 mod clock_repair;
 mod handoff;
+mod key_cache;
 mod leases;
 mod lifecycle;
 mod machine;

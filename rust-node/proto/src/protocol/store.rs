@@ -6,6 +6,7 @@ use core::cmp::Ordering;
 
 use sha2::{Digest, Sha256};
 
+use super::key_cache::KeyCache;
 use super::parameters::{Parameters, count};
 use super::time::{Millis, Wall};
 use super::visible::VisibleEntries;
@@ -15,10 +16,6 @@ use crate::wire::{Digests, Entry, Reason};
 
 /// The SHA-256 of a key.
 pub(super) type Path = [u8; 32];
-
-pub(super) fn path(key: &str) -> Path {
-    Sha256::digest(key).into()
-}
 
 #[derive(Debug)]
 struct Held {
@@ -51,6 +48,7 @@ pub(super) enum Merged {
 #[derive(Debug)]
 pub(super) struct Store {
     held: BTreeMap<Path, Held>,
+    cache: KeyCache,
     pub(super) visible: VisibleEntries,
     /// Grows whenever an entry other than a registration changes.
     pub(super) revision: u64,
@@ -72,6 +70,7 @@ impl Store {
     pub(super) fn new(p: &Parameters, own_id: &str) -> Self {
         Self {
             held: BTreeMap::new(),
+            cache: KeyCache::new(),
             visible: VisibleEntries::new(own_id),
             revision: 0,
             latest: Wall::MIN,
@@ -103,7 +102,17 @@ impl Store {
 
     pub(super) fn get(&self, key: &str) -> Option<&Arc<Entry>> {
         // Most keys are visible, and finding them by name is faster than hashing them.
-        self.visible.get(key).or_else(|| self.held.get(&path(key)).map(|held| &held.entry))
+        let by_name = self.get_recent(key).or_else(|| self.visible.get(key));
+        by_name.or_else(|| self.held.get(&self.path(key)).map(|held| &held.entry))
+    }
+
+    /// Like [`get`](Self::get), but faster, and can miss an entry that was not stored recently.
+    pub(super) fn get_recent(&self, key: &str) -> Option<&Arc<Entry>> {
+        self.cache.get(key).map(|(entry, _)| entry)
+    }
+
+    pub(super) fn path(&self, key: &str) -> Path {
+        self.cache.get(key).map_or_else(|| Sha256::digest(key).into(), |(_, path)| *path)
     }
 
     /// Whether a newer entry has replaced this one. A tombstone that was dropped from a full list
@@ -152,7 +161,7 @@ impl Store {
         if !newer {
             return Ok(Merged::Old);
         }
-        let path = path(&entry.key);
+        let path = self.path(&entry.key);
         self.insert(path, Arc::clone(entry), events);
         if entry.deleted && !self.held.contains_key(&path) {
             return Ok(Merged::Evicted);
@@ -182,7 +191,7 @@ impl Store {
         wall: Wall,
         events: &mut Vec<Event>,
     ) -> Result<Arc<Entry>, Reason> {
-        let path = path(&entry.key);
+        let path = self.path(&entry.key);
         let held = self.held.get(&path).map(|held| &held.entry);
         let present = held.is_some_and(|held| !held.deleted);
         if let Some(held) = held.filter(|held| !self.is_future(Wall(held.timestamp), wall)) {
@@ -201,12 +210,12 @@ impl Store {
     /// Restores an entry from a previous run. It is kept even if it is future-dated, because this
     /// host's clock may be wrong.
     pub(super) fn restore(&mut self, entry: &Arc<Entry>, events: &mut Vec<Event>) {
-        self.insert(path(&entry.key), Arc::clone(entry), events);
+        self.insert(self.path(&entry.key), Arc::clone(entry), events);
     }
 
     /// Drops an entry without a tombstone.
     pub(super) fn forget(&mut self, key: &str, events: &mut Vec<Event>) {
-        self.remove(path(key), events);
+        self.remove(self.path(key), events);
     }
 
     /// Drops old tombstones and registrations (MGP1-STO-010).
@@ -262,6 +271,7 @@ impl Store {
         let block = &mut self.blocks[usize::from(path[0])];
         block.entries += 1;
         block.digest ^= digest;
+        self.cache.insert(Arc::clone(&entry), path);
         self.held.insert(path, Held { entry, digest, size });
         // MGP1-STO-013. Of tombstones with one timestamp, the lowest path goes first (MGP1-REC-004).
         if self.tombstones.len() > self.max_tombstones
@@ -278,6 +288,7 @@ impl Store {
 
     fn take(&mut self, path: Path) -> Option<Arc<Entry>> {
         let Held { entry, digest, .. } = self.held.remove(&path)?;
+        self.cache.remove(&entry.key);
         if entry.deleted || entry.registered {
             self.by_age(entry.deleted).remove(&(Wall(entry.timestamp), path));
             self.journal.iter_mut().for_each(|journal| journal.push((Arc::clone(&entry), false)));
@@ -388,6 +399,16 @@ mod tests {
         assert_eq!(store.iter().count(), 2);
         store.expire(Wall(DAY + 2), &mut Vec::new());
         assert!(store.get("gone").is_none() && store.get("kept").is_some());
+    }
+
+    #[test]
+    fn a_key_has_its_last_entry_even_if_the_store_is_larger_than_its_cache() {
+        let keys = || (0..3_000).map(|n| format!("k{n}"));
+        let mut store = store_with(keys().map(|key| entry(&key, 1, "own")));
+        keys().for_each(|key| assert!(merge(&mut store, &entry(&key, 2, "own"), 2).is_ok()));
+        keys().step_by(2).for_each(|key| store.forget(&key, &mut Vec::new()));
+        let timestamps = keys().map(|key| store.get(&key).map(|entry| entry.timestamp));
+        assert!(timestamps.eq([None, Some(2)].repeat(1_500)));
     }
 
     #[test]

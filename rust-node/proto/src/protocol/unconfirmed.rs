@@ -8,7 +8,7 @@
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 
-use super::store::{Path, Store, path};
+use super::store::{Path, Store};
 use super::time::Mono;
 use crate::prelude::*;
 use crate::wire::{Data, Digests, Entry};
@@ -42,7 +42,7 @@ impl UnconfirmedWrites {
             self.writes.retain(|_, write| store.holds(&write.entry));
             self.purge_at = MIN_PURGE.max(2 * self.writes.len());
         }
-        self.writes.insert(path(&entry.key), Write { entry, written: now });
+        self.writes.insert(store.path(&entry.key), Write { entry, written: now });
     }
 
     /// Whether peers relay this node's writes, so that it is worth waiting for confirmations.
@@ -50,9 +50,9 @@ impl UnconfirmedWrites {
         self.relayed > MIN_RELAYED
     }
 
-    pub(super) fn contains(&self, entry: &Entry) -> bool {
+    pub(super) fn contains(&self, entry: &Entry, store: &Store) -> bool {
         !self.writes.is_empty()
-            && self.writes.get(&path(&entry.key)).is_some_and(|write| *write.entry == *entry)
+            && self.writes.get(&store.path(&entry.key)).is_some_and(|write| *write.entry == *entry)
     }
 
     /// The writes that the store still holds, with the time of each.
@@ -62,9 +62,9 @@ impl UnconfirmedWrites {
     }
 
     /// Confirms a write that a peer has sent back.
-    pub(super) fn received(&mut self, entry: &Entry) {
-        if self.contains(entry) {
-            self.writes.remove(&path(&entry.key));
+    pub(super) fn received(&mut self, entry: &Entry, store: &Store) {
+        if self.contains(entry, store) {
+            self.writes.remove(&store.path(&entry.key));
             self.relayed = self.relayed.saturating_add(1);
         }
     }
@@ -91,10 +91,10 @@ impl UnconfirmedWrites {
         let more = response.more.as_deref().unwrap_or_default();
         let mut is_equal = b"0123456789abcdef".map(char::from).map(|digit| {
             let mut below = store.entries_below(&format!("{prefix}{digit}"));
-            !more.contains(digit) && below.any(|entry| !self.contains(&entry))
+            !more.contains(digit) && below.any(|entry| !self.contains(&entry, store))
         });
         for entry in response.local_data.iter().flatten() {
-            if let Some(digit) = next_digit(&path(&entry.key), prefix) {
+            if let Some(digit) = next_digit(&store.path(&entry.key), prefix) {
                 is_equal[digit] = false;
             }
         }
@@ -142,8 +142,8 @@ mod tests {
     #[test]
     fn only_the_same_version_of_a_key_confirms_a_write() {
         let (store, mut unconfirmed) = written();
-        unconfirmed.received(&entry("a", 0, "own"));
-        unconfirmed.received(&entry("b", 1, "own"));
+        unconfirmed.received(&entry("a", 0, "own"), &store);
+        unconfirmed.received(&entry("b", 1, "own"), &store);
         assert_eq!(keys(&unconfirmed, &store), ["a"]);
     }
 

@@ -56,7 +56,7 @@ impl Machine {
             DecodeOptions { cluster: Some(&self.config.cluster), legacy: self.config.legacy };
         let (frame, key) = self.decrypt(datagram)?;
         let (Decoded { message, mut skipped }, extensions) =
-            wire::decode_extended(&frame, options, &|key| self.store.visible.get(key))?;
+            wire::decode_extended(&frame, options, &|key| self.store.get_recent(key))?;
         match message.dialect {
             None => self.accept(&message, extensions, from, &mut skipped)?,
             Some(dialect) => self.accept_legacy(&message, dialect, from, &mut skipped),
@@ -262,7 +262,7 @@ impl Machine {
         let mut found_new = false;
         for entry in m.data.local_data.iter().flatten() {
             if entry.source_node == self.config.node_id {
-                self.unconfirmed.received(entry);
+                self.unconfirmed.received(entry, &self.store);
             }
             match self.store.merge(entry, self.now.wall, &mut self.counters, &mut self.events) {
                 Ok(Merged::Old) => {}

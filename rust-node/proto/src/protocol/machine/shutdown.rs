@@ -264,7 +264,7 @@ impl Machine {
         let is_due = self.shutdown.has_unfinished_handoff();
         let last = self.pending_writes.entries().filter(|entry| is_due && self.store.holds(entry));
         let (open, confirmed): (Vec<_>, Vec<_>) =
-            last.partition(|it| self.unconfirmed.contains(it));
+            last.partition(|it| self.unconfirmed.contains(it, &self.store));
         let older = self.unconfirmed.held(&self.store).map(|(entry, _)| entry);
         self.broadcasts.not_waiting(open.into_iter().chain(older).chain(confirmed))
     }
