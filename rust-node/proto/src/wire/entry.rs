@@ -1,12 +1,10 @@
 //! Entries of the store (chapter 6).
 
-use alloc::sync::Arc;
-
 use sha2::{Digest, Sha256};
 
 use super::canonical_json::CanonicalJson;
 use super::constants::{LEVELS_AROUND_VALUE, MAX_DEPTH, MAX_ENTRY, MAX_INTEGER, MAX_KEY};
-use super::jcs::{write_integer, write_json, write_string};
+use super::jcs::{write_integer, write_string};
 use super::json::{Json, member, optional, parse_value};
 use super::names::is_node_id;
 use super::reason::Reason;
@@ -34,75 +32,25 @@ pub struct Entry {
     pub registered: bool,
 }
 
-/// The fields of `localData[key]`, borrowed from the message.
-struct Item<'a> {
-    value: &'a Json<'a>,
-    timestamp: u64,
-    source_node: &'a str,
-    deleted: bool,
-    registered: bool,
-}
-
-impl<'a> Item<'a> {
-    /// Returns `None` for a wrong shape.
-    fn read(item: &'a Json<'a>) -> Option<Self> {
-        let members = item.as_object()?;
-        let flag = |name| match optional(members, name) {
-            None => Some(false),
-            Some(Json::Bool(flag)) => Some(*flag),
-            Some(_) => None,
-        };
-        Some(Self {
-            value: member(members, "value").unwrap_or(&Json::Null),
-            timestamp: member(members, "timestamp")?.as_integer()?,
-            source_node: member(members, "sourceNode")?.as_str()?,
-            deleted: flag("deleted")?,
-            registered: flag("registered")?,
-        })
-    }
-
-    fn to_entry(&self, key: &str) -> Entry {
-        Entry {
-            key: key.to_owned(),
-            value: CanonicalJson::from_json(self.value),
-            timestamp: self.timestamp,
-            source_node: self.source_node.to_owned(),
-            deleted: self.deleted,
-            registered: self.registered,
-        }
-    }
-
-    /// Whether the entry of the same key has exactly these fields.
-    fn matches(&self, entry: &Entry) -> bool {
-        let has_value = || {
-            let mut value = String::with_capacity(entry.value.as_str().len());
-            write_json(&mut value, self.value);
-            value == entry.value.as_str()
-        };
-        (self.timestamp, self.source_node, self.deleted, self.registered)
-            == (entry.timestamp, &entry.source_node, entry.deleted, entry.registered)
-            && has_value()
-    }
-}
-
 impl Entry {
     /// Reads `localData[key]`.
-    fn read(key: &str, item: &Json<'_>) -> Result<Self, Reason> {
-        Self::checked(key, || Some(Item::read(item)?.to_entry(key)))
-    }
-
-    /// Reads `localData[key]`, but returns the entry that is `held` for the key if the two are equal.
-    /// Every member relays a new entry, so most received entries are duplicates.
-    pub(super) fn read_or_share(
-        key: &str,
-        item: &Json<'_>,
-        held: Option<&Arc<Self>>,
-    ) -> Result<Arc<Self>, Reason> {
-        match held.filter(|held| Item::read(item).is_some_and(|item| item.matches(held))) {
-            // An entry from a snapshot has not been checked.
-            Some(held) if held.check().is_ok() => Ok(Arc::clone(held)),
-            _ => Self::read(key, item).map(Arc::new),
-        }
+    pub(super) fn read(key: &str, item: &Json<'_>) -> Result<Self, Reason> {
+        Self::checked(key, || {
+            let members = item.as_object()?;
+            let flag = |name| match optional(members, name) {
+                None => Some(false),
+                Some(Json::Bool(flag)) => Some(*flag),
+                Some(_) => None,
+            };
+            Some(Self {
+                key: key.to_owned(),
+                timestamp: member(members, "timestamp")?.as_integer()?,
+                source_node: member(members, "sourceNode")?.as_str()?.to_owned(),
+                deleted: flag("deleted")?,
+                registered: flag("registered")?,
+                value: CanonicalJson::from_json(member(members, "value").unwrap_or(&Json::Null)),
+            })
+        })
     }
 
     /// Reads a key and its item in a file, both as JSON, as if they came in a message.
@@ -190,49 +138,5 @@ impl Entry {
         out.push_str(r#","value":"#);
         out.push_str(self.value.as_str());
         out.push('}');
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn read(item: &str, held: Option<&Arc<Entry>>) -> Result<Arc<Entry>, Reason> {
-        Entry::read_or_share("k", &parse_value(item, MAX_DEPTH).unwrap(), held)
-    }
-
-    const HELD: &str = r#"{"sourceNode":"a","timestamp":1,"value":null}"#;
-
-    #[test]
-    fn a_duplicate_shares_the_held_entry_however_it_is_written() {
-        let held = read(HELD, None).unwrap();
-        for item in [HELD, r#"{"timestamp":1,"deleted":false,"x":1,"sourceNode":"\u0061"}"#] {
-            assert!(Arc::ptr_eq(&read(item, Some(&held)).unwrap(), &held), "{item}");
-        }
-    }
-
-    #[test]
-    fn any_other_item_is_read_as_if_nothing_were_held() {
-        let held = read(HELD, None).unwrap();
-        for (old, new) in [
-            (r#""a""#, r#""b""#),
-            (":1", ":2"),
-            (":1", ":1.0"),
-            ("null", r#""null""#),
-            ("null", r#"null,"deleted":true"#),
-            ("null", r#"null,"deleted":0"#),
-            ("null", r#"null,"registered":true"#),
-        ] {
-            let item = HELD.replace(old, new);
-            assert_eq!(read(&item, Some(&held)), read(&item, None), "{item}");
-        }
-    }
-
-    #[test]
-    fn an_invalid_item_is_skipped_even_if_it_is_held() {
-        let invalid =
-            Entry { source_node: "?".to_owned(), ..Entry::read_text("\"k\"", HELD).unwrap() };
-        let item = HELD.replace(r#""a""#, r#""?""#);
-        assert_eq!(read(&item, Some(&Arc::new(invalid))), Err(Reason::EntryShape));
     }
 }

@@ -7,24 +7,20 @@
 use core::net::SocketAddr;
 
 use super::address::is_usable;
+use super::cursor::Cursor;
 use super::message::Heartbeats;
 use crate::prelude::*;
 
 /// Returns the heartbeats of a text, sorted by address, and the text with an empty object in their
 /// place. Returns `None` if the general reader has to read the whole text.
 pub(super) fn extract(text: &[u8]) -> Option<(Heartbeats, Vec<u8>)> {
-    let mut cursor = Cursor(text);
-    cursor.skip(br#"{"address":"#)?;
-    cursor.skip_plain_string()?;
-    if cursor.skip(br#","cluster":"#).is_some() {
-        cursor.skip_plain_string()?;
-    }
-    cursor.skip(br#","data":{"heartbeats":{"#)?;
+    let mut cursor = Cursor::at_data(text)?;
+    cursor.skip(br#""heartbeats":{"#)?;
     let before = &text[..text.len() - cursor.0.len()];
 
-    let mut found = vec![cursor.heartbeat()?];
+    let mut found = vec![heartbeat(&mut cursor)?];
     while cursor.skip(b",").is_some() {
-        found.push(cursor.heartbeat()?);
+        found.push(heartbeat(&mut cursor)?);
     }
     found.sort_unstable_by_key(|heartbeat| heartbeat.address);
     let is_unique = found.windows(2).all(|pair| pair[0].address != pair[1].address);
@@ -48,48 +44,17 @@ impl Packed {
     }
 }
 
-/// The text that has not been read yet. Each method returns `None` if something else comes next.
-struct Cursor<'a>(&'a [u8]);
-
-impl Cursor<'_> {
-    fn skip<const N: usize>(&mut self, expected: &[u8; N]) -> Option<()> {
-        self.0 = self.0.strip_prefix(expected)?;
-        Some(())
+/// Reads `"a.b.c.d:port":age`.
+fn heartbeat(cursor: &mut Cursor<'_>) -> Option<Packed> {
+    cursor.skip(b"\"")?;
+    let mut address = 0;
+    for separator in [b".", b".", b".", b":"] {
+        address = address << 8 | u64::from(cursor.number::<u8>()?);
+        cursor.skip(separator)?;
     }
-
-    /// Skips a string without escapes.
-    fn skip_plain_string(&mut self) -> Option<()> {
-        self.skip(b"\"")?;
-        let length = self.0.iter().position(|byte| matches!(byte, b'"' | b'\\'))?;
-        self.0 = &self.0[length..];
-        self.skip(b"\"")
-    }
-
-    /// Reads `"a.b.c.d:port":age`.
-    fn heartbeat(&mut self) -> Option<Packed> {
-        self.skip(b"\"")?;
-        let mut address = 0;
-        for separator in [b".", b".", b".", b":"] {
-            address = address << 8 | u64::from(u8::try_from(self.number()?).ok()?);
-            self.skip(separator)?;
-        }
-        address = address << 16 | u64::from(self.number()?);
-        self.skip(b"\":")?;
-        Some(Packed { address, age: self.number()? })
-    }
-
-    /// Reads a decimal number without leading zeros.
-    fn number(&mut self) -> Option<u16> {
-        let length = self.0.iter().take_while(|byte| byte.is_ascii_digit()).count();
-        let (digits, rest) = self.0.split_at(length);
-        self.0 = rest;
-        if matches!(digits, [] | [b'0', _, ..]) {
-            return None;
-        }
-        let append =
-            |value: u16, digit: &u8| value.checked_mul(10)?.checked_add((digit - b'0').into());
-        digits.iter().try_fold(0, append)
-    }
+    address = address << 16 | u64::from(cursor.number::<u16>()?);
+    cursor.skip(b"\":")?;
+    Some(Packed { address, age: cursor.number()? })
 }
 
 #[cfg(test)]

@@ -18,6 +18,8 @@
 pub(crate) mod address;
 mod canonical_json;
 pub(crate) mod constants;
+mod cursor;
+mod entries;
 mod entry;
 mod frame;
 mod heartbeats;
@@ -81,7 +83,7 @@ pub struct TooLarge {
 /// Returns the first reason to reject the datagram, in the order of [chapter
 /// 10](crate#specification).
 pub fn decode(datagram: &[u8], accept: DecodeOptions<'_>) -> Result<Decoded, Reason> {
-    frame::with_text(datagram, |text| read::message(&json::parse(text)?, accept, &|_| None))
+    frame::with_text(datagram, |text| read::message(&json::parse(text)?, accept))
 }
 
 /// Decodes a datagram, including the envelope fields of later profiles. Unlike [`decode`], it
@@ -89,11 +91,26 @@ pub fn decode(datagram: &[u8], accept: DecodeOptions<'_>) -> Result<Decoded, Rea
 pub(crate) fn decode_extended(
     datagram: &[u8],
     accept: DecodeOptions<'_>,
-    held: read::Held<'_>,
+    held: entries::Held<'_>,
 ) -> Result<(Decoded, Extensions), Reason> {
-    let read = |text: &[u8]| -> Result<_, Reason> {
+    let read_all = |text: &[u8]| -> Result<_, Reason> {
         let top = json::parse(text)?;
-        Ok((read::message(&top, accept, held)?, read::extensions(&top)))
+        Ok((read::message(&top, accept)?, read::extensions(&top)))
+    };
+    let read = |text: &[u8]| {
+        let Some((extracted, rest)) = entries::extract(text, held) else {
+            return read_all(text);
+        };
+        match read_all(&rest) {
+            Ok((mut decoded, extensions)) if decoded.message.dialect.is_none() => {
+                // Messages of other types ignore the field.
+                if let Some(entries) = &mut decoded.message.data.local_data {
+                    *entries = extracted;
+                }
+                Ok((decoded, extensions))
+            }
+            _ => read_all(text),
+        }
     };
     frame::with_text(datagram, |text| {
         let Some((extracted, rest)) = heartbeats::extract(text) else {

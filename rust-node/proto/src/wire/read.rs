@@ -26,14 +26,7 @@ pub struct DecodeOptions<'a> {
     pub legacy: bool,
 }
 
-/// Finds the entry that the receiver already holds for a key, so that a duplicate can share it.
-pub(crate) type Held<'a> = &'a dyn Fn(&str) -> Option<&'a Arc<Entry>>;
-
-pub(super) fn message(
-    top: &Members<'_>,
-    accept: DecodeOptions<'_>,
-    held: Held<'_>,
-) -> Result<Decoded, Reason> {
+pub(super) fn message(top: &Members<'_>, accept: DecodeOptions<'_>) -> Result<Decoded, Reason> {
     match member(top, "protocolVersion") {
         Some(Json::Natural(1)) => {}
         None if accept.legacy => return legacy::message(top),
@@ -61,7 +54,7 @@ pub(super) fn message(
         address,
         updated,
         timestamp,
-        data: data(kind, members, held, &mut skipped)?,
+        data: data(kind, members, &mut skipped)?,
     };
     Ok(Decoded { message, skipped })
 }
@@ -81,12 +74,7 @@ pub(super) fn extensions(top: &Members<'_>) -> Extensions {
     Extensions { run, lease, leases: leases.collect() }
 }
 
-fn data(
-    kind: Type,
-    data: &Members<'_>,
-    held: Held<'_>,
-    skipped: &mut Vec<Skipped>,
-) -> Result<Data, Reason> {
+fn data(kind: Type, data: &Members<'_>, skipped: &mut Vec<Skipped>) -> Result<Data, Reason> {
     let mut read = Data::default();
     // A SYNC with digests is a request and has no members of a response.
     let request = kind == Type::Sync && optional(data, "digests").is_some();
@@ -126,7 +114,7 @@ fn data(
         let more = more.filter(|digits| is_hex(digits)).ok_or(Reason::BodyMore)?;
         read.more = Some(more.to_owned());
     }
-    let entry = |key: &str, item: &Json<'_>| Entry::read_or_share(key, item, held(key));
+    let entry = |key: &str, item: &Json<'_>| Entry::read(key, item).map(Arc::new);
     read.local_data = entries.map(|entries| local_data(entries, skipped, entry));
     read.heartbeats = beats.map(|beats| heartbeats(beats, skipped));
     // Only in a PONG does it matter whether these are absent or empty.
