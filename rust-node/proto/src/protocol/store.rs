@@ -259,7 +259,9 @@ impl Store {
     }
 
     fn insert(&mut self, path: Path, entry: Arc<Entry>, events: &mut Vec<Event>) {
-        let before = self.take(path);
+        let (digest, size) = entry.digest_and_size();
+        let replaced = self.held.insert(path, Held { entry: Arc::clone(&entry), digest, size });
+        let before = replaced.map(|replaced| self.uncount(path, replaced));
         self.visible.replace(before.as_deref(), Some(&entry), events);
         self.revision += u64::from(!entry.registered);
         if entry.deleted || entry.registered {
@@ -267,12 +269,10 @@ impl Store {
             self.journal.iter_mut().for_each(|journal| journal.push((Arc::clone(&entry), true)));
         }
         self.latest = self.latest.max(Wall(entry.timestamp));
-        let (digest, size) = entry.digest_and_size();
         let block = &mut self.blocks[usize::from(path[0])];
         block.entries += 1;
         block.digest ^= digest;
-        self.cache.insert(Arc::clone(&entry), path);
-        self.held.insert(path, Held { entry, digest, size });
+        self.cache.insert(entry, path);
         // MGP1-STO-013. Of tombstones with one timestamp, the lowest path goes first (MGP1-REC-004).
         if self.tombstones.len() > self.max_tombstones
             && let Some((_, oldest)) = self.tombstones.first().copied()
@@ -282,13 +282,14 @@ impl Store {
     }
 
     fn remove(&mut self, path: Path, events: &mut Vec<Event>) {
-        let before = self.take(path);
-        self.visible.replace(before.as_deref(), None, events);
+        let Some(removed) = self.held.remove(&path) else { return };
+        let before = self.uncount(path, removed);
+        self.cache.remove(&before.key);
+        self.visible.replace(Some(&before), None, events);
     }
 
-    fn take(&mut self, path: Path) -> Option<Arc<Entry>> {
-        let Held { entry, digest, .. } = self.held.remove(&path)?;
-        self.cache.remove(&entry.key);
+    /// Takes an entry that is no longer held out of the digests and the lists by age.
+    fn uncount(&mut self, path: Path, Held { entry, digest, .. }: Held) -> Arc<Entry> {
         if entry.deleted || entry.registered {
             self.by_age(entry.deleted).remove(&(Wall(entry.timestamp), path));
             self.journal.iter_mut().for_each(|journal| journal.push((Arc::clone(&entry), false)));
@@ -297,7 +298,7 @@ impl Store {
         block.entries -= 1;
         block.digest ^= digest;
         self.revision += u64::from(!entry.registered);
-        Some(entry)
+        entry
     }
 
     /// The entries below a prefix of up to 64 hex digits.
