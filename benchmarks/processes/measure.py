@@ -29,7 +29,19 @@ from full_store import full_store
 from kinds import Failure, Kind
 
 INSIDE = "BENCHMARK_INSIDE_NAMESPACE"
-Row = list[str]
+
+
+class Amount(NamedTuple):
+    """A measured number, and the format in which a table shows it."""
+
+    value: float
+    form: str
+
+    def __str__(self) -> str:
+        return self.form.format(self.value)
+
+
+Row = list[str | Amount]
 
 
 class Figure(NamedTuple):
@@ -37,7 +49,7 @@ class Figure(NamedTuple):
 
     measure: Callable[[list[Cluster], Namespace], list[Row]]
     """Gets clusters whose nodes have joined, or empty ones if it has no option `nodes`; returns a row for each."""
-    columns: Row
+    columns: list[str]
     options: dict[str, tuple[int, int]]
     """Defaults, and the values with --quick."""
     at_once: bool = False
@@ -59,7 +71,11 @@ def usage(cluster: Cluster, action: Callable[[], None]) -> Row:
     action()
     node_seconds = (time.monotonic() - began) * len(cluster.nodes)
     used, traffic = processor_time(cluster) - used, loopback_traffic() - traffic
-    return [f"{used / node_seconds * 60:.2f} s", f"{mean_memory(cluster):.1f} MB", f"{traffic / node_seconds:,.0f}"]
+    return [
+        Amount(used / node_seconds * 60, "{:.2f} s"),
+        Amount(mean_memory(cluster), "{:.1f} MB"),
+        Amount(traffic / node_seconds, "{:,.0f}"),
+    ]
 
 
 def processor_time(cluster: Cluster) -> float:
@@ -204,7 +220,8 @@ def load(clusters: list[Cluster], options: Namespace) -> list[Row]:
     used = usage(cluster, write)
     ended = time.monotonic()
     arrived = len(last) - len(missing(cluster, last))
-    return [[f"{written:,}", f"{arrived} of {len(last)}", f"{time.monotonic() - ended:.1f} s", *used]]
+    convergence = Amount(time.monotonic() - ended, "{:.1f} s")
+    return [[Amount(written, "{:,.0f}"), f"{arrived} of {len(last)}", convergence, *used]]
 
 
 def memory(clusters: list[Cluster], options: Namespace) -> list[Row]:
@@ -246,7 +263,7 @@ FIGURES = {
     ),
     "load": Figure(
         load, ["writes", "last values on all nodes", "after", *USAGE],
-        {"nodes": (5, 3), "rate": (2000, 100), "seconds": (60, 2)}, kinds=kinds.NAMES,
+        {"nodes": (5, 3), "rate": (2000, 100), "seconds": (60, 2), "runs": (1, 1)}, kinds=kinds.NAMES,
     ),
     "full-store": Figure(
         full_store,
@@ -262,6 +279,7 @@ FIGURES = {
 MEANINGS = {
     "nodes": "nodes of each kind",
     "seconds": "how long to measure",
+    "runs": "runs of each kind, which take turns",
     "settle": "seconds in which the nodes come to rest",
     "writes": "number of writes",
     "kills": "number of nodes to kill, one after the other",
@@ -307,17 +325,31 @@ def measure(name: str, measured: list[Kind], options: Namespace) -> list[str]:
     print(f"\n{figure.measure.__doc__} ({settings}):\n")
     print("| | " + " | ".join(figure.columns) + " |\n" + "|---" * (len(figure.columns) + 1) + "|", flush=True)
     failures = []
-    for group in [measured] if figure.at_once else [[kind] for kind in measured]:
+    runs = options.runs if "runs" in figure.options else 1
+    rows: dict[str, list[Row]] = {}
+    for group in runs * ([measured] if figure.at_once else [[kind] for kind in measured]):
         with ExitStack() as stack:
             clusters = [stack.enter_context(Cluster(kind, 20_000 + 1000 * at)) for at, kind in enumerate(group)]
             try:
                 for cluster in clusters:
                     cluster.start(options.nodes if "nodes" in figure.options else 0)
                 for kind, row in zip(group, figure.measure(clusters, options), strict=True):
-                    print(f"| {kind.name} | " + " | ".join(row) + " |", flush=True)
+                    print(f"| {kind.name} | " + " | ".join(map(str, row)) + " |", flush=True)
+                    rows.setdefault(kind.name, []).append(row)
             except Failure as why:
                 failures.append(f"{name}: {why}")
+    for kind_name, found in rows.items() if runs > 1 else ():
+        print(f"| {kind_name}, median of {len(found)} | " + " | ".join(map(summary, zip(*found, strict=True))) + " |")
     return failures
+
+
+def summary(cells: tuple[str | Amount, ...]) -> str:
+    """The median and the range of one column's amounts, or its distinct texts."""
+    amounts = sorted(cell for cell in cells if isinstance(cell, Amount))
+    if not amounts:
+        return ", ".join(dict.fromkeys(map(str, cells)))
+    median = Amount(statistics.median(amount.value for amount in amounts), amounts[0].form)
+    return f"{median} ({amounts[0]} to {amounts[-1]})"
 
 
 class Parser(argparse.ArgumentParser):
