@@ -204,15 +204,20 @@ impl Subscribers {
         Subscription { queue, read }
     }
 
-    pub(super) fn publish(&self, event: &Event) {
-        let mut interested = Vec::new();
+    pub(super) fn publish(&self, events: &[Event]) {
+        if events.is_empty() {
+            return;
+        }
+        let mut live = Vec::new();
         if let Some(queues) = &mut *self.lock() {
             queues.retain(|queue| queue.strong_count() > 0);
-            let live = queues.iter().filter_map(Weak::upgrade);
-            interested.extend(live.filter(|queue| queue.topic.includes(event)));
+            live.extend(queues.iter().filter_map(Weak::upgrade));
         }
         // Adding runs the subscriber's waker, which may subscribe, so the list must be unlocked.
-        interested.iter().for_each(|queue| queue.add(event));
+        for event in events {
+            let interested = live.iter().filter(|queue| queue.topic.includes(event));
+            interested.for_each(|queue| queue.add(event));
+        }
     }
 
     /// Ends all subscriptions. Their subscribers still get what waits.
@@ -235,7 +240,7 @@ mod tests {
     async fn a_subscriber_sets_how_much_can_wait() {
         let subscribers = Subscribers::new();
         let mut events = subscribers.all().limit(2);
-        (1..=5).for_each(|port| subscribers.publish(&conflict(port)));
+        (1..=5).for_each(|port| subscribers.publish(&[conflict(port)]));
         assert_eq!(events.next().await, Some(Err(Missed(3))));
         assert_eq!(events.next().await, Some(Ok(conflict(4))));
     }
@@ -245,7 +250,7 @@ mod tests {
         let subscribers = Subscribers::new();
         let mut events = subscribers.all();
         for port in 1..=10_007 {
-            subscribers.publish(&conflict(port));
+            subscribers.publish(&[conflict(port)]);
         }
         subscribers.close();
         assert_eq!(events.next().await, Some(Err(Missed(7))));

@@ -44,6 +44,10 @@ impl CanonicalJson {
     /// [`Reason::JsonNumber`] if it has an integer whose digits would change when stored as a
     /// double.
     pub fn from_value(value: &serde_json::Value) -> Result<Self, Reason> {
+        // A string can break neither rule, so it need not be written and parsed again.
+        if let Some(text) = value.as_str() {
+            return Ok(Self::from_json(&Json::String(text.into())));
+        }
         let text = value.to_string();
         if changed_integer(&text).is_some() {
             return Err(Reason::JsonNumber);
