@@ -32,7 +32,7 @@ final class Replica {
         try {
             written(node.store.writeAgain(entry, node.wall()));
         } catch (RefusedException e) {
-            node.counters.add(e.reason());
+            // The counters are only for received datagrams and their items (MGP1-ERR-003).
         }
     }
 

@@ -6,12 +6,15 @@ import static org.junit.jupiter.api.Assertions.assertNotEquals;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import com.fasterxml.jackson.databind.node.TextNode;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Objects;
 import java.util.Set;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.protocol.Simulation.Node;
+import mumbai.gossip.wire.Entry;
+import mumbai.gossip.wire.RefusedException;
 import org.junit.jupiter.api.Test;
 
 /** Clusters in virtual time with the default parameters. */
@@ -329,6 +332,17 @@ class ClusterTest {
                         () -> restarted.machine.allEntries().stream().anyMatch(entry -> entry.deleted()), MINUTE));
         restarted.register("service", 2);
         within(100, network.until(() -> Integer.valueOf(2).equals(nodes.get(0).read("service")), MINUTE));
+    }
+
+    @Test
+    void aFutureDatedEntryThatIsTooLargeToRewriteStaysAndIsNotCounted() throws RefusedException {
+        Entry future = Entry.of("k", new TextNode("x".repeat(570)), 9_000_000_000_000L, "p", false, false);
+        Node peer = joined(1).get(0);
+        Snapshot earlier = new Snapshot(0, List.of(peer.address), List.of(future));
+        Node node = network.restart("n".repeat(64), Simulation.address(1), earlier);
+        network.run(5_000);
+        assertEquals(List.of(future), node.machine.allEntries());
+        assertFalse(node.machine.status().counters().containsKey("entry.size"));
     }
 
     @Test
