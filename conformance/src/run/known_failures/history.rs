@@ -38,7 +38,7 @@ struct Changes {
     added: Vec<String>,
     #[serde(default)]
     changed: Vec<String>,
-    /// Names of [`Needs`](crate::cases::Needs), each of which stands for all cases of that kind.
+    /// Names of [`Needs`](crate::cases::Needs) or `udp-timeline`, each for all cases of that kind.
     #[serde(default)]
     changed_kinds: Vec<String>,
 }
@@ -59,7 +59,9 @@ impl CaseRevisions {
             let Changes { revision, added, mut changed, changed_kinds } = changes;
             for kind in changed_kinds {
                 let before = changed.len();
-                let of_kind = cases.iter().filter(|case| case.needs.name() == kind);
+                let of_kind = cases.iter().filter(|case| {
+                    case.needs.name() == kind || kind == "udp-timeline" && case.timeline().is_some()
+                });
                 changed.extend(of_kind.map(|case| case.id.clone()));
                 if changed.len() == before {
                     return Err(serde::de::Error::custom(format!(
