@@ -30,6 +30,8 @@ const THREADS: usize = 24;
 const ADAPTERS_PER_NODE: usize = 2;
 
 static SLOWDOWN: LazyLock<u64> = LazyLock::new(slowdown);
+/// The test cases that passed only after a retry. A growing number points to a race.
+static RETRIED: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
 fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();
@@ -68,7 +70,20 @@ fn main() -> ExitCode {
     }
     LazyLock::force(&SLOWDOWN);
     let trials = trials.into_iter().map(|(_, trial)| trial).collect();
-    libtest_mimic::run(&arguments, trials).exit_code()
+    let conclusion = libtest_mimic::run(&arguments, trials);
+    if conclusion.num_passed > 0 {
+        let retried = RETRIED.lock().unwrap();
+        println!("test cases of the reference nodes that needed a retry: {}", retried.len());
+        retried.iter().for_each(|line| println!("  {line}"));
+    }
+    conclusion.exit_code()
+}
+
+fn note_retry(outcome: &Outcome) {
+    if let Some(retry) = &outcome.retry {
+        let line = format!("{}. The first attempt {}.", outcome.title(), retry.first_failure);
+        RETRIED.lock().unwrap().push(line);
+    }
 }
 
 /// An implementation under test, with the processes that its tests share.
@@ -169,11 +184,7 @@ fn case_trial(subject: &Arc<Subject>, case: &Arc<Case>, seed: u64) -> Trial {
             return skip(&case, &reason);
         }
         let outcome = subject.run(&case)?;
-        if let Some(retry) = &outcome.retry {
-            let Outcome { implementation, case, .. } = &outcome;
-            let before = &retry.first_failure;
-            println!("passed after a retry: {implementation} {case}. The first attempt {before}.");
-        }
+        note_retry(&outcome);
         if let Verdict::Skipped(reason) = &outcome.verdict {
             return skip(&case, reason);
         }
@@ -208,13 +219,7 @@ fn interop_trials(java: &Arc<Subject>, seed: u64) -> impl Iterator<Item = Trial>
             if outcome.verdict != Verdict::Pass {
                 return Err(console::problem(&outcome, seed).unwrap_or(outcome.summary()).into());
             }
-            if let Some(retry) = &outcome.retry {
-                println!(
-                    "passed after a retry: {}. The first attempt {}.",
-                    outcome.title(),
-                    retry.first_failure
-                );
-            }
+            note_retry(&outcome);
             Ok(Completion::Completed)
         })
     })
