@@ -7,28 +7,17 @@ Needs Chromium, and a suite that has been built:
 
 import os
 import shutil
-import sys
 import tempfile
 from pathlib import Path
 
 from playwright.sync_api import sync_playwright
+from samples import write_broken_node
 
 from support import ROOT, SUITE, built, run
 
 PICTURE = ROOT / "docs/report.png"
 WIDTH = 1100
-DUPLICATE_CHECK = "if len(members) != len(pairs):"
 NODE = "python3 -m mumbai_gossip run --id {id} --port {port} --seed {seed}"
-
-
-def write_broken_node(directory: Path) -> None:
-    """Copies the Python node, and removes its check for duplicate field names."""
-    package = shutil.copytree(ROOT / "python-node/mumbai_gossip", directory / "mumbai_gossip")
-    parser = package / "_wire/json_text.py"
-    source = parser.read_text("utf-8")
-    if DUPLICATE_CHECK not in source:
-        sys.exit(f"the Python node's {parser.name} no longer has `{DUPLICATE_CHECK}`; update DUPLICATE_CHECK")
-    parser.write_text(source.replace(DUPLICATE_CHECK, "if False:"), "utf-8")
 
 
 def write_report(directory: Path) -> Path:

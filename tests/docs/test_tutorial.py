@@ -14,6 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 import pytest
+from samples import is_shown
 
 from support import NODE, ROOT, SUITE, built, require, run
 
@@ -56,13 +57,6 @@ def follow(stage, directory):
     for command, shown in stage.commands:
         printed = run("sh", "-c", command, cwd=directory, **variables).stdout
         assert is_shown(shown, printed), f"`{command}` printed\n{printed}\nbut the page shows\n{shown}"
-
-
-def is_shown(shown, printed):
-    """Whether the shown lines are printed in that order. `…` stands for any text within a line."""
-    lines = (" ".join(line.split()) for line in printed.splitlines())
-    patterns = [".*".join(map(re.escape, " ".join(line.split()).split("…"))) for line in shown.splitlines()]
-    return all(any(re.fullmatch(pattern, line) for line in lines) for pattern in patterns if pattern != ".*")
 
 
 @pytest.mark.binaries
