@@ -1,0 +1,47 @@
+"""The README's verdict, failure and counts are what the suite prints."""
+
+import os
+import re
+import shlex
+import sys
+
+import pytest
+from samples import is_shown, write_broken_node
+
+from support import ROOT, SUITE, built, run
+
+pytestmark = pytest.mark.binaries
+
+README = (ROOT / "README.md").read_text("utf-8")
+
+
+def suite(*arguments, **options):
+    """Finds the suite on PATH, because a `replay` line repeats the name by which the suite was started."""
+    built(SUITE)
+    path = f"{SUITE.parent}{os.pathsep}{os.environ['PATH']}"
+    return run(SUITE.name, *arguments, PATH=path, NO_COLOR="1", **options).stdout
+
+
+def test_the_first_command_prints_the_verdict():
+    arguments, shown = re.search(r"```console\n\$ cargo conformance (.*?)\n(.*?)```", README, re.DOTALL).groups()
+    # A busy machine can make a retry necessary.
+    printed = re.sub(r"; \d+ passed after a retry", "", suite(*shlex.split(arguments)))
+    assert is_shown(shown, printed), printed
+
+
+def test_a_node_that_accepts_duplicate_names_prints_the_failure(tmp_path):
+    write_broken_node(tmp_path)
+    node = tmp_path / "my-node"
+    node.write_text(f'#!/bin/sh\nexec {shlex.quote(sys.executable)} -m mumbai_gossip run "$@"\n')
+    node.chmod(0o755)
+    command = ["./my-node", "--id", "{id}", "--port", "{port}", "--seed", "{seed}"]
+    printed = suite("run", "--case", "MGP1-JSN-004/datagrams", "--", *command, status=1, cwd=tmp_path)
+    for page in ("README.md", "docs/reports.md"):
+        [shown] = re.findall(r"```text\n(FAIL .*?)```", (ROOT / page).read_text("utf-8"), re.DOTALL)
+        assert is_shown(shown, printed), f"{page} differs from\n{printed}"
+
+
+def test_the_counts_are_those_of_the_list():
+    cases = len(re.findall(r"^MGP1-", suite("list"), re.MULTILINE))
+    requirements = len(re.findall(r"^MGP1-", suite("list", "--requirements"), re.MULTILINE))
+    assert f"about {round(cases, -2):,} test cases for {requirements} requirements" in " ".join(README.split())
