@@ -207,9 +207,9 @@ fn run(case: &Case, harness: &UdpHarness<'_>) -> Result<(), CaseError> {
 }
 
 /// Returns whether a case does not pass with its usual settings either. That bug has nothing to do
-/// with a deployment, and must not fail every row.
+/// with a deployment, and must not fail every row. One failure could be due to a busy machine.
 fn fails_anyway(harness: &UdpHarness<'_>, case: &Case) -> bool {
-    matches!(run(case, &harness.aside()), Err(CaseError::Violated(_) | CaseError::Suite(_)))
+    (0..2).all(|_| matches!(run(case, &harness.aside()), Err(CaseError::Violated(_))))
 }
 
 fn skipped_for(case: &Case) -> CaseError {
