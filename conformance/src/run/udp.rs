@@ -136,6 +136,9 @@ impl<'a> UdpRun<'a> {
             progress.begin(&implementation.name, &format!("UDP{speed}"), written.len());
         }
         let (began, (finished, reports)) = (Instant::now(), mpsc::channel());
+        let is_node_at_fault =
+            || batch.runner.has_shared_crash() && Shortage::since(began).is_none();
+        let mut has_crashed_early = false;
         let played = thread::scope(|scope| {
             scope.spawn(|| {
                 let finished = finished;
@@ -145,15 +148,18 @@ impl<'a> UdpRun<'a> {
             let sensitive = written.iter().filter(|case| !case.watches_slow_timers).count();
             // The channel closes early if the batch runs out of time.
             reports.iter().filter(|is_slow| !is_slow).take(sensitive).for_each(drop);
+            // A shortage that the timelines meet later does not explain an earlier crash.
+            has_crashed_early = is_node_at_fault();
             work();
             if !timelines.is_empty() {
                 progress.begin(&implementation.name, "timelines over UDP", timelines.len());
             }
             Schedule::new(&batch, &batch.jobs, deadline).play(&timelines)
         });
+        let has_crashed = has_crashed_early || is_node_at_fault();
         let Batch { runner, written, .. } = batch;
         let mut outcomes = written.into_inner().unwrap_or_default();
-        if Shortage::since(began).is_none() {
+        if has_crashed {
             runner.blame_shared_crashes(cases, &mut outcomes);
         }
         let has_time = Instant::now() < deadline;

@@ -189,6 +189,10 @@ impl<'a> UdpRunner<'a> {
         }
     }
 
+    pub(super) fn has_shared_crash(&self) -> bool {
+        self.nodes.shared_so_far().iter().any(|node| node.process().unexpected_exit().is_some())
+    }
+
     /// Makes sure that every crash of a shared node fails a test case.
     ///
     /// All cases that see such a crash are retried alone, and usually one of them crashes its own
