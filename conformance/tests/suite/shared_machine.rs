@@ -86,3 +86,14 @@ fn a_timeline_that_does_not_fit_into_the_time_is_counted_and_fails_only_a_strict
         assert!(screen.contains(" run --case MGP1-SYN-001/period/over-udp "), "{screen}");
     }
 }
+
+#[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+fn a_timeline_whose_node_ignores_its_seeds_fails_a_strict_run() {
+    let node = r#"exec "$SUITE" reference-node run $(echo "$*" | sed 's/--seed [^ ]*//g')"#;
+    let options =
+        "--strict --case MGP1-STO-006/changes-of-kind/over-udp --case MGP1-LIV-001/plain-ping";
+    let Run { status, screen, .. } = run("", options, node);
+    assert_eq!(status, Some(3), "{screen}");
+    assert!(screen.contains("0 of 1 played over UDP"), "{screen}");
+}

@@ -110,7 +110,7 @@ fn first_datagram(layout: &Layout, link: &mut dyn Link) -> Result<SentDatagram, 
             return Ok(first);
         }
     }
-    Err(CaseError::Skipped("the node sent nothing to its seeds".to_owned()))
+    Err(CaseError::Suite("the node sent nothing to its seeds".to_owned()))
 }
 
 /// The datagrams that the patterns of one step are about.
