@@ -9,6 +9,7 @@ use crate::assert_none;
 const LAYERS: &[&str] = &[
     "files",
     "text",
+    "warnings",
     "retry_policy",
     "spec",
     "verdict",
