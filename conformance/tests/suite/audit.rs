@@ -6,9 +6,8 @@ use conformance::audit::mutants::{self, Mutant, Severity};
 use conformance::audit::{self, Base, Fault, Way};
 use conformance::cases::{self, Case};
 use conformance::implementation::{self, build::checkout};
-use conformance::run::run_udp_case;
+use conformance::run;
 use conformance::spec::requirements;
-use conformance::udp::Nodes;
 use conformance::verdict::Verdict;
 
 use crate::assert_none;
@@ -81,11 +80,10 @@ fn a_timeline_over_udp_fails_a_broken_python_node_and_passes_the_correct_one() {
     let cases: Vec<&Case> = suite.iter().filter(|it| it.id == CASE).collect();
     let verdict = |fault: Option<&Fault>| {
         let copy = audit::Copy::new(&repository, fault).unwrap();
-        copy.implementation.prepare().unwrap();
-        let nodes = Nodes::with_slowdown(copy.implementation.launcher().unwrap().into(), 1);
-        // The other tests load the machine, and a timeline that was late is skipped.
-        let mut verdicts =
-            (0..30).map(|_| run_udp_case(&copy.implementation, cases[0], &nodes).verdict);
+        let node = [copy.implementation.clone()];
+        // The other tests load the machine, and a timeline that is always late is skipped.
+        let mut verdicts = (0..10)
+            .map(|_| run::run(&node, &cases, 1, &crate::credit::Quiet).outcomes.remove(0).verdict);
         verdicts.find(|it| !matches!(it, Verdict::Skipped(_))).expect("an attempt without delays")
     };
     assert_eq!(verdict(None), Verdict::Pass);
@@ -106,6 +104,7 @@ fn the_random_seed_alone_selects_the_mutants() {
 
 /// The script parses each mutant that it selects, and fails on a syntax error.
 #[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
 fn every_mutant_parses_applies_and_differs_from_the_node() {
     let repository = checkout().unwrap();
     let all = mutants::sample(&repository, usize::MAX, 7).unwrap();
@@ -133,6 +132,7 @@ fn in_receive(old: &str, new: &str) -> Mutant {
 const FIRST_MEMBER: &str = "MGP1-LIV-003/first-member";
 
 #[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
 fn a_mutant_that_violates_a_must_is_found_through_the_adapter_or_over_udp() {
     let ignores_answers = in_receive("_on_answer(node, m, probe_sent)", "pass");
     assert_eq!(measure(&ignores_answers, &[FIRST_MEMBER]), (Severity::Fail, Severity::Fail));
@@ -145,6 +145,7 @@ fn a_mutant_that_violates_a_must_is_found_through_the_adapter_or_over_udp() {
 }
 
 #[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
 fn a_mutant_that_only_the_model_notices_survives_without_the_model() {
     let forgets_counters =
         in_receive("node.counters.update(skip.reason for skip in skipped)", "pass");

@@ -70,6 +70,7 @@ fn the_case_after_a_python_node_hangs_gets_a_new_node() {
 }
 
 #[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
 fn a_case_names_every_vector_that_a_python_node_fails() {
     let (_, outcomes) = Project::with_node(TRIMS).run("--case MGP1-JSN-003/datagrams");
     let actual = outcomes[0]["actual"].as_str().unwrap();
@@ -77,6 +78,7 @@ fn a_case_names_every_vector_that_a_python_node_fails() {
 }
 
 #[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
 fn an_interrupted_run_prints_the_failures_of_a_python_node() {
     let project = Project::with_node(TRIMS);
     let cases = "--case MGP1-JSN-003/datagrams --case MGP1-LIV-009/default-timeouts";
@@ -93,6 +95,7 @@ fn an_interrupted_run_prints_the_failures_of_a_python_node() {
 }
 
 #[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
 fn a_python_node_that_sigint_kills_violates_the_rule_about_signals() {
     let dies = "import signal\nsignal.signal(2, signal.SIG_DFL)\nsignal.signal = lambda *_: None";
     let project = Project::with_node(&format!("{dies}\ndef change(it): return it"));
@@ -102,6 +105,7 @@ fn a_python_node_that_sigint_kills_violates_the_rule_about_signals() {
 }
 
 #[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
 fn a_pass_after_a_retry_of_a_python_node_fails_the_run_only_on_request() {
     // The processes that start after the bug has shown do not have it.
     let flaky = "
@@ -130,6 +134,7 @@ for line in sys.stdin:
 "#;
 
 #[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
 fn the_replay_command_includes_the_case_that_spoiled_a_python_adapter() {
     let project = Project::new("stale.py", STALE_ADAPTER);
     let run = |arguments: &str| project.suite(arguments).output().unwrap();

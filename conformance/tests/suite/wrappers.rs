@@ -69,6 +69,7 @@ fn assert_skipped(outcome: &Value, reason: &str) {
 }
 
 #[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
 fn a_run_stops_the_nodes_behind_a_python_client_even_if_a_shell_starts_the_client() {
     let project = Project::new();
     project.report("run --case */plain-ping", "sh wrapper.sh python3 client.py");
@@ -76,6 +77,7 @@ fn a_run_stops_the_nodes_behind_a_python_client_even_if_a_shell_starts_the_clien
 }
 
 #[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
 fn a_suite_that_is_interrupted_or_killed_stops_the_node_behind_a_python_client() {
     for signal in [Signal::INT, Signal::KILL] {
         let project = Project::new();
@@ -90,6 +92,7 @@ fn a_suite_that_is_interrupted_or_killed_stops_the_node_behind_a_python_client()
 }
 
 #[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
 fn a_node_that_never_answers_is_stopped_behind_a_python_client() {
     let project = Project::new();
     let arguments = "run --start-timeout 5 -- python3 client.py sh -c 'exec sleep 100' {id} {port}";
@@ -98,6 +101,7 @@ fn a_node_that_never_answers_is_stopped_behind_a_python_client() {
 }
 
 #[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
 fn interop_restarts_a_node_behind_a_python_client_and_skips_the_scenario_that_kills_it() {
     let project = Project::new();
     let options = "interop --impl rust --scenario join --scenario crash --bundle bundles";
@@ -108,6 +112,7 @@ fn interop_restarts_a_node_behind_a_python_client_and_skips_the_scenario_that_ki
 }
 
 #[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
 fn interop_kills_a_node_behind_a_script_and_skips_the_scenario_that_needs_sigterm() {
     let options = "interop --impl rust --scenario crash --scenario leave --bundle bundles";
     let report = Project::new().report(options, "sh wrapper.sh");
@@ -116,6 +121,7 @@ fn interop_kills_a_node_behind_a_script_and_skips_the_scenario_that_needs_sigter
 }
 
 #[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
 fn a_node_behind_a_script_is_not_blamed_for_staying_after_sigterm() {
     let options = "run --profile core,membership,anti-entropy,recovery --case */plain-ping \
                    --case MGP1-REC-002/unanswered";
