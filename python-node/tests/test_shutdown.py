@@ -164,6 +164,22 @@ class PacketLoss(unittest.TestCase):
             cluster.write(0, key, "never arrives")
             self.assertEqual(outcome(cluster), (True, 1))
 
+    def test_a_peer_that_has_restarted_does_not_confirm_writes_by_holding_nothing(self) -> None:
+        for seed in (7, 17, 42):
+            cluster = Cluster(2, seed)
+            cluster.run(3_000)
+            write(cluster, "old", 150, 100)
+            cluster.run(1_500)
+            cluster.loss = 1
+            write(cluster, "new", 40, 250)
+            cluster.run(3_500)
+            cluster.add(1)
+            cluster.loss = 0.2
+            cluster.run(30)
+            warns, _ = outcome(cluster)
+            lost = [key for key in cluster.contents(0).keys() - cluster.contents(1) if key.startswith("new")]
+            self.assertTrue(warns or not lost, f"seed {seed}: {lost} were lost silently")
+
     def test_writes_that_a_busy_peer_has_fetched_by_sync_cause_no_warning(self) -> None:
         cluster = joined(2)
         cluster.loss = 1

@@ -59,9 +59,6 @@ class Handoff:
         self._next_round: Mono | None = Mono(0)
         # When the probes of the unanswered rounds were sent.
         self._probed: list[Mono] = []
-        # The member whose store is being compared with ours, and when it was probed. The member has
-        # answered that probe, so its responses from now on are to later requests.
-        self.comparison: tuple[str, Mono] | None = None
 
     @property
     def is_running(self) -> bool:

@@ -164,6 +164,26 @@ fn a_stop_that_loses_a_write_always_warns() {
 }
 
 #[test]
+fn a_peer_that_has_restarted_does_not_confirm_writes_by_holding_nothing() {
+    for seed in 0..60 {
+        let mut net = Network::cluster(2, seed, |_| {});
+        write(&mut net, "old", 150, 200);
+        net.run(1_500);
+        net.loss = 1.0;
+        write(&mut net, "new", 40, 500);
+        net.run(3_500);
+        net.kill(host(1));
+        net.join(1, "restarted");
+        net.loss = 0.2;
+        net.run(30);
+        let warns = warns_at_shutdown(&mut net, 0);
+        net.run(20);
+        let held = net.machine(host(1)).entries("new").count();
+        assert!(warns || held == 40, "seed {seed}: {} writes were lost silently", 40 - held);
+    }
+}
+
+#[test]
 fn a_stop_right_after_a_few_encrypted_writes_does_not_warn() {
     for seed in 0..20 {
         let mut net = Network::cluster(2, seed, encrypted);

@@ -61,12 +61,10 @@ def on_sync(node: State, m: Message, skipped: list[Skip], *, has_changes: bool) 
     """Handles a SYNC message from a verified sender, after its entries have been merged."""
     assert m.prefix is not None
     if m.digests is not None:
+        node.unconfirmed.on_request(m, node.now.mono)
         _on_sync_request(node, m.address, m.prefix, m.digests)
         return
-    if node.handoff is not None and node.handoff.comparison is not None:
-        member, asked = node.handoff.comparison
-        if member == m.address:
-            node.unconfirmed.on_response(m, asked)
+    node.unconfirmed.on_response(m)
     if has_changes:
         node.reachability.progressed(node.now.mono)
     skipped_future = any(skip.reason == "entry.future" for skip in skipped)
@@ -77,7 +75,6 @@ def on_sync(node: State, m: Message, skipped: list[Skip], *, has_changes: bool) 
 
 
 def _on_sync_request(node: State, sender: str, prefix: str, digests: dict[str, str]) -> None:
-    node.unconfirmed.on_request(prefix, digests, node.now.mono)
     if not prefix and digests != node.store.digests(""):
         node.sync.differs(sender, node.now.mono)
     elif not prefix:

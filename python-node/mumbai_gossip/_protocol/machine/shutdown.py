@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from ..._time import NEVER, Millis, Mono
 from ..._wire.entry import Entry
+from ..._wire.message import Message
 from ..broadcast import Source
 from ..handoff import Handoff
 from ..lifecycle import Accepted, HandingOff, Left, Running
@@ -94,11 +95,11 @@ def end_handoff_round(node: State) -> None:
         send.probe_all(node, node.members.broadcast_targets())
 
 
-def on_answer(node: State, handoff: Handoff, member: str, probe_sent: Mono) -> None:
+def on_answer(node: State, handoff: Handoff, answer: Message, probe_sent: Mono) -> None:
     """Counts an answer. If writes are missing after a round, an exchange finds out whether the member holds them."""
     if handoff.answered(probe_sent) and _has_missing_writes(node):
-        handoff.comparison = member, probe_sent
-        node.sync.restart_with(member, node.now.mono)
+        node.unconfirmed.begin_comparison(answer, probe_sent)
+        node.sync.restart_with(answer.address, node.now.mono)
         exchange.tick(node)
 
 

@@ -2,7 +2,6 @@
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
-use core::net::SocketAddr;
 
 use super::time::{Millis, Mono};
 use crate::prelude::*;
@@ -72,22 +71,13 @@ pub(super) struct Handoff {
     /// When the probes of each unanswered round were sent.
     probed: Vec<Mono>,
     pause: Millis,
-    /// The member whose store is being compared with ours, and when it was probed. The member has
-    /// answered that probe, so its responses from now on are to later requests.
-    pub(super) comparison: Option<(SocketAddr, Mono)>,
 }
 
 impl Handoff {
     /// Creates a handoff that waits for `pause` between rounds. It has nothing to do until
     /// [`cover`](Self::cover) is called.
     pub(super) fn new(pause: Millis, now: Mono) -> Self {
-        Self {
-            rounds_needed: 0,
-            round: Round::Due(now),
-            probed: Vec::new(),
-            pause,
-            comparison: None,
-        }
+        Self { rounds_needed: 0, round: Round::Due(now), probed: Vec::new(), pause }
     }
 
     /// Requires as many answered rounds as these writes need.

@@ -17,10 +17,11 @@ impl Machine {
     pub(super) fn on_sync(&mut self, m: &Message, found_new: bool, skipped: &[Skipped]) {
         let prefix = m.data.prefix.as_deref().unwrap_or_default();
         if let Some(digests) = &m.data.digests {
+            self.unconfirmed.on_request(&self.store, m, digests);
             self.on_sync_request(m.address, prefix, digests);
             return;
         }
-        self.on_comparison(m);
+        self.unconfirmed.on_response(&self.store, m);
         if found_new {
             self.reachability.progressed(self.now.mono);
         }
@@ -36,7 +37,6 @@ impl Machine {
     /// Responds to a request (MGP1-SYN-002). A request for the empty prefix also shows whether the
     /// two stores are equal.
     fn on_sync_request(&mut self, from: SocketAddr, prefix: &str, theirs: &Digests) {
-        self.unconfirmed.on_request(&self.store, prefix, theirs);
         if prefix.is_empty() {
             if self.store.digests(prefix) == *theirs {
                 self.on_stores_equal();

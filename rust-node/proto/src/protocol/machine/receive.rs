@@ -162,7 +162,7 @@ impl Machine {
                 self.bootstrap.found_members(now);
             }
             self.reachability.accepted(now);
-            self.on_writes_acknowledged(address, probed.mono);
+            self.on_writes_acknowledged(m, probed.mono);
         }
     }
 
@@ -262,7 +262,7 @@ impl Machine {
         let mut found_new = false;
         for entry in m.data.local_data.iter().flatten() {
             if entry.source_node == self.config.node_id {
-                self.unconfirmed.received(entry, &self.store);
+                self.unconfirmed.received(entry, m, &self.store);
             }
             match self.store.merge(entry, self.now.wall, &mut self.counters, &mut self.events) {
                 Ok(Merged::Old) => {}

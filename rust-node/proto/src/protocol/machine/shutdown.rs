@@ -2,7 +2,6 @@
 //! MGP1-REC-010, MGP1-LIV-019). [`Stop`] has the policy, and this file carries it out.
 
 use alloc::sync::Arc;
-use core::net::SocketAddr;
 use core::time::Duration;
 
 use super::Machine;
@@ -213,25 +212,16 @@ impl Machine {
 
     /// Records that a member has merged the entries of the GOSSIP that was `sent` then. If writes
     /// are still missing after a round, an exchange finds out whether the member holds them.
-    pub(super) fn on_writes_acknowledged(&mut self, member: SocketAddr, sent: Mono) {
+    pub(super) fn on_writes_acknowledged(&mut self, answer: &Message, sent: Mono) {
         self.pending_writes.acknowledge(sent);
         let has_missing_writes = self.has_missing_writes();
         if let Some(handoff) = self.shutdown.handoff()
             && handoff.answered(sent)
             && has_missing_writes
         {
-            handoff.comparison = Some((member, sent));
-            self.sync.restart_with(member, self.now.mono);
+            self.unconfirmed.begin_comparison(answer, sent);
+            self.sync.restart_with(answer.address, self.now.mono);
             self.send_sync_requests();
-        }
-    }
-
-    /// Takes the confirmations from a SYNC response, if it belongs to such an exchange.
-    pub(super) fn on_comparison(&mut self, response: &Message) {
-        if let Some((member, asked)) = self.shutdown.handoff().and_then(|it| it.comparison)
-            && member == response.address
-        {
-            self.unconfirmed.on_response(&self.store, &response.data, asked);
         }
     }
 

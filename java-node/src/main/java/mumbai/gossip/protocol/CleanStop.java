@@ -111,14 +111,14 @@ final class CleanStop {
     }
 
     /** Counts an answer. If writes are missing after a round, an exchange finds out whether the member holds them. */
-    void onAnswer(String member, Mono probeSent) {
+    void onAnswer(Message answer, Mono probeSent) {
         node.pendingWrites.acknowledge(probeSent);
         if (node.shutdown instanceof Shutdown.HandingOff state
                 && state.handoff().answered(probeSent)
                 && hasMissingWrites()
-                && node.members.isLive(member)) {
-            state.handoff().comparison = new Handoff.Comparison(member, probeSent);
-            node.sync.restartWith(member, node.mono());
+                && node.members.isLive(answer.address())) {
+            node.unconfirmed.beginComparison(answer, probeSent);
+            node.sync.restartWith(answer.address(), node.mono());
         }
     }
 

@@ -55,13 +55,11 @@ final class Exchanges {
     /** Handles a SYNC message from a verified sender, after its entries have been merged. */
     void onSync(Message message, List<Skip> skipped, boolean hasChanges) {
         if (message.body().digests() != null) {
+            node.unconfirmed.onRequest(message, node.mono());
             onSyncRequest(message.address(), message.body());
             return;
         }
-        node.handoff()
-                .map(handoff -> handoff.comparison)
-                .filter(comparison -> comparison.member().equals(message.address()))
-                .ifPresent(comparison -> node.unconfirmed.onResponse(message.body(), comparison.asked()));
+        node.unconfirmed.onResponse(message);
         if (hasChanges) {
             node.reachability.progressed(node.mono());
         }
@@ -72,7 +70,6 @@ final class Exchanges {
     }
 
     private void onSyncRequest(String sender, Body request) {
-        node.unconfirmed.onRequest(request, node.mono());
         if (request.prefix().isEmpty()) {
             if (node.sync.digests("").equals(request.digests())) {
                 // Equal digests prove that the sender has all of this node's writes (MGP1-REC-010).

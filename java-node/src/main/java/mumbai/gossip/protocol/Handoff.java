@@ -2,7 +2,6 @@ package mumbai.gossip.protocol;
 
 import java.util.HashSet;
 import java.util.Set;
-import org.jspecify.annotations.Nullable;
 
 /** The rounds before leaving. Each broadcasts the pending writes, then probes (MGP1-REC-010). */
 final class Handoff {
@@ -13,13 +12,6 @@ final class Handoff {
     private int roundsNeeded;
 
     private Round round = new Round.Due(Mono.ALWAYS);
-
-    /** The member whose store is being compared with ours, or null. */
-    @Nullable
-    Comparison comparison;
-
-    /** The member has answered a probe from the time {@code asked}, so its responses are to later requests. */
-    record Comparison(String member, Mono asked) {}
 
     private sealed interface Round {
         record Due(Mono at) implements Round {}

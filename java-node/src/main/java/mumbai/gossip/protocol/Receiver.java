@@ -109,7 +109,7 @@ final class Receiver {
         // A peer sends heartbeats only to its members, and only after it has merged their entries.
         if (answer.body().heartbeats() != null) {
             node.reachability.accepted(node.mono());
-            cleanStop.onAnswer(answer.address(), probeSent.mono());
+            cleanStop.onAnswer(answer, probeSent.mono());
         }
     }
 
@@ -197,7 +197,7 @@ final class Receiver {
         }
         boolean hasChanges = false;
         for (Entry entry : message.body().localData()) {
-            node.unconfirmed.received(entry);
+            node.unconfirmed.received(entry, message);
             try {
                 Store.Merge result = node.store.merge(entry, node.wall());
                 if (result != Store.Merge.LOST) {

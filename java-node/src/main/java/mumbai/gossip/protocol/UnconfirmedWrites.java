@@ -1,13 +1,18 @@
 package mumbai.gossip.protocol;
 
+import java.util.Collections;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.HexFormat;
 import java.util.LinkedHashMap;
 import java.util.Map;
+import java.util.Set;
 import java.util.stream.Stream;
 import mumbai.gossip.wire.Entry;
+import mumbai.gossip.wire.Message;
 import mumbai.gossip.wire.Message.Body;
 import mumbai.gossip.wire.Sha256;
+import org.jspecify.annotations.Nullable;
 
 /**
  * The local writes that no peer is known to hold.
@@ -24,6 +29,8 @@ final class UnconfirmedWrites {
     private static final int MIN_PURGE = 1_000;
     /** Digests below longer prefixes are ignored, because each comparison scans all writes. */
     private static final int MAX_PREFIX = 1;
+    /** With more peers than this, the node forgets what they hold. That only delays confirmations. */
+    private static final int MAX_PEERS = 64;
 
     private final Store store;
     /** The last write of each key. The store may have replaced or dropped it since. */
@@ -32,9 +39,26 @@ final class UnconfirmedWrites {
     private int purgeAt = MIN_PURGE;
     /** How many writes peers have sent back. */
     private long relayed;
+    /** The prefixes below which each peer has shown an entry. */
+    private final Map<Peer, Set<String>> occupied = new HashMap<>();
+
+    private @Nullable Comparison comparison;
 
     /** {@code digits} are the first two digits of the key's path. */
     private record Write(Entry entry, Mono written, String digits) {}
+
+    /** One run of a peer. A restart changes {@code updated}, and may empty the peer's store. */
+    private record Peer(String address, long updated) {
+        static Peer sender(Message message) {
+            return new Peer(message.address(), message.updated());
+        }
+    }
+
+    /**
+     * An exchange that finds out whether a peer holds the writes until {@code asked}. {@code occupied}
+     * is a copy from before the request, because a response may be older than what the peer shows later.
+     */
+    private record Comparison(Peer peer, Mono asked, Set<String> occupied) {}
 
     UnconfirmedWrites(Store store) {
         this.store = store;
@@ -63,18 +87,24 @@ final class UnconfirmedWrites {
         return writes.values().stream().map(Write::entry).filter(this::isHeld);
     }
 
-    /** Confirms a write that a peer has sent back. */
-    void received(Entry entry) {
+    /** Confirms a write that a peer has sent back in a message. */
+    void received(Entry entry, Message message) {
         if (contains(entry)) {
-            writes.remove(entry.key());
+            String digits = writes.remove(entry.key()).digits();
+            Collections.addAll(occupiedAt(message), digits.substring(0, 1), digits);
             relayed++;
         }
     }
 
     /** Confirms the writes below each digit for which a peer's SYNC request has our digest. */
-    void onRequest(Body request, Mono now) {
+    void onRequest(Message message, Mono now) {
+        Body request = message.body();
         String prefix = request.prefix();
-        if (prefix.length() <= MAX_PREFIX && !writes.isEmpty()) {
+        if (prefix.length() > MAX_PREFIX) {
+            return;
+        }
+        request.digests().keySet().forEach(digit -> occupiedAt(message).add(prefix + digit));
+        if (!writes.isEmpty()) {
             Map<String, Store.Below> equal = store.belowEachDigit(prefix);
             equal.entrySet().removeIf(ours -> !ours.getValue()
                     .hexDigest()
@@ -84,15 +114,27 @@ final class UnconfirmedWrites {
     }
 
     /**
-     * Confirms the writes below each digit that a SYNC response leaves out. The request must have
-     * been sent after {@code asked}, so that its digests covered all writes until then.
+     * Lets the SYNC responses of a peer confirm the writes until {@code asked}. The peer has answered a
+     * probe from that time, so its responses from now on are to later requests.
+     */
+    void beginComparison(Message answer, Mono asked) {
+        comparison = new Comparison(Peer.sender(answer), asked, Set.copyOf(occupiedAt(answer)));
+    }
+
+    /**
+     * Confirms the writes below each digit that a response of the comparison leaves out.
      *
      * <p>A peer leaves a digit out if it has the same entries there, but also if it has none. So the
-     * digit counts only if it has another entry, which the peer can be expected to hold.
+     * digit counts only if the peer has shown an entry there. Entries can expire, so this node must
+     * still hold another entry there too.
      */
-    void onResponse(Body response, Mono asked) {
+    void onResponse(Message message) {
+        Comparison comparison = this.comparison;
+        Body response = message.body();
         String prefix = response.prefix();
-        if (prefix.length() > MAX_PREFIX) {
+        if (prefix.length() > MAX_PREFIX
+                || comparison == null
+                || !comparison.peer().equals(Peer.sender(message))) {
             return;
         }
         Map<String, Integer> counts = new HashMap<>();
@@ -100,11 +142,20 @@ final class UnconfirmedWrites {
         Map<String, Store.Below> equal = store.belowEachDigit(prefix);
         equal.entrySet()
                 .removeIf(ours -> response.more().contains(ours.getKey())
+                        || !comparison.occupied().contains(prefix + ours.getKey())
                         || ours.getValue().count() <= counts.getOrDefault(ours.getKey(), 0));
         if (response.localData() != null) {
             response.localData().forEach(entry -> equal.remove(nextDigit(digits(entry), prefix)));
         }
-        confirmBelow(prefix, equal, asked);
+        confirmBelow(prefix, equal, comparison.asked());
+    }
+
+    private Set<String> occupiedAt(Message message) {
+        Peer peer = Peer.sender(message);
+        if (occupied.size() >= MAX_PEERS && !occupied.containsKey(peer)) {
+            occupied.clear();
+        }
+        return occupied.computeIfAbsent(peer, absent -> new HashSet<>());
     }
 
     private void confirmBelow(String prefix, Map<String, Store.Below> equal, Mono until) {

@@ -135,10 +135,14 @@ class CleanStopTest {
 
     /** Writes keys whose values have {@code size} random bytes in hex. */
     private void write(Node node, int count, int size) throws RefusedException {
+        write(node, "k", count, size);
+    }
+
+    private void write(Node node, String prefix, int count, int size) throws RefusedException {
         byte[] value = new byte[size];
         for (int i = 0; i < count; i++) {
             network.random.nextBytes(value);
-            node.write("k" + i, HexFormat.of().formatHex(value));
+            node.write(prefix + i, HexFormat.of().formatHex(value));
         }
     }
 
@@ -175,6 +179,28 @@ class CleanStopTest {
             losses += Math.min(1, outcome.lost());
         }
         assertTrue(losses > 5, "only " + losses + " stops lost a write");
+    }
+
+    @Test
+    void aPeerThatHasRestartedDoesNotConfirmWritesByHoldingNothing() throws RefusedException {
+        for (int i = 0; i < 60; i++) {
+            List<Node> nodes = replaced(2);
+            Node writer = nodes.get(0);
+            write(writer, "old", 150, 100);
+            network.run(1_500);
+            network.loss = 1;
+            write(writer, "new", 40, 250);
+            network.run(3_500);
+            nodes.get(1).kill();
+            Node restarted = network.start("n1", Simulation.address(1), Simulation.address(0));
+            network.loss = 0.2;
+            network.run(50);
+            boolean warns = stopFirst(List.of(writer, restarted)).warns();
+            long held = restarted.machine.visibleEntries().keySet().stream()
+                    .filter(key -> key.startsWith("new"))
+                    .count();
+            assertTrue(warns || held == 40, "stop " + i + ": " + (40 - held) + " writes were lost silently");
+        }
     }
 
     @Test
