@@ -9,6 +9,7 @@ from virtual import Cluster, address
 
 from mumbai_gossip._protocol.store import path
 from mumbai_gossip._wire.message import inflate
+from mumbai_gossip.parameters import Parameters
 
 
 def joined(size: int) -> Cluster:
@@ -235,6 +236,48 @@ class WritesDuringAStop(unittest.TestCase):
         self.assertEqual(stop(self.cluster, 0), 500)
         warns, lost = outcome(self.cluster)
         self.assertTrue(warns and 0 < lost < 2_000, lost)
+
+
+class LongTimeout(unittest.TestCase):
+    def test_a_steady_writer_keeps_the_node_for_about_five_seconds(self) -> None:
+        for loss in (0, 0.2):
+            cluster = joined(2)
+            cluster.loss = loss
+            cluster.write(0, "before")
+            begin_stop(cluster, 0, 3_600_000)
+            began = cluster.mono
+            while not cluster[0].has_left and cluster.mono - began < 10_000:
+                cluster.write(0, "load", cluster.mono)
+                cluster.run(2)
+            self.assertTrue(5_000 <= cluster.mono - began < (8_000 if loss else 6_500), cluster.mono - began)
+
+    def test_a_writer_that_outruns_the_broadcasts_does_not_keep_the_node_and_causes_a_warning(self) -> None:
+        cluster = joined(2)
+        cluster.write(0, "before")
+        begin_stop(cluster, 0, 3_600_000)
+        for _ in range(49):
+            cluster.write(0, "load", cluster.mono)
+            cluster.run(100)
+        for _ in range(60):
+            write(cluster, f"k{cluster.mono}-", 300, 250)
+            if cluster.run(100, until=lambda: cluster[0].has_left) < 100:
+                break
+        self.assertTrue(cluster[0].has_left)
+        self.assertTrue(outcome(cluster)[0])
+
+    def test_a_write_that_a_full_peer_never_stores_keeps_the_node_for_five_seconds(self) -> None:
+        cluster = Cluster(1)
+        cluster.parameters = Parameters(max_entries=40)
+        cluster.add(1)
+        cluster.run(4_000)
+        # A full store keeps the keys with the lowest paths.
+        for key in sorted(map(str, range(200)), key=path):
+            cluster.write(0, key)
+            cluster.run(20)
+        cluster.run(4_000)
+        begin_stop(cluster, 0, 3_600_000)
+        self.assertIn(cluster.run(10_000, until=lambda: cluster[0].has_left), range(5_000, 5_500))
+        self.assertTrue(outcome(cluster)[0])
 
 
 class AfterLeaving(unittest.TestCase):

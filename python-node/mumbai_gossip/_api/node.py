@@ -307,7 +307,7 @@ class ProductionGossipProtocol:
         """Leaves the cluster, closes the port and ends all subscriptions.
 
         Does nothing if the node is not running. Other threads can use the node while it is stopping.
-        The node stays while they keep writing, until the timeout.
+        The node stays while they keep writing, but for at most five seconds.
         Listeners get up to one more second to handle their remaining events.
 
         Do not call this from a signal handler, which may have interrupted a call to this node.

@@ -15,6 +15,10 @@ _WINDOW_MS = 1_000
 _PAUSE_MS = 250
 # The wait for confirmations that are still in flight when the handoff ends.
 _GRACE_MS = 250
+# The five seconds of MGP1-REC-002. With a longer timeout, the node only finishes what it began before then.
+_OVERTIME_AFTER_MS = 5_000
+# The number of writes that are still broadcast in overtime. A fast writer would never let the queue drain.
+_MAX_OVERTIME_WRITES = 1_500
 
 
 class Awaiting(Enum):
@@ -30,11 +34,23 @@ class Awaiting(Enum):
     NOTHING = auto()
 
 
+class Delivery(Enum):
+    """How a local write reaches the peers."""
+
+    HANDOFF = auto()
+    # The node does not wait for an answer.
+    BROADCAST = auto()
+    # The write is only stored.
+    NONE = auto()
+
+
 class Stop:
     """A stop that has been requested."""
 
     def __init__(self, mono: Mono) -> None:
         self._window_end = mono + _WINDOW_MS
+        self._overtime = mono + _OVERTIME_AFTER_MS
+        self._overtime_writes = 0
         self._deadline = NEVER
         self._grace_end = NEVER
         self._stays_until = mono
@@ -43,9 +59,17 @@ class Stop:
         """Makes the node leave by `deadline`, unless it has an earlier deadline."""
         self._deadline = min(self._deadline, deadline)
 
-    def expect_more_writes(self, mono: Mono) -> None:
-        """Records a write during the stop."""
-        self._stays_until = max(self._window_end, mono + _PAUSE_MS)
+    def is_in_overtime(self, mono: Mono) -> bool:
+        """Returns whether neither new nor missing writes keep the node any longer."""
+        return mono >= self._overtime
+
+    def on_write(self, mono: Mono) -> Delivery:
+        """Records a write during the stop, and decides how it is delivered."""
+        if self.is_in_overtime(mono):
+            self._overtime_writes += 1
+            return Delivery.BROADCAST if self._overtime_writes <= _MAX_OVERTIME_WRITES else Delivery.NONE
+        self._stays_until = min(max(self._window_end, mono + _PAUSE_MS), self._overtime)
+        return Delivery.HANDOFF
 
     def is_over(self, mono: Mono, awaiting: Awaiting) -> bool:
         """Decides whether the node leaves now."""
@@ -60,5 +84,5 @@ class Stop:
 
     def wake(self, mono: Mono) -> Mono:
         """Returns the next time at which `is_over` can change without any input."""
-        times = self._stays_until, self._grace_end, self._deadline
+        times = self._stays_until, self._overtime, self._grace_end, self._deadline
         return min((time for time in times if time > mono), default=NEVER)

@@ -63,7 +63,12 @@ def _needs_round(node: State) -> bool:
 
 
 def _has_missing_writes(node: State) -> bool:
-    """Returns whether there is evidence of packet loss: peers send writes back, but have not sent back all."""
+    """Returns whether there is evidence of packet loss: peers send writes back, but have not sent back all.
+
+    A peer whose store is full never sends a write back, so the evidence does not count in overtime.
+    """
+    if node.stop is not None and node.stop.is_in_overtime(node.now.mono):
+        return False
     return node.unconfirmed.are_relayed and _may_lose_writes(node)
 
 

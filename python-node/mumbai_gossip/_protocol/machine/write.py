@@ -10,6 +10,7 @@ from ...errors import Refused
 from ..broadcast import Source
 from ..leases import registration_time
 from ..lifecycle import Left
+from ..stop import Delivery
 from ..warnings import WarningKind
 from .state import State
 
@@ -60,11 +61,14 @@ def write_at(
     if isinstance(node.shutdown, Left):
         node.warnings.warn(WarningKind.WRITE_AFTER_LEAVE, node.now.mono)
     node.registrations.wrote(entry)
-    node.broadcast.add(entry, node.now.mono, Source.GOSSIP)
     if not is_retraction:
         node.unconfirmed.record(entry, node.now.mono)
-    if node.stop is not None:
-        node.stop.expect_more_writes(node.now.mono)
+    delivery = Delivery.HANDOFF if node.stop is None else node.stop.on_write(node.now.mono)
+    if delivery is Delivery.NONE:
+        return
+    node.broadcast.add(entry, node.now.mono, Source.GOSSIP)
+    if delivery is Delivery.BROADCAST:
+        return
     node.pending_writes.record(entry, node.now.mono)
 
 
