@@ -27,7 +27,7 @@ final class CleanStop {
     /** Makes the node leave by itself within {@code timeout} milliseconds. */
     void leaveWithin(long timeout) {
         if (stop == null) {
-            stop = new Stop();
+            stop = new Stop(node.mono());
         }
         stop.limit(node.mono().plus(timeout));
     }
@@ -68,9 +68,13 @@ final class CleanStop {
                 && (state.handoff().isRunning() || hasMissingWrites());
     }
 
-    /** Returns whether there is evidence of packet loss: peers send writes back, but have not sent back all. */
+    /**
+     * Returns whether there is evidence of packet loss: peers send writes back, but have not sent back
+     * all. A peer whose store is full never sends a write back, so the evidence does not count in overtime.
+     */
     private boolean hasMissingWrites() {
-        return node.unconfirmed.areRelayed() && mayLoseWrites();
+        boolean isInOvertime = stop != null && stop.isInOvertime(node.mono());
+        return !isInOvertime && node.unconfirmed.areRelayed() && mayLoseWrites();
     }
 
     /** Queues the pending writes for a broadcast, if a round is due. */

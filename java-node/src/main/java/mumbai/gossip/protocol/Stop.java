@@ -7,7 +7,10 @@ package mumbai.gossip.protocol;
 final class Stop {
     /** The wait for confirmations that are still in flight when the handoff ends, in milliseconds. */
     private static final long GRACE = 250;
+    /** The five seconds of MGP1-REC-002. With a longer timeout, the node only finishes what it began before then. */
+    private static final long OVERTIME_AFTER = 5_000;
 
+    private final Mono overtime;
     private Mono deadline = Mono.NEVER;
     private Mono graceEnd = Mono.NEVER;
 
@@ -18,6 +21,15 @@ final class Stop {
         /** The handoff is over, but a live member may be about to confirm a write. */
         CONFIRMATION,
         NOTHING
+    }
+
+    Stop(Mono now) {
+        overtime = now.plus(OVERTIME_AFTER);
+    }
+
+    /** Returns whether missing writes no longer keep the node. */
+    boolean isInOvertime(Mono now) {
+        return now.hasReached(overtime);
     }
 
     /** Makes the node leave by {@code latest}, unless it has an earlier deadline. */
@@ -40,6 +52,7 @@ final class Stop {
 
     /** Returns the next time at which {@link #isOver} can change without any input. */
     Mono wake(Mono now) {
-        return now.isBefore(graceEnd) ? graceEnd.min(deadline) : deadline;
+        Mono wake = isInOvertime(now) ? deadline : overtime.min(deadline);
+        return now.isBefore(graceEnd) ? graceEnd.min(wake) : wake;
     }
 }

@@ -3,13 +3,16 @@ package mumbai.gossip.protocol;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.util.Comparator;
 import java.util.HashSet;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Set;
+import java.util.stream.IntStream;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.protocol.Simulation.Node;
 import mumbai.gossip.wire.RefusedException;
+import mumbai.gossip.wire.Sha256;
 import org.junit.jupiter.api.Test;
 
 /** A clean stop (chapter 16), in virtual time. */
@@ -228,6 +231,25 @@ class CleanStopTest {
         network.run(20_000);
         network.loss = 1;
         assertEquals(new Outcome(false, 0), stopFirst(nodes));
+    }
+
+    @Test
+    void aWriteThatAFullPeerNeverStoresKeepsTheNodeForFiveSeconds() {
+        Node writer = network.start("n0", Simulation.address(0));
+        network.parameters.put(Parameter.MAX_ENTRIES, 40L);
+        network.start("n1", Simulation.address(1), Simulation.address(0));
+        network.run(4_000);
+        // A full store keeps the keys with the lowest paths.
+        IntStream.range(0, 200)
+                .mapToObj(Integer::toString)
+                .sorted(Comparator.comparing(key -> HexFormat.of().formatHex(Sha256.of(key))))
+                .forEach(key -> {
+                    writer.write(key, 1);
+                    network.run(50);
+                });
+        network.run(4_000);
+        Runnable stop = () -> assertEquals(5, writer.stop(60_000) / 1_000);
+        assertEquals(1, warningsDuring(stop, writer).size());
     }
 
     @Test

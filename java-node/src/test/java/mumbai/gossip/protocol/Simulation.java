@@ -140,10 +140,14 @@ final class Simulation {
 
         /** Stops as the runtime does, and returns how long the node waited. */
         long stop() {
+            return stop(5_000);
+        }
+
+        long stop(long timeout) {
             long begin = now;
-            machine.stop(time(), 5_000);
+            machine.stop(time(), timeout);
             finish();
-            until(machine::hasLeft, 5_000);
+            until(machine::hasLeft, timeout);
             up = false;
             return now - begin;
         }
