@@ -107,9 +107,13 @@ impl Contents<'_> {
         self.extended_by(self.first, current).is_some()
     }
 
-    /// The current secret that is missing from the text, but with which `token` starts.
+    /// The current secret that is missing from the text, because `token` joins it to a comment or to
+    /// `also-accept=`. Any other suffix makes a new token, which must revoke the current secret.
     fn extended_by<'c>(&self, token: &str, current: &'c [String]) -> Option<&'c String> {
-        current.iter().find(|old| token.starts_with(*old) && self.tokens().all(|it| it != *old))
+        let is_appended = |suffix: &str| suffix.starts_with('#') || suffix.starts_with(ALSO_ACCEPT);
+        current.iter().find(|old| {
+            token.strip_prefix(*old).is_some_and(is_appended) && self.tokens().all(|it| it != *old)
+        })
     }
 }
 
@@ -237,10 +241,16 @@ mod tests {
 
     #[test]
     fn appended_text_does_not_replace_the_token() {
-        for appended in ["# rotated on Monday\n", OTHER, "also-accept=another-token-of-ours"] {
+        for appended in ["# rotated on Monday\n", "also-accept=another-token-of-ours"] {
             let text = format!("{TOKEN}{appended}");
             assert_eq!(at_reload(&text), Ok((vec![TOKEN.into(), first_word(&text).into()], true)));
         }
+    }
+
+    #[test]
+    fn a_new_token_that_starts_with_the_old_token_replaces_it() {
+        let text = format!("{TOKEN}-8f3a9c1e77d2b640");
+        assert_eq!(at_reload(&text), Ok((vec![text], false)));
     }
 
     #[test]
