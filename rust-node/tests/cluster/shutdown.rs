@@ -276,6 +276,21 @@ fn the_earliest_deadline_applies() {
 }
 
 #[test]
+fn a_write_that_is_not_admitted_does_not_prolong_a_handoff_that_the_caller_drives() {
+    let mut net = Network::cluster(2, 1, |_| {});
+    net.set(host(0), "before", 1);
+    assert!(must_wait(&mut net, 0));
+    let began = net.now;
+    net.until(2_500, |net| {
+        let is_over = net.now - began > 1_000 && !net.machine(host(0)).has_unsent_entries();
+        assert_eq!(net.call(host(0), Machine::admit_write), net.now - began < 1_000);
+        net.set(host(0), "load", net.now);
+        net.run(15);
+        is_over
+    });
+}
+
+#[test]
 fn an_agent_takes_the_time_for_its_backlog_and_refuses_writes_after_a_second() {
     let mut net = Network::cluster(2, 1, encrypted);
     write(&mut net, "k", 4_000, 500);

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use mumbai_gossip::protocol::{
     Config, Counters, Effects, Machine, MemberStatus, Now, ParameterError, Parameters, Snapshot,
@@ -56,6 +57,19 @@ fn machines_find_each_other() {
     a.leave(now);
     assert!(!a.has_unsent_entries());
     let _: bool = a.has_left();
+}
+
+#[test]
+fn machine_admits_writes_in_the_first_second_of_a_handoff() {
+    let (mut a, _, now) = pair();
+    assert_eq!(a.broadcast_backlog(), Duration::ZERO);
+    for number in 0..100 {
+        a.set(now, &format!("k{number}"), &json!(1)).unwrap();
+    }
+    assert!(a.broadcast_backlog() > Duration::ZERO);
+    a.confirm_entries(now);
+    assert!(a.admit_write(now));
+    assert!(!a.admit_write(Now { wall: now.wall + 1_000, mono: now.mono + 1_000 }));
 }
 
 #[test]

@@ -6,7 +6,7 @@ use super::time::{Millis, Mono};
 /// The longest wait for peers (MGP1-REC-002).
 pub(super) const MAX_WAIT: Millis = Millis::from_secs(5);
 /// For how long new writes restart the handoff. After that, a steady writer cannot prolong it.
-const WINDOW: Millis = Millis::from_secs(1);
+pub(super) const WINDOW: Millis = Millis::from_secs(1);
 /// The wait for confirmations that are still in flight when the handoff ends.
 const GRACE: Millis = Millis(250);
 /// The most extra time that an agent takes for its queued broadcasts.

@@ -40,15 +40,30 @@ impl Machine {
     #[doc(hidden)]
     pub fn stop_as_agent(&mut self, now: Now) {
         self.step(now, |machine| {
-            machine.begin_stop(Stop::of_agent(machine.now.mono, machine.broadcast_backlog()));
+            machine.begin_stop(Stop::of_agent(machine.now.mono, machine.backlog()));
         });
     }
 
     /// Returns false if a stopping agent must refuse a write, because it could not hand it off.
+    ///
+    /// After [`confirm_entries`](Self::confirm_entries), call this before a write to keep the write
+    /// from prolonging the handoff. False then means that the node will not wait for an answer.
     #[doc(hidden)]
     pub fn admit_write(&mut self, now: Now) -> bool {
-        let backlog = self.stop.as_ref().map_or(Millis::ZERO, |_| self.broadcast_backlog());
-        self.stop.as_mut().is_none_or(|stop| stop.admit(Mono(now.mono), backlog))
+        let backlog = self.stop.as_ref().map_or(Millis::ZERO, |_| self.backlog());
+        match &mut self.stop {
+            Some(stop) => stop.admit(Mono(now.mono), backlog),
+            None => self.shutdown.handoff().is_none_or(|handoff| handoff.admit(Mono(now.mono))),
+        }
+    }
+
+    /// Whether a write at this time is too late for the rounds of the handoff.
+    fn is_late(&self, written: Mono) -> bool {
+        match (&self.stop, &self.shutdown) {
+            (Some(stop), _) => stop.is_late(written),
+            (None, Shutdown::HandingOff(handoff)) => handoff.is_late(written),
+            (None, _) => false,
+        }
     }
 
     fn begin_stop(&mut self, stop: Stop) {
@@ -61,7 +76,12 @@ impl Machine {
 
     /// How long the queued broadcasts take if each entry needs a datagram of its own. Zero if there
     /// is no member to send them to.
-    fn broadcast_backlog(&self) -> Millis {
+    #[doc(hidden)]
+    pub fn broadcast_backlog(&self) -> Duration {
+        Duration::from_millis(self.backlog().0)
+    }
+
+    fn backlog(&self) -> Millis {
         if !self.members.has_staying_live_member() {
             return Millis::ZERO;
         }
@@ -130,11 +150,9 @@ impl Machine {
     /// Makes the rounds of MGP1-REC-010 cover a write, unless it comes too late in a stop.
     pub(super) fn add_to_handoff(&mut self, entry: Arc<Entry>) {
         let now = self.now.mono;
-        match &self.stop {
-            None => self.pending_writes.record(entry, now),
-            Some(stop) if stop.is_late(now) => {}
-            Some(_) => {
-                self.pending_writes.record(entry, now);
+        if !self.is_late(now) {
+            self.pending_writes.record(entry, now);
+            if self.stop.is_some() {
                 self.begin_handoff();
             }
         }
@@ -163,9 +181,7 @@ impl Machine {
     /// always has a write in flight.
     fn has_missing_writes(&self) -> bool {
         let overdue = self.now.mono - self.config.parameters.half_interval();
-        let is_missing = |(_, written)| {
-            written <= overdue || !self.stop.as_ref().is_some_and(|stop| stop.is_late(written))
-        };
+        let is_missing = |(_, written)| written <= overdue || !self.is_late(written);
         matches!(self.shutdown, Shutdown::HandingOff(_))
             && self.unconfirmed.are_relayed()
             && self.unconfirmed.held(&self.store).any(is_missing)
