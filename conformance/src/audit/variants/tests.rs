@@ -53,7 +53,7 @@ fn insertions_at_one_anchor_combine_but_overlapping_or_conflicting_variants_do_n
     let (a, b) = (harmless("a"), harmless("b"));
     let [(_, text)] = &patch(&checkout().unwrap(), &[&a, &b, &a]).unwrap()[..] else { panic!() };
     assert!(a.combines_with(&b) && text.contains("\n\n# a\n# b\ndef receive("));
-    let overlapping = variant("c", RECEIVE, "m, probe_sent)", "m, 0)");
+    let overlapping = variant("c", RECEIVE, "(node, m, probe_sent)", "(node, m, 0)");
     assert!(!overlapping.combines_with(&ignores_answers()));
     assert!(!a.combines_with(&Variant { conflicts: vec!["a".to_owned()], ..b }));
 }
