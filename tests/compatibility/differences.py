@@ -4,6 +4,7 @@ Only the exceptions in CONTRIBUTING.md are reasons. A program that stops working
 """
 
 FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH = "217b640", "a2bc8c2", "a638fad", "eda15fc", "90cd4bb", "1af734e"
+SEVENTH = "7e7b3e0"
 
 # Removing these overloads would break the programs of a638fad. docs/upgrading.md has the workaround.
 OVERLOADED_JAVA_METHODS = {"MumbaiGossipProtocol.stop", "MumbaiGossipProtocol.getAll", "MumbaiGossipProtocol.watchKeys"}
@@ -164,6 +165,15 @@ OUTDATED = [
 
 # Tests that are not run. Each item has a reason, the releases to which it applies, and the tests by language.
 DIFFERENCES = [
+    (
+        "A stopping node wrongly dropped all but 1,500 writes of a batch, although it had the time to send them.",
+        [SEVENTH],
+        {
+            "rust": [
+                "cluster::shutdown::writes_that_outpace_the_broadcasts_of_a_stopping_node_are_stored_with_a_warning"
+            ]
+        },
+    ),
     (
         "The OpenAPI document wrongly required the field `complete`, which a snapshot need not have.",
         [FIRST, SECOND],
