@@ -107,10 +107,13 @@ impl Contents<'_> {
         self.extended_by(self.first, current).is_some()
     }
 
-    /// The current secret that is missing from the text, because `token` joins it to a comment or to
-    /// `also-accept=`. Any other suffix makes a new token, which must revoke the current secret.
+    /// The current secret that is missing from the text, because `token` joins it to a comment, to
+    /// `also-accept=` or to the output of the command `token`. Any other suffix makes a new token,
+    /// which must revoke the current secret.
     fn extended_by<'c>(&self, token: &str, current: &'c [String]) -> Option<&'c String> {
-        let is_appended = |suffix: &str| suffix.starts_with('#') || suffix.starts_with(ALSO_ACCEPT);
+        let is_generated = |it: &str| it.len() == 64 && it.bytes().all(|b| b.is_ascii_hexdigit());
+        let is_appended =
+            |it: &str| it.starts_with('#') || it.starts_with(ALSO_ACCEPT) || is_generated(it);
         current.iter().find(|old| {
             token.strip_prefix(*old).is_some_and(is_appended) && self.tokens().all(|it| it != *old)
         })
@@ -241,7 +244,8 @@ mod tests {
 
     #[test]
     fn appended_text_does_not_replace_the_token() {
-        for appended in ["# rotated on Monday\n", "also-accept=another-token-of-ours"] {
+        let generated = "1f".repeat(32);
+        for appended in ["# rotated on Monday\n", "also-accept=another-token-of-ours", &generated] {
             let text = format!("{TOKEN}{appended}");
             assert_eq!(at_reload(&text), Ok((vec![TOKEN.into(), first_word(&text).into()], true)));
         }
