@@ -250,7 +250,8 @@ impl<'a> UdpHarness<'a> {
         self.order.suspended(work)
     }
 
-    /// Runs `work`, which gets this node whenever it shares or starts a node, whatever the settings.
+    /// Runs `work`, which gets this node whenever it shares or starts a node, whatever the
+    /// settings.
     pub(crate) fn with_node<T>(&self, node: &Arc<Node>, work: impl FnOnce() -> T) -> T {
         *lock(&self.only_node) = Some(Arc::clone(node));
         let result = work();

@@ -29,8 +29,8 @@ pub(super) fn cases() -> Vec<Case> {
     ]
 }
 
-/// Checks that a node refuses one of the entries of its command, either by exiting or by running without
-/// that entry. A crash is not a refusal.
+/// Checks that a node refuses one of the entries of its command, either by exiting or by running
+/// without that entry. A crash is not a refusal.
 fn check_refused(
     harness: &UdpHarness<'_>,
     requirement: &str,

@@ -1,8 +1,9 @@
 //! The invariants that a cluster must keep whatever faults it meets.
 //!
-//! The [`InvariantChecker`] compares the nodes with a [`ClusterHistory`] of what the scenario requested. It
-//! takes only timestamps from the nodes, and checks those too. A check covers one write, key or event, and ends in one of
-//! three ways: it holds, a named [`Exemption`] applies, or a requirement is violated.
+//! The [`InvariantChecker`] compares the nodes with a [`ClusterHistory`] of what the scenario
+//! requested. It takes only timestamps from the nodes, and checks those too. A check covers one
+//! write, key or event, and ends in one of three ways: it holds, a named [`Exemption`] applies, or
+//! a requirement is violated.
 
 mod convergence;
 mod coverage;

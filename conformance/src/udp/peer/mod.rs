@@ -118,7 +118,8 @@ impl UdpPeer {
         })
     }
 
-    /// Ends every wait early once this node has exited on its own or hangs, because no datagram can follow.
+    /// Ends every wait early once this node has exited on its own or hangs, because no datagram can
+    /// follow.
     pub(super) fn stop_waiting_after_exit_of(&mut self, node: &Arc<Node>) {
         self.watched = Arc::downgrade(node);
     }

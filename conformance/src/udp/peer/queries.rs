@@ -12,7 +12,8 @@ use crate::oracle::store;
 use crate::spec::message;
 use crate::verdict::CaseError;
 
-/// The start of the `pingId` of every probe that [`UdpPeer::probe`] or [`UdpPeer::send_probe`] sends.
+/// The start of the `pingId` of every probe that [`UdpPeer::probe`] or [`UdpPeer::send_probe`]
+/// sends.
 pub(super) const PROBE_PREFIX: &str = "peer-";
 
 impl UdpPeer {
@@ -49,7 +50,8 @@ impl UdpPeer {
             .some(answer, actual)
     }
 
-    /// Sends a PING or GOSSIP and returns the answer. Datagrams can be lost, so it sends up to four.
+    /// Sends a PING or GOSSIP and returns the answer. Datagrams can be lost, so it sends up to
+    /// four.
     pub fn probe(&self, kind: &str, data: Value) -> Result<ReceivedDatagram, CaseError> {
         let has_items = |field: &Value| field.as_object().is_some_and(|items| !items.is_empty());
         let send = || {

@@ -132,11 +132,11 @@ struct Play {
 /// What the attempts at a timeline so far mean for the next one.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Hindsight {
-    /// The step that has failed last, or 0. The player checks the node only from this step on, so that a
-    /// second attempt can rule out the readings as a cause.
+    /// The step that has failed last, or 0. The player checks the node only from this step on, so
+    /// that a second attempt can rule out the readings as a cause.
     pub(crate) step: usize,
-    /// Whether the player waits longer after the node's first message of each kind. That delays later
-    /// inputs, so a failure has to occur both with and without patience.
+    /// Whether the player waits longer after the node's first message of each kind. That delays
+    /// later inputs, so a failure has to occur both with and without patience.
     pub(crate) is_patient: bool,
     was_late: bool,
 }

@@ -221,7 +221,8 @@ impl<'a> Stage<'a> {
         }
     }
 
-    /// A concurrent node can answer a barrier while it is still loading the code for an earlier message.
+    /// A concurrent node can answer a barrier while it is still loading the code for an earlier
+    /// message.
     fn wait_for_first_uses(&mut self) {
         while let Some(end) = self.first_use_until.filter(|end| *end > self.now()) {
             self.clock.plan(self.clock.planned() + end.saturating_sub(self.now()));

@@ -18,7 +18,7 @@ use crate::prelude::*;
 /// Finds the entry that the receiver holds for a key, so that a duplicate can share it.
 pub(crate) type Held<'a> = &'a dyn Fn(&str) -> Option<&'a Arc<Entry>>;
 
-/// Returns the entries of a text, sorted by key, and the text with an empty object in their place.
+/// Returns a message's entries sorted by key, and its JSON with `{}` in place of the entries.
 /// Returns `None` if the general reader has to read the whole text.
 pub(super) fn extract(text: &[u8], held: Held<'_>) -> Option<(Vec<Arc<Entry>>, Vec<u8>)> {
     let mut cursor = Cursor::at_data(text)?;

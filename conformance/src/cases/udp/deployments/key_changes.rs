@@ -13,7 +13,8 @@ pub(super) struct KeyChanges {
     pub(super) replacement: Replacement,
     /// The node's mode, if its command has `{plain}`.
     pub(super) plain: Plain,
-    /// What the file is at first replaced by: a description, and a text that MGP1-SEA-012 forbids.
+    /// The description and contents of an invalid key file (MGP1-SEA-012), which is installed
+    /// first.
     pub(super) invalid: (&'static str, fn() -> String),
 }
 

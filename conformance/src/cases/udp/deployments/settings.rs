@@ -150,7 +150,7 @@ impl<'a> Deployed<'a> {
         Ok(())
     }
 
-    /// Sends a text without a seal from a new peer, and returns whether that peer gets a datagram.
+    /// Sends a plaintext datagram from a new peer, and returns whether the node responds.
     fn is_plaintext_answered(
         &self,
         peer: &UdpPeer,
