@@ -2,6 +2,7 @@
 
 mod aliases;
 mod audit;
+mod broken_nodes;
 mod command_line;
 mod credit;
 mod invariants;
@@ -20,7 +21,6 @@ mod search;
 mod sequences;
 mod shared_machine;
 mod traceability;
-mod unruly_nodes;
 mod verdicts;
 mod worked_example;
 mod wrappers;
