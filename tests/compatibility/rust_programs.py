@@ -72,24 +72,14 @@ def released_targets():
         yield "bin", f"readme-{release}", write_if_changed(PACKAGE / f"readme-{release}.rs", example)
 
 
-def compile_items():
-    """Returns the executable that uses every public item."""
-    return _compile([("test", "items", Path(__file__).with_name("rust_items") / "main.rs")])["items"]
-
-
 def compile_all():
-    """Returns the executables of the releases' programs by target name."""
-    return _compile(released_targets())
-
-
-def _compile(targets):
     """Returns the executables by target name. If several processes call this, one compiles and the rest wait."""
     PACKAGE.mkdir(parents=True, exist_ok=True)
     with (PACKAGE / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         version = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
         manifest = MANIFEST.format(version=version, library=json.dumps(str(ROOT / "rust-node")))
-        for kind, name, file in sorted(targets):
+        for kind, name, file in sorted(released_targets()):
             manifest += f'\n[[{kind}]]\nname = "{name}"\npath = {json.dumps(str(file))}\n'
             manifest += "test = false\n" if kind == "bin" else ""
         write_if_changed(PACKAGE / "Cargo.toml", manifest)

@@ -1,4 +1,4 @@
-"""The checkout keeps the public names and signatures of every release. Only `rust_items` lists names by hand."""
+"""The checkout keeps the public names and signatures of every release."""
 
 import json
 import re
@@ -13,7 +13,6 @@ import pytest
 import yaml
 
 from differences import OVERLOADED_JAVA_METHODS
-from rust_programs import compile_items
 from support import JAR, LANGUAGES, run
 from support.releases import CHECKOUT, java
 
@@ -28,10 +27,6 @@ def assert_kept(names_of, release):
     released = set(names_of(release))
     assert released
     assert released - set(names_of(CHECKOUT)) == set()
-
-
-def test_every_released_rust_item_is_usable(tmp_path):
-    assert re.search(r"ok\. [1-9]\d* passed", run(compile_items(), cwd=tmp_path).stdout)
 
 
 def exported_packages(version):

@@ -4,11 +4,12 @@ use mumbai_gossip::protocol::ConfigError;
 use mumbai_gossip::sealed::{self, KeyId, Keyring, KeyringError, Plain, new_key};
 use mumbai_gossip::wire::{DecodeOptions, Reason, SizeLimits, TooLarge, decode};
 use mumbai_gossip::{Config, KeyFileError, Node};
+use tempfile::TempDir;
 
 const KEY: &str = "1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f";
 
-fn file(name: &str, text: &str) -> std::path::PathBuf {
-    let path = std::env::temp_dir().join(format!("mumbai-compat-{}-{name}", std::process::id()));
+fn file(directory: &TempDir, name: &str, text: &str) -> std::path::PathBuf {
+    let path = directory.path().join(name);
     std::fs::write(&path, text).unwrap();
     path
 }
@@ -50,9 +51,10 @@ fn sealed_encodes_a_frame() {
 
 #[test]
 fn keyring_reads_a_key_file() {
-    let good = file("good", KEY);
+    let directory = TempDir::new().unwrap();
+    let good = file(&directory, "good", KEY);
     assert_eq!(Keyring::from_file(&good).unwrap().ids().count(), 1);
-    match Keyring::from_file(file("bad", "xyz")) {
+    match Keyring::from_file(file(&directory, "bad", "xyz")) {
         Err(KeyFileError::Invalid { path: _, why }) => assert_eq!(why, KeyringError::Line(1)),
         other => panic!("{other:?}"),
     }
@@ -65,7 +67,8 @@ fn keyring_reads_a_key_file() {
 
 #[tokio::test]
 async fn node_takes_keys_and_follows_the_file() {
-    let path = file("node", KEY);
+    let directory = TempDir::new().unwrap();
+    let path = file(&directory, "node", KEY);
     let mut config = Config::new("a", "127.0.0.1:0".parse().unwrap());
     let plain = Node::start(config.clone()).await.unwrap();
     assert_eq!(plain.follow_key_file(&path), Err(ConfigError::NoKeys));
