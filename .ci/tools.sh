@@ -59,6 +59,8 @@ use_jdk() {
     JAVA_HOME=$(java -XshowSettings:properties -version 2>&1 | sed -n 's/^ *java\.home = //p')
   fi
   export JAVA_HOME
+  # Maven's runs are too short to benefit from the optimizing compiler.
+  export MAVEN_OPTS=${MAVEN_OPTS:--XX:TieredStopAtLevel=1 -XX:+UseSerialGC}
   PATH=$JAVA_HOME/bin:$PATH
 }
 
