@@ -30,8 +30,10 @@ impl CommandLine {
     /// # Errors
     /// The text is empty or has an unclosed quote; see [`template::split`].
     pub fn parse(text: &str) -> Result<Self, TemplateError> {
-        shell_syntax::warn(text);
-        Ok(Self { words: template::split(text)?, directory: None, environment: BTreeMap::new() })
+        let words = template::split(text)?;
+        let command = Self { words, directory: None, environment: BTreeMap::new() };
+        shell_syntax::warn(text, |word| command.program(word).is_on_path());
+        Ok(command)
     }
 
     /// Sets the working directory, from which a relative program path also starts.

@@ -2,15 +2,20 @@
 //!
 //! It is only a warning, because a program such as `find` can take `;` as an argument.
 
+use std::path::Path;
+
 use super::template::join_lines;
 use crate::text::shorten;
 
 /// Longer operators come before their prefixes.
 const OPERATORS: [&str; 9] = ["&&", "||", "$(", "&", "|", ";", ">", "<", "`"];
 
-pub(super) fn warn(command: &str) {
+/// Commands of a shell that are not on `PATH`.
+const BUILTINS: [&str; 5] = ["cd", "exec", "export", "set", "source"];
+
+pub(super) fn warn(command: &str, is_on_path: impl Fn(&str) -> bool) {
     let command = join_lines(command, !cfg!(windows));
-    let effect = match (operator(&command), second_command(&command)) {
+    let effect = match (operator(&command), second_command(&command, is_on_path)) {
         (Some(operator), _) => format!("`{operator}` is passed on as an argument"),
         (None, Some(line)) => format!("the line `{}` is passed on as arguments", shorten(line, 60)),
         (None, None) => return,
@@ -25,18 +30,20 @@ fn operator(command: &str) -> Option<&'static str> {
     unquoted(command).find_map(|rest| OPERATORS.into_iter().find(|it| rest.starts_with(it)))
 }
 
-/// Returns a later line that looks like a command of its own. A long command may span lines, which
-/// are then indented further, or start with an option, a placeholder or a quote.
-fn second_command(command: &str) -> Option<&str> {
-    let indent = |line: &str| line.len() - line.trim_start().len();
-    let later = unquoted(command).filter_map(|rest| rest.strip_prefix('\n'));
-    let mut lines = std::iter::once(command)
-        .chain(later)
-        .filter_map(|rest| rest.lines().next())
-        .filter(|line| !line.trim().is_empty());
-    let first = indent(lines.next()?);
-    let mut aligned = lines.filter(|line| indent(line) <= first).map(str::trim);
-    aligned.find(|line| !line.starts_with(['-', '{', '\'', '"']))
+/// Returns a later line that starts with a program. The other lines of a long command hold its
+/// arguments, however they are indented.
+fn second_command(command: &str, is_on_path: impl Fn(&str) -> bool) -> Option<&str> {
+    let command = command.trim_start();
+    unquoted(command).filter(|rest| rest.starts_with('\n')).find_map(|rest| {
+        let line = rest[1..].lines().next()?.trim();
+        let word = line.split_whitespace().next()?.trim_matches(['\'', '"']);
+        let previous = command[..command.len() - rest.len()].split_whitespace().next_back()?;
+        let is_option_value = previous.starts_with('-') && !line.contains(' ');
+        let is_local_program = word.starts_with("./")
+            && !is_option_value
+            && Path::new(word).extension().is_none_or(|extension| extension == "sh");
+        (is_local_program || BUILTINS.contains(&word) || is_on_path(word)).then_some(line)
+    })
 }
 
 /// Yields the rest of the command from each character that is neither quoted nor escaped.
@@ -73,7 +80,12 @@ mod tests {
 
     #[test]
     fn a_second_command_differs_from_further_arguments() {
-        let find = |command| second_command(&join_lines(command, true)).map(str::to_owned);
+        let is_on_path = |word: &str| ["mkdir", "make", "java", "docker"].contains(&word);
+        let find = |text| second_command(&join_lines(text, true), is_on_path).map(str::to_owned);
+        assert_eq!(find("mkdir out\n    make all\n    ").unwrap(), "make all");
+        assert_eq!(find("make -j4\n    ./node {id}").unwrap(), "./node {id}");
+        assert_eq!(find("mkdir out\n    cd out").unwrap(), "cd out");
+        assert_eq!(find("mkdir out\n'./my node' {id}").unwrap(), "'./my node' {id}");
         assert_eq!(find("mkdir out\nmake\n").unwrap(), "make");
         assert_eq!(find("\n  cd src\n\n  ./node {id}\n").unwrap(), "./node {id}");
         assert_eq!(find("# It's slow.\nmkdir out\r\nmake").unwrap(), "make");
@@ -81,6 +93,10 @@ mod tests {
             "make \\\nall",
             "# Build the node.\nmake\n# Nothing else.\n",
             "g++ -o node\n    main.cpp\n",
+            "g++ -o node\n./main.cpp\n",
+            "\n  java -cp out\n  com.example.Main\n  --id {id}",
+            "docker run --rm\n-v a:b\nmy-image\n{id}",
+            "./node --config\n./settings",
             "./node\n--id {id}\n{seed}",
             "sh -c '\nmkdir out\nmake\n'",
         ] {
