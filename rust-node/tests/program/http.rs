@@ -633,11 +633,11 @@ fn a_node_serves_until_its_clients_have_left() {
 }
 
 #[test]
-fn a_stopping_agent_hands_over_every_write_that_it_accepts_and_refuses_the_rest() {
+fn a_stopping_agent_hands_off_every_write_that_it_accepts_and_refuses_the_rest() {
     let a = Node::start("a", &[]);
     let mut b = Node::join("b", &a);
     b.until("/ready", &json!("ready"));
-    // The handover lasts for as long as the peer is paused.
+    // The handoff lasts for as long as the peer is paused.
     a.signal("-STOP");
     b.put("/keys/before", "1");
     b.signal("-TERM");

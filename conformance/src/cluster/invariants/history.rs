@@ -38,7 +38,7 @@ pub(super) struct Accepted {
 pub(super) enum Loss {
     Excused(Exemption),
     /// The node stopped cleanly while its peers were ready to take the write.
-    NotHandedOver,
+    NotHandedOff,
 }
 
 /// A period in which no clock jumps, with the least and greatest clock error in milliseconds.

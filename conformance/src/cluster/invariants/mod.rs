@@ -226,14 +226,14 @@ impl<'s> InvariantChecker<'s> {
         }
         for departure in std::mem::take(&mut cluster.departures) {
             let others = cluster.running();
-            let can_hand_over =
+            let can_hand_off =
                 !self.history.was_disrupted(departure.told_at.since(UNSETTLED), cluster.now())
                     && others.len() + 1 == cluster.nodes().len()
                     && others.iter().all(|number| {
                         cluster.nodes()[*number].is_synchronized && !cluster.is_stopping(*number)
                     });
-            let loss = match can_hand_over {
-                true => Loss::NotHandedOver,
+            let loss = match can_hand_off {
+                true => Loss::NotHandedOff,
                 false => Loss::Excused(Exemption::StoppedWhilePeersAway),
             };
             self.history.run_ended(

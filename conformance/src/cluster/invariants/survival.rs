@@ -94,7 +94,7 @@ impl InvariantChecker<'_> {
         let is_future_dated = entry.timestamp > EPOCH + at.as_millis() + history.max_future_skew;
         let requirement = match held {
             _ if is_future_dated => "MGP1-REC-007",
-            _ if *loss == Some(Loss::NotHandedOver) => "MGP1-REC-002",
+            _ if *loss == Some(Loss::NotHandedOff) => "MGP1-REC-002",
             _ => overwritten_by_registration(cluster, history, key, held).unwrap_or("MGP1-STO-006"),
         };
         let actual = format!(

@@ -145,7 +145,7 @@ pub(in crate::run) fn blame_dependent(
                 Verdict::Fail(cause) if cause.requirement == requirement => {
                     Violation { symptom: Some(symptom.requirement), ..*cause }
                 }
-                // For example, the adapter lacks `stop`, so its nodes cannot hand over their writes.
+                // For example, the adapter lacks `stop`, so its nodes cannot hand off their writes.
                 skipped @ Verdict::Skipped(_) if symptom.is_warning() => return skipped,
                 _ => continue,
             };
