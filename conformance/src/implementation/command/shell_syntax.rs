@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn a_second_command_differs_from_further_arguments() {
-        let is_on_path = |word: &str| ["mkdir", "make", "java", "docker"].contains(&word);
+        let is_on_path = |word: &str| ["mkdir", "make", "java"].contains(&word);
         let find = |text| second_command(&join_lines(text, true), is_on_path).map(str::to_owned);
         assert_eq!(find("mkdir out\n    make all\n    ").unwrap(), "make all");
         assert_eq!(find("make -j4\n    ./node {id}").unwrap(), "./node {id}");
@@ -95,7 +95,7 @@ mod tests {
             "g++ -o node\n    main.cpp\n",
             "g++ -o node\n./main.cpp\n",
             "\n  java -cp out\n  com.example.Main\n  --id {id}",
-            "docker run --rm\n-v a:b\nmy-image\n{id}",
+            "sandbox --rm\n-v a:b\nmy-image\n{id}",
             "./node --config\n./settings",
             "./node\n--id {id}\n{seed}",
             "sh -c '\nmkdir out\nmake\n'",
