@@ -19,10 +19,14 @@ const FLAGS: &str = "--id {id} --port {port} --seed {seed} --set {set} --registe
 /// Stands in for `docker run`: the node is outside the process group, and gets only SIGTERM.
 const CLIENT: &str = r#"
 import signal, subprocess, sys
-signal.signal(signal.SIGTERM, lambda *_: node.terminate())
+early = []
+signal.signal(signal.SIGTERM, lambda *_: early.append(True))
 node = subprocess.Popen(sys.argv[1:], start_new_session=True)
 with open("nodes", "a") as file:
     print(node.pid, file=file)
+signal.signal(signal.SIGTERM, lambda *_: node.terminate())
+if early:
+    node.terminate()
 sys.exit(node.wait())
 "#;
 
