@@ -21,6 +21,7 @@ static LATEST: Mutex<Option<(Instant, Shortage)>> = Mutex::new(None);
 /// What the machine lacked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Shortage {
+    #[cfg_attr(not(unix), allow(dead_code, reason = "only Unix limits open files"))]
     Files,
     Threads,
     /// Another program has the address of a node.

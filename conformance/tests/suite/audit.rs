@@ -10,7 +10,7 @@ use conformance::run;
 use conformance::spec::requirements;
 use conformance::verdict::Verdict;
 
-use crate::assert_none;
+use crate::{Quiet, assert_none};
 
 #[test]
 fn every_fault_applies_to_its_nodes_and_breaks_a_requirement_that_exists() {
@@ -82,8 +82,8 @@ fn a_timeline_over_udp_fails_a_broken_python_node_and_passes_the_correct_one() {
         let copy = audit::Copy::new(&repository, fault).unwrap();
         let node = [copy.implementation.clone()];
         // The other tests load the machine, and a timeline that is always late is skipped.
-        let mut verdicts = (0..10)
-            .map(|_| run::run(&node, &cases, 1, &crate::credit::Quiet).outcomes.remove(0).verdict);
+        let mut verdicts =
+            (0..10).map(|_| run::run(&node, &cases, 1, &Quiet).outcomes.remove(0).verdict);
         verdicts.find(|it| !matches!(it, Verdict::Skipped(_))).expect("an attempt without delays")
     };
     assert_eq!(verdict(None), Verdict::Pass);

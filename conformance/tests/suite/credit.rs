@@ -7,18 +7,13 @@ use conformance::cases::{self, Case, Procedure};
 use conformance::implementation::command::CommandLine;
 use conformance::implementation::{Adapter, AdapterError, Implementation, built_in};
 use conformance::run::details::Details;
-use conformance::run::{self, Outcome, OutcomeStatus, Progress};
+use conformance::run::{self, Outcome, OutcomeStatus};
 use conformance::verdict::Verdict;
 use serde_json::Value;
 
+use crate::Quiet;
+
 const SUITE: &str = env!("CARGO_BIN_EXE_mumbai-conformance");
-
-pub struct Quiet;
-
-impl Progress for Quiet {
-    fn begin(&self, _: &str, _: &str, _: usize) {}
-    fn end(&self, _: &Outcome) {}
-}
 
 /// The Rust node behind a shell script that can exit or change the arguments first.
 fn wrapped(script: &str, flags: &str) -> Implementation {

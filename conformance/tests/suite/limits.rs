@@ -1,8 +1,8 @@
 //! A run comes to an end, and nothing that it started outlives it.
 
-use std::path::Path;
-use std::process::{Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, Output};
+#[cfg(unix)]
+use std::{path::Path, process::Stdio, time::Duration, time::Instant};
 
 const SUITE: &str = env!("CARGO_BIN_EXE_mumbai-conformance");
 const ADAPTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../python-node/adapter.py");

@@ -25,6 +25,16 @@ mod verdicts;
 mod worked_example;
 mod wrappers;
 
+use conformance::run::{Outcome, Progress};
+
+/// Shows no progress.
+struct Quiet;
+
+impl Progress for Quiet {
+    fn begin(&self, _: &str, _: &str, _: usize) {}
+    fn end(&self, _: &Outcome) {}
+}
+
 /// Fails with a list where there is anything on it.
 fn assert_none(what: &str, found: &[String]) {
     assert!(found.is_empty(), "{} {what}:\n{}", found.len(), found.join("\n"));
