@@ -7,5 +7,6 @@ mod keys;
 mod leases;
 mod machine;
 mod node;
+mod stopping;
 mod traits;
 mod wire;
