@@ -10,7 +10,7 @@ use crate::text::shorten;
 /// Longer operators come before their prefixes.
 const OPERATORS: [&str; 9] = ["&&", "||", "$(", "&", "|", ";", ">", "<", "`"];
 
-/// Commands of a shell that are not on `PATH`.
+/// Shell builtins, which a search of `PATH` would not find.
 const BUILTINS: [&str; 5] = ["cd", "exec", "export", "set", "source"];
 
 pub(super) fn warn(command: &str, is_on_path: impl Fn(&str) -> bool) {
