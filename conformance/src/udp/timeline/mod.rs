@@ -135,8 +135,9 @@ pub(crate) struct Hindsight {
     /// The step that has failed last, or 0. The player checks the node only from this step on, so
     /// that a second attempt can rule out the readings as a cause.
     pub(crate) step: usize,
-    /// Whether the player waits longer after the node's first message of each kind. That delays
-    /// later inputs, so a failure has to occur both with and without patience.
+    /// Whether the player waits longer after the node's first message of each kind, and repeats the
+    /// first answers of the seeds. That delays later inputs, so a failure has to occur both with
+    /// and without patience.
     pub(crate) is_patient: bool,
     was_late: bool,
 }
@@ -157,10 +158,12 @@ pub(crate) fn attempt(
         (Ok(()) | Err(CaseError::Violated(_)), Punctuality::Late) => {
             Err(CaseError::disturbed(late))
         }
-        (Err(CaseError::Violated(it)), Punctuality::Slow) => Err(CaseError::disturbed(format!(
-            "{late}\n  a late attempt expected {}, but got {}",
-            it.expected, it.actual
-        ))),
+        (Err(CaseError::Violated(it)), Punctuality::Slow) => {
+            // A node that is always this slow would fail the same kind of attempt again.
+            hindsight.is_patient = !hindsight.is_patient;
+            let failure = format!("a late attempt expected {}, but got {}", it.expected, it.actual);
+            Err(CaseError::disturbed(format!("{late}\n  {failure}")))
+        }
         (Ok(()), _) if play.checks == 0 => {
             Err(CaseError::disturbed("a member that can read the state"))
         }

@@ -86,7 +86,7 @@ pub(super) fn play(
         step: 0,
         failed_window: None,
     };
-    let result = player.run(warm_up).map_err(|error| player.explain(error));
+    let result = player.run(warm_up, hindsight.is_patient).map_err(|error| player.explain(error));
     Play {
         result,
         step: player.step,
@@ -147,12 +147,15 @@ struct Player<'a> {
 }
 
 impl Player<'_> {
-    fn run(&mut self, warm_up: u64) -> Result<(), CaseError> {
+    fn run(&mut self, warm_up: u64, is_patient: bool) -> Result<(), CaseError> {
         let seeds = &self.stage.layout.seeds;
         let are_probed =
             |stage: &Stage<'_>| seeds.iter().all(|seed| stage.peers.probed().any(|to| to == *seed));
         self.stage.run_until(self.stage.layout.tick, are_probed);
         self.stage.settle()?;
+        if is_patient && !self.stage.answers.is_empty() {
+            self.stage.repeat_answers()?;
+        }
         self.stage.wait_until(warm_up);
         self.check_writes()?;
         for index in 0..self.vector.waits.len() {
@@ -161,8 +164,9 @@ impl Player<'_> {
                 return Ok(());
             }
             self.step = index;
-            self.play_step(index)?;
-            self.check_windows()?;
+            let result = self.play_step(index);
+            // A window that has failed is earlier than this step, and can be the cause of its failure.
+            self.check_windows().and(result)?;
         }
         if let Some(last) = self.windows.last() {
             self.stage.wait_until(last.times.end + self.slack_after() + HANDLING);

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::{Hindsight, Layout, Link, Play, Punctuality, Script, Signal, player};
 use crate::implementation::Adapter;
 use crate::implementation::adapter::in_process::RustInProcess;
-use crate::oracle::{frame, sealed};
+use crate::oracle::{self, frame, sealed};
 use crate::spec::fixtures::Vector;
 use crate::spec::message::with;
 use crate::udp::timeline::playable;
@@ -25,6 +25,17 @@ enum Event {
     FromNode(SocketAddr, Vec<u8>),
 }
 
+/// The datagrams that the node does not read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Loss {
+    None,
+    FirstDatagram,
+    /// Everything that is sent from this time on.
+    From(u64),
+    /// Every answer to a probe that is sent before this time.
+    AnswersUntil(u64),
+}
+
 /// A network that delays each datagram by up to `max_delay` milliseconds, and so reorders them.
 struct VirtualLink<'a> {
     adapter: &'a mut dyn Adapter,
@@ -35,8 +46,7 @@ struct VirtualLink<'a> {
     max_delay: u64,
     /// No datagram arrives before this time.
     warm_up: u64,
-    /// The node receives nothing that is sent from this time on.
-    hangs_at: u64,
+    loss: Loss,
     /// The datagrams on their way, by their time of arrival and their number.
     queue: BTreeMap<(u64, usize), Event>,
     sent: usize,
@@ -87,7 +97,16 @@ impl Link for VirtualLink<'_> {
     }
 
     fn send(&mut self, from: SocketAddr, datagram: &[u8]) {
-        if self.mono < self.hangs_at && self.process != Process::Paused {
+        let is_lost = match self.loss {
+            Loss::None => false,
+            Loss::FirstDatagram => std::mem::replace(&mut self.loss, Loss::None) != Loss::None,
+            Loss::From(time) => self.mono >= time,
+            Loss::AnswersUntil(time) => {
+                let decoded = oracle::decode(&sealed::readable(datagram));
+                self.mono < time && decoded.message().is_some_and(|it| it["type"] == "PONG")
+            }
+        };
+        if !is_lost && self.process != Process::Paused {
             self.post(Event::ToNode(from, datagram.to_vec()));
         }
     }
@@ -135,7 +154,13 @@ impl Link for VirtualLink<'_> {
     }
 }
 
-fn play(vector: &Vector<Script>, max_delay: u64, seed: u64, hangs_at: u64) -> Play {
+fn play(
+    vector: &Vector<Script>,
+    max_delay: u64,
+    seed: u64,
+    loss: Loss,
+    hindsight: Hindsight,
+) -> Play {
     let adapter = &mut RustInProcess::default();
     let moved = BTreeMap::from_iter(vector.data.addresses().into_iter().map(|it| (it, it)));
     let [barrier, observer] =
@@ -168,7 +193,7 @@ fn play(vector: &Vector<Script>, max_delay: u64, seed: u64, hangs_at: u64) -> Pl
         random,
         max_delay,
         warm_up: [0, 0, 150, 350][seed as usize % 4],
-        hangs_at,
+        loss,
         queue: BTreeMap::new(),
         sent: 0,
         process: Process::Running,
@@ -177,8 +202,7 @@ fn play(vector: &Vector<Script>, max_delay: u64, seed: u64, hangs_at: u64) -> Pl
     if layout.seeds.is_empty() {
         link.receive(START + start_time);
     }
-    let play =
-        player::play(&script, &vector.requirements[0], &layout, &mut link, Hindsight::default());
+    let play = player::play(&script, &vector.requirements[0], &layout, &mut link, hindsight);
     link.node.destroy(link.adapter).unwrap();
     play
 }
@@ -189,7 +213,7 @@ fn a_correct_node_passes_every_playable_timeline_in_spite_of_delays() {
     let mut problems = Vec::new();
     for vector in playable() {
         let problem = [(0, 0), (8, 1), (2, 3)].into_iter().find_map(|(max_delay, seed)| {
-            let play = play(&vector, max_delay, seed, u64::MAX);
+            let play = play(&vector, max_delay, seed, Loss::None, Hindsight::default());
             match play.result {
                 Err(error) if play.punctuality == Punctuality::OnTime || max_delay == 0 => {
                     Some(format!("with delays of {max_delay} ms: {error}"))
@@ -209,9 +233,30 @@ fn a_correct_node_passes_every_playable_timeline_in_spite_of_delays() {
 #[test]
 fn a_node_that_hangs_fails_instead_of_counting_as_late() {
     let vector = playable().into_iter().find(|it| it.id == "MGP1-LIV-008/suspect").unwrap();
-    let play = play(&vector, 0, 0, 1_000);
+    let play = play(&vector, 0, 0, Loss::From(1_000), Hindsight::default());
     assert!(
         matches!(play.result, Err(CaseError::Violated(it)) if it.requirement == "MGP1-LIV-001")
     );
     assert!(play.punctuality == Punctuality::OnTime);
+}
+
+/// Chapter 14 advises a busy node to drop datagrams of non-members, which its seeds still are.
+#[test]
+fn a_node_that_drops_the_first_answers_of_its_seeds_passes_a_patient_attempt() {
+    let patient = Hindsight { is_patient: true, ..Hindsight::default() };
+    let problem = |vector: Vector<Script>| {
+        let error = play(&vector, 0, 0, Loss::AnswersUntil(1), patient).result.err()?;
+        Some(format!("{}: {error}", vector.id))
+    };
+    let problems = Vec::from_iter(playable().into_iter().filter_map(problem));
+    assert!(problems.is_empty(), "{}", problems.join("\n"));
+}
+
+#[test]
+fn a_missing_datagram_is_reported_instead_of_a_later_consequence() {
+    let id = "MGP1-LIV-008/heartbeat-in-an-answer";
+    let vector = playable().into_iter().find(|it| it.id == id).unwrap();
+    let play = play(&vector, 0, 0, Loss::FirstDatagram, Hindsight::default());
+    let Err(CaseError::Violated(violation)) = play.result else { panic!("{:?}", play.result) };
+    assert_eq!(violation.requirement, "MGP1-LIV-012");
 }
