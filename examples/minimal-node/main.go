@@ -72,7 +72,9 @@ func run(ctx context.Context, c *Config, log func(string, ...any)) error {
 	mayMove, hasMoved := local.Addr().IsUnspecified() && local.Port() == advertised.Port(), false
 	var nextMove int64
 	buffer := make([]byte, 65_535)
-	var blocked time.Duration // until then, other hosts than members have had a quarter of the time
+	// Non-members get a quarter of the time, and have used it up until this moment. The budget starts
+	// full, because the seeds are not members yet.
+	blocked := -time.Second
 	for {
 		n.now, n.wall = time.Since(started).Milliseconds(), time.Now().UnixMilli()
 		if mayMove && n.now >= nextMove {
