@@ -55,10 +55,15 @@ fn main() -> ExitCode {
         trials.extend([set_up_trial(subject), preflight_trial(subject)].map(|it| (subject, it)));
     }
     // The implementations take turns, because none of them alone keeps all CPUs busy.
+    let nodes = Vec::from_iter(subjects.iter().map(|_| SharedNodes::default()));
     for case in &cases {
-        let offering = subjects.iter().filter(|subject| subject.implementation.offers(case.needs));
-        trials.extend(offering.map(|subject| (subject, case_trial(subject, case, seed))));
+        for (subject, nodes) in subjects.iter().zip(&nodes) {
+            if subject.implementation.offers(case.needs) {
+                trials.push((subject, case_trial(subject, nodes, case, seed)));
+            }
+        }
     }
+    drop(nodes);
     if let Some(java) = subjects.iter().find(|subject| subject.implementation.name == "java") {
         trials.extend(interop_trials(java, seed).map(|trial| (java, trial)));
     }
@@ -86,11 +91,14 @@ fn note_retry(outcome: &Outcome) {
     }
 }
 
-/// An implementation under test, with the processes that its tests share.
+/// The node processes of an implementation. Idle nodes still use CPU time, so only the tests over
+/// UDP own them, and the last of these tests stops them.
+type SharedNodes = Arc<OnceLock<Result<Nodes, String>>>;
+
+/// An implementation under test, with the adapters that its tests share.
 struct Subject {
     implementation: Implementation,
     prepared: OnceLock<Result<(), String>>,
-    nodes: OnceLock<Result<Nodes, String>>,
     /// Starting an adapter for each of thousands of cases would take longer than the cases.
     adapters: [Mutex<Option<Box<dyn Adapter>>>; ADAPTERS_PER_NODE],
     next_adapter: AtomicUsize,
@@ -101,7 +109,6 @@ impl Subject {
         Arc::new(Self {
             implementation,
             prepared: OnceLock::new(),
-            nodes: OnceLock::new(),
             adapters: Default::default(),
             next_adapter: AtomicUsize::new(0),
         })
@@ -133,13 +140,13 @@ impl Subject {
         })
     }
 
-    fn run(&self, case: &Case) -> Result<Outcome, String> {
-        if case.needs == Needs::Wire {
-            let start =
-                || Ok(Nodes::with_slowdown(self.implementation.launcher()?.into(), *SLOWDOWN));
-            let nodes = self.nodes.get_or_init(start).as_ref().map_err(Clone::clone)?;
-            return Ok(run_udp_case(&self.implementation, case, nodes));
-        }
+    fn run_over_udp(&self, case: &Case, nodes: &SharedNodes) -> Result<Outcome, String> {
+        let start = || Ok(Nodes::with_slowdown(self.implementation.launcher()?.into(), *SLOWDOWN));
+        let nodes = nodes.get_or_init(start).as_ref().map_err(Clone::clone)?;
+        Ok(run_udp_case(&self.implementation, case, nodes))
+    }
+
+    fn run_through_adapter(&self, case: &Case) -> Result<Outcome, String> {
         let turn = self.next_adapter.fetch_add(1, Ordering::Relaxed) % ADAPTERS_PER_NODE;
         let mut slot = self.adapters[turn].lock().map_err(|error| error.to_string())?;
         let mut adapter = slot.take().map_or_else(|| self.implementation.adapter(), Ok)?;
@@ -174,16 +181,20 @@ fn preflight_trial(subject: &Arc<Subject>) -> Trial {
     })
 }
 
-fn case_trial(subject: &Arc<Subject>, case: &Arc<Case>, seed: u64) -> Trial {
+fn case_trial(subject: &Arc<Subject>, nodes: &SharedNodes, case: &Arc<Case>, seed: u64) -> Trial {
     let name = format!("{}::{}::{}", subject.implementation.name, groups::of(&case.id), case.id);
     let (kind, case) = (case.needs.name(), Arc::clone(case));
+    let nodes = (case.needs == Needs::Wire).then(|| Arc::clone(nodes));
     let trial = subject.trial(name, move |subject| {
         if let Some(reason) = case.reason_not_to_apply(&subject.implementation.profiles) {
             return Ok(Completion::ignored_with(reason));
         } else if let Some(reason) = reason_to_skip(&subject.implementation, &case) {
             return skip(&case, &reason);
         }
-        let outcome = subject.run(&case)?;
+        let outcome = match &nodes {
+            Some(nodes) => subject.run_over_udp(&case, nodes)?,
+            None => subject.run_through_adapter(&case)?,
+        };
         note_retry(&outcome);
         if let Verdict::Skipped(reason) = &outcome.verdict {
             return skip(&case, reason);
