@@ -2,10 +2,8 @@
 
 use std::fs;
 use std::net::UdpSocket;
-use std::process::{Command, Output};
-use std::sync::mpsc;
-use std::thread;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::process::Output;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use mumbai_gossip::sealed::Keyring;
 use mumbai_gossip::{Config, Node};
@@ -148,6 +146,11 @@ fn a_node_without_keys_names_the_remedy_for_sealed_datagrams() {
 #[cfg(unix)]
 #[test]
 fn a_key_file_that_blocks_does_not_keep_a_node_from_exiting() {
+    use std::process::Command;
+    use std::sync::mpsc;
+    use std::thread;
+    use std::time::{Duration, Instant};
+
     let folder = tempfile::tempdir().unwrap();
     let [path, pipe] = ["keys", "pipe"].map(|name| folder.path().join(name));
     fs::write(&path, keygen()).unwrap();

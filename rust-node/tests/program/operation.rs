@@ -3,7 +3,6 @@
 use std::fmt::Write;
 use std::fs;
 use std::net::UdpSocket;
-use std::process::Command;
 
 use mumbai_gossip::{Config, Node, State};
 use serde_json::{Value, json};
@@ -135,7 +134,7 @@ fn an_error_cannot_control_the_terminal() {
 #[cfg(target_os = "linux")]
 #[test]
 fn a_node_under_nohup_ignores_sighup() {
-    let mut command = Command::new("nohup");
+    let mut command = std::process::Command::new("nohup");
     let node = program(&["run", "--id", "b"]);
     command.arg(node.get_program()).args(node.get_args());
     command.stdout(std::process::Stdio::piped()).stderr(std::process::Stdio::piped());
