@@ -13,7 +13,7 @@ use conformance::cases::seed;
 use conformance::cases::{self, Procedure};
 use conformance::implementation::adapter::preflight;
 use conformance::implementation::{Launcher, NodeProcess, NodeSettings, NotLaunched, Timing};
-use conformance::run::attempt_verdict;
+use conformance::run::{attempt_verdict, in_parallel};
 use conformance::udp::{Nodes, UdpHarness};
 use conformance::verdict::Verdict;
 
@@ -56,24 +56,21 @@ const RANDOM_RUNS: usize = 20;
 #[test]
 #[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
 fn null_adapters_pass_no_case() {
-    let mut passed = Vec::new();
-    for case in cases::all(seed::DEFAULT) {
-        let Procedure::Adapter(procedure) = &case.procedure else {
-            continue;
-        };
-        for kind in Kind::ALL {
-            let runs = if kind == Kind::Random { RANDOM_RUNS } else { 1 };
-            let passes = |run| {
+    // This is the longest of the slow tests, so one thread would leave a CPU idle at their end.
+    let passed = in_parallel(&cases::all(seed::DEFAULT), 2, |case| {
+        let Procedure::Adapter(procedure) = &case.procedure else { return Vec::new() };
+        let passes = |kind: &Kind| {
+            let runs = if *kind == Kind::Random { RANDOM_RUNS } else { 1 };
+            (0..runs).any(|run| {
                 let random_seed =
                     seed::Seed(seed::DEFAULT).number(&format!("null {run}: {}", case.id));
-                procedure(&mut NullAdapter::new(kind, random_seed)) == Verdict::Pass
-            };
-            if (0..runs).any(passes) {
-                passed.push(format!("{}: {}", kind.name(), case.id));
-            }
-        }
-    }
-    assert_none("cases are passed", &passed);
+                procedure(&mut NullAdapter::new(*kind, random_seed)) == Verdict::Pass
+            })
+        };
+        let kinds = Kind::ALL.into_iter().filter(passes);
+        kinds.map(|kind| format!("{}: {}", kind.name(), case.id)).collect()
+    });
+    assert_none("cases are passed", &passed.concat());
 }
 
 #[test]
