@@ -46,7 +46,8 @@ use_python_tools() {
   if ! cmp -s .ci/requirements.txt "$TARGET/venv/requirements.txt"; then
     echo "installing the Python tools into $TARGET/venv"
     python3 -m venv "$TARGET/venv"
-    "$TARGET/venv/bin/pip" install --quiet --disable-pip-version-check -r .ci/requirements.txt
+    # Most modules are never imported, so compiling all of them would waste time.
+    "$TARGET/venv/bin/pip" install --quiet --disable-pip-version-check --no-compile -r .ci/requirements.txt
     cp .ci/requirements.txt "$TARGET/venv"
   fi
   PATH=$TARGET/venv/bin:$PATH
@@ -124,9 +125,16 @@ use_consumers() {
 use_actionlint() {
   install_missing shellcheck:shellcheck
   command -v actionlint >/dev/null && return
-  use_go
-  echo "building actionlint"
-  GOBIN=$TOOLS go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.9
+  local version=1.7.9
+  if command -v micromamba >/dev/null; then
+    micromamba create --quiet --yes --prefix "$TARGET/actionlint" --override-channels --channel conda-forge \
+      "actionlint=$version"
+    install -D "$TARGET/actionlint/bin/actionlint" "$TOOLS/actionlint"
+  else
+    use_go
+    echo "building actionlint"
+    GOBIN=$TOOLS go install "github.com/rhysd/actionlint/cmd/actionlint@v$version"
+  fi
 }
 
 use_chromium() {
