@@ -140,6 +140,7 @@ pub(crate) struct Hindsight {
     /// and without patience.
     pub(crate) is_patient: bool,
     was_late: bool,
+    has_failed_on_time: bool,
 }
 
 /// Makes one attempt, and updates `hindsight`. `start` is released once the node has started.
@@ -152,6 +153,11 @@ pub(crate) fn attempt(
     let play = sockets::with_node(harness, vector, start, |layout, script, link| {
         player::play(script, &vector.requirements[0], layout, link, *hindsight)
     })?;
+    judge(play, hindsight)
+}
+
+/// Returns the result of an attempt as far as it counts, and updates `hindsight`.
+fn judge(play: Play, hindsight: &mut Hindsight) -> Result<(), CaseError> {
     hindsight.was_late |= play.punctuality == Punctuality::Late;
     let late = format!("the node's datagrams within {MAX_LATENESS} ms");
     match (play.result, play.punctuality) {
@@ -159,14 +165,20 @@ pub(crate) fn attempt(
             Err(CaseError::disturbed(late))
         }
         (Err(CaseError::Violated(it)), Punctuality::Slow) => {
-            // A node that is always this slow would fail the same kind of attempt again.
-            hindsight.is_patient = !hindsight.is_patient;
+            // A node that is always this slow may pass only with patience, or only without it. Once
+            // a failure counts, the next attempt must keep the patience that can confirm it.
+            if !hindsight.has_failed_on_time {
+                hindsight.is_patient = !hindsight.is_patient;
+            }
             let failure = format!("a late attempt expected {}, but got {}", it.expected, it.actual);
             Err(CaseError::disturbed(format!("{late}\n  {failure}")))
         }
         (Ok(()), _) if play.checks == 0 => {
             Err(CaseError::disturbed("a member that can read the state"))
         }
-        (result, _) => result.inspect_err(|_| hindsight.step = play.step),
+        (result, _) => result.inspect_err(|error| {
+            hindsight.step = play.step;
+            hindsight.has_failed_on_time |= matches!(error, CaseError::Violated(_));
+        }),
     }
 }

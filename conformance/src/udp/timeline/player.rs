@@ -165,7 +165,7 @@ impl Player<'_> {
             }
             self.step = index;
             let result = self.play_step(index);
-            // A window that has failed is earlier than this step, and can be the cause of its failure.
+            // A missing datagram of an earlier step can make this step fail, so report the datagram.
             self.check_windows().and(result)?;
         }
         if let Some(last) = self.windows.last() {

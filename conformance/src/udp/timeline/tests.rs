@@ -7,7 +7,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
-use super::{Hindsight, Layout, Link, Play, Punctuality, Script, Signal, player};
+use super::{Hindsight, Layout, Link, Play, Punctuality, Script, Signal, judge, player};
 use crate::implementation::Adapter;
 use crate::implementation::adapter::in_process::RustInProcess;
 use crate::oracle::{self, frame, sealed};
@@ -245,8 +245,11 @@ fn a_node_that_hangs_fails_instead_of_counting_as_late() {
 fn a_node_that_drops_the_first_answers_of_its_seeds_passes_a_patient_attempt() {
     let patient = Hindsight { is_patient: true, ..Hindsight::default() };
     let problem = |vector: Vector<Script>| {
-        let error = play(&vector, 0, 0, Loss::AnswersUntil(1), patient).result.err()?;
-        Some(format!("{}: {error}", vector.id))
+        let Play { result, punctuality, checks, .. } =
+            play(&vector, 0, 0, Loss::AnswersUntil(1), patient);
+        let has_passed = result.is_ok() && punctuality == Punctuality::OnTime && checks > 0;
+        (!has_passed)
+            .then(|| format!("{}: {result:?}, {punctuality:?}, {checks} checks", vector.id))
     };
     let problems = Vec::from_iter(playable().into_iter().filter_map(problem));
     assert!(problems.is_empty(), "{}", problems.join("\n"));
@@ -259,4 +262,16 @@ fn a_missing_datagram_is_reported_instead_of_a_later_consequence() {
     let play = play(&vector, 0, 0, Loss::FirstDatagram, Hindsight::default());
     let Err(CaseError::Violated(violation)) = play.result else { panic!("{:?}", play.result) };
     assert_eq!(violation.requirement, "MGP1-LIV-012");
+}
+
+#[test]
+fn a_slow_failure_switches_patience_only_until_a_failure_counts() {
+    let mut hindsight = Hindsight::default();
+    let attempts = [Punctuality::Slow, Punctuality::OnTime, Punctuality::Slow];
+    let is_patient = attempts.map(|punctuality| {
+        let result = Err(CaseError::violated("MGP1-LIV-008", "ALIVE", "SUSPECT"));
+        judge(Play { result, step: 0, punctuality, checks: 1 }, &mut hindsight).unwrap_err();
+        hindsight.is_patient
+    });
+    assert_eq!(is_patient, [true; 3]);
 }
