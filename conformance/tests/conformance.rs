@@ -54,8 +54,8 @@ fn main() -> ExitCode {
     for subject in &subjects {
         trials.extend([set_up_trial(subject), preflight_trial(subject)].map(|it| (subject, it)));
     }
-    // The implementations take turns, because none of them alone keeps all CPUs busy.
     let nodes = Vec::from_iter(subjects.iter().map(|_| SharedNodes::default()));
+    // The implementations take turns, because none of them alone keeps all CPUs busy.
     for case in &cases {
         for (subject, nodes) in subjects.iter().zip(&nodes) {
             if subject.implementation.offers(case.needs) {

@@ -165,7 +165,7 @@ impl Player<'_> {
             }
             self.step = index;
             let result = self.play_step(index);
-            // A missing datagram of an earlier step can make this step fail, so report the datagram.
+            // A datagram that is missing at an earlier step can be the cause, so report it first.
             self.check_windows().and(result)?;
         }
         if let Some(last) = self.windows.last() {
