@@ -63,7 +63,7 @@ fn acceptance(sent: &LoggedDatagram, received: &[LoggedDatagram]) -> Option<Viol
             "a reply that repeats this value",
         ),
     };
-    let violation = Violation::new(requirement_of(&reason)?, expected, actual);
+    let violation = Violation::proven(requirement_of(&reason)?, expected, actual);
     Some(Violation { evidence: vec![source.clone(), sent.clone()], ..violation })
 }
 

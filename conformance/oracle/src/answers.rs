@@ -54,14 +54,14 @@ impl Probe {
         let Answer { to, data, is_to_member, is_through_nat } = answer;
         if answer.is_long() && *is_through_nat && self.message["address"] != to.to_string() {
             let expected = "a PONG with heartbeats or entries to go to the member's address";
-            return Err(Violation::new("MGP1-NET-003", expected, format!("it went to {to}")));
+            return Err(Violation::proven("MGP1-NET-003", expected, format!("it went to {to}")));
         }
         let is_full = self.is_gossip() && *is_to_member;
         for name in ["heartbeats", "localData"] {
             if !is_full && !data[name].is_null() {
                 let expected =
                     format!("no {name} in the answer to a PING or to a host that is not a member");
-                return Err(Violation::new("MGP1-LIV-002", expected, data[name].to_string()));
+                return Err(Violation::proven("MGP1-LIV-002", expected, data[name].to_string()));
             }
         }
         for (address, age) in data["heartbeats"].as_object().into_iter().flatten() {
@@ -72,7 +72,7 @@ impl Probe {
                 let expected = "only heartbeats that the probe lacks or has older, that is, with a \
                     greater number, whatever its time in transit";
                 let actual = format!("{address}: {age}; the probe had {known_age}");
-                return Err(Violation::new("MGP1-LIV-002", expected, actual));
+                return Err(Violation::proven("MGP1-LIV-002", expected, actual));
             }
         }
         Ok(())

@@ -74,7 +74,7 @@ pub fn check_datagram(
 ) -> Result<Judged, Violation> {
     if datagram.len() > sender.max_packet_size {
         let (expected, actual) = (sender.max_packet_size, datagram.len());
-        return Err(Violation::new(
+        return Err(Violation::proven(
             "MGP1-FRM-002",
             format!("at most {expected} bytes"),
             format!("{actual} bytes"),
@@ -84,7 +84,7 @@ pub fn check_datagram(
     let rejected = |reason: &str, message: &Value| {
         let actual = format!("rejected with {reason}: {}", beginning(datagram));
         let expected = "a datagram that every node accepts";
-        Violation::new(rule_for_senders(reason, message), expected, actual)
+        Violation::proven(rule_for_senders(reason, message), expected, actual)
     };
     let (frame, text) =
         frame::text_of(datagram).map_err(|reason| rejected(reason, &Value::Null))?;
@@ -95,7 +95,7 @@ pub fn check_datagram(
     };
     if text.len() > MAX_TEXT_SIZE {
         let actual = format!("{} bytes", text.len());
-        return Err(Violation::new(
+        return Err(Violation::proven(
             "MGP1-FRM-002",
             format!("a text of at most {MAX_TEXT_SIZE} bytes"),
             actual,
@@ -105,21 +105,21 @@ pub fn check_datagram(
         let reason = item["reason"].as_str().unwrap_or_default();
         let rule = rule_for_senders(reason, &parsed);
         let actual = format!("{}, which they skip with the reason {reason}", item["name"]);
-        return Err(Violation::new(rule, "only items that receivers accept", actual));
+        return Err(Violation::proven(rule, "only items that receivers accept", actual));
     }
     envelope(&message, sender, wall)?;
     body(&message, sender)?;
     let has_secrets = sender.keyring.is_some() && has_items(&message, "localData");
     if has_secrets && (frame != Frame::Raw || has_items(&message, "heartbeats")) {
         let expected = "entries as JSON text without compression, and no heartbeats beside them";
-        return Err(Violation::new("MGP1-SEA-002", expected, beginning(datagram)));
+        return Err(Violation::proven("MGP1-SEA-002", expected, beginning(datagram)));
     }
     let advice = (frame == Frame::Raw && !has_secrets && text.len() > sender.compression_threshold)
         .then(|| frame::deflate(&text, 6).len())
         .filter(|compressed| *compressed < text.len())
         .map(|compressed| {
             let expected = format!("a zlib stream, which takes {compressed} bytes");
-            Violation::new("MGP1-FRM-003", expected, format!("{} bytes of text", text.len()))
+            Violation::proven("MGP1-FRM-003", expected, format!("{} bytes of text", text.len()))
         });
     Ok(Judged { frame, message, extensions: Extensions::of(&parsed), advice })
 }
@@ -136,19 +136,19 @@ fn unseal<'a>(
 ) -> Result<Cow<'a, [u8]>, Violation> {
     let keyring = sender.keyring.as_ref().filter(|keyring| keyring.plain != Plain::Send);
     let Some(keyring) = keyring else { return Ok(Cow::Borrowed(datagram)) };
-    let violation = |actual: String| {
-        let expected = "a datagram that is sealed with the first key at the time of the sender";
-        Violation::new("MGP1-SEA-001", expected, actual)
-    };
+    let expected = "a datagram that is sealed with the first key at the time of the sender";
     let count = if sender.seals_with_any_key { keyring.keys.len() } else { 1 };
     let allowed =
         Keyring { keys: keyring.keys[..count].to_vec(), plain: Plain::Refuse, ..*keyring };
     let time = sealed::time(datagram);
     let frame = allowed.open(datagram, time).map_err(|reason| {
-        violation(format!("one that a node with only this key rejects with {reason}"))
+        let actual = format!("one that a node with only this key rejects with {reason}");
+        Violation::proven("MGP1-SEA-001", expected, actual)
     })?;
     match wall {
-        Some(wall) if !wall.contains(&time) => Err(violation(format!("the time {time}"))),
+        Some(wall) if !wall.contains(&time) => {
+            Err(Violation::new("MGP1-SEA-001", expected, format!("the time {time}")))
+        }
         _ => Ok(frame),
     }
 }
@@ -191,7 +191,7 @@ fn envelope(
         if let Some(wanted) = wanted.filter(|wanted| *wanted != message[name]) {
             let rule = if name == "address" { "MGP1-ENV-002" } else { "MGP1-ENV-001" };
             let actual = format!("{name} {}", message[name]);
-            return Err(Violation::new(rule, format!("{name} {wanted}"), actual));
+            return Err(Violation::proven(rule, format!("{name} {wanted}"), actual));
         }
     }
     let timestamp = message["timestamp"].as_u64().unwrap_or_default();
@@ -216,11 +216,11 @@ fn body(message: &Value, sender: &Sender) -> Result<(), Violation> {
         && !json_equal(metadata, &data["metadata"])
     {
         let actual = data["metadata"].to_string();
-        return Err(Violation::new("MGP1-LIV-001", format!("its metadata {metadata}"), actual));
+        return Err(Violation::proven("MGP1-LIV-001", format!("its metadata {metadata}"), actual));
     }
     let own = message["address"].as_str().unwrap_or_default();
     if data["heartbeats"].get(own).is_some() {
-        return Err(Violation::new(
+        return Err(Violation::proven(
             "MGP1-DIS-002",
             "heartbeats of members",
             format!("one of {own}, the sender"),

@@ -1,6 +1,6 @@
 //! Checks the conversation of one node: what it sends must fit what it received.
 //!
-//! Most of its violations count as [certain](Violation::is_certain), so a check must not depend on
+//! A check that calls its violation [proven](Violation::proven) must not depend on
 //! the order in which the node handles its datagrams, or in which several peers read them.
 
 use std::borrow::Cow;
@@ -34,6 +34,9 @@ pub struct TrafficChecker {
     /// Whether it knows every datagram since the start of the node. Otherwise it reports only what
     /// no unknown datagram can explain.
     is_complete: bool,
+    /// Whether the node got a datagram that was wrong only in the time of its seal. The node may have
+    /// handled that datagram when the time was right, so the conversation proves nothing anymore.
+    has_untimely_input: bool,
     received_probes: ReceivedProbes,
     /// The PINGs of version 0 that the node has not answered, each after its source.
     legacy_pings: Vec<(SocketAddr, Value)>,
@@ -109,7 +112,12 @@ impl TrafficChecker {
             Some(keyring) => keyring.open(datagram, wall),
             None => Ok(Cow::Borrowed(datagram)),
         };
-        let Ok(frame) = frame else { return };
+        let Ok(frame) = frame else {
+            let keyring = self.sender.keyring.as_ref();
+            self.has_untimely_input |=
+                keyring.is_some_and(|it| it.open(datagram, sealed::time(datagram)).is_ok());
+            return;
+        };
         let decoded = if self.legacy { legacy::decode(&frame) } else { decode(&frame) };
         if let Some(message) = decoded.message() {
             for entry in entries(message).filter(|_| self.broadcast_interval.is_some()) {
@@ -181,6 +189,22 @@ impl TrafficChecker {
         }
         let judged = check_datagram(datagram, &self.sender, wall)
             .inspect_err(|_| self.note_faulty_probe(to, datagram))?;
+        self.check_conversation(to, &judged, at).map_err(|mut violation| {
+            if self.has_untimely_input {
+                violation.doubt();
+            }
+            violation
+        })?;
+        Ok(judged)
+    }
+
+    /// Checks a valid message against what the node has received and sent before.
+    fn check_conversation(
+        &mut self,
+        to: SocketAddr,
+        judged: &Judged,
+        at: u64,
+    ) -> Result<(), Violation> {
         // Its first message shows when it started.
         if self.sender.updated.is_none() {
             self.sender.updated = judged.message["updated"].as_u64();
@@ -191,7 +215,7 @@ impl TrafficChecker {
             self.sender.metadata = Some(data["metadata"].clone());
         }
         if self.has_left && kind != "MEMBERSHIP" {
-            return Err(Violation::new(
+            return Err(Violation::proven(
                 "MGP1-LIV-019",
                 "nothing after the leave messages",
                 format!("a {kind} to {to}"),
@@ -199,13 +223,13 @@ impl TrafficChecker {
         }
         if !matches!(kind, "PING" | "PONG") && self.is_complete && !self.answered.contains(&to) {
             let expected = format!("only PING and PONG to {to}, which never answered a probe");
-            return Err(Violation::new("MGP1-DIS-007", expected, format!("a {kind}")));
+            return Err(Violation::proven("MGP1-DIS-007", expected, format!("a {kind}")));
         }
         let prefix = data["prefix"].as_str().unwrap_or_default();
         let mut keys = data["localData"].as_object().into_iter().flat_map(|entries| entries.keys());
         if let Some(key) = keys.find(|key| !prefix.is_empty() && !path(key).starts_with(prefix)) {
             let expected = format!("entries below {prefix:?}");
-            return Err(Violation::new("MGP1-SYN-003", expected, format!("the key {key:?}")));
+            return Err(Violation::proven("MGP1-SYN-003", expected, format!("the key {key:?}")));
         }
         let is_request = kind == "SYNC" && !data["digests"].is_null();
         if is_request
@@ -214,7 +238,7 @@ impl TrafficChecker {
             && !self.named.contains(&(to, prefix.to_owned()))
         {
             let expected = "requests for the empty prefix, and for those that `more` named";
-            return Err(Violation::new("MGP1-SYN-001", expected, format!("one for {prefix:?}")));
+            return Err(Violation::proven("MGP1-SYN-001", expected, format!("one for {prefix:?}")));
         }
         if kind == "GOSSIP" && data["pingId"].is_null() && self.sender.keyring.is_none() {
             self.check_broadcast(at, &judged.message)?;
@@ -224,7 +248,7 @@ impl TrafficChecker {
             (_, Some(id)) => self.check_probe(to, id, kind == "PING", at)?,
             _ => {}
         }
-        Ok(judged)
+        Ok(())
     }
 
     /// Checks that all probes are answered. Call it after the node has handled a datagram.
@@ -273,7 +297,11 @@ impl TrafficChecker {
             }
             None => ("MGP1-LIV-001", "one PONG for each probe, to its source"),
         };
-        Err(Violation::new(requirement, expected, format!("a PONG with the pingId {id:?} to {to}")))
+        Err(Violation::proven(
+            requirement,
+            expected,
+            format!("a PONG with the pingId {id:?} to {to}"),
+        ))
     }
 
     /// MGP1-DIS-004. One broadcast can take several datagrams and some time. Only an entry that
@@ -292,7 +320,7 @@ impl TrafficChecker {
             return Ok(());
         }
         let expected = format!("{interval} ms between two broadcasts");
-        Err(Violation::new("MGP1-DIS-004", expected, format!("{pause} ms")))
+        Err(Violation::of_rate("MGP1-DIS-004", expected, format!("{pause} ms")))
     }
 
     /// MGP1-ENV-007, MGP1-DIS-005 and MGP1-DIS-006.
@@ -305,13 +333,17 @@ impl TrafficChecker {
     ) -> Result<(), Violation> {
         if id.len() < MIN_PING_ID || self.probes.insert(id.to_owned(), to).is_some() {
             let expected = "a new pingId with 64 random bits in each probe";
-            return Err(Violation::new("MGP1-ENV-007", expected, format!("{id:?}")));
+            return Err(Violation::proven("MGP1-ENV-007", expected, format!("{id:?}")));
         }
         if self.probes.len() == PING_IDS {
             let bits = varying_bits(&self.probes.keys().map(String::as_str).collect::<Vec<_>>());
             if bits < MIN_VARYING_BITS {
                 let actual = format!("{bits:.0} bits that vary in {PING_IDS} probes, as in {id:?}");
-                return Err(Violation::new("MGP1-ENV-007", "pingIds with 64 random bits", actual));
+                return Err(Violation::proven(
+                    "MGP1-ENV-007",
+                    "pingIds with 64 random bits",
+                    actual,
+                ));
             }
         }
         let interval = self.gossip_interval;
@@ -330,7 +362,7 @@ impl TrafficChecker {
             || counted(&to, 4 * interval, false) > 8 + 5;
         if is_flood {
             let expected = format!("one probe to {to} per {} ms", interval / 2);
-            return Err(Violation::new("MGP1-DIS-005", expected, "more probes"));
+            return Err(Violation::of_rate("MGP1-DIS-005", expected, "more probes"));
         }
         let host = SocketAddr::new(to.ip(), 0)..=SocketAddr::new(to.ip(), u16::MAX);
         let has_no_member = || self.answered.range(host.clone()).next().is_none();
@@ -345,7 +377,7 @@ impl TrafficChecker {
                     interval / 2,
                     to.ip()
                 );
-                return Err(Violation::new(
+                return Err(Violation::of_rate(
                     "MGP1-DIS-006",
                     expected,
                     format!("probes to {other} and {to}"),
@@ -376,7 +408,7 @@ impl TrafficChecker {
         }
         self.legacy_pings.remove(place);
         let message = result.map_err(|expected| {
-            Violation::new("MGP1-LEG-005", expected, super::datagram::beginning(datagram))
+            Violation::proven("MGP1-LEG-005", expected, super::datagram::beginning(datagram))
         })?;
         let frame = frame::text_of(datagram).expect("it was decoded").0;
         Ok(Some(Judged { frame, message, extensions: Extensions::default(), advice: None }))
@@ -523,6 +555,27 @@ mod tests {
         assert!(!late.unwrap_err().is_certain());
         receive(&mut checker, MEMBER, &message("PONG", MEMBER, data));
         assert_eq!(send(&mut checker, MEMBER, &message("GOSSIP", NODE, json!({}))), None);
+    }
+
+    #[test]
+    fn a_message_without_a_sender_id_is_a_certain_violation() {
+        let mut checker = TrafficChecker::new(Sender::default(), [], 1_000, false);
+        let ping = message("PING", NODE, json!({"pingId": "first-question"}));
+        let ping = crate::spec::message::without(ping, "senderId").to_string();
+        let violation = checker.sent(address(MEMBER), ping.as_bytes(), 1, None).unwrap_err();
+        assert!(violation.requirement == "MGP1-ENV-001" && violation.is_certain());
+    }
+
+    #[test]
+    fn an_answer_to_a_probe_that_was_sealed_too_far_ahead_is_no_certain_violation() {
+        let keyring = crate::Keyring::read(&sealed::key_line(0));
+        let mut checker =
+            TrafficChecker::new(Sender { keyring, ..Sender::default() }, [], 0, false);
+        let seal =
+            |message: Value| sealed::own_key(0).seal(message.to_string().as_bytes(), 300_100);
+        checker.received(address(MEMBER), &seal(gossip(Value::Null)), 1);
+        let answer = checker.sent(address(MEMBER), &seal(pong(Value::Null)), 200, None);
+        assert!(!answer.unwrap_err().is_certain());
     }
 
     #[test]

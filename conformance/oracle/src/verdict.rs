@@ -64,6 +64,18 @@ impl std::fmt::Display for Gap {
     }
 }
 
+/// What a violation rests on. The check that finds the violation says so.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Basis {
+    /// The bytes of datagrams, a log or an exit status prove it, however late and in whatever order
+    /// the datagrams were handled or read.
+    Proof,
+    /// Two datagrams came too close together, which a delay of the first can cause.
+    Rate,
+    /// Anything else that was observed. Delay or loss may explain it.
+    Observation,
+}
+
 /// Evidence that an implementation violated a requirement.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
@@ -73,6 +85,8 @@ pub struct Violation {
     pub expected: String,
     /// What the implementation did.
     pub actual: String,
+    /// What the violation rests on.
+    pub basis: Basis,
     /// What led to the violation in a cluster or a generated sequence, one line per step.
     pub steps: Vec<String>,
     /// The datagrams that show the violation, the most telling first. Empty if the case names none.
@@ -99,12 +113,38 @@ impl Violation {
             requirement,
             expected: expected.into(),
             actual: actual.into(),
+            basis: Basis::Observation,
             steps: Vec::new(),
             evidence: Vec::new(),
             may_be_symptom: false,
             is_about_default: false,
             is_unproven: false,
             symptom: None,
+        }
+    }
+
+    /// Describes a violation that rests on [`Basis::Proof`].
+    pub fn proven(
+        requirement: &str,
+        expected: impl Into<String>,
+        actual: impl Into<String>,
+    ) -> Self {
+        Self { basis: Basis::Proof, ..Self::new(requirement, expected, actual) }
+    }
+
+    /// Describes a violation that rests on [`Basis::Rate`].
+    pub fn of_rate(
+        requirement: &str,
+        expected: impl Into<String>,
+        actual: impl Into<String>,
+    ) -> Self {
+        Self { basis: Basis::Rate, ..Self::new(requirement, expected, actual) }
+    }
+
+    /// Notes that a delay can explain the violation, even if its check has called it proven.
+    pub fn doubt(&mut self) {
+        if self.is_certain() {
+            self.basis = Basis::Observation;
         }
     }
 
@@ -115,13 +155,9 @@ impl Violation {
             || !self.requirement.requirement().keyword.is_absolute()
     }
 
-    /// Whether the datagrams prove the violation, however late and in whatever order they were
-    /// handled or read.
+    /// Whether the violation rests on [`Basis::Proof`].
     pub fn is_certain(&self) -> bool {
-        // The last two include the time in an envelope or a seal.
-        let timed =
-            ["MGP1-DIS-004", "MGP1-DIS-005", "MGP1-DIS-006", "MGP1-ENV-001", "MGP1-SEA-001"];
-        !timed.contains(&self.requirement.as_str())
+        self.basis == Basis::Proof
     }
 }
 

@@ -115,7 +115,7 @@ impl PeerState {
             {
                 let expected = format!("all datagrams of {0} from {0}", self.node);
                 let actual = format!("one from {from}");
-                self.log.add_violation(Violation::new("MGP1-ENV-002", expected, actual));
+                self.log.add_violation(Violation::proven("MGP1-ENV-002", expected, actual));
             }
             return;
         }
