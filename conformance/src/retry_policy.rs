@@ -3,11 +3,12 @@
 use std::sync::Mutex;
 use std::time::Instant;
 
-/// Decides about the retries of one implementation, or of one cluster of implementations.
+/// Schedules the retries of one implementation, or of one cluster of implementations.
 #[derive(Debug, Default)]
 pub struct RetryPolicy {
-    /// The number of confirmed failures. Holding the lock lets only one case retry at a time.
-    pub(crate) confirmed: Mutex<usize>,
+    /// Whether a retry has failed a case. Until then, a case holds this lock during its retries, so
+    /// that they do not disturb each other. Afterward, the author should get the report soon.
+    pub(crate) has_failed: Mutex<bool>,
     /// No retry begins after this time.
     pub(crate) deadline: Option<Instant>,
 }

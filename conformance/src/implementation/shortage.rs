@@ -5,38 +5,50 @@
 
 use std::fmt;
 use std::io::{self, ErrorKind};
+use std::mem::discriminant;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::{Mutex, Once, RwLock};
 use std::thread;
 use std::time::Instant;
 
+use super::memory;
 use crate::lock;
 
 /// How many more threads a machine must allow to count as having room. A JVM starts about 20.
 const SPARE_THREADS: usize = 32;
 
-/// The latest shortage. It is process-wide, because the limits are too.
-static LATEST: Mutex<Option<(Instant, Shortage)>> = Mutex::new(None);
+/// The latest shortage of each kind, oldest first. They are process-wide, because the limits are too.
+static LATEST: Mutex<Vec<(Instant, Shortage)>> = Mutex::new(Vec::new());
 
 /// What the machine lacked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Shortage {
+pub enum Shortage {
     #[cfg_attr(not(unix), allow(dead_code, reason = "only Unix limits open files"))]
     Files,
     Threads,
+    /// The kernel has killed a node, whose last known size was this many bytes.
+    #[cfg_attr(not(unix), allow(dead_code, reason = "only Linux kills processes for memory"))]
+    Memory(u64),
     /// Another program has the address of a node.
     Port(SocketAddr),
 }
 
 impl Shortage {
     pub(crate) fn record(self) -> Self {
-        *lock(&LATEST) = Some((Instant::now(), self));
+        let mut latest = lock(&LATEST);
+        latest.retain(|(_, other)| discriminant(other) != discriminant(&self));
+        latest.push((Instant::now(), self));
         self
     }
 
     /// Returns the latest shortage, if there has been one since that time.
     pub(crate) fn since(time: Instant) -> Option<Self> {
-        lock(&LATEST).filter(|(then, _)| *then >= time).map(|(_, shortage)| shortage)
+        lock(&LATEST).last().filter(|(then, _)| *then >= time).map(|(_, shortage)| *shortage)
+    }
+
+    /// Returns whether this shortage has occurred since that time.
+    pub(crate) fn has_occurred_since(self, time: Instant) -> bool {
+        lock(&LATEST).iter().any(|(then, shortage)| *shortage == self && *then >= time)
     }
 }
 
@@ -50,6 +62,13 @@ impl fmt::Display for Shortage {
             Self::Threads => f.write_str(
                 "the suite has reached the limit on processes and threads; raise it with \
                  `ulimit -u`, or with --pids-limit for a container",
+            ),
+            Self::Memory(size) => write!(
+                f,
+                "the kernel killed the node for lack of memory: {}, and the node had reached at \
+                 least {}; raise the limit, or make the node smaller",
+                memory::describe_limit(),
+                memory::mebibytes(*size)
             ),
             Self::Port(address) => write!(
                 f,
@@ -88,23 +107,6 @@ pub(crate) fn check_threads() -> Option<Shortage> {
         let spawn = |_| thread::Builder::new().spawn_scoped(scope, || drop(gate.read())).map(drop);
         (0..SPARE_THREADS).try_for_each(spawn).err().and_then(|error| note(&error))
     })
-}
-
-/// Returns whether another node could exhaust the memory of the machine or the container. Only Linux
-/// shows that, and only Linux would kill the suite for it.
-pub(crate) fn is_memory_low() -> bool {
-    const SPARE_BYTES: u64 = 256 << 20;
-    let read = |file: &str, name: &str| {
-        let text = std::fs::read_to_string(file).ok()?;
-        let line = text.lines().find_map(|line| line.strip_prefix(name))?;
-        line.split_whitespace().next()?.parse::<u64>().ok()
-    };
-    let in_container = || {
-        let limit = read("/sys/fs/cgroup/memory.max", "")?;
-        Some(limit.saturating_sub(read("/sys/fs/cgroup/memory.stat", "anon ")?))
-    };
-    let on_machine = read("/proc/meminfo", "MemAvailable:").map(|kibibytes| kibibytes << 10);
-    [on_machine, in_container()].into_iter().flatten().any(|free| free < SPARE_BYTES)
 }
 
 /// Raises the soft limit on open files, which is only 256 on macOS.

@@ -13,16 +13,19 @@ use crate::observe::writer::pcap_of_packets;
 use crate::oracle::{Keyring, Plain, sealed};
 use crate::spec::parameters;
 use crate::spec::requirements::reason_not_to_judge;
+use crate::verdict::Basis;
 
 /// Adds the nodes' logs, the capture and the findings of `observe` to a failure.
 pub fn collect(cluster: &ProcessCluster<'_>, failure: StepFailure) -> ClusterEvidence {
     let pcap = capture(cluster);
     let mut findings = failure.findings;
     for finding in check_traffic(cluster, &pcap) {
-        let is_same =
-            |known: &Blame| known.node == finding.node && known.requirement == finding.requirement;
-        if !findings.iter().any(is_same) {
-            findings.push(finding);
+        let is_same = |known: &&mut Blame| {
+            known.node == finding.node && known.requirement == finding.requirement
+        };
+        match findings.iter_mut().find(is_same) {
+            Some(known) => known.is_proven |= finding.is_proven,
+            None => findings.push(finding),
         }
     }
     ClusterEvidence {
@@ -78,10 +81,11 @@ fn check_traffic(cluster: &ProcessCluster<'_>, pcap: &[u8]) -> Vec<Blame> {
         // Without the traffic between nodes, the first node that is seen with an altered value may
         // only have passed it on.
         let is_hearsay = !cluster.is_relayed && requirement == "MGP1-JSN-014";
-        let is_proven = finding.violation.is_certain()
+        let is_reliable = finding.violation.basis != Basis::Rate
             && !is_hearsay
             && reason_not_to_judge(requirement, profiles).is_none();
-        is_proven.then(|| Blame { packet: Some(finding.number), ..node.finding(finding.violation) })
+        is_reliable
+            .then(|| Blame { packet: Some(finding.number), ..node.finding(finding.violation) })
     };
     observation.findings.into_iter().filter_map(attribute).collect()
 }

@@ -9,7 +9,9 @@ use super::{ClusterEvidence, ID_PREFIX, InteropScenario, Participant, evidence};
 use crate::cases::{Level, Needs};
 use crate::implementation::Limits;
 use crate::implementation::command::quote;
-use crate::run::{Doubt, Outcome, Phase, RetryPolicy, apply_known_failures, describe_speed};
+use crate::run::{
+    AttemptResult, Outcome, Phase, RetryPolicy, apply_known_failures, describe_speed,
+};
 use crate::udp::{Timeout, slowdown};
 use crate::verdict::Verdict;
 
@@ -79,13 +81,11 @@ impl<'a> Lineup<'a> {
 
     /// Runs a scenario, and retries it if load may have made it fail.
     pub fn run(&self, scenario: &'static InteropScenario) -> Outcome {
-        let outcome = self.retries.run(self.slowdown, |slowdown| {
+        let outcome = self.retries.run(self.slowdown, self.participants.len(), |slowdown| {
             let load = Timeout::after(Duration::ZERO);
             let outcome = self.attempt(scenario, slowdown.unwrap_or(self.slowdown));
-            // A finding proves nothing, because the violation may be unrelated to the failure.
-            let timing = Doubt::about_timing(load.was_machine_busy());
-            let doubt = if outcome.has_crashed { Doubt::None } else { timing };
-            (outcome, doubt)
+            let result = AttemptResult::of(&outcome, 0, load.was_machine_busy());
+            (outcome, result)
         });
         if scenario.phase() == Phase::Prerequisite && outcome.verdict != Verdict::Pass {
             self.cannot_join.store(true, Ordering::Relaxed);

@@ -191,7 +191,7 @@ fn remarks(results: &Results) -> String {
     }
     for (outcome, first) in results.unconfirmed() {
         let (title, summary) = (outcome.title(), shorten(&first.summary(), 300));
-        let _ = writeln!(notes, "not confirmed: {title}. The first attempt {summary}.");
+        let _ = writeln!(notes, "not confirmed: {title}. One attempt ended with: {summary}.");
     }
     notes
 }

@@ -72,6 +72,9 @@ pub fn of(outcome: &Outcome, seed: u64, depth: Depth) -> Vec<Fact> {
         let first = outcome.first_attempt.as_ref().map(|first| first.summary());
         let different = first.filter(|first| *first != outcome.summary());
         facts.extend(different.map(|first| ("first try", shorten(&first, 300))));
+        let first = outcome.first_attempt.as_ref().map(|first| &first.verdict);
+        let others = outcome.unconfirmed().into_iter().filter(|it| Some(&it.verdict) != first);
+        facts.extend(others.map(|it| ("also seen", shorten(&it.summary(), 300))));
         facts.push(("replay", replay_command(outcome, seed)));
     }
     facts.retain(|(_, text)| !text.is_empty());

@@ -1,19 +1,25 @@
 //! Keeps the attempts over UDP within the machine's limits, which all runs of a process share.
 
-use std::sync::{Condvar, Mutex, PoisonError};
+use std::sync::{Condvar, Mutex, Once, PoisonError};
 use std::time::Instant;
 
+use crate::implementation::memory;
 use crate::implementation::shortage::{self, Shortage};
 use crate::lock;
+use crate::warnings::warn;
 
-/// How often work that meets a shortage is tried. The last try runs alone.
-const TRIES: usize = 4;
+/// If memory holds a run below this many attempts at once, the user is told.
+const FEW_ATTEMPTS: usize = 8;
 
+static MEMORY_WARNING: Once = Once::new();
 static USAGE: Mutex<Usage> = Mutex::new(Usage::NONE);
 static RELEASED: Condvar = Condvar::new();
 
 struct Usage {
     running: usize,
+    /// How many nodes the running attempts may still start. They stay reserved after their start,
+    /// because a node grows, and because some cases start a second node.
+    reserved: usize,
     /// The most attempts that have run at once.
     peak: usize,
     /// How many attempts may run at once.
@@ -25,13 +31,16 @@ struct Usage {
 }
 
 impl Usage {
-    const NONE: Self = Self { running: 0, peak: 0, limit: usize::MAX, unaffected: 0, loners: 0 };
+    const NONE: Self =
+        Self { running: 0, reserved: 0, peak: 0, limit: usize::MAX, unaffected: 0, loners: 0 };
 
     /// Halves the limit after a shortage, and raises it slowly again, because cases differ in size.
     fn adapt(&mut self, shortage: Option<Shortage>) {
         match shortage {
             // Attempts beyond the limit have met a shortage that has lowered the limit already.
-            Some(Shortage::Files | Shortage::Threads) if self.running <= self.limit => {
+            Some(Shortage::Files | Shortage::Threads | Shortage::Memory(_))
+                if self.running <= self.limit =>
+            {
                 (self.limit, self.unaffected) = (self.running.div_ceil(2), 0);
             }
             Some(_) => {}
@@ -39,42 +48,61 @@ impl Usage {
             None => (self.limit, self.unaffected) = (self.limit + 1, 0),
         }
     }
+
+    fn has_memory_for(&self, nodes: usize) -> bool {
+        let has_room = memory::has_room_for(self.reserved + nodes);
+        if !has_room && self.running < FEW_ATTEMPTS {
+            MEMORY_WARNING.call_once(|| {
+                warn(&format!(
+                    "few cases can run at once, because {} and a node takes about {}; for a faster \
+                     run, free memory or raise the limit",
+                    memory::describe_limit(),
+                    memory::mebibytes(memory::node_size())
+                ));
+            });
+        }
+        has_room
+    }
+}
+
+/// Returns whether so little memory is left that idle nodes should make room.
+pub(super) fn is_memory_tight() -> bool {
+    !memory::has_room_for(FEW_ATTEMPTS)
 }
 
 /// The permission to run one attempt.
 pub(super) struct Seat {
     began: Instant,
+    nodes: usize,
     is_alone: bool,
 }
 
 impl Seat {
-    /// Waits until the machine has room for an attempt that has met this many shortages before.
-    pub(super) fn take(shortages: usize) -> Self {
-        let is_alone = shortages + 1 >= TRIES;
+    /// Waits until the machine has room for an attempt with this many nodes.
+    pub(super) fn take(nodes: usize, is_alone: bool) -> Self {
         let mut usage = lock(&USAGE);
         usage.loners += usize::from(is_alone);
         let is_full = |usage: &mut Usage| {
             usage.running > 0
-                && (usage.loners > 0 || usage.running >= usage.limit || shortage::is_memory_low())
+                && (usage.loners > 0
+                    || usage.running >= usage.limit
+                    || !usage.has_memory_for(nodes))
         };
         let mut usage = RELEASED.wait_while(usage, is_full).unwrap_or_else(PoisonError::into_inner);
         usage.running += 1;
+        usage.reserved += nodes;
         if usage.running > usage.peak {
             usage.peak = usage.running;
             usage.adapt(shortage::check_threads());
         }
-        Self { began: Instant::now(), is_alone }
+        Self { began: Instant::now(), nodes, is_alone }
     }
 
-    /// Ends an attempt, and says whether its result counts.
-    pub(super) fn leave(self, has_succeeded: bool) -> Standing {
+    /// Ends an attempt, and returns the shortage that may have kept it from succeeding.
+    pub(super) fn leave(self, has_succeeded: bool) -> Option<Shortage> {
         let shortage = Shortage::since(self.began).filter(|_| !has_succeeded);
         lock(&USAGE).adapt(shortage);
-        match shortage {
-            None => Standing::Counts,
-            Some(shortage) if self.is_alone => Standing::Impossible(shortage),
-            Some(_) => Standing::Repeat,
-        }
+        shortage
     }
 }
 
@@ -82,33 +110,9 @@ impl Drop for Seat {
     fn drop(&mut self) {
         let mut usage = lock(&USAGE);
         usage.running -= 1;
+        usage.reserved -= self.nodes;
         usage.loners -= usize::from(self.is_alone);
         RELEASED.notify_all();
-    }
-}
-
-/// What to do with the result of an attempt.
-pub(super) enum Standing {
-    Counts,
-    /// A shortage may have spoiled the attempt.
-    Repeat,
-    /// The attempt has met a shortage although it ran alone.
-    Impossible(Shortage),
-}
-
-/// Repeats `work` until no shortage can have spoiled it. Also returns a shortage that has persisted.
-pub(super) fn within_capacity<T>(
-    mut work: impl FnMut() -> T,
-    has_succeeded: impl Fn(&T) -> bool,
-) -> (T, Option<Shortage>) {
-    let mut shortages = 0;
-    loop {
-        let (seat, result) = (Seat::take(shortages), work());
-        match seat.leave(has_succeeded(&result)) {
-            Standing::Counts => return (result, None),
-            Standing::Impossible(shortage) => return (result, Some(shortage)),
-            Standing::Repeat => shortages += 1,
-        }
     }
 }
 

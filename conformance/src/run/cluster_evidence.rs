@@ -64,12 +64,16 @@ pub struct Blame {
     pub actual: String,
     /// The number of the first packet in the capture that shows the violation, if known.
     pub packet: Option<u64>,
+    /// Whether the violation is of a MUST, and no delay can explain it.
+    #[serde(skip)]
+    pub is_proven: bool,
 }
 
 impl Blame {
     pub(crate) fn new(implementation: &str, node: &str, violation: Violation) -> Self {
         let requirement = violation.requirement.as_str();
         Self {
+            is_proven: violation.is_certain() && !violation.is_warning(),
             implementation: implementation.to_owned(),
             node: node.to_owned(),
             requirement,

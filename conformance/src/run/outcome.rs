@@ -6,16 +6,15 @@ mod precondition;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
-use super::{ClusterEvidence, OutcomeStatus, Retry, apply_known_failures};
+use super::{ClusterEvidence, OutcomeStatus, RecordedAttempt, Retry, apply_known_failures};
 use crate::cases::{Case, Level, Needs};
 use crate::checks::{CheckedRequirements, Shortfall};
 use crate::implementation::Implementation;
 use crate::implementation::command::quote;
-use crate::implementation::shortage::Shortage;
 use crate::spec::{groups, requirements};
 use crate::text::shorten;
-use crate::udp::{Attempt, RATE_LIMITS};
-use crate::verdict::{CaseError, LoggedDatagram, Verdict, Violation, verdict_of};
+use crate::udp::Attempt;
+use crate::verdict::{Basis, CaseError, LoggedDatagram, Verdict, Violation, verdict_of};
 
 pub(super) use precondition::{blame_dependent, blame_precondition};
 
@@ -58,6 +57,10 @@ pub struct Outcome {
     pub retry: Option<Retry>,
     /// The first attempt with all its evidence, if a later attempt decided.
     pub first_attempt: Option<Box<Outcome>>,
+    /// Every attempt, oldest first, unless the only attempt is this outcome.
+    pub attempts: Vec<RecordedAttempt>,
+    /// The failures that a control run has put down to another bug.
+    pub excused: Vec<Outcome>,
     /// The scenario and the evidence from its nodes, if this is an outcome of `interop`.
     pub cluster: Option<Box<ClusterEvidence>>,
     /// The reason from the implementation file, if the file lists this failure as known.
@@ -138,6 +141,8 @@ impl Outcome {
             omission: None,
             retry: None,
             first_attempt: None,
+            attempts: Vec::new(),
+            excused: Vec::new(),
             cluster: None,
             known_failure: None,
             note: None,
@@ -156,9 +161,22 @@ impl Outcome {
         Self::omitted(Omission::Blocked, reason)
     }
 
-    /// Reports a test case for which the machine has too little, even if the case runs alone.
-    pub(super) fn lacking(shortage: Shortage) -> Self {
-        Verdict::Error(shortage.to_string()).into()
+    /// Returns the outcome of the same case with the verdict of `other`.
+    pub(super) fn replaced_by(&self, other: Self) -> Self {
+        let log = self.log.clone().filter(|_| other.is_problem());
+        let Self { verdict, omission, has_crashed, known_failure, note, .. } = other;
+        Self { verdict, omission, has_crashed, known_failure, note, log, ..self.clone() }
+    }
+
+    /// Returns whether a crash or the bytes of a datagram prove the failure.
+    pub(super) fn is_proven(&self) -> bool {
+        match (&self.verdict, &self.cluster) {
+            (Verdict::Fail(violation), _) => violation.is_certain(),
+            (Verdict::ClusterFailed(_), Some(cluster)) => {
+                cluster.findings.iter().any(|it| it.is_proven)
+            }
+            _ => false,
+        }
     }
 
     /// Returns whether the test case was skipped because other cases had failed.
@@ -361,31 +379,31 @@ pub(super) fn needs_profile(case: &Case, profile: &str) -> bool {
 pub fn attempt_verdict(attempt: Attempt) -> Verdict {
     if attempt.has_written_key {
         let expected = "output of the node without its keys";
-        return Verdict::fail("MGP1-SEA-016", expected, "a key");
+        return Verdict::Fail(Box::new(Violation::proven("MGP1-SEA-016", expected, "a key")));
     }
     // Any other failure may be a consequence of the crash. Even the datagrams from the node's port
     // may come from another process by now.
     if let Some(exit) = attempt.ended {
         return Verdict::Fail(Box::new(crash(exit)));
     }
-    let result = attempt.result;
-    let is_detail = |id: &str| ANSWER_RULES.contains(&id) || RATE_LIMITS.contains(&id);
-    let explains_it = result.as_ref().is_err_and(violates_a_must);
-    verdict_of(match attempt.violation {
-        Some(violation) if !(explains_it && is_detail(&violation.requirement)) => {
-            Err(violation.into())
+    let Some(traffic) = attempt.violation else { return verdict_of(attempt.result) };
+    let is_detail = traffic.basis == Basis::Rate || ANSWER_RULES.contains(&&*traffic.requirement);
+    match attempt.result {
+        Err(CaseError::Violated(mut own)) if is_detail && !own.is_warning() => {
+            if traffic.is_certain() {
+                let Violation { requirement, expected, actual, .. } = traffic;
+                own.basis = Basis::Proof;
+                own.steps.push(format!("no delay explains {actual} ({requirement}: {expected})"));
+            }
+            Verdict::Fail(own)
         }
-        _ => result,
-    })
+        _ => Verdict::Fail(Box::new(traffic)),
+    }
 }
 
 /// Returns the violation of a node that has exited on its own. `exit` has its signal or status.
 pub(crate) fn crash(exit: String) -> Violation {
-    Violation::new("MGP1-ERR-004", "a node that keeps running", exit)
-}
-
-fn violates_a_must(error: &CaseError) -> bool {
-    matches!(error, CaseError::Violated(it) if !it.is_warning())
+    Violation::proven("MGP1-ERR-004", "a node that keeps running", exit)
 }
 
 #[cfg(test)]

@@ -176,11 +176,11 @@ impl Results {
         self.outcomes.iter().filter_map(|outcome| Some((outcome, outcome.retry.as_ref()?)))
     }
 
-    /// Returns the test cases that ended without a result although an attempt had failed, each with
-    /// that attempt.
+    /// Returns each [unconfirmed](Outcome::unconfirmed) violation after the outcome of its test case.
     pub fn unconfirmed(&self) -> impl Iterator<Item = (&Outcome, &Outcome)> {
-        let skipped = self.outcomes.iter().filter(|outcome| outcome.omission.is_some());
-        skipped.filter_map(|outcome| Some((outcome, outcome.first_attempt.as_deref()?)))
+        self.outcomes
+            .iter()
+            .flat_map(|case| case.unconfirmed().into_iter().map(move |it| (case, it)))
     }
 
     /// Returns whether the run succeeded and every claimed profile is conformant.

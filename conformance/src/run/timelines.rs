@@ -10,18 +10,15 @@ use std::sync::{Mutex, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::capacity::{Seat, Standing};
-use super::retry::{Next, TimelineAttempts};
-use super::{Doubt, Omission, Outcome};
+use super::attempts::Attempts;
+use super::capacity::Seat;
+use super::{AttemptResult, Cause, Leniency, Omission, Outcome, RecordedAttempt};
 use crate::cases::Case;
 use crate::implementation::node::start_limit::{Permit, Permits, STARTS};
 use crate::implementation::shortage;
 use crate::lock;
-use crate::udp::timeline::{Hindsight, Wakeups, wakeups};
-use crate::verdict::Verdict;
+use crate::udp::timeline::{Approach, Wakeups, wakeups};
 
-/// How often a timeline may be late before it counts as not played.
-const MAX_LATE: u32 = 10;
 /// After this many late replays in a row, further replays would only waste time.
 const HOPELESS: usize = 20;
 /// If other programs make the players late, a longer pause would only make the run slow.
@@ -35,9 +32,9 @@ pub(super) trait TimelineRun: Sync {
     fn attempt(
         &self,
         case: &Case,
-        hindsight: &mut Hindsight,
+        approach: &mut Approach,
         start: Permit<'_>,
-    ) -> (Outcome, Doubt);
+    ) -> (Outcome, AttemptResult);
     /// Completes the final outcome of a timeline.
     fn finish(&self, case: &Case, outcome: Outcome) -> Outcome;
 }
@@ -51,17 +48,29 @@ pub(super) struct Schedule<'a, S> {
     late_replays_in_a_row: AtomicUsize,
 }
 
-/// What one attempt needs from the machine.
-type Turn = (Seat, Permit<'static>);
+/// What follows the wait for the machine.
+enum Turn {
+    Play(Leniency, Seat, Permit<'static>),
+    /// The timeline gets no further attempt, with the run's objection if that is the reason.
+    Finish(Option<Box<Outcome>>),
+}
 
 /// A timeline, and how far it has got.
 struct Entry<'a> {
     case: &'a Case,
-    attempts: TimelineAttempts,
-    /// How many attempts were late, and how many met a shortage.
-    late: u32,
-    shortages: usize,
+    attempts: Attempts,
+    approach: Approach,
     outcome: Option<Outcome>,
+}
+
+impl Entry<'_> {
+    fn late_attempts(&self) -> u32 {
+        self.attempts.results().map(|it| u32::from(is_late(it))).sum()
+    }
+}
+
+fn is_late(result: AttemptResult) -> bool {
+    matches!(result, AttemptResult::Void(Cause::Late | Cause::Slow))
 }
 
 /// A timeline that waits for its turn. It carries the way back into the queue, so the queue stays open
@@ -77,8 +86,8 @@ impl<'a, S: TimelineRun> Schedule<'a, S> {
     /// Returns an outcome for each timeline, in their order.
     pub(super) fn play(&self, cases: &[&Case]) -> Vec<Outcome> {
         let mut entries = Vec::from_iter(cases.iter().map(|case| {
-            let attempts = TimelineAttempts::default();
-            Entry { case, attempts, late: 0, shortages: 0, outcome: None }
+            let attempts = Attempts::new(Leniency::Patience(false));
+            Entry { case, attempts, approach: Approach::default(), outcome: None }
         }));
         let mut longest_first = Vec::from_iter(&mut entries);
         longest_first.sort_by_cached_key(|entry| Reverse(entry.case.timeline_duration()));
@@ -92,8 +101,7 @@ impl<'a, S: TimelineRun> Schedule<'a, S> {
                 let job = self.jobs.acquire();
                 let turn = self.wait_for_turn(entry);
                 let play = move || {
-                    let outcome =
-                        turn.map_or_else(|it| Some(*it), |it| self.play_until_late(entry, it));
+                    let outcome = self.play_until_late(entry, turn);
                     // `finish` can wait for a written case, which needs a job too.
                     drop(job);
                     match outcome {
@@ -109,12 +117,9 @@ impl<'a, S: TimelineRun> Schedule<'a, S> {
         // A timeline without an outcome got no thread, but the other timelines have ended now.
         let outcome = |mut entry: Entry<'_>| {
             entry.outcome.take().unwrap_or_else(|| {
-                let mut attempt = || match self.wait_for_turn(&mut entry) {
-                    Ok(turn) => self.play_until_late(&mut entry, turn),
-                    Err(outcome) => Some(*outcome),
-                };
                 let outcome = loop {
-                    if let Some(outcome) = attempt() {
+                    let turn = self.wait_for_turn(&entry);
+                    if let Some(outcome) = self.play_until_late(&mut entry, turn) {
                         break outcome;
                     }
                 };
@@ -124,55 +129,51 @@ impl<'a, S: TimelineRun> Schedule<'a, S> {
         entries.into_iter().map(outcome).collect()
     }
 
-    /// Waits until the timeline's node may start, or else returns the timeline's outcome.
-    fn wait_for_turn(&self, entry: &mut Entry<'_>) -> Result<Turn, Box<Outcome>> {
-        let is_hopeless = self.late_replays_in_a_row.load(Ordering::Relaxed) >= HOPELESS;
-        if entry.late == MAX_LATE || entry.late > 0 && is_hopeless {
-            return Err(Box::new(entry.attempts.unmeasured()));
-        }
-        let (duration, shortages) = (entry.case.timeline_duration(), entry.shortages);
-        let mut check = || {
-            let is_too_late = Instant::now() + duration >= self.deadline;
+    /// Waits until the timeline's node may start, unless the timeline gets no further attempt.
+    fn wait_for_turn(&self, entry: &Entry<'_>) -> Turn {
+        let is_hopeless = self.late_replays_in_a_row.load(Ordering::Relaxed) >= HOPELESS
+            && entry.attempts.results().next_back().is_some_and(is_late);
+        let Some(leniency) = entry.attempts.next().filter(|_| !is_hopeless) else {
+            return Turn::Finish(None);
+        };
+        let objection = || {
+            let is_too_late = Instant::now() + entry.case.timeline_duration() >= self.deadline;
             let reason = || "the timeline did not fit into --run-timeout".to_owned();
             let out_of_time = is_too_late.then(|| Outcome::omitted(Omission::OutOfTime, reason()));
-            let objection = self.run.objection().or(out_of_time);
-            objection.map_or(Ok(()), |outcome| Err(Box::new(entry.attempts.end_with(outcome))))
+            self.run.objection().or(out_of_time).map(|it| Turn::Finish(Some(Box::new(it))))
         };
-        check()?;
-        let turn = (Seat::take(shortages), STARTS.acquire());
-        check().map(|()| turn)
+        objection().unwrap_or_else(|| {
+            let turn = Turn::Play(leniency, entry.attempts.take_seat(1), STARTS.acquire());
+            objection().unwrap_or(turn)
+        })
     }
 
     /// Makes attempts until they decide, or until one is late.
     fn play_until_late(&self, entry: &mut Entry<'_>, mut turn: Turn) -> Option<Outcome> {
         loop {
-            let (seat, mut start) = turn;
-            // The more often a timeline has been late, the quieter the machine is for it.
-            let quiet = MAX_PAUSE / 2 * entry.late.saturating_sub(1);
-            start.set_pause(lock(&self.pace).next_pause(wakeups()).max(quiet));
-            let (outcome, doubt) =
-                self.run.attempt(entry.case, &mut entry.attempts.hindsight, start);
-            if doubt != Doubt::Disturbed {
-                self.late_replays_in_a_row.store(0, Ordering::Relaxed);
-            }
-            match seat.leave(outcome.verdict == Verdict::Pass) {
-                Standing::Counts => match entry.attempts.add(outcome, doubt) {
-                    Next::Now => {}
-                    Next::Later => {
-                        self.late_replays_in_a_row
-                            .fetch_add(usize::from(entry.late > 0), Ordering::Relaxed);
-                        entry.late += 1;
-                        return None;
-                    }
-                    Next::Done(outcome) => return Some(*outcome),
-                },
-                Standing::Impossible(shortage) => return Some(Outcome::lacking(shortage)),
-                Standing::Repeat => entry.shortages += 1,
-            }
-            turn = match self.wait_for_turn(entry) {
-                Ok(turn) => turn,
-                Err(outcome) => return Some(*outcome),
+            let (leniency, seat, mut start) = match turn {
+                Turn::Play(leniency, seat, start) => (leniency, seat, start),
+                Turn::Finish(objection) => {
+                    return Some(entry.attempts.finish(objection.map(|it| *it)));
+                }
             };
+            // The more often a timeline has been late, the quieter the machine is for it.
+            let late = entry.late_attempts();
+            let quiet = MAX_PAUSE / 2 * late.saturating_sub(1);
+            start.set_pause(lock(&self.pace).next_pause(wakeups()).max(quiet));
+            entry.approach.is_patient = leniency == Leniency::Patience(true);
+            let (outcome, result) = self.run.attempt(entry.case, &mut entry.approach, start);
+            entry.attempts.add(seat, RecordedAttempt { leniency, result, outcome });
+            match entry.attempts.results().next_back() {
+                Some(result) if is_late(result) => {
+                    self.late_replays_in_a_row.fetch_add(usize::from(late > 0), Ordering::Relaxed);
+                    return None;
+                }
+                Some(AttemptResult::Suspect { step, .. }) => entry.approach.first_step = step,
+                _ => {}
+            }
+            self.late_replays_in_a_row.store(0, Ordering::Relaxed);
+            turn = self.wait_for_turn(entry);
         }
     }
 }
@@ -205,6 +206,7 @@ mod tests {
     use super::*;
     use crate::cases;
     use crate::run::OutcomeStatus;
+    use crate::verdict::Verdict;
 
     /// A node whose first `late` attempts at each timeline are late.
     struct Late {
@@ -220,15 +222,15 @@ mod tests {
         fn attempt(
             &self,
             case: &Case,
-            _: &mut Hindsight,
+            _: &mut Approach,
             mut start: Permit<'_>,
-        ) -> (Outcome, Doubt) {
+        ) -> (Outcome, AttemptResult) {
             start.set_pause(Duration::ZERO);
             let mut attempts = lock(&self.attempts);
             attempts.push(case.id.clone());
             match attempts.iter().filter(|id| **id == case.id).count() > self.late {
-                true => (Verdict::Pass.into(), Doubt::None),
-                false => (Verdict::inconclusive("x", "y").into(), Doubt::Disturbed),
+                true => (Verdict::Pass.into(), AttemptResult::Pass),
+                false => (Verdict::inconclusive("x", "y").into(), AttemptResult::Void(Cause::Late)),
             }
         }
 

@@ -5,20 +5,20 @@ use std::sync::{OnceLock, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::capacity::within_capacity;
+use super::capacity::Seat;
+use super::decision::MAX_SHORTAGES;
 use super::known_failures::may_be_known;
 use super::timelines::{Schedule, TimelineRun};
 use super::udp_case::UdpRunner;
 use super::{
-    Doubt, NotRun, Omission, Outcome, OutcomeStatus, Part, Phase, Progress, Results, Scheduler,
-    describe_speed, missing_timing_placeholders, run_case,
+    AttemptResult, NotRun, Omission, Outcome, OutcomeStatus, Part, Phase, Progress, Results,
+    Scheduler, describe_speed, missing_timing_placeholders, run_case,
 };
 use crate::cases::{Case, Level};
 use crate::implementation::node::start_limit::{Permit, Permits};
-use crate::implementation::shortage::Shortage;
 use crate::implementation::{Implementation, NodeSettings, NotLaunched};
 use crate::udp::Nodes;
-use crate::udp::timeline::Hindsight;
+use crate::udp::timeline::Approach;
 use crate::verdict::Verdict;
 
 /// After this many failures the remaining cases are skipped, so that a broken node takes seconds.
@@ -113,14 +113,23 @@ impl<'a> UdpRun<'a> {
         let nodes = nodes.of_profiles(&implementation.profiles);
         let mut nodes = if implementation.is_sealed { nodes.with_keys() } else { nodes };
         nodes.retries.deadline = Some(self.deadline);
-        let start = || nodes.shared("default", NodeSettings::default());
-        match within_capacity(start, Result::is_ok) {
-            (Ok(_), _) => Ok(nodes),
-            (Err(error), Some(shortage)) => Err(not_run(format!("{shortage}\n  {error}"))),
-            (Err(error), None) => Err(NotRun {
+        let mut tries = 0;
+        loop {
+            tries += 1;
+            let seat = Seat::take(1, tries == MAX_SHORTAGES);
+            let Err(error) = nodes.shared("default", NodeSettings::default()) else {
+                return Ok(nodes);
+            };
+            let mut why = format!("the node did not start: {error}");
+            match seat.leave(matches!(error, NotLaunched::Crashed(_))) {
+                Some(_) if tries < MAX_SHORTAGES => continue,
+                Some(shortage) => why = format!("{shortage}\n  {error}"),
+                None => {}
+            }
+            return Err(NotRun {
                 is_unanswered: matches!(error, NotLaunched::Silent(_)),
-                ..not_run(format!("the node did not start: {error}"))
-            }),
+                ..not_run(why)
+            });
         }
     }
 
@@ -135,10 +144,7 @@ impl<'a> UdpRun<'a> {
             let speed = describe_speed(&[implementation], nodes.slowdown());
             progress.begin(&implementation.name, &format!("UDP{speed}"), written.len());
         }
-        let (began, (finished, reports)) = (Instant::now(), mpsc::channel());
-        let is_node_at_fault =
-            || batch.runner.has_shared_crash() && Shortage::since(began).is_none();
-        let mut has_crashed_early = false;
+        let (finished, reports) = mpsc::channel();
         let played = thread::scope(|scope| {
             scope.spawn(|| {
                 let finished = finished;
@@ -148,25 +154,20 @@ impl<'a> UdpRun<'a> {
             let sensitive = written.iter().filter(|case| !case.watches_slow_timers).count();
             // The channel closes early if the batch runs out of time.
             reports.iter().filter(|is_slow| !is_slow).take(sensitive).for_each(drop);
-            // A shortage that the timelines meet later does not explain an earlier crash.
-            has_crashed_early = is_node_at_fault();
             work();
             if !timelines.is_empty() {
                 progress.begin(&implementation.name, "timelines over UDP", timelines.len());
             }
             Schedule::new(&batch, &batch.jobs, deadline).play(&timelines)
         });
-        let has_crashed = has_crashed_early || is_node_at_fault();
         let Batch { runner, written, .. } = batch;
         let mut outcomes = written.into_inner().unwrap_or_default();
-        if has_crashed {
-            runner.blame_shared_crashes(cases, &mut outcomes);
-        }
+        outcomes.extend(played);
+        runner.blame_shared_crashes(cases, &mut outcomes);
         let has_time = Instant::now() < deadline;
         if has_time && progress.needs_replay_commands() && implementation.target.is_none() {
             runner.check_replays(cases, &mut outcomes);
         }
-        outcomes.extend(played);
         outcomes
     }
 
@@ -287,21 +288,27 @@ impl TimelineRun for Batch<'_> {
     fn attempt(
         &self,
         case: &Case,
-        hindsight: &mut Hindsight,
+        approach: &mut Approach,
         start: Permit<'_>,
-    ) -> (Outcome, Doubt) {
-        self.runner.play(case, hindsight, start)
+    ) -> (Outcome, AttemptResult) {
+        self.runner.play(case, approach, start)
     }
 
     fn finish(&self, case: &Case, mut outcome: Outcome) -> Outcome {
         let UdpRun { implementation, progress, .. } = *self.run;
-        let has_failed = outcome.is_problem() || outcome.first_attempt.is_some();
-        if has_failed && !missing_timing_placeholders(implementation).is_empty() {
+        let is_doubtful =
+            !outcome.is_proven() && (outcome.is_problem() || outcome.first_attempt.is_some());
+        if is_doubtful && !missing_timing_placeholders(implementation).is_empty() {
             // The cases that check the defaults may still be running.
             self.written.wait();
-            outcome = self.other_default().unwrap_or(outcome);
+            if let Some(skipped) = self.other_default() {
+                // The timeline's expectations never applied to this node.
+                outcome.attempts.iter_mut().for_each(|it| it.result = AttemptResult::Unsupported);
+                outcome = Outcome { attempts: outcome.attempts, ..skipped };
+            }
         }
         let outcome = run_case(implementation, case, || outcome);
+        self.runner.note_result(&outcome);
         self.run.note(case, &outcome);
         progress.end(&outcome);
         outcome

@@ -1,20 +1,20 @@
-//! Runs one test case against node processes, and decides how far its attempts can be trusted.
+//! Makes attempts at a test case against node processes, and says what each attempt has shown.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use super::capacity::within_capacity;
+use super::capacity::is_memory_tight;
 use super::outcome::{attempt_verdict, blame_dependent, crash};
-use super::{CHECKED_REPLAYS, Doubt, History, Outcome, OutcomeStatus, run_case};
+use super::{AttemptResult, CHECKED_REPLAYS, Cause, History, Outcome, OutcomeStatus, run_case};
 use crate::cases::{Case, Level, Procedure};
 use crate::implementation::Implementation;
 use crate::implementation::node::ready::swallowed_sigterm;
 use crate::implementation::node::start_limit::Permit;
-use crate::implementation::shortage;
 use crate::lock;
-use crate::udp::timeline::Hindsight;
+use crate::spec::requirements::RequirementId;
+use crate::udp::timeline::{Approach, Findings};
 use crate::udp::{Node, Nodes, Timeout, UdpHarness, timeline};
 use crate::verdict::{CaseError, Verdict};
 
@@ -25,8 +25,17 @@ const LOG_DELAY: Duration = Duration::from_millis(40);
 pub fn run_udp_case(implementation: &Implementation, case: &Case, nodes: &Nodes) -> Outcome {
     let mut outcome = UdpRunner::new(implementation, nodes).run(case);
     // No other outcome is at hand that could explain the crash of a shared node.
-    let crashed = outcome.first_attempt.take_if(|first| first.has_crashed);
-    crashed.map_or(outcome, |first| *first)
+    if let Some(crashed) = seen_crash(&outcome).filter(|_| !outcome.has_crashed).cloned() {
+        charge(&mut outcome, crashed);
+    }
+    outcome
+}
+
+/// What an attempt has met, apart from its outcome.
+#[derive(Default)]
+struct Circumstances {
+    void: Option<Cause>,
+    was_machine_busy: bool,
 }
 
 /// Runs test cases on the nodes of one implementation.
@@ -35,71 +44,104 @@ pub(super) struct UdpRunner<'a> {
     nodes: &'a Nodes,
     /// The ids of the test cases whose first attempt used the node at each address.
     users: Mutex<BTreeMap<SocketAddr, Vec<String>>>,
+    /// The requirements that the traffic checker has reported in each test case.
+    in_traffic: Mutex<BTreeSet<(String, RequirementId)>>,
 }
 
 impl<'a> UdpRunner<'a> {
     pub(super) fn new(implementation: &'a Implementation, nodes: &'a Nodes) -> Self {
-        Self { implementation, nodes, users: Mutex::default() }
+        Self { implementation, nodes, users: Mutex::default(), in_traffic: Mutex::default() }
     }
 
     /// Runs a written case, with the retries that the policy of the nodes allows.
     pub(super) fn run(&self, case: &Case) -> Outcome {
-        self.nodes.retries.run(self.nodes.slowdown(), |slowdown| {
-            let attempt = || {
-                let slower = slowdown.map(|factor| self.nodes.slower(factor));
-                self.complete(case, || self.attempt(case, slower.as_ref().unwrap_or(self.nodes)))
+        let outcome = self.nodes.retries.run(self.nodes.slowdown(), 1, |slowdown| {
+            let slower = slowdown.map(|factor| self.nodes.slower(factor));
+            let nodes = slower.as_ref().unwrap_or(self.nodes);
+            let (outcome, met) = self.complete(case, || self.attempt(case, nodes));
+            let result = match (AttemptResult::of(&outcome, 0, met.was_machine_busy), met.void) {
+                (AttemptResult::Expected, _) => AttemptResult::Expected,
+                (result, void) => void.map_or(result, AttemptResult::Void),
             };
-            match within_capacity(attempt, |(outcome, _)| outcome.verdict == Verdict::Pass) {
-                (attempt, None) => attempt,
-                (_, Some(shortage)) => {
-                    self.complete(case, || (Outcome::lacking(shortage), Doubt::None))
-                }
-            }
-        })
+            (outcome, result)
+        });
+        self.note_result(&outcome);
+        outcome
     }
 
-    /// Makes one attempt at a timeline.
+    /// Makes one attempt at a timeline, and adds what it has learned about the node's clock to `approach`.
     pub(super) fn play(
         &self,
         case: &Case,
-        hindsight: &mut Hindsight,
+        approach: &mut Approach,
         start: Permit<'_>,
-    ) -> (Outcome, Doubt) {
+    ) -> (Outcome, AttemptResult) {
+        let mut found = Findings::default();
         let play = |harness: &UdpHarness<'_>| match &case.procedure {
-            Procedure::Timeline(it) => timeline::attempt(harness, &it.0, hindsight, start),
+            Procedure::Timeline(it) => {
+                timeline::attempt(harness, &it.0, *approach, start, &mut found)
+            }
             _ => Err(CaseError::Invalid("this case is no timeline".to_owned())),
         };
-        self.complete(case, || self.attempt_with(case, &self.nodes.for_timeline(), play))
+        let (outcome, met) =
+            self.complete(case, || self.attempt_with(case, &self.nodes.for_timeline(), play));
+        approach.clock_lag += found.clock_lag;
+        let result = match (&outcome.verdict, met.void) {
+            (Verdict::Error(_), _) => AttemptResult::Void(Cause::NoStart),
+            (_, Some(_)) if found.has_failed_late => AttemptResult::Void(Cause::Slow),
+            (_, Some(cause)) => AttemptResult::Void(cause),
+            _ => AttemptResult::of(
+                &outcome,
+                found.step,
+                met.was_machine_busy || found.has_failed_late,
+            ),
+        };
+        (outcome, result)
+    }
+
+    /// Keeps other cases from repeating a violation in the traffic, once a case has ended with it.
+    pub(super) fn note_result(&self, outcome: &Outcome) {
+        if let Verdict::Fail(it) = &outcome.verdict
+            && lock(&self.in_traffic).contains(&(outcome.case.clone(), it.requirement))
+        {
+            self.nodes.checkers.note_reported(it.requirement, &outcome.case);
+        }
     }
 
     /// Makes an attempt through [`run_case`].
     fn complete(
         &self,
         case: &Case,
-        attempt: impl FnOnce() -> (Outcome, Doubt),
-    ) -> (Outcome, Doubt) {
-        let mut doubt = Doubt::None;
+        attempt: impl FnOnce() -> (Outcome, Circumstances),
+    ) -> (Outcome, Circumstances) {
+        if is_memory_tight() {
+            self.nodes.stop_idle_shared();
+        }
+        let mut met = Circumstances::default();
         let outcome = run_case(self.implementation, case, || {
             let outcome;
-            (outcome, doubt) = attempt();
+            (outcome, met) = attempt();
             outcome
         });
-        if outcome.is_problem() && doubt != Doubt::Disturbed {
-            shortage::check_threads();
-        }
-        (outcome, doubt)
+        (outcome, met)
     }
 
-    fn attempt(&self, case: &Case, nodes: &Nodes) -> (Outcome, Doubt) {
-        let Procedure::Wire(procedure) = &case.procedure else {
-            return (
-                Verdict::Error("this is no written case over UDP".to_owned()).into(),
-                Doubt::None,
-            );
-        };
-        let (outcome, doubt) = self.attempt_with(case, nodes, procedure);
-        let run_control = |control: &Case| self.attempt(control, nodes).0.verdict;
-        (Outcome { verdict: blame_dependent(outcome.verdict, case, run_control), ..outcome }, doubt)
+    fn attempt(&self, case: &Case, nodes: &Nodes) -> (Outcome, Circumstances) {
+        let (outcome, met) = self.attempt_with(case, nodes, |harness| match &case.procedure {
+            Procedure::Wire(procedure) => procedure(harness),
+            _ => Err(CaseError::Invalid("this is no written case over UDP".to_owned())),
+        });
+        if outcome.is_proven() {
+            return (outcome, met);
+        }
+        let mut proof = None;
+        let verdict = blame_dependent(outcome.verdict.clone(), case, |control| {
+            let control = self.attempt(control, nodes);
+            let verdict = control.0.verdict.clone();
+            proof = proof.take().or(Some(control).filter(|(it, _)| it.is_proven()));
+            verdict
+        });
+        proof.unwrap_or((Outcome { verdict, ..outcome }, met))
     }
 
     fn attempt_with(
@@ -107,7 +149,7 @@ impl<'a> UdpRunner<'a> {
         case: &Case,
         nodes: &Nodes,
         procedure: impl FnOnce(&UdpHarness<'_>) -> Result<(), CaseError>,
-    ) -> (Outcome, Doubt) {
+    ) -> (Outcome, Circumstances) {
         let mut harness = UdpHarness::new(&case.id, nodes);
         // A node that lacks something basic should not take a minute to show it.
         if case.level == Level::Basic {
@@ -128,47 +170,37 @@ impl<'a> UdpRunner<'a> {
         }
         let transcript = std::mem::take(&mut attempt.datagrams);
         let (checked, has_crashed) = (attempt.checked.clone(), attempt.ended.is_some());
-        let (is_disturbed, was_machine_busy) = (attempt.is_disturbed(), attempt.was_machine_busy);
-        let certain = attempt.violation.clone().filter(|violation| violation.is_certain());
-        let verdict = match used.iter().find_map(|node| node.key_file.as_ref()?.problem()) {
-            Some(problem) => Verdict::Error(problem),
-            None => attempt_verdict(attempt),
-        };
-        let is_proven = matches!((&verdict, certain), (Verdict::Fail(failure), Some(certain))
-            if failure.requirement == certain.requirement);
-        // A node that never got its signal cannot be blamed for what it did not do afterward.
-        let is_unproven = !is_proven
-            && !has_crashed
-            && matches!(verdict, Verdict::Fail(_) | Verdict::Inconclusive(_));
-        if is_unproven && used.iter().any(|node| node.process().has_outlived_its_wrapper()) {
-            let verdict = Verdict::Skipped(swallowed_sigterm());
-            return (Outcome { transcript, took, ..verdict.into() }, Doubt::None);
-        }
-        // Longer timers do not reach a node that uses its defaults, so a retry would change nothing.
-        let is_about_default = matches!(&verdict, Verdict::Fail(it) if it.is_about_default);
         let has_exited = |node: &Arc<Node>| node.process().unexpected_exit().is_some();
+        let is_shared = |node: &&Arc<Node>| shared.iter().any(|it| Arc::ptr_eq(it, node));
+        let is_shared_crash = has_crashed
+            && !attempt.has_written_key
+            && shared.iter().any(has_exited)
+            && !used.iter().filter(|node| !is_shared(node)).any(has_exited);
         // A node that the suite did not start is only presumed dead when it stops answering.
-        let doubt = if has_crashed
-            && (self.implementation.target.is_some() || shared.iter().any(has_exited))
-        {
-            Doubt::SharedCrash
-        } else if has_crashed || is_proven || is_about_default {
-            Doubt::None
-        } else if shared.iter().any(|node| node.has_hung()) {
-            Doubt::SharedCrash
-        } else if is_disturbed {
-            Doubt::Disturbed
-        } else {
-            Doubt::about_timing(was_machine_busy)
+        let is_presumed = has_crashed && self.implementation.target.is_some();
+        let void = match is_shared_crash || is_presumed {
+            true => Some(Cause::SharedCrash),
+            false => attempt.is_disturbed().then_some(Cause::Late),
         };
+        let met = Circumstances { void, was_machine_busy: attempt.was_machine_busy };
+        lock(&self.in_traffic)
+            .extend(attempt.violation.iter().map(|it| (case.id.clone(), it.requirement)));
+        let verdict = attempt_verdict(attempt);
         if matches!(verdict, Verdict::Fail(_)) {
             // Other threads read the nodes' output, and can lag behind the datagram that failed.
             Timeout::after(LOG_DELAY).wait();
         }
-        (
-            Outcome { checked, transcript, log: logs(&used), has_crashed, took, ..verdict.into() },
-            doubt,
-        )
+        let failure = |it| run_case(self.implementation, case, || Verdict::Fail(Box::new(it)));
+        let excused = harness.excused().into_iter().map(failure).collect();
+        let log = logs(&used);
+        let outcome =
+            Outcome { checked, transcript, log, has_crashed, took, excused, ..verdict.into() };
+        match obstacle(&outcome, &used) {
+            Some(verdict) => {
+                (outcome.replaced_by(verdict.into()), Circumstances { void: None, ..met })
+            }
+            None => (outcome, met),
+        }
     }
 
     /// Runs the first failures on a shared node again alone, unless a retry has done that already.
@@ -178,7 +210,7 @@ impl<'a> UdpRunner<'a> {
             users.values().any(|ids| ids.contains(id) && ids.iter().any(|other| other != id))
         };
         let unconfirmed = outcomes.iter_mut().filter(|it| {
-            it.status() == OutcomeStatus::Fail && it.first_attempt.is_none() && has_shared(&it.case)
+            it.status() == OutcomeStatus::Fail && it.attempts.is_empty() && has_shared(&it.case)
         });
         for outcome in unconfirmed.take(CHECKED_REPLAYS) {
             let Some(case) = cases.iter().find(|case| case.id == outcome.case) else { continue };
@@ -189,10 +221,6 @@ impl<'a> UdpRunner<'a> {
         }
     }
 
-    pub(super) fn has_shared_crash(&self) -> bool {
-        self.nodes.shared_so_far().iter().any(|node| node.process().unexpected_exit().is_some())
-    }
-
     /// Makes sure that every crash of a shared node fails a test case.
     ///
     /// All cases that see such a crash are retried alone, and usually one of them crashes its own
@@ -201,34 +229,59 @@ impl<'a> UdpRunner<'a> {
         for node in self.nodes.shared_so_far() {
             let Some(exit) = node.process().unexpected_exit() else { continue };
             let ids = lock(&self.users).get(&node.address).cloned().unwrap_or_default();
-            // The first shared node starts before any case, so it may have no user.
-            let is_user = |outcome: &&mut Outcome| ids.is_empty() || ids.contains(&outcome.case);
+            // The first shared node starts before any case, and a control run has no outcome.
+            let has_user = outcomes.iter().any(|outcome| ids.contains(&outcome.case));
+            let is_user = |outcome: &&mut Outcome| !has_user || ids.contains(&outcome.case);
             let users: Vec<&mut Outcome> = outcomes.iter_mut().filter(is_user).collect();
             if users.iter().any(|outcome| outcome.has_crashed) {
                 continue;
             }
-            let saw_crash =
-                |it: &Outcome| it.first_attempt.as_ref().is_some_and(|it| it.has_crashed);
+            let saw_crash = |it: &Outcome| seen_crash(it).is_some();
             let finished = |it: &Outcome| ids.iter().rposition(|id| *id == it.case);
-            let Some(outcome) = users.into_iter().max_by_key(|it| (saw_crash(it), finished(it)))
-            else {
+            // A case shows only one failure, and the crash should not displace another.
+            let rank = |it: &&mut Outcome| {
+                (it.status() != OutcomeStatus::Fail, saw_crash(it), finished(it))
+            };
+            let Some(outcome) = users.into_iter().max_by_key(rank) else {
                 continue;
             };
-            if let Some(first) = outcome.first_attempt.take_if(|first| first.has_crashed) {
-                *outcome = *first;
-            } else if let Some(case) = cases.iter().find(|case| case.id == outcome.case) {
-                *outcome = run_case(self.implementation, case, || Outcome {
+            let Some(case) = cases.iter().find(|case| case.id == outcome.case) else { continue };
+            let crashed = seen_crash(outcome).cloned().unwrap_or_else(|| {
+                run_case(self.implementation, case, || Outcome {
                     transcript: outcome.transcript.clone(),
                     log: node.process().log(),
                     has_crashed: true,
                     ..Verdict::Fail(Box::new(crash(exit))).into()
-                });
-            }
+                })
+            });
+            charge(outcome, crashed);
             outcome.note.get_or_insert_with(|| {
                 "no case reproduced the crash of this shared node, so another case may be the cause".to_owned()
             });
         }
     }
+}
+
+/// Returns the verdict of an attempt in which the suite's own input did not reach a node.
+fn obstacle(outcome: &Outcome, nodes: &[Arc<Node>]) -> Option<Verdict> {
+    if outcome.is_proven() {
+        return None;
+    }
+    let has_failed = matches!(outcome.verdict, Verdict::Fail(_) | Verdict::Inconclusive(_));
+    let lacks_signal = has_failed && nodes.iter().any(|it| it.process().has_outlived_its_wrapper());
+    let lacks_keys = nodes.iter().find_map(|node| node.key_file.as_ref()?.problem());
+    lacks_keys.map(Verdict::Error).or(lacks_signal.then(|| Verdict::Skipped(swallowed_sigterm())))
+}
+
+/// Returns the attempt in which a case saw a shared node crash.
+fn seen_crash(outcome: &Outcome) -> Option<&Outcome> {
+    outcome.attempts.iter().map(|it| &it.outcome).find(|it| it.has_crashed)
+}
+
+/// Fails a case for the crash of a shared node, and keeps the case's attempts.
+fn charge(outcome: &mut Outcome, crashed: Outcome) {
+    let Outcome { attempts, excused, .. } = std::mem::replace(outcome, crashed);
+    (outcome.attempts, outcome.excused) = (attempts, excused);
 }
 
 /// Returns the output of the nodes. If several nodes wrote something, each part names its node.

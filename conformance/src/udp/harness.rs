@@ -10,6 +10,7 @@ use super::order::InputOrder;
 use super::{DatagramLog, LOCALHOST, Node, Nodes, Pacer, ReceivedDatagram, Timeout, UdpPeer};
 use crate::checks::{self, CheckedRequirements, expect};
 use crate::implementation::node::ready::host_toward;
+use crate::implementation::shortage::Shortage;
 use crate::implementation::{NodeSettings, NotLaunched, Timing, shortage};
 use crate::lock;
 use crate::oracle::sealed;
@@ -82,6 +83,8 @@ pub struct UdpHarness<'a> {
     refused: Mutex<Vec<SocketAddr>>,
     /// How a node crashed before it answered.
     crash_at_start: Mutex<Option<String>>,
+    /// The violations that a control run has put down to another bug.
+    excused: Mutex<Vec<Violation>>,
     starting: Mutex<Duration>,
     /// The node that stands for all others within [`Self::with_node`].
     only_node: Mutex<Option<Arc<Node>>>,
@@ -100,6 +103,7 @@ impl<'a> UdpHarness<'a> {
             used: Mutex::default(),
             refused: Mutex::default(),
             crash_at_start: Mutex::default(),
+            excused: Mutex::default(),
             starting: Mutex::default(),
             only_node: Mutex::default(),
             timeout: nodes.timeout(),
@@ -134,12 +138,27 @@ impl<'a> UdpHarness<'a> {
         let refused = lock(&self.refused);
         let mut kept_running = used.iter().filter(|node| !refused.contains(&node.address));
         let ended = kept_running.find_map(|node| node.process().unexpected_exit());
+        let ended = ended.or_else(|| lock(&self.crash_at_start).clone());
+        let has_written_key = used.iter().any(has_written_key);
+        let shortage = used.iter().find_map(|node| node.process().fatal_shortage());
+        // The datagrams from a lost port come from another process.
+        let has_lost_port = matches!(shortage, Some(Shortage::Port(_)));
+        let reports_traffic = ended.is_none() && !has_written_key && !has_lost_port;
+        let violation = reports_traffic.then(|| self.log.violation(self.case)).flatten();
+        let result = match (result, shortage) {
+            (_, Some(shortage)) => Err(CaseError::Suite(shortage.record().to_string())),
+            // A requirement that does not apply must not take the place of the traffic's violation.
+            (Err(CaseError::Violated(it)), _) if violation.is_some() && !self.log.judges(&it) => {
+                Ok(())
+            }
+            (result, None) => result,
+        };
         Attempt {
             result,
             checked,
-            violation: self.log.violation(self.case),
-            ended: ended.or_else(|| lock(&self.crash_at_start).clone()),
-            has_written_key: used.iter().any(has_written_key),
+            violation,
+            ended,
+            has_written_key,
             was_machine_busy: busy.was_machine_busy(),
             datagrams: self.log.datagrams(),
         }
@@ -188,9 +207,43 @@ impl<'a> UdpHarness<'a> {
         Ok(Pacer::new(peer, node.timing.gossip_interval, self.timeout()))
     }
 
-    /// Returns a harness for an experiment whose datagrams and nodes stay out of the case's report.
-    pub(crate) fn aside(&self) -> Self {
-        Self::new(self.case, self.nodes)
+    /// Makes a control run. Its datagrams stay out of the case's report, but a crash or a proven
+    /// violation counts like any other.
+    pub(crate) fn aside<T>(&self, control: impl FnOnce(&Self) -> T) -> T {
+        let aside = Self::new(self.case, self.nodes);
+        let result = control(&aside);
+        self.log.adopt_proofs(&aside.log);
+        let has_exited = |node: &Arc<Node>| node.process().has_exited_on_its_own();
+        lock(&self.used).extend(aside.used_nodes().into_iter().filter(has_exited));
+        lock(&self.refused).append(&mut lock(&aside.refused));
+        if let Some(how) = lock(&aside.crash_at_start).take() {
+            self.crashed_at_start(how);
+        }
+        result
+    }
+
+    /// Skips a case whose failure a control run has put down to another bug. The reports keep the
+    /// violation as not confirmed.
+    pub(crate) fn excuse(&self, error: CaseError, reason: String) -> CaseError {
+        if let CaseError::Violated(violation) = error {
+            if violation.is_certain() {
+                return CaseError::Violated(violation);
+            }
+            lock(&self.excused).push(*violation);
+        }
+        CaseError::Skipped(reason)
+    }
+
+    /// Returns the violations that [`Self::excuse`] has set aside.
+    pub(crate) fn excused(&self) -> Vec<Violation> {
+        lock(&self.excused).clone()
+    }
+
+    /// Fails the case because a node has crashed before it answered.
+    pub(crate) fn crashed_at_start(&self, how: String) -> CaseError {
+        *lock(&self.crash_at_start) = Some(how);
+        let expected = "a node that starts, or that exits with an error message";
+        Violation::proven("MGP1-ERR-004", expected, "a crash").into()
     }
 
     /// Returns whether an earlier attempt at this case did not pass.
@@ -390,11 +443,7 @@ impl<'a> UdpHarness<'a> {
                     format!("it answers only without keys; {why}"),
                 )
             }
-            NotLaunched::Crashed(how) => {
-                *lock(&self.crash_at_start) = Some(how);
-                let expected = "a node that starts, or that exits with an error message";
-                CaseError::violated("MGP1-ERR-004", expected, "a crash")
-            }
+            NotLaunched::Crashed(how) => self.crashed_at_start(how),
             NotLaunched::Ended(why) | NotLaunched::Silent(why) | NotLaunched::Failed(why) => {
                 CaseError::Suite(format!("the node did not start: {why}"))
             }

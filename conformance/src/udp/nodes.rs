@@ -102,7 +102,7 @@ pub struct Nodes {
     /// The keys of nodes whose settings have none.
     key_file: Option<KeyFile>,
     shared: Mutex<BTreeMap<&'static str, Slot>>,
-    pub(super) checkers: Arc<TrafficCheckers>,
+    pub(crate) checkers: Arc<TrafficCheckers>,
     /// Every node that has been in `shared`, including those that have exited since.
     ever_shared: Mutex<Vec<Arc<Node>>>,
     /// The address of each peer so far, after the address of its node.
@@ -203,6 +203,17 @@ impl Nodes {
     /// Returns the nodes that cases have shared so far, including those that have exited.
     pub fn shared_so_far(&self) -> Vec<Arc<Node>> {
         lock(&self.ever_shared).clone()
+    }
+
+    /// Stops the shared nodes that no case is using. The next case that needs one starts it again.
+    pub(crate) fn stop_idle_shared(&self) {
+        let slots = Vec::from_iter(lock(&self.shared).values().cloned());
+        for slot in slots.iter().filter_map(|slot| slot.try_lock().ok()) {
+            // Only the slot and `ever_shared` refer to an idle node.
+            if let Some(node) = slot.as_ref().filter(|node| Arc::strong_count(node) == 2) {
+                node.process().shut_down();
+            }
+        }
     }
 
     /// Opens a socket at an address that no earlier peer of the node has had. The system reuses

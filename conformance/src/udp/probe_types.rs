@@ -28,10 +28,11 @@ pub(crate) fn relying_on_probe_types(
         if !matches!(result, Err(CaseError::Violated(_) | CaseError::Disturbed(_))) {
             return result;
         }
-        match check_probe_types(&harness.aside()) {
+        match harness.aside(check_probe_types) {
             Err(CaseError::Violated(violation)) if violation.requirement == RULE => {
                 let why = "the node sends PINGs to live members";
-                Err(CaseError::Skipped(format!("{why}; {PROBE_TYPES_CASE} must pass first")))
+                let reason = format!("{why}; {PROBE_TYPES_CASE} must pass first");
+                result.map_err(|error| harness.excuse(error, reason))
             }
             _ => result,
         }

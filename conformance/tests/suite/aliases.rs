@@ -15,12 +15,15 @@ use conformance::{
     observe::{Finding as _, Node as _, capture::Datagram as _},
     oracle::{Breach as _, Watch as _, judge as _},
     report::details as _,
-    run::{CaseRun as _, Counts as _, Status as _, Timing as _},
+    run::{CaseRun as _, Counts as _, Doubt as _, Status as _, Timing as _},
     run::{judge as _, udp_verdict as _, verdict_of as _},
     search::{Counterexample as _, Finding as _, Found as _},
     spec::fixtures::{KeyFile as _, Step as _, Write as _},
     spec::pattern as _,
-    udp::{KEPT as _, Peer as _, Received as _, Testbed as _, Trial as _, Watches as _, push as _},
+    udp::{
+        KEPT as _, Peer as _, RATE_LIMITS as _, Received as _, Testbed as _, Trial as _,
+        Watches as _, push as _,
+    },
     verdict::Failure as _,
 };
 #[allow(unused_imports, reason = "the test is that this import compiles")]

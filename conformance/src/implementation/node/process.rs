@@ -17,7 +17,7 @@ use crate::implementation::command::tail::Tail;
 use crate::implementation::command::template::TemplateError;
 use crate::implementation::command::{CommandLine, show};
 use crate::implementation::shortage::{self, Shortage};
-use crate::implementation::{SetupClock, Shutdown};
+use crate::implementation::{SetupClock, Shutdown, memory};
 use crate::lock;
 
 pub use super::ports::free_port;
@@ -93,7 +93,7 @@ impl ProcessLauncher {
             .command
             .fill(&values(settings, timing))
             .map_err(|error| NotLaunched::Failed(error.to_string()))?;
-        let began = Instant::now();
+        let (began, memory_kills) = (Instant::now(), memory::kills());
         let probe = ReadinessProbe::new(settings.address()).map_err(NotLaunched::Failed)?;
         let mut child = self.command.spawn(&words, Stdio::null()).map_err(NotLaunched::Failed)?;
         let (output, errors) = (Tail::default(), Tail::default());
@@ -109,6 +109,10 @@ impl ProcessLauncher {
             shutdown: self.shutdown,
             unclean_exit: Arc::clone(&self.unclean_exit),
             is_told_to_exit: false,
+            size: 0,
+            last_seen: began,
+            memory_kills,
+            exit: None,
         };
         match process.wait_until_ready(self.start_timeout, &self.slow_start) {
             Ok(()) => {
@@ -117,7 +121,8 @@ impl ProcessLauncher {
             }
             Err(why) => {
                 let (ended, crashed) = (!process.is_running(), process.has_crashed());
-                let shortage = process.shortage();
+                let shortage =
+                    if ended { process.fatal_shortage() } else { shortage::check_threads() };
                 process.shut_down();
                 process.errors.settle();
                 process.output.settle();
@@ -185,25 +190,80 @@ struct Process {
     unclean_exit: Arc<Once>,
     /// Whether the suite has sent a signal that ends the process.
     is_told_to_exit: bool,
+    /// The largest size that was measured while the node started, in bytes.
+    size: u64,
+    /// When the process was last known to run.
+    last_seen: Instant,
+    /// [`memory::kills`] before the start.
+    memory_kills: Option<u64>,
+    exit: Option<Exit>,
+}
+
+/// Why a process has exited. That is decided once, so that no later shortage can excuse a crash.
+#[derive(Clone, Copy)]
+enum Exit {
+    Requested,
+    Starved(Shortage),
+    Unexpected(ExitStatus),
 }
 
 impl Process {
     fn wait_until_ready(&mut self, within: Duration, slow_start: &Once) -> Result<(), String> {
-        let child = &mut self.child;
-        self.probe.wait(&self.settings, within, slow_start, || match child.try_wait() {
+        let Self { child, size, .. } = self;
+        let ready = self.probe.wait(&self.settings, within, slow_start, || match child.try_wait() {
             Ok(Some(status)) => Some(format!(
                 "exited immediately ({status}); a node must run until it gets SIGTERM\n  try: run the command in a terminal"
             )),
-            Ok(None) => None,
+            Ok(None) => {
+                *size = memory::size_of_tree(child.id()).max(*size);
+                None
+            }
             Err(error) => Some(error.to_string()),
+        });
+        ready.inspect(|()| {
+            *size = memory::size_of_tree(child.id()).max(*size);
+            memory::note_node_size(*size);
         })
     }
 
-    /// Records and returns what may have kept the node from running, through no fault of its own.
-    fn shortage(&mut self) -> Option<Shortage> {
+    /// Returns why the process has exited, unless it is still running.
+    fn exit(&mut self) -> Option<Exit> {
+        if self.exit.is_none() {
+            let Ok(Some(status)) = self.child.try_wait() else {
+                self.last_seen = Instant::now();
+                return None;
+            };
+            self.exit = Some(if self.is_told_to_exit && !is_program_fault(status) {
+                Exit::Requested
+            } else {
+                let shortage = self.shortage_behind(status).map(Shortage::record);
+                shortage.map_or(Exit::Unexpected(status), Exit::Starved)
+            });
+        }
+        self.exit
+    }
+
+    /// Returns what this process lacked, if that explains its exit. Without its port or a thread, a
+    /// node exits or aborts, and without memory it is killed. Nothing explains any other signal.
+    fn shortage_behind(&mut self, status: ExitStatus) -> Option<Shortage> {
+        #[cfg(unix)]
+        {
+            use rustix::process::Signal;
+            if has_died_of(status, Signal::KILL) {
+                let is_out_of_memory = memory::kills()? > self.memory_kills?;
+                return is_out_of_memory.then_some(Shortage::Memory(self.size));
+            } else if is_crash(status) && !has_died_of(status, Signal::ABORT) {
+                return None;
+            }
+        }
         let listen = self.settings.listen;
-        let has_lost_port = !self.is_told_to_exit && self.child.has_exited() && is_taken(listen);
-        has_lost_port.then(|| Shortage::Port(listen).record()).or_else(shortage::check_threads)
+        if !status.success() && Shortage::Threads.has_occurred_since(self.last_seen) {
+            Some(Shortage::Threads)
+        } else if !self.is_told_to_exit && self.child.has_exited() && is_taken(listen) {
+            Some(Shortage::Port(listen))
+        } else {
+            shortage::check_threads()
+        }
     }
 
     /// Sends a signal and waits for the end.
@@ -311,7 +371,7 @@ impl NodeProcess for Process {
     }
 
     fn is_running(&mut self) -> bool {
-        matches!(self.child.try_wait(), Ok(None))
+        self.exit().is_none()
     }
 
     #[cfg(unix)]
@@ -402,10 +462,13 @@ impl NodeProcess for Process {
         !self.is_told_to_exit && !self.is_running()
     }
 
+    fn fatal_shortage(&mut self) -> Option<Shortage> {
+        let Exit::Starved(shortage) = self.exit()? else { return None };
+        Some(shortage)
+    }
+
     fn unexpected_exit(&mut self) -> Option<String> {
-        let status = self.child.try_wait().ok().flatten();
-        let status = status.filter(|status| !self.is_told_to_exit || is_program_fault(*status))?;
-        self.shortage();
+        let Exit::Unexpected(status) = self.exit()? else { return None };
         self.errors.settle();
         self.output.settle();
         Some(format!("the node's process exited ({status})"))
@@ -422,12 +485,19 @@ impl NodeProcess for Process {
     }
 }
 
-/// Whether a process died of a signal. A wrapper script reports that as 128 plus the signal.
+/// Whether a process died of this signal. A wrapper script reports that as 128 plus the signal.
+#[cfg(unix)]
+fn has_died_of(status: ExitStatus, signal: rustix::process::Signal) -> bool {
+    let direct = std::os::unix::process::ExitStatusExt::signal(&status);
+    direct.or(status.code().map(|code| code - 128)) == Some(signal.as_raw())
+}
+
+/// Whether a process died of a signal.
 #[cfg(unix)]
 fn is_crash(status: ExitStatus) -> bool {
     use rustix::process::Signal;
     let fatal = [Signal::ILL, Signal::ABORT, Signal::BUS, Signal::FPE, Signal::KILL, Signal::SEGV];
-    status.code().is_none_or(|code| fatal.iter().any(|signal| code == 128 + signal.as_raw()))
+    status.code().is_none() || fatal.into_iter().any(|signal| has_died_of(status, signal))
 }
 
 /// Whether a process died of an exception, which Windows reports as a status from 0xC0000000.

@@ -125,60 +125,74 @@ struct Play {
     /// The index of the step that failed, or of the last step.
     step: usize,
     punctuality: Punctuality,
+    /// Whether the failure is about an expectation that holds in spite of the attempt's delays.
+    has_failed_regardless: bool,
     /// How many expectations a peer could see well enough to confirm them.
     checks: usize,
+    clock_lag: u64,
 }
 
-/// What the attempts at a timeline so far mean for the next one.
+/// How the player goes about one attempt.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Hindsight {
-    /// The step that has failed last, or 0. The player checks the node only from this step on, so
-    /// that a second attempt can rule out the readings as a cause.
-    pub(crate) step: usize,
+pub(crate) struct Approach {
+    /// The player checks the node only from this step on, so that a retry can rule out the earlier
+    /// readings as the cause of a failure.
+    pub(crate) first_step: usize,
     /// Whether the player waits longer after the node's first message of each kind, and repeats the
-    /// first answers of the seeds. That delays later inputs, so a failure has to occur both with
-    /// and without patience.
+    /// first answers of the seeds.
     pub(crate) is_patient: bool,
-    was_late: bool,
-    has_failed_on_time: bool,
+    /// How many milliseconds the node's clock is behind. The player follows the node's clock.
+    pub(crate) clock_lag: u64,
 }
 
-/// Makes one attempt, and updates `hindsight`. `start` is released once the node has started.
+/// What an attempt has shown, apart from its result.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Findings {
+    /// The index of the step that failed, or 0.
+    pub(crate) step: usize,
+    /// Whether the node missed an expectation in an attempt that was not on time.
+    pub(crate) has_failed_late: bool,
+    /// How much further the node's clock is behind than the player has assumed.
+    pub(crate) clock_lag: u64,
+}
+
+/// Makes one attempt, and fills in `found`. `start` is released once the node has started.
 pub(crate) fn attempt(
     harness: &UdpHarness<'_>,
     vector: &Vector<Script>,
-    hindsight: &mut Hindsight,
+    approach: Approach,
     start: Permit<'_>,
+    found: &mut Findings,
 ) -> Result<(), CaseError> {
     let play = sockets::with_node(harness, vector, start, |layout, script, link| {
-        player::play(script, &vector.requirements[0], layout, link, *hindsight)
+        player::play(script, &vector.requirements[0], layout, link, approach)
     })?;
-    judge(play, hindsight)
+    let has_failed = matches!(play.result, Err(CaseError::Violated(_)));
+    *found = Findings {
+        step: if has_failed { play.step } else { 0 },
+        has_failed_late: has_failed && play.punctuality != Punctuality::OnTime,
+        clock_lag: play.clock_lag,
+    };
+    play.into_result()
 }
 
-/// Returns the result of an attempt as far as it counts, and updates `hindsight`.
-fn judge(play: Play, hindsight: &mut Hindsight) -> Result<(), CaseError> {
-    hindsight.was_late |= play.punctuality == Punctuality::Late;
-    let late = format!("the node's datagrams within {MAX_LATENESS} ms");
-    match (play.result, play.punctuality) {
-        (Ok(()) | Err(CaseError::Violated(_)), Punctuality::Late) => {
-            Err(CaseError::disturbed(late))
-        }
-        (Err(CaseError::Violated(it)), Punctuality::Slow) => {
-            // A node that is always this slow may pass only with patience, or only without it. Once
-            // a failure counts, the next attempt must keep the patience that can confirm it.
-            if !hindsight.has_failed_on_time {
-                hindsight.is_patient = !hindsight.is_patient;
+impl Play {
+    /// Returns the result as far as the attempt's delays let it count.
+    fn into_result(self) -> Result<(), CaseError> {
+        let late = format!("the node's datagrams within {MAX_LATENESS} ms");
+        match (self.result, self.punctuality) {
+            (Err(CaseError::Violated(it)), Punctuality::Slow | Punctuality::Late)
+                if !self.has_failed_regardless =>
+            {
+                let failure =
+                    format!("a late attempt expected {}, but got {}", it.expected, it.actual);
+                Err(CaseError::disturbed(format!("{late}\n  {failure}")))
             }
-            let failure = format!("a late attempt expected {}, but got {}", it.expected, it.actual);
-            Err(CaseError::disturbed(format!("{late}\n  {failure}")))
+            (Ok(()), Punctuality::Late) => Err(CaseError::disturbed(late)),
+            (Ok(()), _) if self.checks == 0 => {
+                Err(CaseError::disturbed("a member that can read the state"))
+            }
+            (result, _) => result,
         }
-        (Ok(()), _) if play.checks == 0 => {
-            Err(CaseError::disturbed("a member that can read the state"))
-        }
-        (result, _) => result.inspect_err(|error| {
-            hindsight.step = play.step;
-            hindsight.has_failed_on_time |= matches!(error, CaseError::Violated(_));
-        }),
     }
 }

@@ -9,7 +9,7 @@ use super::eligibility::is_visible;
 use super::reading::{self, Intrusion, Observation, Subject};
 use super::script::Script;
 use super::stage::{self, HANDLING, Stage};
-use super::{Hindsight, Layout, Link, Play, Signal};
+use super::{Approach, Layout, Link, Play, Signal};
 use crate::checks;
 use crate::spec::fixtures::{Arrival, Expect, PeerSpec, TimelineStep, WaitingTimeline, one_peer};
 use crate::spec::message::without;
@@ -38,7 +38,7 @@ pub(super) fn play(
     requirement: &str,
     layout: &Layout,
     link: &mut dyn Link,
-    hindsight: Hindsight,
+    approach: Approach,
 ) -> Play {
     let began = first_datagram(layout, link).and_then(|first| {
         let [updated, origin] =
@@ -52,7 +52,9 @@ pub(super) fn play(
                 result: Err(error),
                 step: 0,
                 punctuality: Punctuality::OnTime,
+                has_failed_regardless: false,
                 checks: 0,
+                clock_lag: 0,
             };
         }
     };
@@ -65,18 +67,17 @@ pub(super) fn play(
     // A runtime such as the JVM is slow at first, which is harmless long before the first step.
     let first_step = vector.timeline.steps.first().map_or(0, |step| step.at);
     let warm_up = if first_step >= 2 * WARM_UP && !layout.depends_on_start { WARM_UP } else { 0 };
-    let mut clock = Clock::new(origin, warm_up, hindsight.was_late);
+    let mut clock = Clock::new(origin, warm_up);
     if layout.depends_on_start {
         clock.note_delay(origin.saturating_sub(updated));
     }
-    let mut stage =
-        Stage::new(link, layout, TimelinePeers::new(&peers, updated), clock, hindsight.is_patient);
+    let mut stage = Stage::new(link, layout, TimelinePeers::new(&peers, updated), clock, approach);
     stage.take(SentDatagram { at: 0, ..first });
     let mut player = Player {
         stage,
         vector: &vector,
         requirement,
-        first_read: hindsight.step,
+        first_read: approach.first_step,
         postponed: 0,
         drift: 0,
         last_input: 0,
@@ -86,12 +87,14 @@ pub(super) fn play(
         step: 0,
         failed_window: None,
     };
-    let result = player.run(warm_up, hindsight.is_patient).map_err(|error| player.explain(error));
+    let result = player.run(warm_up, approach.is_patient).map_err(|error| player.explain(error));
     Play {
         result,
         step: player.step,
         punctuality: player.stage.clock().punctuality(),
+        has_failed_regardless: false,
         checks: player.checks,
+        clock_lag: player.stage.further_lag.unwrap_or_default(),
     }
 }
 

@@ -58,7 +58,8 @@ pub(super) fn with_node<T>(
     }
     // Only a node that has started needs a pause after it.
     let pause = permit.set_pause(Duration::ZERO);
-    let (no_socket, not_started) = (|it| no_socket(&it), |it| not_started(it, &vector.data));
+    let (no_socket, not_started) =
+        (|it| no_socket(&it), |it| not_started(harness, it, &vector.data));
     let moved = choose_addresses(&vector.data)?;
     let mut sockets = Sockets::new(moved[&NODE], harness.log()).map_err(no_socket)?;
     for address in moved.values().filter(|address| **address != moved[&NODE]) {
@@ -93,11 +94,12 @@ pub(super) fn with_node<T>(
 }
 
 /// The written cases report a node that does not start, and a node may refuse unusual settings.
-fn not_started(error: NotLaunched, script: &Script) -> CaseError {
+fn not_started(harness: &UdpHarness<'_>, error: NotLaunched, script: &Script) -> CaseError {
     match error {
         NotLaunched::NotOffered(reason) => CaseError::Skipped(reason),
         NotLaunched::Failed(why) => CaseError::Suite(why),
-        NotLaunched::Ended(how) | NotLaunched::Crashed(how) | NotLaunched::Silent(how) => {
+        NotLaunched::Crashed(how) => harness.crashed_at_start(how),
+        NotLaunched::Ended(how) | NotLaunched::Silent(how) => {
             let settings = script.config();
             CaseError::Suite(format!(
                 "the node does not start with the settings {settings}\n  {how}"

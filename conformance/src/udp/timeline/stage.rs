@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use serde_json::{Value, json};
 
 use super::clock::{Clock, MAX_LATENESS};
-use super::{Layout, Link, Signal};
+use super::{Approach, Layout, Link, Signal};
 use crate::oracle::{self, Decoded, Extensions, frame, sealed};
 use crate::spec::message::{envelope, with};
 use crate::udp::order::{HANDLING_TIME, barrier_address};
@@ -49,6 +49,10 @@ pub(super) struct Stage<'a> {
     pub(super) layout: &'a Layout,
     pub(super) peers: TimelinePeers,
     clock: Clock,
+    /// How far the node's clock is behind the link's, according to earlier attempts.
+    assumed_lag: u64,
+    /// The least by which a barrier's answer was dated before that barrier. No delay can cause that.
+    pub(super) further_lag: Option<u64>,
     life: Life,
     pub(super) seen: Vec<Seen>,
     /// The last answer from each address, if the node can have accepted it.
@@ -89,7 +93,7 @@ impl<'a> Stage<'a> {
         layout: &'a Layout,
         peers: TimelinePeers,
         clock: Clock,
-        is_patient: bool,
+        approach: Approach,
     ) -> Self {
         Self {
             link,
@@ -106,14 +110,16 @@ impl<'a> Stage<'a> {
             questions: BTreeMap::new(),
             asked: 0,
             used: BTreeSet::new(),
-            first_use_until: is_patient.then_some(0),
+            assumed_lag: approach.clock_lag,
+            further_lag: None,
+            first_use_until: approach.is_patient.then_some(0),
             last_reply: None,
             evidence: Vec::new(),
         }
     }
 
     pub(super) fn wall(&self) -> u64 {
-        self.link.wall()
+        self.link.wall() - self.assumed_lag
     }
 
     pub(super) fn now(&self) -> u64 {
@@ -131,7 +137,6 @@ impl<'a> Stage<'a> {
                 return;
             }
             self.life = Life::Stopping;
-            self.clock.note_first_use();
         }
         self.link.signal(signal);
     }
@@ -144,7 +149,8 @@ impl<'a> Stage<'a> {
     /// Lets the peers work until a time, or until `is_done`.
     pub(super) fn run_until(&mut self, time: u64, is_done: impl Fn(&Self) -> bool) {
         while !is_done(self)
-            && let Some((to, bytes)) = self.link.receive(self.clock.origin() + time)
+            && let Some((to, bytes)) =
+                self.link.receive(self.clock.origin() + self.assumed_lag + time)
         {
             decode(to, bytes, self.clock.origin()).into_iter().for_each(|sent| self.take(sent));
             if self.now() > time + REPLY_TIMEOUT {
@@ -178,8 +184,10 @@ impl<'a> Stage<'a> {
     /// Lets the last datagram of the script [settle](crate::udp::order), along with the peers' replies
     /// to what it caused.
     pub(super) fn settle(&mut self) -> Result<(), CaseError> {
-        let barrier = self.probe(self.layout.barrier, "PING");
+        let (asked_at, barrier) = (self.now(), self.probe(self.layout.barrier, "PING"));
         self.wait_for_replies(std::slice::from_ref(&barrier))?;
+        let lag = self.reply(&barrier).map(|answer| asked_at.saturating_sub(answer.at));
+        self.further_lag = self.further_lag.into_iter().chain(lag).min();
         self.questions.clear();
         self.wait_for_handling();
         self.let_replies_settle();
@@ -226,7 +234,6 @@ impl<'a> Stage<'a> {
         self.used
             .extend(["heartbeats", "localData"].into_iter().filter(has_items).map(str::to_owned));
         if self.used.len() > known {
-            self.clock.note_first_use();
             self.first_use_until = self.first_use_until.map(|_| self.now() + FIRST_HANDLING);
         }
     }
@@ -250,7 +257,7 @@ impl<'a> Stage<'a> {
 
     /// Handles a datagram of the node.
     pub(super) fn take(&mut self, sent: SentDatagram) {
-        self.clock.note_delay(self.now().saturating_sub(sent.at));
+        self.clock.note_delay(self.now().abs_diff(sent.at));
         let is_leave = self.life != Life::Running && sent.kind() == "MEMBERSHIP";
         if is_leave {
             self.life = Life::Left;

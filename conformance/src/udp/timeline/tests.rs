@@ -7,7 +7,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
-use super::{Hindsight, Layout, Link, Play, Punctuality, Script, Signal, judge, player};
+use super::{Approach, Layout, Link, Play, Punctuality, Script, Signal, player};
 use crate::implementation::Adapter;
 use crate::implementation::adapter::in_process::RustInProcess;
 use crate::oracle::{self, frame, sealed};
@@ -159,7 +159,7 @@ fn play(
     max_delay: u64,
     seed: u64,
     loss: Loss,
-    hindsight: Hindsight,
+    approach: Approach,
 ) -> Play {
     let adapter = &mut RustInProcess::default();
     let moved = BTreeMap::from_iter(vector.data.addresses().into_iter().map(|it| (it, it)));
@@ -202,7 +202,7 @@ fn play(
     if layout.seeds.is_empty() {
         link.receive(START + start_time);
     }
-    let play = player::play(&script, &vector.requirements[0], &layout, &mut link, hindsight);
+    let play = player::play(&script, &vector.requirements[0], &layout, &mut link, approach);
     link.node.destroy(link.adapter).unwrap();
     play
 }
@@ -213,7 +213,7 @@ fn a_correct_node_passes_every_playable_timeline_in_spite_of_delays() {
     let mut problems = Vec::new();
     for vector in playable() {
         let problem = [(0, 0), (8, 1), (2, 3)].into_iter().find_map(|(max_delay, seed)| {
-            let play = play(&vector, max_delay, seed, Loss::None, Hindsight::default());
+            let play = play(&vector, max_delay, seed, Loss::None, Approach::default());
             match play.result {
                 Err(error) if play.punctuality == Punctuality::OnTime || max_delay == 0 => {
                     Some(format!("with delays of {max_delay} ms: {error}"))
@@ -233,7 +233,7 @@ fn a_correct_node_passes_every_playable_timeline_in_spite_of_delays() {
 #[test]
 fn a_node_that_hangs_fails_instead_of_counting_as_late() {
     let vector = playable().into_iter().find(|it| it.id == "MGP1-LIV-008/suspect").unwrap();
-    let play = play(&vector, 0, 0, Loss::From(1_000), Hindsight::default());
+    let play = play(&vector, 0, 0, Loss::From(1_000), Approach::default());
     assert!(
         matches!(play.result, Err(CaseError::Violated(it)) if it.requirement == "MGP1-LIV-001")
     );
@@ -243,7 +243,7 @@ fn a_node_that_hangs_fails_instead_of_counting_as_late() {
 /// Chapter 14 advises a busy node to drop datagrams of non-members, which its seeds still are.
 #[test]
 fn a_node_that_drops_the_first_answers_of_its_seeds_passes_a_patient_attempt() {
-    let patient = Hindsight { is_patient: true, ..Hindsight::default() };
+    let patient = Approach { is_patient: true, ..Approach::default() };
     let problem = |vector: Vector<Script>| {
         let Play { result, punctuality, checks, .. } =
             play(&vector, 0, 0, Loss::AnswersUntil(1), patient);
@@ -259,19 +259,7 @@ fn a_node_that_drops_the_first_answers_of_its_seeds_passes_a_patient_attempt() {
 fn a_missing_datagram_is_reported_instead_of_a_later_consequence() {
     let id = "MGP1-LIV-008/heartbeat-in-an-answer";
     let vector = playable().into_iter().find(|it| it.id == id).unwrap();
-    let play = play(&vector, 0, 0, Loss::FirstDatagram, Hindsight::default());
+    let play = play(&vector, 0, 0, Loss::FirstDatagram, Approach::default());
     let Err(CaseError::Violated(violation)) = play.result else { panic!("{:?}", play.result) };
     assert_eq!(violation.requirement, "MGP1-LIV-012");
-}
-
-#[test]
-fn a_slow_failure_switches_patience_only_until_a_failure_counts() {
-    let mut hindsight = Hindsight::default();
-    let attempts = [Punctuality::Slow, Punctuality::OnTime, Punctuality::Slow];
-    let is_patient = attempts.map(|punctuality| {
-        let result = Err(CaseError::violated("MGP1-LIV-008", "ALIVE", "SUSPECT"));
-        judge(Play { result, step: 0, punctuality, checks: 1 }, &mut hindsight).unwrap_err();
-        hindsight.is_patient
-    });
-    assert_eq!(is_patient, [true; 3]);
 }

@@ -173,7 +173,7 @@ impl Deployment {
                 matches!(&error, CaseError::Violated(it) if *it.requirement == *case.requirements[0])
             };
             match cases.iter().find(is_control) {
-                Some(control) if fails_anyway(harness, control) => skipped_for(control),
+                Some(control) if fails_anyway(harness, control) => skipped_for(harness, error, control),
                 _ => error,
             }
         })?;
@@ -186,7 +186,9 @@ impl Deployment {
             match harness.with_node(&deployed.node, || run(case, harness)) {
                 // A skip means, for example, that the system has no SIGTERM.
                 Ok(()) | Err(CaseError::Skipped(_)) => {}
-                Err(_) if fails_anyway(harness, case) => result = Err(skipped_for(case)),
+                Err(error) if fails_anyway(harness, case) => {
+                    result = Err(skipped_for(harness, error, case))
+                }
                 Err(CaseError::Violated(mut violation)) => {
                     let step = "the node passes this check with its usual settings";
                     violation.steps.push(step.to_owned());
@@ -209,12 +211,12 @@ fn run(case: &Case, harness: &UdpHarness<'_>) -> Result<(), CaseError> {
 /// Returns whether a case does not pass with its usual settings either. That bug has nothing to do
 /// with a deployment, and must not fail every row. One failure could be due to a busy machine.
 fn fails_anyway(harness: &UdpHarness<'_>, case: &Case) -> bool {
-    (0..2).all(|_| matches!(run(case, &harness.aside()), Err(CaseError::Violated(_))))
+    (0..2).all(|_| matches!(harness.aside(|it| run(case, it)), Err(CaseError::Violated(_))))
 }
 
-fn skipped_for(case: &Case) -> CaseError {
+fn skipped_for(harness: &UdpHarness<'_>, error: CaseError, case: &Case) -> CaseError {
     let requirement = &case.requirements[0];
-    CaseError::Skipped(format!("a check of {requirement} fails with the usual settings too"))
+    harness.excuse(error, format!("a check of {requirement} fails with the usual settings too"))
 }
 
 #[cfg(test)]

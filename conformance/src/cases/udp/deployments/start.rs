@@ -87,10 +87,7 @@ impl Network {
                 let expected = format!("a valid PONG from a node that has begun to {place}");
                 Err(CaseError::violated(requirement, expected, why))
             }
-            Err(NotLaunched::Crashed(why)) if has_listened => {
-                let expected = format!("a node that keeps running after it has begun to {place}");
-                Err(CaseError::violated("MGP1-ERR-004", expected, why))
-            }
+            Err(NotLaunched::Crashed(how)) if has_listened => Err(harness.crashed_at_start(how)),
             Err(NotLaunched::Ended(_) | NotLaunched::Crashed(_) | NotLaunched::Silent(_)) => {
                 Err(CaseError::Skipped(format!("the node does not {place}")))
             }

@@ -1,0 +1,272 @@
+//! Turns the attempts at a written case, a timeline or an interop scenario into one decision.
+//!
+//! [`decide`] is the table in `docs/reports.md`, row by row. It does no I/O and reads no clock.
+
+use super::OutcomeStatus;
+
+/// The largest factor by which a retry lengthens the nodes' timers.
+const MAX_SLOWDOWN: u64 = 8;
+/// How often a problem must occur if the machine's load can explain it.
+const REPEATS_UNDER_LOAD: usize = 4;
+/// How many attempts may meet a shortage. The last of them runs alone.
+pub(super) const MAX_SHORTAGES: usize = 4;
+
+/// What one attempt has shown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AttemptResult {
+    /// Every check held.
+    Pass,
+    /// A crash, or a violation that no delay can explain.
+    Proven,
+    /// A known failure or another default, which a retry would not change.
+    Expected,
+    /// A problem that delay or loss may explain.
+    Suspect {
+        /// Two attempts confirm each other only if they have the same status and step.
+        status: OutcomeStatus,
+        /// The step of a timeline, or 0.
+        step: usize,
+        /// Whether the machine was busy.
+        is_busy: bool,
+    },
+    /// The attempt says nothing about the behavior that the case checks.
+    Void(Cause),
+    /// The command or the system cannot do what the case needs.
+    Unsupported,
+}
+
+/// Why an attempt is void.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cause {
+    /// Delay or loss spoiled the measurement.
+    Late,
+    /// A timeline missed an expectation, but was too slow for that expectation to apply.
+    Slow,
+    /// The node of a timeline did not start, for example because it refuses the settings.
+    NoStart,
+    /// The machine lacked memory, threads, files or a port.
+    Shortage,
+    /// A shared node crashed. The crash fails the run, but another case may have caused it.
+    SharedCrash,
+}
+
+/// How much an attempt allows the node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Leniency {
+    /// The timers of a written case or a scenario are longer by this factor.
+    Slowdown(u64),
+    /// A timeline cannot be slowed down, but its player can be patient. Patience delays later
+    /// inputs, so a problem has to occur both with and without it.
+    Patience(bool),
+}
+
+impl Leniency {
+    /// Returns the factor by which the nodes' timers are longer than usual.
+    pub fn slowdown(self) -> u64 {
+        if let Self::Slowdown(factor) = self { factor } else { 1 }
+    }
+}
+
+/// One attempt, as far as it matters for the decision.
+pub(super) type Summary = (Leniency, AttemptResult);
+
+/// What follows from the attempts so far.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Decision {
+    /// Another attempt is needed.
+    Again(Leniency),
+    /// The attempt with this index gives the result.
+    Accept(usize),
+    /// No attempt is reliable, and there will be no further attempt.
+    Undecided,
+}
+
+/// Decides about a case. `first` is the leniency of its first attempt.
+pub(super) fn decide(first: Leniency, attempts: &[Summary], may_continue: bool) -> Decision {
+    use AttemptResult::{Expected, Pass, Proven, Suspect, Unsupported, Void};
+    let results = Vec::from_iter(attempts.iter().map(|(_, result)| *result));
+    let count = |result| results.iter().filter(|it| **it == result).count();
+    let latest = |result| results.iter().rposition(|it| *it == result);
+    let suspects =
+        Vec::from_iter((0..results.len()).filter(|it| matches!(results[*it], Suspect { .. })));
+
+    // Load did not cause a problem on an idle machine, so the node may fail intermittently.
+    let was_idle = results.iter().any(|it| matches!(it, Suspect { is_busy: false, .. }));
+    let since_suspect = &results[suspects.last().map_or(0, |it| it + 1)..];
+    let passes = since_suspect.iter().filter(|it| **it == Pass).count();
+    let max_attempts = if matches!(first, Leniency::Patience(_)) { 12 } else { 7 };
+    let may_continue = may_continue
+        && results.len() - count(Void(Cause::Shortage)) < max_attempts
+        && count(Void(Cause::NoStart)) < 2;
+
+    let accepted =
+        latest(Proven)
+            .or(latest(Expected))
+            .or(suspects.iter().copied().find(|index| is_confirmed(&attempts[..=*index])))
+            .or(latest(Pass).filter(|_| passes > usize::from(was_idle && may_continue)))
+            .or(latest(Unsupported).filter(|_| count(Unsupported) > suspects.len()))
+            .or(latest(Void(Cause::Shortage))
+                .filter(|_| count(Void(Cause::Shortage)) >= MAX_SHORTAGES));
+    match accepted {
+        Some(index) => Decision::Accept(index),
+        None if may_continue => Decision::Again(next_leniency(first, attempts)),
+        None => Decision::Undecided,
+    }
+}
+
+/// Returns whether the problem of the last attempt has occurred often enough.
+fn is_confirmed(attempts: &[Summary]) -> bool {
+    let problem = |result| match result {
+        AttemptResult::Suspect { status, step, .. } => Some((status, step)),
+        _ => None,
+    };
+    let Some(&(leniency, last @ AttemptResult::Suspect { is_busy, .. })) = attempts.last() else {
+        return false;
+    };
+    let same = Vec::from_iter(attempts.iter().filter(|(_, it)| problem(*it) == problem(last)));
+    let has_both_modes = match leniency {
+        Leniency::Slowdown(_) => true,
+        Leniency::Patience(_) => same.iter().any(|(other, _)| *other != leniency),
+    };
+    let may_be_load = is_busy && leniency.slowdown() < MAX_SLOWDOWN;
+    has_both_modes && same.len() >= if may_be_load { REPEATS_UNDER_LOAD } else { 2 }
+}
+
+fn next_leniency(first: Leniency, attempts: &[Summary]) -> Leniency {
+    use AttemptResult::{Suspect, Unsupported, Void};
+    use Leniency::{Patience, Slowdown};
+    let has = |is_it: fn(&AttemptResult) -> bool| attempts.iter().any(|(_, it)| is_it(it));
+    match attempts.last().copied() {
+        None => first,
+        // The command may be unable to express longer timers.
+        Some((Slowdown(_), _)) if has(|it| *it == Unsupported) => first,
+        Some((Slowdown(factor), Suspect { .. } | Void(Cause::Late))) => {
+            Slowdown(MAX_SLOWDOWN.min(2 * factor))
+        }
+        Some((Patience(is_patient), Suspect { .. })) => Patience(!is_patient),
+        // A slow node may pass in only one mode, but a problem needs the mode that can confirm it.
+        Some((Patience(is_patient), Void(Cause::Slow)))
+            if !has(|it| matches!(it, Suspect { .. })) =>
+        {
+            Patience(!is_patient)
+        }
+        Some((leniency, _)) => leniency,
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::AttemptResult::*;
+    use super::Decision::*;
+    use super::Leniency::*;
+    use super::*;
+
+    pub(in crate::run) const IDLE: AttemptResult =
+        Suspect { status: OutcomeStatus::Fail, step: 0, is_busy: false };
+    pub(in crate::run) const BUSY: AttemptResult =
+        Suspect { status: OutcomeStatus::Fail, step: 0, is_busy: true };
+    pub(in crate::run) const WARNING: AttemptResult =
+        Suspect { status: OutcomeStatus::Warning, step: 0, is_busy: false };
+    const LATER_STEP: AttemptResult =
+        Suspect { status: OutcomeStatus::Fail, step: 1, is_busy: false };
+    const RESULTS: [AttemptResult; 13] = [
+        Pass,
+        Proven,
+        Expected,
+        IDLE,
+        BUSY,
+        WARNING,
+        LATER_STEP,
+        Unsupported,
+        Void(Cause::Late),
+        Void(Cause::Slow),
+        Void(Cause::NoStart),
+        Void(Cause::Shortage),
+        Void(Cause::SharedCrash),
+    ];
+
+    /// Visits every list of up to `length` attempts in both modes, even if it continues after a decision.
+    pub(in crate::run) fn for_all_lists(
+        length: usize,
+        mut visit: impl FnMut(Leniency, &[Summary]),
+    ) {
+        for first in [Slowdown(1), Patience(false)] {
+            let mut open = vec![Vec::new()];
+            while let Some(list) = open.pop() {
+                visit(first, &list);
+                if list.len() < length {
+                    let leniency = next_leniency(first, &list);
+                    open.extend(RESULTS.map(|it| [&list[..], &[(leniency, it)]].concat()));
+                }
+            }
+        }
+    }
+
+    /// Makes these attempts, all of which must be asked for. Returns their leniencies and the decision.
+    fn play(first: Leniency, results: &[AttemptResult]) -> (Vec<Leniency>, Decision) {
+        let mut attempts = Vec::new();
+        for result in results {
+            let Again(leniency) = decide(first, &attempts, true) else { panic!("{attempts:?}") };
+            attempts.push((leniency, *result));
+        }
+        (attempts.iter().map(|it| it.0).collect(), decide(first, &attempts, true))
+    }
+
+    #[test]
+    fn a_proof_always_decides_and_nothing_else_fails_without_repeating() {
+        for_all_lists(5, |first, list| {
+            let count =
+                |is_it: fn(&AttemptResult) -> bool| list.iter().filter(|it| is_it(&it.1)).count();
+            let may_continue = list.len() % 2 == 1;
+            let accepted = match decide(first, list, may_continue) {
+                Accept(index) => Some(list[index].1),
+                Again(_) if !may_continue => panic!("{list:?}"),
+                _ => None,
+            };
+            assert_eq!(accepted == Some(Proven), count(|it| *it == Proven) > 0, "{list:?}");
+            match accepted {
+                Some(IDLE | BUSY) => assert!(count(|it| [IDLE, BUSY].contains(it)) > 1, "{list:?}"),
+                Some(Void(cause)) => assert_eq!(cause, Cause::Shortage),
+                Some(Pass) => {
+                    let last = list.iter().rfind(|it| matches!(it.1, Pass | Suspect { .. }));
+                    assert_eq!(last.unwrap().1, Pass, "{list:?}");
+                }
+                _ => {}
+            }
+        });
+    }
+
+    #[test]
+    fn attempts_that_are_all_late_end_without_a_result() {
+        assert_eq!(play(Slowdown(1), &[Void(Cause::Late); 7]).1, Undecided);
+        assert_eq!(play(Patience(false), &[Void(Cause::Slow); 12]).1, Undecided);
+    }
+
+    #[test]
+    fn timers_double_while_the_machine_is_busy() {
+        assert_eq!(play(Slowdown(1), &[BUSY; 4]), ([1, 2, 4, 8].map(Slowdown).into(), Accept(3)));
+        assert_eq!(play(Slowdown(6), &[BUSY; 2]).1, Accept(1));
+    }
+
+    #[test]
+    fn a_problem_on_an_idle_machine_needs_two_passes() {
+        assert_eq!(play(Slowdown(1), &[BUSY, Pass]).1, Accept(1));
+        assert_eq!(play(Slowdown(1), &[IDLE, Pass, Pass]).1, Accept(2));
+        assert_eq!(play(Slowdown(1), &[IDLE, Pass, IDLE]).1, Accept(2));
+    }
+
+    #[test]
+    fn neither_a_warning_nor_a_skip_replaces_a_failure() {
+        assert_eq!(play(Slowdown(1), &[IDLE, WARNING, IDLE]).1, Accept(2));
+        let expected = ([1, 2, 1].map(Slowdown).into(), Accept(2));
+        assert_eq!(play(Slowdown(1), &[IDLE, Unsupported, IDLE]), expected);
+    }
+
+    #[test]
+    fn a_timeline_must_fail_at_one_step_with_and_without_patience() {
+        assert_eq!(play(Patience(false), &[IDLE, LATER_STEP, IDLE, IDLE]).1, Accept(3));
+        let slow = Void(Cause::Slow);
+        let expected = ([false, true, false, false].map(Patience).into(), Accept(3));
+        assert_eq!(play(Patience(false), &[slow, IDLE, slow, IDLE]), expected);
+    }
+}
