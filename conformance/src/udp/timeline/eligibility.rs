@@ -3,12 +3,15 @@
 use std::collections::BTreeSet;
 
 use serde::Deserialize;
+use serde_json::Value;
 
 use super::script::{NODE, Script, raw_datagram};
 use crate::spec::fixtures::Expect;
 
 /// The time of the last step of the longest timeline that is worth the wait, in milliseconds.
 const MAX_DURATION: u64 = 30_000;
+/// An entry that is at most this many milliseconds old is far from its expiry.
+const MAX_ORDINARY_AGE: u64 = 12 * 3_600_000;
 
 impl Script {
     /// Returns why a peer cannot play the timeline, if it cannot.
@@ -57,7 +60,7 @@ impl Script {
     pub(crate) fn is_wholly_visible(&self) -> bool {
         let is_legacy = self.json["config"]["legacy"] == true;
         // A peer cannot tell a DEAD member from one that was removed or never added.
-        let is_state = |member: &serde_json::Value| {
+        let is_state = |member: &Value| {
             !is_legacy && member.as_object().is_some_and(|it| it.keys().all(|name| name == "state"))
         };
         self.expectations().all(|expect| {
@@ -69,6 +72,39 @@ impl Script {
                 Expect { members, entries, counts, sent, not_sent, unsent, ..Expect::default() };
             expect == visible && !has_hidden_member
         })
+    }
+
+    /// Returns for how many steps the expected entries do not depend on time. In these steps, ordinary
+    /// peers only gossip entries of other nodes that are neither future-dated nor about to expire.
+    pub(super) fn untimed_steps(&self) -> usize {
+        let has_only = |object: &Value, names: &[&str]| {
+            object.as_object().is_none_or(|it| it.keys().all(|name| names.contains(&&**name)))
+        };
+        let mut peers = self.json["peers"].as_array().into_iter().flatten();
+        let is_ordinary =
+            has_only(&self.json["config"], &[]) && peers.all(|it| has_only(it, &["id", "address"]));
+        let is_untimed = |step: &&Value| {
+            let now: u64 =
+                [&self.json["wall"], &step["at"]].into_iter().filter_map(Value::as_u64).sum();
+            let is_timed = |entry: &Value| {
+                let ordinary = now.saturating_sub(MAX_ORDINARY_AGE)..=now;
+                entry["sourceNode"] == "iut"
+                    || entry["timestamp"].as_u64().is_some_and(|it| !ordinary.contains(&it))
+            };
+            let message = &step["receive"]["message"];
+            is_ordinary
+                && has_only(step, &["at", "receive", "expect", "requirement"])
+                && has_only(message, &["type", "data"])
+                && (step["receive"].is_null() || message["type"] == "GOSSIP")
+                && !message["data"]["localData"]
+                    .as_object()
+                    .is_some_and(|it| it.values().any(is_timed))
+        };
+        let untimed = Vec::from_iter(self.steps().take_while(is_untimed));
+        untimed
+            .iter()
+            .rposition(|step| step["expect"]["entries"].is_object())
+            .map_or(0, |it| it + 1)
     }
 
     pub(super) fn needs_signals(&self) -> bool {

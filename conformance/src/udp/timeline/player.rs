@@ -29,6 +29,8 @@ const WARM_UP: u64 = 400;
 const LEAVE_TIMEOUT: u64 = 1_000;
 /// Until when a node may make the writes of its command line. Timelines with writes allow for that.
 const WRITE_TIMEOUT: u64 = 500;
+/// How long a node may take to catch up in an attempt that is not on time, in milliseconds.
+const CATCH_UP_TIMEOUT: u64 = 5_000;
 /// How many of the steps before a failure the report shows.
 const SHOWN_STEPS: usize = 8;
 
@@ -78,6 +80,8 @@ pub(super) fn play(
         vector: &vector,
         requirement,
         first_read: approach.first_step,
+        untimed_steps: script.untimed_steps(),
+        has_failed_regardless: false,
         postponed: 0,
         drift: 0,
         last_input: 0,
@@ -92,7 +96,7 @@ pub(super) fn play(
         result,
         step: player.step,
         punctuality: player.stage.clock().punctuality(),
-        has_failed_regardless: false,
+        has_failed_regardless: player.has_failed_regardless,
         checks: player.checks,
         clock_lag: player.stage.further_lag.unwrap_or_default(),
     }
@@ -131,6 +135,9 @@ struct Player<'a> {
     requirement: &'a str,
     /// The first step that is checked.
     first_read: usize,
+    /// Up to this step, no delay excuses a wrong entry.
+    untimed_steps: usize,
+    has_failed_regardless: bool,
     /// How long the steps with `within` have waited.
     postponed: u64,
     /// The most that an input has been behind its time, because earlier inputs had to settle.
@@ -162,12 +169,14 @@ impl Player<'_> {
         self.stage.wait_until(warm_up);
         self.check_writes()?;
         for index in 0..self.vector.waits.len() {
-            // The result would not count, and the next attempt needs the time.
             if self.stage.clock().is_late() {
-                return Ok(());
+                return self.play_untimed(index);
             }
             self.step = index;
             let result = self.play_step(index);
+            if self.stage.clock().is_late() || result.is_err() && !self.is_on_time() {
+                self.check_entries_once_caught_up()?;
+            }
             // A datagram that is missing at an earlier step can be the cause, so report it first.
             self.check_windows().and(result)?;
         }
@@ -177,6 +186,58 @@ impl Player<'_> {
             self.stage.settle()?;
         }
         self.check_windows()
+    }
+
+    fn is_on_time(&self) -> bool {
+        self.stage.clock().punctuality() == Punctuality::OnTime
+    }
+
+    /// Plays what is left of the untimed steps at the node's own pace.
+    fn play_untimed(&mut self, first: usize) -> Result<(), CaseError> {
+        for (index, step) in self.vector.timeline.steps.iter().enumerate().skip(first) {
+            if index >= self.untimed_steps {
+                break;
+            }
+            self.step = index;
+            self.stage.run_until(step.at, |_| false);
+            self.give_input(step, step.at)?;
+            self.check_entries_once_caught_up()?;
+        }
+        Ok(())
+    }
+
+    /// Keeps a node from voiding a wrong entry by being slow.
+    fn check_entries_once_caught_up(&mut self) -> Result<(), CaseError> {
+        let expect = self.vector.timeline.steps[self.step].expect.iter();
+        let mut entries = Vec::from_iter(expect.flat_map(reading::expectations));
+        entries.retain(|(subject, _)| matches!(subject, Subject::StoredEntry(_)));
+        if entries.is_empty() || !(self.first_read..self.untimed_steps).contains(&self.step) {
+            return Ok(());
+        }
+        for observation in self.read_once_caught_up(&entries)? {
+            if let Observation::Contradicts { expected, actual, evidence } = observation {
+                self.has_failed_regardless = true;
+                let actual = format!("{actual}, even after the node had time to catch up");
+                let violation = Violation::new(self.requirement_of(self.step), expected, actual);
+                return Err(Violation { evidence, ..violation }.into());
+            }
+        }
+        Ok(())
+    }
+
+    fn read_once_caught_up(
+        &mut self,
+        wanted: &[(Subject, Value)],
+    ) -> Result<Vec<Observation>, CaseError> {
+        let end = self.stage.now() + CATCH_UP_TIMEOUT;
+        loop {
+            let is_last = self.stage.now() >= end;
+            let seen = reading::read(&mut self.stage, wanted, Intrusion::None)?;
+            if is_last || !seen.iter().any(|it| matches!(it, Observation::Contradicts { .. })) {
+                return Ok(seen);
+            }
+            self.stage.run_until(self.stage.now() + SLACK, |_| false);
+        }
     }
 
     /// The timeline does not apply to a node that delays the writes of its command line.
@@ -306,6 +367,16 @@ impl Player<'_> {
             self.stage.let_replies_settle();
         }
         self.stage.measure();
+        if self.step < self.untimed_steps
+            && !self.is_on_time()
+            && self.stage.peers.get(arrival.from).is_some()
+        {
+            // A late node may not have the sender as a member, and would rightly ignore its entries.
+            let member = [(Subject::Member(arrival.from), json!({"state": "ALIVE"}))];
+            if self.read_once_caught_up(&member)? != [Observation::Holds] {
+                self.untimed_steps = 0;
+            }
+        }
         self.stage.sender = Some(arrival.from);
         let datagram = self.datagram(step, arrival)?;
         self.stage.deliver(arrival.from, datagram);
@@ -470,6 +541,9 @@ impl Player<'_> {
     }
 
     fn check_windows(&mut self) -> Result<(), CaseError> {
+        if self.stage.clock().is_late() {
+            return Ok(());
+        }
         let (now, slack) = (self.stage.clock().planned(), self.slack_after() + HANDLING);
         for window in Vec::from_iter(self.windows.extract_if(.., |it| it.times.end + slack <= now))
         {

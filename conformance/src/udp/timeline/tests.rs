@@ -34,6 +34,10 @@ enum Loss {
     From(u64),
     /// Every answer to a probe that is sent before this time.
     AnswersUntil(u64),
+    /// Nothing, but the node stalls for this long before it reads entries.
+    Stall(u64),
+    /// Every datagram with entries, after the same stall.
+    EntriesAfterStall(u64),
 }
 
 /// A network that delays each datagram by up to `max_delay` milliseconds, and so reorders them.
@@ -99,6 +103,11 @@ impl Link for VirtualLink<'_> {
     fn send(&mut self, from: SocketAddr, datagram: &[u8]) {
         let is_lost = match self.loss {
             Loss::None => false,
+            Loss::Stall(time) | Loss::EntriesAfterStall(time) => {
+                let has_entries = datagram.windows(10).any(|it| it == b"sourceNode");
+                self.warm_up = self.warm_up.max(self.mono + time * u64::from(has_entries));
+                has_entries && self.loss != Loss::Stall(time)
+            }
             Loss::FirstDatagram => std::mem::replace(&mut self.loss, Loss::None) != Loss::None,
             Loss::From(time) => self.mono >= time,
             Loss::AnswersUntil(time) => {
@@ -262,4 +271,32 @@ fn a_missing_datagram_is_reported_instead_of_a_later_consequence() {
     let play = play(&vector, 0, 0, Loss::FirstDatagram, Approach::default());
     let Err(CaseError::Violated(violation)) = play.result else { panic!("{:?}", play.result) };
     assert_eq!(violation.requirement, "MGP1-LIV-012");
+}
+
+#[test]
+fn no_stall_or_delay_makes_a_correct_node_fail_an_untimed_step() {
+    let untimed = Vec::from_iter(playable().into_iter().filter(|it| it.data.untimed_steps() > 0));
+    assert!(untimed.len() > 10, "{}", untimed.len());
+    for vector in untimed {
+        for (seed, (delay, stall)) in
+            (0..).zip([(0, 150), (0, 400), (3, 4_000), (100, 0), (900, 0), (3_000, 7_000)])
+        {
+            let play = play(&vector, delay, seed, Loss::Stall(stall), Approach::default());
+            assert!(
+                !play.has_failed_regardless,
+                "{} {delay} {stall}: {:?}",
+                vector.id, play.result
+            );
+        }
+    }
+}
+
+#[test]
+fn a_node_cannot_void_a_wrong_entry_by_stalling() {
+    let vector = playable().into_iter().find(|it| it.id == "MGP1-STO-006/changes-of-kind").unwrap();
+    for stall in [100, 400, 2_000] {
+        let result =
+            play(&vector, 0, 0, Loss::EntriesAfterStall(stall), Approach::default()).into_result();
+        assert!(matches!(result, Err(CaseError::Violated(_))), "{stall}: {result:?}");
+    }
 }
