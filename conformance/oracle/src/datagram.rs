@@ -6,6 +6,7 @@ use std::ops::RangeInclusive;
 use serde_json::{Value, json};
 
 use super::frame::{self, Frame, MAX_TEXT_SIZE};
+use super::pattern::short;
 use super::sealed::{self, Keyring, Plain};
 use super::{Decoded, Extensions, json_equal};
 use crate::verdict::Violation;
@@ -82,7 +83,16 @@ pub fn check_datagram(
     }
     let datagram = &*unseal(datagram, sender, wall.as_ref())?;
     let rejected = |reason: &str, message: &Value| {
-        let actual = format!("rejected with {reason}: {}", beginning(datagram));
+        // The envelope can fill the beginning of a datagram, so name the invalid field itself.
+        let field =
+            reason.strip_prefix("body.").and_then(|it| Some((it, message["data"].get(it)?)));
+        let actual = match field {
+            Some((name, value)) => {
+                let (kind, value) = (message["type"].as_str().unwrap_or_default(), short(value));
+                format!("an invalid {kind} with {name:?}:{value}, rejected with {reason}")
+            }
+            None => format!("rejected with {reason}: {}", beginning(datagram)),
+        };
         let expected = "a datagram that every node accepts";
         Violation::proven(rule_for_senders(reason, message), expected, actual)
     };

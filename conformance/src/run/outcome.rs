@@ -389,6 +389,11 @@ pub fn attempt_verdict(attempt: Attempt) -> Verdict {
     let Some(traffic) = attempt.violation else { return verdict_of(attempt.result) };
     let is_detail = traffic.basis == Basis::Rate || ANSWER_RULES.contains(&&*traffic.requirement);
     match attempt.result {
+        Err(CaseError::Violated(own))
+            if own.symptom.is_some() && own.requirement == traffic.requirement =>
+        {
+            Verdict::Fail(Box::new(Violation { basis: traffic.basis, ..*own }))
+        }
         Err(CaseError::Violated(mut own)) if is_detail && !own.is_warning() => {
             if traffic.is_certain() {
                 let Violation { requirement, expected, actual, .. } = traffic;

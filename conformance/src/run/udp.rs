@@ -200,7 +200,8 @@ impl<'a> UdpRun<'a> {
         // A datagram that violates an unrelated requirement does not affect the other cases.
         let is_own = |id: &&str| case.requirements.iter().any(|own| own == id);
         if case.level == Level::Basic
-            && (outcome.has_crashed || outcome.violated().iter().any(is_own))
+            && (outcome.has_crashed
+                || outcome.violated().iter().chain(&outcome.symptom()).any(is_own))
         {
             self.failed_basic.get_or_init(|| (case.id.clone(), status));
         }

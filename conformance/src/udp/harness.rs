@@ -151,6 +151,7 @@ impl<'a> UdpHarness<'a> {
             (Err(CaseError::Violated(it)), _) if violation.is_some() && !self.log.judges(&it) => {
                 Ok(())
             }
+            (Err(CaseError::Violated(it)), _) => Err(self.blame_invalid_reply(*it).into()),
             (result, None) => result,
         };
         Attempt {
@@ -162,6 +163,16 @@ impl<'a> UdpHarness<'a> {
             was_machine_busy: busy.was_machine_busy(),
             datagrams: self.log.datagrams(),
         }
+    }
+
+    /// A case does not see an invalid datagram, and would call the reply missing.
+    fn blame_invalid_reply(&self, own: Violation) -> Violation {
+        let is_must = !own.is_warning() && self.log.judges(&own);
+        let Some(invalid) = self.log.last_rejected().filter(|_| is_must) else { return own };
+        let steps =
+            vec![format!("peers discard this datagram; the case expected {}", own.expected)];
+        // Another case may report the datagram itself, so this case fails only if it does so again.
+        Violation { steps, symptom: Some(own.requirement), basis: own.basis, ..invalid }
     }
 
     pub(super) fn log(&self) -> DatagramLog {
