@@ -4,6 +4,7 @@ use super::{Case, Level, Needs, Procedure};
 use crate::checks::has_checked;
 use crate::implementation::Adapter;
 use crate::udp::UdpHarness;
+use crate::udp::blockers::Scope;
 use crate::verdict::{CaseError, verdict_of};
 
 /// Begins a test case. `id` is the requirement that the case is about, a slash and a name. `fault`
@@ -17,6 +18,7 @@ pub fn declare(id: &str, fault: &str) -> Declaration {
         fault: fault.to_owned(),
         profiles: Vec::new(),
         level: Level::Behaviour,
+        holds_back: Scope::All,
         runs_last: false,
         watches_slow_timers: false,
         is_optional: false,
@@ -34,6 +36,7 @@ pub struct Declaration {
     fault: String,
     profiles: Vec<&'static str>,
     level: Level,
+    holds_back: Scope,
     runs_last: bool,
     watches_slow_timers: bool,
     is_optional: bool,
@@ -63,6 +66,11 @@ impl Declaration {
     /// Sets [`Case::level`], which is [`Level::Behaviour`] by default.
     pub fn at_level(self, level: Level) -> Self {
         Self { level, ..self }
+    }
+
+    /// Makes a basic case whose failure holds back only some of the other cases over UDP.
+    pub(crate) fn basic_for(self, holds_back: Scope) -> Self {
+        Self { holds_back, ..self.at_level(Level::Basic) }
     }
 
     /// Sets [`Case::runs_last`].
@@ -119,6 +127,7 @@ impl Declaration {
             profiles: self.profiles,
             needs,
             level: self.level,
+            holds_back: self.holds_back,
             runs_last: self.runs_last,
             watches_slow_timers: self.watches_slow_timers,
             is_optional: self.is_optional,

@@ -189,7 +189,7 @@ fn remarks(results: &Results) -> String {
     for (outcome, retry) in results.retried() {
         let _ = writeln!(notes, "passed after a retry: {}", retried(outcome, retry));
     }
-    for (outcome, first) in results.unconfirmed() {
+    for (outcome, first) in results.unconfirmed().filter(|(it, _)| !it.is_blocked()) {
         let (title, summary) = (outcome.title(), shorten(&first.summary(), 300));
         let _ = writeln!(notes, "not confirmed: {title}. One attempt ended with: {summary}.");
     }

@@ -32,6 +32,9 @@ impl RetryPolicy {
             }
             let seat = attempts.take_seat(nodes);
             let (outcome, result) = attempt(is_retry.then(|| leniency.slowdown()));
+            if outcome.is_blocked() {
+                return attempts.finish(Some(outcome));
+            }
             attempts.add(seat, RecordedAttempt { leniency, result, outcome });
         }
         let outcome = attempts.finish(None);

@@ -26,8 +26,8 @@ const MAX_PAUSE: Duration = Duration::from_millis(300);
 
 /// What the schedule needs from the run.
 pub(super) trait TimelineRun: Sync {
-    /// Returns the outcome of all further timelines, if none of them may start.
-    fn objection(&self) -> Option<Outcome>;
+    /// Returns the outcome of a timeline that must not start.
+    fn objection(&self, case: &Case) -> Option<Outcome>;
     /// Makes one attempt, as [`timeline::attempt`](crate::udp::timeline::attempt) describes.
     fn attempt(
         &self,
@@ -140,7 +140,10 @@ impl<'a, S: TimelineRun> Schedule<'a, S> {
             let is_too_late = Instant::now() + entry.case.timeline_duration() >= self.deadline;
             let reason = || "the timeline did not fit into --run-timeout".to_owned();
             let out_of_time = is_too_late.then(|| Outcome::omitted(Omission::OutOfTime, reason()));
-            self.run.objection().or(out_of_time).map(|it| Turn::Finish(Some(Box::new(it))))
+            self.run
+                .objection(entry.case)
+                .or(out_of_time)
+                .map(|it| Turn::Finish(Some(Box::new(it))))
         };
         objection().unwrap_or_else(|| {
             let turn = Turn::Play(leniency, entry.attempts.take_seat(1), STARTS.acquire());
@@ -215,7 +218,7 @@ mod tests {
     }
 
     impl TimelineRun for Late {
-        fn objection(&self) -> Option<Outcome> {
+        fn objection(&self, _: &Case) -> Option<Outcome> {
             None
         }
 

@@ -1,7 +1,7 @@
 //! Runs test cases against node processes. The cases mostly wait, so many run at once.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{OnceLock, mpsc};
+use std::sync::{Arc, OnceLock, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -14,14 +14,16 @@ use super::{
     AttemptResult, NotRun, Omission, Outcome, OutcomeStatus, Part, Phase, Progress, Results,
     Scheduler, describe_speed, missing_timing_placeholders, run_case,
 };
-use crate::cases::{Case, Level};
+use crate::cases::{Case, Level, Procedure};
 use crate::implementation::node::start_limit::{Permit, Permits};
 use crate::implementation::{Implementation, NodeSettings, NotLaunched};
+use crate::text::counted;
 use crate::udp::Nodes;
+use crate::udp::blockers::{Blockers, Scope};
 use crate::udp::timeline::Approach;
 use crate::verdict::Verdict;
 
-/// After this many failures the remaining cases are skipped, so that a broken node takes seconds.
+/// After this many failures the remaining cases are cancelled, so that a broken node takes seconds.
 const MAX_FAILURES: usize = 20;
 /// The most written cases that run at once. They share nodes, and their timers are fast.
 const MAX_WRITTEN_JOBS: usize = 64;
@@ -42,7 +44,8 @@ pub(super) struct UdpRun<'a> {
     /// Whether the node has a default that differs from chapter 11, and that its command cannot set.
     has_other_default: AtomicBool,
     failures: AtomicUsize,
-    /// The first basic case that failed. It blocks all later cases.
+    blockers: Arc<Blockers>,
+    /// The first basic case that failed.
     failed_basic: OnceLock<(String, OutcomeStatus)>,
     took: Duration,
 }
@@ -64,6 +67,7 @@ impl<'a> UdpRun<'a> {
             missed: 0,
             has_other_default: AtomicBool::new(false),
             failures: AtomicUsize::new(0),
+            blockers: Arc::default(),
             failed_basic: OnceLock::new(),
             took: Duration::ZERO,
         }
@@ -75,6 +79,10 @@ impl<'a> UdpRun<'a> {
     /// only watch slow timers, so those may still be running.
     pub(super) fn run(&mut self, cases: &[&Case], work: impl FnOnce()) {
         if cases.is_empty() || self.start_error.is_some() {
+            return work();
+        } else if let Some(blocked) = self.blocked(Scope::All) {
+            let skip = |case: &&Case| run_case(self.implementation, case, || blocked.clone());
+            self.outcomes.extend(cases.iter().map(skip));
             return work();
         }
         let began = Instant::now();
@@ -112,6 +120,7 @@ impl<'a> UdpRun<'a> {
         };
         let nodes = nodes.of_profiles(&implementation.profiles);
         let mut nodes = if implementation.is_sealed { nodes.with_keys() } else { nodes };
+        nodes.blockers = Arc::clone(&self.blockers);
         nodes.retries.deadline = Some(self.deadline);
         let mut tries = 0;
         loop {
@@ -172,31 +181,33 @@ impl<'a> UdpRun<'a> {
     }
 
     /// Returns the outcome of a case that must not start, because other cases have failed.
-    fn blocked(&self) -> Option<Outcome> {
-        let max_failures = self.implementation.limits.failures.unwrap_or(MAX_FAILURES);
-        if let Some((basic, _)) = self.failed_basic.get() {
-            Some(Outcome::blocked(format!("{basic} must pass first")))
-        } else if self.failures.load(Ordering::Relaxed) >= max_failures {
-            Some(Outcome::blocked(format!("{max_failures} other cases failed (--max-failures)")))
-        } else {
-            None
-        }
+    fn blocked(&self, scope: Scope) -> Option<Outcome> {
+        self.blockers.of(Scope::All).or(self.blockers.of(scope)).cloned().map(Outcome::blocked)
     }
 
-    /// Notes what an outcome means for the cases that have not started.
+    /// Counts an outcome toward `--max-failures`, and returns its status at the end of the run.
+    pub(super) fn count(&self, outcome: &Outcome) -> OutcomeStatus {
+        let Implementation { limits, known_failures, .. } = self.implementation;
+        if outcome.status() != OutcomeStatus::Fail {
+            return outcome.status();
+        } else if may_be_known(outcome, known_failures) {
+            return OutcomeStatus::Known;
+        }
+        let limit = limits.failures.unwrap_or(MAX_FAILURES);
+        if self.failures.fetch_add(1, Ordering::Relaxed) + 1 >= limit {
+            let reason = format!("{} failed (--max-failures)", counted(limit, "other case"));
+            self.blockers.add(Scope::All, reason);
+        }
+        OutcomeStatus::Fail
+    }
+
+    /// Notes what an outcome means for the other cases.
     fn note(&self, case: &Case, outcome: &Outcome) {
         if matches!(&outcome.verdict, Verdict::Fail(it) if it.is_about_default) {
             let lacks_one = !missing_timing_placeholders(self.implementation).is_empty();
             self.has_other_default.store(lacks_one, Ordering::Relaxed);
         }
-        let status = match outcome.status() {
-            OutcomeStatus::Fail if may_be_known(outcome, &self.implementation.known_failures) => {
-                OutcomeStatus::Known
-            }
-            status => status,
-        };
-        let has_failed = status == OutcomeStatus::Fail;
-        self.failures.fetch_add(usize::from(has_failed), Ordering::Relaxed);
+        let status = self.count(outcome);
         // A datagram that violates an unrelated requirement does not affect the other cases.
         let is_own = |id: &&str| case.requirements.iter().any(|own| own == id);
         if case.level == Level::Basic
@@ -204,6 +215,8 @@ impl<'a> UdpRun<'a> {
                 || outcome.violated().iter().chain(&outcome.symptom()).any(is_own))
         {
             self.failed_basic.get_or_init(|| (case.id.clone(), status));
+            let scope = if outcome.has_crashed { Scope::All } else { case.holds_back };
+            self.blockers.add(scope, format!("{} must pass first", case.id));
         }
     }
 
@@ -263,7 +276,7 @@ impl Batch<'_> {
         };
         let jobs = [1, implementation.limits.jobs.min(MAX_WRITTEN_JOBS), 1];
         Scheduler { jobs, deadline: Some(deadline), progress }.run(cases, phase, |case| {
-            let outcome = match self.run.blocked() {
+            let outcome = match self.run.blocked(Scope::All) {
                 Some(blocked) => run_case(implementation, case, || blocked),
                 None => (self.jobs.acquire(), self.runner.run(case)).1,
             };
@@ -282,8 +295,11 @@ impl Batch<'_> {
 }
 
 impl TimelineRun for Batch<'_> {
-    fn objection(&self) -> Option<Outcome> {
-        self.run.blocked().or_else(|| self.other_default())
+    fn objection(&self, case: &Case) -> Option<Outcome> {
+        let reads = matches!(&case.procedure, Procedure::Timeline(it) if it.0.data.reads_state());
+        self.run
+            .blocked(if reads { Scope::SyncRequests } else { Scope::All })
+            .or_else(|| self.other_default())
     }
 
     fn attempt(

@@ -14,6 +14,7 @@ use crate::implementation::node::ready::swallowed_sigterm;
 use crate::implementation::node::start_limit::Permit;
 use crate::lock;
 use crate::spec::requirements::RequirementId;
+use crate::udp::blockers::Scope;
 use crate::udp::timeline::{Approach, Findings};
 use crate::udp::{Node, Nodes, Timeout, UdpHarness, timeline};
 use crate::verdict::{CaseError, Verdict};
@@ -195,6 +196,11 @@ impl<'a> UdpRunner<'a> {
         let log = logs(&used);
         let outcome =
             Outcome { checked, transcript, log, has_crashed, took, excused, ..verdict.into() };
+        // Once the whole run is cancelled, it has failed already, and another proof adds nothing.
+        let is_cancelled = nodes.blockers.of(Scope::All).is_some();
+        if let Some(reason) = harness.blocker().filter(|_| is_cancelled || !outcome.is_proven()) {
+            return (Outcome::blocked(reason), Circumstances::default());
+        }
         match obstacle(&outcome, &used) {
             Some(verdict) => {
                 (outcome.replaced_by(verdict.into()), Circumstances { void: None, ..met })

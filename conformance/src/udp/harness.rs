@@ -94,7 +94,8 @@ pub struct UdpHarness<'a> {
 impl<'a> UdpHarness<'a> {
     /// A harness for the case with that id.
     pub fn new(case: &'a str, nodes: &'a Nodes) -> Self {
-        let log = DatagramLog::new(Arc::clone(&nodes.checkers));
+        let log = DatagramLog::new(Arc::clone(&nodes.checkers))
+            .with_blockers(Arc::clone(&nodes.blockers));
         Self {
             case,
             nodes,
@@ -125,6 +126,8 @@ impl<'a> UdpHarness<'a> {
             violation.evidence = self.log.in_focus();
         }
         checked.merge(&self.log.checked());
+        // The waits of a blocked attempt have ended early, so its own checks mean nothing.
+        let result = self.ensure_unblocked().and(result);
         // If a datagram could not be sent, neither a pass nor a failure says anything about the node.
         let result = self.log.send_error().map_or(result, |error| {
             Err(CaseError::Suite(format!(
@@ -173,6 +176,15 @@ impl<'a> UdpHarness<'a> {
             vec![format!("peers discard this datagram; the case expected {}", own.expected)];
         // Another case may report the datagram itself, so this case fails only if it does so again.
         Violation { steps, symptom: Some(own.requirement), basis: own.basis, ..invalid }
+    }
+
+    /// Returns why the failures of other cases have ended this attempt early, if they have.
+    pub(crate) fn blocker(&self) -> Option<String> {
+        self.log.blocker()
+    }
+
+    fn ensure_unblocked(&self) -> Result<(), CaseError> {
+        self.blocker().map(CaseError::Skipped).map_or(Ok(()), Err)
     }
 
     pub(super) fn log(&self) -> DatagramLog {
@@ -276,7 +288,7 @@ impl<'a> UdpHarness<'a> {
     pub fn wait_briefly(&self, mut condition: impl FnMut() -> bool) -> bool {
         let timeout = Timeout::after(self.timeout() / 4);
         while !condition() {
-            if timeout.is_over() {
+            if timeout.is_over() || self.blocker().is_some() {
                 return false;
             }
             std::thread::sleep(RETRY / 10);
@@ -300,6 +312,7 @@ impl<'a> UdpHarness<'a> {
     ) -> Result<bool, CaseError> {
         let timeout = Timeout::after(delay + self.timeout());
         while !timeout.is_over() {
+            self.ensure_unblocked()?;
             if condition()? {
                 return Ok(true);
             }
@@ -325,7 +338,9 @@ impl<'a> UdpHarness<'a> {
 
     /// Sleeps until the wall clock shows that many milliseconds.
     pub fn sleep_until(&self, wall: u64) {
-        std::thread::sleep(Duration::from_millis(wall.saturating_sub(wall_ms())));
+        while wall_ms() < wall && self.blocker().is_none() {
+            std::thread::sleep(RETRY.min(Duration::from_millis(wall.saturating_sub(wall_ms()))));
+        }
     }
 
     /// The node that most cases share. It has no seeds: peers contact it.

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use super::blockers::{Blockers, Scope};
 use super::timeouts::slowdown;
 use super::{LOCALHOST, Timeout, TrafficCheckers};
 use crate::implementation::node::key_file::KeyFile;
@@ -103,6 +104,7 @@ pub struct Nodes {
     key_file: Option<KeyFile>,
     shared: Mutex<BTreeMap<&'static str, Slot>>,
     pub(crate) checkers: Arc<TrafficCheckers>,
+    pub(crate) blockers: Arc<Blockers>,
     /// Every node that has been in `shared`, including those that have exited since.
     ever_shared: Mutex<Vec<Arc<Node>>>,
     /// The address of each peer so far, after the address of its node.
@@ -131,6 +133,7 @@ impl Nodes {
             key_file: None,
             shared: Mutex::default(),
             checkers: Arc::default(),
+            blockers: Arc::default(),
             ever_shared: Mutex::default(),
             peers: Mutex::default(),
             retries: RetryPolicy::default(),
@@ -164,6 +167,7 @@ impl Nodes {
         Self {
             checkers: Arc::new(self.checkers.for_other_nodes()),
             key_file: self.key_file.clone(),
+            blockers: Arc::clone(&self.blockers),
             history: Arc::clone(&self.history),
             limits_starts: self.limits_starts,
             is_retry: true,
@@ -278,6 +282,9 @@ impl Nodes {
 
     fn launch(&self, settings: &NodeSettings) -> Result<Box<dyn NodeProcess>, NotLaunched> {
         let _permit = self.limits_starts.then(|| STARTS.acquire());
+        if let Some(reason) = self.blockers.of(Scope::All) {
+            return Err(NotLaunched::NotOffered(reason.clone()));
+        }
         let has_keys = settings.keyring().is_some();
         if has_keys
             && self.fails_only_with_keys()

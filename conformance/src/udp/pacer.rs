@@ -44,7 +44,7 @@ impl Pacer {
                 std::thread::sleep(self.step);
                 left = left.saturating_sub(began.elapsed().min(self.step * 3 / 2));
                 silence = Timeout::after(2 * self.timeout);
-            } else if silence.is_over() {
+            } else if silence.is_over() || self.peer.is_blocked() {
                 let actual = format!("none for {} ms", 2 * self.timeout.as_millis());
                 return Err(CaseError::violated("MGP1-LIV-001", "an answer to each PING", actual));
             }

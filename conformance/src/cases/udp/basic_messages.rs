@@ -1,11 +1,12 @@
 //! Does the node accept one plain message of each type? These cases run first
-//! ([`Level::Basic`]). If one of them fails, the others are skipped.
+//! ([`Level::Basic`]). If one of them fails, the cases that rely on it are skipped.
 
 use serde_json::json;
 
 use super::{Case, Level, declare};
 use crate::checks::expect;
 use crate::spec::message::{entry, tombstone, wall_ms};
+use crate::udp::blockers::Scope;
 
 /// Each case relies on the behavior that the cases before it check.
 pub(super) fn cases() -> Vec<Case> {
@@ -42,8 +43,8 @@ fn plain_ping() -> Case {
 }
 
 fn plain_sync() -> Case {
-    let case =
-        declare("MGP1-SYN-002/plain-sync", "does not respond to SYNC").at_level(Level::Basic);
+    let case = declare("MGP1-SYN-002/plain-sync", "does not respond to SYNC")
+        .basic_for(Scope::SyncRequests);
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
         let held = harness.member("sync", &node)?.read("nothing")?;
@@ -58,7 +59,7 @@ fn plain_gossip() -> Case {
         "ignores the entries of a member, or leaves them out of its SYNC responses",
     )
     .also(&["MGP1-SYN-003", "MGP1-SYN-004"])
-    .at_level(Level::Basic);
+    .basic_for(Scope::Entries);
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
         let peer = harness.member("gossip", &node)?;

@@ -263,7 +263,7 @@ impl UdpPeer {
     ) -> Option<T> {
         let (timeout, mut is_quiet) = (Timeout::after(timeout), false);
         let mut inbox = lock(&self.shared.inbox);
-        loop {
+        while !self.is_blocked() {
             let found = find(&inbox);
             let is_gone = || self.watched.upgrade().is_some_and(|node| node.is_gone());
             if found.is_some() || timeout.is_over() || is_quiet && is_gone() {
@@ -274,6 +274,14 @@ impl UdpPeer {
             (inbox, result) = waited.unwrap_or_else(PoisonError::into_inner);
             is_quiet = result.timed_out();
         }
+        drop(inbox);
+        // A case that waits in a loop must not flood the node.
+        std::thread::sleep(CHECK_INTERVAL / 4);
+        None
+    }
+
+    pub(super) fn is_blocked(&self) -> bool {
+        self.shared.log.blocker().is_some()
     }
 
     /// The probes that were received after a mark.

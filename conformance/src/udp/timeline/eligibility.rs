@@ -107,6 +107,11 @@ impl Script {
             .map_or(0, |it| it + 1)
     }
 
+    /// Returns whether the player reads the node's members or entries, which takes SYNC requests.
+    pub(crate) fn reads_state(&self) -> bool {
+        self.expectations().any(|expect| is_about_state(&expect))
+    }
+
     pub(super) fn needs_signals(&self) -> bool {
         ["stop", "leave", "paused"].into_iter().any(|field| self.uses(field))
     }
@@ -132,9 +137,14 @@ impl Script {
 
 /// Returns whether a peer can check any part of an expectation.
 pub(super) fn is_visible(expect: &Expect) -> bool {
-    let state = [&expect.members, &expect.entries, &expect.counts, &expect.reads];
-    state.iter().any(|it| !it.is_empty())
+    is_about_state(expect)
         || !expect.sent.is_empty()
         || !expect.not_sent.is_empty()
         || expect.unsent == Some(true)
+}
+
+fn is_about_state(expect: &Expect) -> bool {
+    [&expect.members, &expect.entries, &expect.counts, &expect.reads]
+        .iter()
+        .any(|it| !it.is_empty())
 }

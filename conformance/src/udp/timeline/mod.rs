@@ -51,6 +51,10 @@ trait Link {
     fn signal(&mut self, signal: Signal);
     /// Returns whether the node's process has exited.
     fn has_exited(&self) -> bool;
+    /// Returns whether the attempt should end now.
+    fn is_blocked(&self) -> bool {
+        false
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -105,7 +105,7 @@ pub(super) fn play(
 /// Returns the node's first datagram, whose `timestamp` is the time of the first step.
 fn first_datagram(layout: &Layout, link: &mut dyn Link) -> Result<SentDatagram, CaseError> {
     let end = link.wall() + START_TIMEOUT;
-    while link.wall() < end {
+    while link.wall() < end && !link.is_blocked() {
         if layout.seeds.is_empty() {
             let ping =
                 layout.own_message(layout.barrier, "PING", link.wall(), json!({"pingId": "start"}));

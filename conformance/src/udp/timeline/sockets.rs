@@ -27,6 +27,8 @@ use crate::{lock, oracle};
 const OBSERVER_HOST: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 253));
 /// How often the player checks whether a node without a datagram has started, in milliseconds.
 const START_CHECK_INTERVAL: u64 = 50;
+/// How often a waiting player checks whether its attempt is still needed, in milliseconds.
+const BLOCKER_CHECK_INTERVAL: u64 = 500;
 
 /// A player that wakes more milliseconds late has waited for a CPU. Other systems have coarser timers.
 const LATE_WAKEUP: u64 = if cfg!(target_os = "linux") { 3 } else { 20 };
@@ -213,6 +215,10 @@ impl Link for Sockets {
         }
     }
 
+    fn is_blocked(&self) -> bool {
+        self.log.blocker().is_some()
+    }
+
     fn has_exited(&self) -> bool {
         self.process.wait().as_ref().is_none_or(|node| !node.process().is_running())
     }
@@ -231,7 +237,9 @@ impl Link for Sockets {
                 );
                 return Some((to, datagram));
             }
-            let left = until.checked_sub(wall_ms()).filter(|left| *left > 0)?;
+            let left =
+                until.checked_sub(wall_ms()).filter(|left| *left > 0 && !self.is_blocked())?;
+            let left = left.min(BLOCKER_CHECK_INTERVAL);
             // An interrupted wait is simply repeated.
             let _ = self.poll.poll(&mut self.events, Some(Duration::from_millis(left)));
             if let Some(delay) = wall_ms().checked_sub(until) {

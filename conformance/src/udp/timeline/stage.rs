@@ -175,6 +175,9 @@ impl<'a> Stage<'a> {
     }
 
     pub(super) fn measure(&mut self) {
+        if self.link.is_blocked() {
+            self.clock.note_delay(u64::MAX);
+        }
         // The stage may have waited in vain for a reply of a node that was leaving.
         if !self.is_gone() {
             self.clock.note_delay(self.now().saturating_sub(self.clock.planned()));
@@ -241,7 +244,9 @@ impl<'a> Stage<'a> {
     /// A concurrent node can answer a barrier while it is still loading the code for an earlier
     /// message.
     fn wait_for_first_uses(&mut self) {
-        while let Some(end) = self.first_use_until.filter(|end| *end > self.now()) {
+        while let Some(end) =
+            self.first_use_until.filter(|end| *end > self.now() && !self.link.is_blocked())
+        {
             self.clock.plan(self.clock.planned() + end.saturating_sub(self.now()));
             self.run_until(end, |_| false);
         }
@@ -345,6 +350,9 @@ impl<'a> Stage<'a> {
         loop {
             let next = self.now() + REPEAT_AFTER;
             self.run_until(next, |stage| !asked.iter().any(|it| is_open(stage, it)));
+            if self.link.is_blocked() {
+                return Err(CaseError::disturbed("the time to finish"));
+            }
             is_on_time &= self.now() <= next + MAX_LATENESS;
             let open = Vec::from_iter(asked.iter().filter(|it| is_open(self, it)));
             if open.is_empty() || self.is_gone() || self.now() >= asked_at + REPLY_TIMEOUT {
