@@ -17,7 +17,7 @@ use crate::spec::requirements::RequirementId;
 use crate::udp::blockers::Scope;
 use crate::udp::timeline::{Approach, Findings};
 use crate::udp::{Node, Nodes, Timeout, UdpHarness, timeline};
-use crate::verdict::{CaseError, Verdict};
+use crate::verdict::{CaseError, LoggedDatagram, Verdict};
 
 /// How long a failed case waits for the last output of its nodes, on an idle machine.
 const LOG_DELAY: Duration = Duration::from_millis(40);
@@ -151,12 +151,13 @@ impl<'a> UdpRunner<'a> {
         nodes: &Nodes,
         procedure: impl FnOnce(&UdpHarness<'_>) -> Result<(), CaseError>,
     ) -> (Outcome, Circumstances) {
+        let began = Instant::now();
         let mut harness = UdpHarness::new(&case.id, nodes);
         // A node that lacks something basic should not take a minute to show it.
         if case.level == Level::Basic {
             harness = harness.with_short_timeouts();
         }
-        let (began, mut attempt) = (Instant::now(), harness.run(procedure));
+        let mut attempt = harness.run(procedure);
         // For `run_case`, zero means that the time was not measured.
         let took =
             began.elapsed().saturating_sub(harness.time_for_starts()).max(Duration::from_nanos(1));
@@ -169,7 +170,7 @@ impl<'a> UdpRunner<'a> {
         if !matches!(attempt.result, Ok(()) | Err(CaseError::Skipped(_))) {
             shared.iter().for_each(|node| node.kill_if_hung(nodes.timeout()));
         }
-        let transcript = std::mem::take(&mut attempt.datagrams);
+        let mut transcript = std::mem::take(&mut attempt.datagrams);
         let (checked, has_crashed) = (attempt.checked.clone(), attempt.ended.is_some());
         let has_exited = |node: &Arc<Node>| node.process().unexpected_exit().is_some();
         let is_shared = |node: &&Arc<Node>| shared.iter().any(|it| Arc::ptr_eq(it, node));
@@ -187,13 +188,15 @@ impl<'a> UdpRunner<'a> {
         lock(&self.in_traffic)
             .extend(attempt.violation.iter().map(|it| (case.id.clone(), it.requirement)));
         let verdict = attempt_verdict(attempt);
-        if matches!(verdict, Verdict::Fail(_)) {
+        let mut moment = None;
+        if let Verdict::Fail(violation) = &verdict {
+            moment = include(&violation.evidence, &mut transcript).map(|it| began + it);
             // Other threads read the nodes' output, and can lag behind the datagram that failed.
             Timeout::after(LOG_DELAY).wait();
         }
         let failure = |it| run_case(self.implementation, case, || Verdict::Fail(Box::new(it)));
         let excused = harness.excused().into_iter().map(failure).collect();
-        let log = logs(&used);
+        let log = logs(&used, moment);
         let outcome =
             Outcome { checked, transcript, log, has_crashed, took, excused, ..verdict.into() };
         // Once the whole run is cancelled, it has failed already, and another proof adds nothing.
@@ -290,11 +293,29 @@ fn charge(outcome: &mut Outcome, crashed: Outcome) {
     (outcome.attempts, outcome.excused) = (attempts, excused);
 }
 
+/// Adds the evidence that a long transcript has lost with its middle. Returns the time of the most
+/// telling datagram.
+fn include(evidence: &[LoggedDatagram], transcript: &mut Vec<LoggedDatagram>) -> Option<Duration> {
+    let times = Vec::from_iter(evidence.iter().map(|datagram| {
+        // A timeline dates its evidence by its script, and not by the start of the case.
+        let kept =
+            transcript.iter().find(|it| (it.peer, &it.bytes) == (datagram.peer, &datagram.bytes));
+        kept.map(|it| it.at_ms).unwrap_or_else(|| {
+            transcript.insert(
+                transcript.partition_point(|it| it.at_ms <= datagram.at_ms),
+                datagram.clone(),
+            );
+            datagram.at_ms
+        })
+    }));
+    times.first().copied().map(Duration::from_millis)
+}
+
 /// Returns the output of the nodes. If several nodes wrote something, each part names its node.
-fn logs(nodes: &[Arc<Node>]) -> Option<String> {
+fn logs(nodes: &[Arc<Node>], moment: Option<Instant>) -> Option<String> {
     let mut logs = Vec::new();
     for node in nodes {
-        let log = node.process().log().map(|log| (node.address, log));
+        let log = node.process().log_around(moment).map(|log| (node.address, log));
         logs.extend(log.filter(|log| !logs.contains(log)));
     }
     if logs.len() <= 1 {

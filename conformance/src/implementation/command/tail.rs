@@ -9,8 +9,12 @@ use crate::implementation::shortage;
 use crate::lock;
 use crate::oracle::sealed::without_keys;
 
-/// Lines that are kept per stream, and bytes per line.
+/// How many lines are kept of each stream. A case can go on long after its failure.
+const KEPT_LINES: usize = 10_000;
+/// The last lines in a log.
 const LINES: usize = 40;
+/// The lines in a log before and from the moment of a failure. Other cases may share the node.
+const AROUND_MOMENT: (usize, usize) = (20, 100);
 /// The first lines are kept too: some programs say there what is wrong, and their usage below.
 const FIRST_LINES: usize = 3;
 /// The last lines in a description.
@@ -27,11 +31,27 @@ pub struct Tail(Arc<Mutex<KeptLines>>);
 #[derive(Default)]
 struct KeptLines {
     first: Vec<String>,
-    /// The last lines, which come after `first`.
-    lines: VecDeque<String>,
+    /// The last lines, which come after `first`, each with the time at which it was read.
+    lines: VecDeque<(Instant, String)>,
     /// The number of lines so far, including those that were dropped.
     count: u64,
     is_open: bool,
+}
+
+impl KeptLines {
+    /// The first lines, those around `moment` and the last `count`, with `…` for each gap.
+    fn lines(&self, count: usize, moment: Option<Instant>) -> Vec<String> {
+        let place = moment.map(|moment| self.lines.partition_point(|(at, _)| *at < moment));
+        let around =
+            place.map_or(0..0, |it| it.saturating_sub(AROUND_MOMENT.0)..it + AROUND_MOMENT.1);
+        let is_shown = |index: usize| around.contains(&index) || index + count >= self.lines.len();
+        let rest =
+            self.lines.iter().enumerate().filter_map(|(index, (_, line))| match is_shown(index) {
+                true => Some(line.clone()),
+                false => is_shown(index + 1).then(|| "…".to_owned()),
+            });
+        self.first.iter().cloned().chain(rest).collect()
+    }
 }
 
 impl Tail {
@@ -64,10 +84,10 @@ impl Tail {
         if kept.first.len() < FIRST_LINES {
             return kept.first.push(line);
         }
-        if kept.lines.len() == LINES {
+        if kept.lines.len() == KEPT_LINES {
             kept.lines.pop_front();
         }
-        kept.lines.push_back(line);
+        kept.lines.push_back((Instant::now(), line));
     }
 
     /// Waits a short time for the end of the stream, after the process has ended.
@@ -83,22 +103,27 @@ impl Tail {
         self.kept().count
     }
 
-    /// Returns all kept lines.
+    /// Returns the first and the last lines.
     pub fn text(&self) -> String {
-        self.lines(LINES).join("\n")
+        self.text_around(None)
     }
 
-    /// Returns all kept lines and forgets them. Returns `None` if there are none.
+    /// Returns the first and the last lines, and the lines around a moment.
+    pub(crate) fn text_around(&self, moment: Option<Instant>) -> String {
+        self.kept().lines(LINES, moment).join("\n")
+    }
+
+    /// Returns the first and the last lines, and forgets all lines. Returns `None` if there are none.
     pub fn take(&self) -> Option<String> {
         let mut kept = self.kept();
-        let first = std::mem::take(&mut kept.first);
-        let lines: Vec<String> = first.into_iter().chain(kept.lines.drain(..)).collect();
+        let lines = kept.lines(LINES, None);
+        (kept.first, kept.lines) = Default::default();
         (!lines.is_empty()).then(|| lines.join("\n"))
     }
 
     /// Returns the name of the stream, with its first and last lines.
     pub fn describe(&self, stream: &str) -> String {
-        match &*self.lines(LAST_LINES) {
+        match &*self.kept().lines(LAST_LINES, None) {
             [] => format!("{stream}: nothing"),
             [line] => format!("{stream}: {line}"),
             lines => format!("{stream}:\n  {}", lines.join("\n  ")),
@@ -110,14 +135,6 @@ impl Tail {
         self.kept().first.is_empty()
     }
 
-    /// The first lines and the last `count`, with `…` for those between.
-    fn lines(&self, count: usize) -> Vec<String> {
-        let kept = self.kept();
-        let skip = kept.lines.len().saturating_sub(count);
-        let gap = (skip > 0).then(|| "…".to_owned());
-        kept.first.iter().cloned().chain(gap).chain(kept.lines.iter().skip(skip).cloned()).collect()
-    }
-
     fn kept(&self) -> MutexGuard<'_, KeptLines> {
         lock(&self.0)
     }
@@ -126,6 +143,16 @@ impl Tail {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_lines_from_the_moment_of_a_failure_survive_a_long_log() {
+        let tail = Tail::default();
+        (0..1_000).for_each(|_| tail.push("earlier".to_owned()));
+        let moment = Instant::now();
+        (0..5_000).for_each(|number| tail.push(number.to_string()));
+        let text = tail.text_around(Some(moment));
+        assert!(text.contains("earlier\n0\n1\n") && text.lines().count() < 200, "{text}");
+    }
 
     #[test]
     fn the_first_and_the_last_lines_are_shown() {

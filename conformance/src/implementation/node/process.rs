@@ -449,7 +449,11 @@ impl NodeProcess for Process {
     }
 
     fn log(&self) -> Option<String> {
-        let streams = [self.output.text(), self.errors.text()];
+        self.log_around(None)
+    }
+
+    fn log_around(&self, moment: Option<Instant>) -> Option<String> {
+        let streams = [&self.output, &self.errors].map(|it| it.text_around(moment));
         let written: Vec<String> = streams.into_iter().filter(|text| !text.is_empty()).collect();
         (!written.is_empty()).then(|| written.join("\n"))
     }
