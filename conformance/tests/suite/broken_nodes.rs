@@ -112,10 +112,10 @@ fn a_pass_after_a_retry_of_a_python_node_fails_the_run_only_on_request() {
 import os
 has_bug = not os.path.exists('shown')
 def change(it):
-    return it[:-1] if has_bug and it.endswith(b'}x') and open('shown', 'w') else it";
+    return b'' if has_bug and b'peer-' in it and open('shown', 'w') else it";
     for (option, status) in [("", 0), ("--fail-on-retry", 1)] {
         let project = Project::with_node(flaky);
-        let (actual, outcomes) = project.run(&format!("{option} --case MGP1-JSN-003/datagrams"));
+        let (actual, outcomes) = project.run(&format!("{option} --case MGP1-LIV-001/plain-ping"));
         assert_eq!((actual, &outcomes[0]["verdict"]), (Some(status), &"pass".into()));
     }
 }

@@ -5,6 +5,7 @@ mod audit;
 mod broken_nodes;
 mod command_line;
 mod credit;
+mod evidence;
 mod invariants;
 mod layers;
 mod limits;
