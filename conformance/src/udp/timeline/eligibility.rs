@@ -10,8 +10,9 @@ use crate::spec::fixtures::Expect;
 
 /// The time of the last step of the longest timeline that is worth the wait, in milliseconds.
 const MAX_DURATION: u64 = 30_000;
-/// An entry that is at most this many milliseconds old is far from its expiry.
-const MAX_ORDINARY_AGE: u64 = 12 * 3_600_000;
+/// An entry that is dated this many milliseconds from now is near the default `tombstoneRetention` or
+/// `maxFutureSkew`, so a delay can change what becomes of it.
+const NEAR_A_LIMIT: std::ops::Range<u64> = 85_800_000..87_000_000;
 
 impl Script {
     /// Returns why a peer cannot play the timeline, if it cannot.
@@ -74,28 +75,33 @@ impl Script {
         })
     }
 
-    /// Returns for how many steps the expected entries do not depend on time. In these steps, ordinary
-    /// peers only gossip entries of other nodes that are neither future-dated nor about to expire.
+    /// Returns for how many steps the expected entries do not depend on time. In these steps, every
+    /// peer keeps answering, and the node only gets GOSSIPs with entries of other writers.
     pub(super) fn untimed_steps(&self) -> usize {
         let has_only = |object: &Value, names: &[&str]| {
             object.as_object().is_none_or(|it| it.keys().all(|name| names.contains(&&**name)))
         };
-        let mut peers = self.json["peers"].as_array().into_iter().flatten();
+        let peers = || self.json["peers"].as_array().into_iter().flatten();
         let is_ordinary =
-            has_only(&self.json["config"], &[]) && peers.all(|it| has_only(it, &["id", "address"]));
+            has_only(&self.json["config"], &["maxEntries", "maxTombstones", "maxMembers"])
+                && peers().all(|it| has_only(it, &["id", "address", "run", "lease"]));
+        let is_timed = |entry: &Value| {
+            let times = entry["timestamp"].as_u64().zip(self.json["wall"].as_u64());
+            entry["sourceNode"] == "iut"
+                || times.is_some_and(|(it, wall)| NEAR_A_LIMIT.contains(&it.abs_diff(wall)))
+        };
         let is_untimed = |step: &&Value| {
-            let now: u64 =
-                [&self.json["wall"], &step["at"]].into_iter().filter_map(Value::as_u64).sum();
-            let is_timed = |entry: &Value| {
-                let ordinary = now.saturating_sub(MAX_ORDINARY_AGE)..=now;
-                entry["sourceNode"] == "iut"
-                    || entry["timestamp"].as_u64().is_some_and(|it| !ordinary.contains(&it))
-            };
             let message = &step["receive"]["message"];
+            let is_sender =
+                |it: &Value| it["id"] == message["senderId"] && it["address"] == message["address"];
             is_ordinary
                 && has_only(step, &["at", "receive", "expect", "requirement"])
-                && has_only(message, &["type", "data"])
+                && has_only(
+                    message,
+                    &["type", "data", "senderId", "address", "run", "cluster", "leases"],
+                )
                 && (step["receive"].is_null() || message["type"] == "GOSSIP")
+                && (message["senderId"].is_null() || peers().any(is_sender))
                 && !message["data"]["localData"]
                     .as_object()
                     .is_some_and(|it| it.values().any(is_timed))

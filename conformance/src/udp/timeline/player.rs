@@ -367,12 +367,14 @@ impl Player<'_> {
             self.stage.let_replies_settle();
         }
         self.stage.measure();
+        let named = arrival.message.as_ref().and_then(|it| it["address"].as_str()?.parse().ok());
+        let sender = named.unwrap_or(arrival.from);
         if self.step < self.untimed_steps
             && !self.is_on_time()
-            && self.stage.peers.get(arrival.from).is_some()
+            && self.stage.peers.get(sender).is_some()
         {
             // A late node may not have the sender as a member, and would rightly ignore its entries.
-            let member = [(Subject::Member(arrival.from), json!({"state": "ALIVE"}))];
+            let member = [(Subject::Member(sender), json!({"state": "ALIVE"}))];
             if self.read_once_caught_up(&member)? != [Observation::Holds] {
                 self.untimed_steps = 0;
             }

@@ -276,7 +276,8 @@ fn a_missing_datagram_is_reported_instead_of_a_later_consequence() {
 #[test]
 fn no_stall_or_delay_makes_a_correct_node_fail_an_untimed_step() {
     let untimed = Vec::from_iter(playable().into_iter().filter(|it| it.data.untimed_steps() > 0));
-    assert!(untimed.len() > 10, "{}", untimed.len());
+    println!("{} timelines have untimed steps", untimed.len());
+    assert!(untimed.len() > 10);
     for vector in untimed {
         for (seed, (delay, stall)) in
             (0..).zip([(0, 150), (0, 400), (3, 4_000), (100, 0), (900, 0), (3_000, 7_000)])
