@@ -120,11 +120,6 @@ impl Program<'_> {
         }
     }
 
-    /// Returns whether the name is that of an executable file in `PATH`.
-    pub(super) fn is_on_path(&self) -> bool {
-        !self.is_path() && self.file().is_some_and(|file| file.is_file() && is_executable(&file))
-    }
-
     fn is_path(&self) -> bool {
         self.name.contains(std::path::is_separator)
     }

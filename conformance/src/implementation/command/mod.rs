@@ -31,9 +31,8 @@ impl CommandLine {
     /// The text is empty or has an unclosed quote; see [`template::split`].
     pub fn parse(text: &str) -> Result<Self, TemplateError> {
         let words = template::split(text)?;
-        let command = Self { words, directory: None, environment: BTreeMap::new() };
-        shell_syntax::warn(text, |word| command.program(word).is_on_path());
-        Ok(command)
+        shell_syntax::warn(text);
+        Ok(Self { words, directory: None, environment: BTreeMap::new() })
     }
 
     /// Sets the working directory, from which a relative program path also starts.

@@ -2,27 +2,25 @@
 //!
 //! It is only a warning, because a program such as `find` can take `;` as an argument.
 
-use std::path::Path;
-
 use super::template::join_lines;
 use crate::text::shorten;
 
 /// Longer operators come before their prefixes.
 const OPERATORS: [&str; 9] = ["&&", "||", "$(", "&", "|", ";", ">", "<", "`"];
 
-/// Shell builtins, which a search of `PATH` would not find.
-const BUILTINS: [&str; 5] = ["cd", "exec", "export", "set", "source"];
-
-pub(super) fn warn(command: &str, is_on_path: impl Fn(&str) -> bool) {
+pub(super) fn warn(command: &str) {
     let command = join_lines(command, !cfg!(windows));
-    let effect = match (operator(&command), second_command(&command, is_on_path)) {
-        (Some(operator), _) => format!("`{operator}` is passed on as an argument"),
-        (None, Some(line)) => format!("the line `{}` is passed on as arguments", shorten(line, 60)),
+    let (effect, alternative) = match (operator(&command), second_command(&command)) {
+        (Some(operator), _) => (format!("`{operator}` is passed on as an argument"), ""),
+        (None, Some(line)) => (
+            format!("the line `{}` is passed on as arguments", shorten(line, 60)),
+            ", or end the previous line with a backslash if you meant arguments",
+        ),
         (None, None) => return,
     };
     let start = shorten(command.trim().lines().next().unwrap_or_default().trim_end(), 60);
     crate::warnings::warn(&format!(
-        "`{start}` runs without a shell, so {effect}; use `sh -c '…'` or a script"
+        "`{start}` runs without a shell, so {effect}; use `sh -c '…'` or a script{alternative}"
     ));
 }
 
@@ -30,20 +28,11 @@ fn operator(command: &str) -> Option<&'static str> {
     unquoted(command).find_map(|rest| OPERATORS.into_iter().find(|it| rest.starts_with(it)))
 }
 
-/// Returns a later line that starts with a program. The other lines of a long command hold its
-/// arguments, however they are indented.
-fn second_command(command: &str, is_on_path: impl Fn(&str) -> bool) -> Option<&str> {
-    let command = command.trim_start();
-    unquoted(command).filter(|rest| rest.starts_with('\n')).find_map(|rest| {
-        let line = rest[1..].lines().next()?.trim();
-        let word = line.split_whitespace().next()?.trim_matches(['\'', '"']);
-        let previous = command[..command.len() - rest.len()].split_whitespace().next_back()?;
-        let is_option_value = previous.starts_with('-') && !line.contains(' ');
-        let is_local_program = word.starts_with("./")
-            && !is_option_value
-            && Path::new(word).extension().is_none_or(|extension| extension == "sh");
-        (is_local_program || BUILTINS.contains(&word) || is_on_path(word)).then_some(line)
-    })
+/// Returns the first later line that starts with neither an option nor a placeholder.
+fn second_command(command: &str) -> Option<&str> {
+    unquoted(command.trim_start())
+        .filter_map(|rest| Some(rest.strip_prefix('\n')?.lines().next()?.trim()))
+        .find(|line| !line.is_empty() && !line.starts_with(['-', '{']))
 }
 
 /// Yields the rest of the command from each character that is neither quoted nor escaped.
@@ -79,9 +68,10 @@ mod tests {
     }
 
     #[test]
-    fn a_second_command_differs_from_further_arguments() {
-        let is_on_path = |word: &str| ["mkdir", "make", "java"].contains(&word);
-        let find = |text| second_command(&join_lines(text, true), is_on_path).map(str::to_owned);
+    fn a_later_line_counts_unless_it_is_continued_or_starts_with_an_option_or_a_placeholder() {
+        let find = |text| second_command(&join_lines(text, true)).map(str::to_owned);
+        assert_eq!(find("rm -f log\nCC=clang make").unwrap(), "CC=clang make");
+        assert_eq!(find("rm -f log\n  tools/build.py").unwrap(), "tools/build.py");
         assert_eq!(find("mkdir out\n    make all\n    ").unwrap(), "make all");
         assert_eq!(find("make -j4\n    ./node {id}").unwrap(), "./node {id}");
         assert_eq!(find("mkdir out\n    cd out").unwrap(), "cd out");
@@ -92,11 +82,6 @@ mod tests {
         for command in [
             "make \\\nall",
             "# Build the node.\nmake\n# Nothing else.\n",
-            "g++ -o node\n    main.cpp\n",
-            "g++ -o node\n./main.cpp\n",
-            "\n  java -cp out\n  com.example.Main\n  --id {id}",
-            "sandbox --rm\n-v a:b\nmy-image\n{id}",
-            "./node --config\n./settings",
             "./node\n--id {id}\n{seed}",
             "sh -c '\nmkdir out\nmake\n'",
         ] {
