@@ -12,6 +12,17 @@ leave() {
   exit "$1"
 }
 
+warn_unless_boolean() {
+  case $2 in
+    true | false | "") ;;
+    *) echo "::warning::'$1' is off because its value is neither 'true' nor 'false'; to turn it on, write '$1: true'" ;;
+  esac
+}
+
+warn_unless_boolean only-mine "${ONLY_MINE:-}"
+warn_unless_boolean strict "${STRICT:-}"
+warn_unless_boolean fail-on-retry "${FAIL_ON_RETRY:-}"
+
 # An earlier step may have used the same directory. If this step writes no reports, the old ones must not stand in.
 rm -f -- "$REPORTS"/{report.html,report.json,junit.xml,summary.md,badge.svg}
 rm -f -- "$REPORTS"/bundles/*/*{,/first-attempt}/{bundle.json,datagrams.ndjson,datagrams.pcap,node.log,capture.pcap,failure.txt,keys}

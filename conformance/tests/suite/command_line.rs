@@ -445,15 +445,38 @@ fn the_action_never_shows_the_summary_of_an_earlier_step() {
 }
 
 #[test]
-fn the_action_passes_on_strict_and_fail_on_retry() {
+fn the_action_passes_on_its_switches_and_warns_about_a_value_that_is_not_boolean() {
     let job = Job::new();
     job.script("mumbai-conformance", "#!/bin/sh\necho \"$@\" >arguments\n");
     let mut action = Command::new("bash");
     action.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../.github/action/run.sh"));
     action.env_clear().env("PATH", format!(".:{}", std::env::var("PATH").unwrap()));
     action.envs([("WIRE", NODE[1]), ("STRICT", "true"), ("FAIL_ON_RETRY", "true")]);
-    expect(action.current_dir(job.0.path()), 0);
+    assert!(!expect(action.current_dir(job.0.path()), 0).contains("::warning::"));
     assert!(job.read("arguments").contains(" --strict --fail-on-retry "));
+    assert!(expect(action.env("STRICT", "yes"), 0).starts_with("::warning::'strict' is off"));
+}
+
+#[test]
+fn the_action_builds_with_another_toolchain_only_if_the_pinned_one_is_too_old() {
+    let job = Job::new();
+    std::fs::create_dir_all(job.0.path().join("mumbai-conformance/bin")).unwrap();
+    job.script("mumbai-conformance/bin/mumbai-conformance", "#!/bin/sh\n");
+    job.script("cargo", "#!/bin/sh\necho cargo ${RUSTUP_TOOLCHAIN:-$PINNED}\n");
+    job.script("rustup", "#!/bin/sh\nprintf '%s\\n' $INSTALLED\n");
+    let root = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+    for (pinned, installed, status, start) in [
+        ("1.80.0", "1.80.0 1.300.0", 0, "cargo 1.300.0"),
+        ("1.200.0", "1.300.0 1.200.0", 0, "cargo 1.200.0"),
+        ("1.80.0", "1.80.0", 3, "::error::building the suite needs Rust 1."),
+    ] {
+        let mut action = Command::new("bash");
+        action.arg(format!("{root}/.github/action/install.sh")).current_dir(job.0.path());
+        action.env_clear().env("PATH", format!(".:{}", std::env::var("PATH").unwrap()));
+        action.envs([("GITHUB_ACTION_PATH", root), ("RUNNER_TEMP", ".")]);
+        let text = expect(action.envs([("PINNED", pinned), ("INSTALLED", installed)]), status);
+        assert!(text.starts_with(start), "{text}");
+    }
 }
 
 #[test]
