@@ -14,7 +14,9 @@ use conformance::report::about::About;
 use conformance::report::bundle::{self, Bundle};
 use conformance::report::console::Layout;
 use conformance::report::{Screen, console, html, json, junit, summary};
-use conformance::run::{Conformance, Mode, NotRun, Outcome, Part, ProfileVerdict, Results, Retry};
+use conformance::run::{
+    Conformance, Coverage, Mode, NotRun, Outcome, Part, ProfileVerdict, Results, Retry,
+};
 use conformance::spec::message;
 use conformance::verdict::{Direction, Gap, LoggedDatagram, Verdict, Violation};
 use serde_json::json;
@@ -399,6 +401,23 @@ fn junit_has_an_error_if_every_case_was_skipped() {
     let skipped = outcome("MGP1-LIV-008/a", Needs::Wire, Verdict::Skipped("no {seed}".to_owned()));
     let results = Results { outcomes: vec![skipped], ..Results::default() };
     assert!(junit::report(&results, &about()).unwrap().contains("<error"));
+}
+
+#[test]
+fn junit_says_why_a_run_fails_whose_cases_passed() {
+    let outcomes = Vec::from_iter(results().outcomes.into_iter().filter(|it| it.retry.is_some()));
+    let coverage = vec![Coverage { not_started: 1, ..Coverage::default() }];
+    let mut results = Results { outcomes, coverage, is_strict: true, ..Results::default() };
+    assert!(junit::report(&results, &about()).unwrap().contains("\"some test cases did not run"));
+    results.fails_on_retry = true;
+    assert!(junit::report(&results, &about()).unwrap().contains("\"an attempt failed"));
+}
+
+#[test]
+fn the_interop_page_has_each_warning_once() {
+    let input_warnings = vec!["an odd command".to_owned()];
+    let results = Results { mode: Mode::Interop, input_warnings, ..Results::default() };
+    assert_eq!(html::page(&results, &about(), &[]).matches("an odd command").count(), 1);
 }
 
 #[test]
