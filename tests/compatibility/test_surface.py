@@ -140,10 +140,10 @@ def help_text(version, program, *words):
 
 def subcommands(text, words):
     """Returns the commands in a help text of clap. In the Java and Python nodes, only `run` has a list of flags."""
-    listed = re.search(r"^Commands:\n((?:  .*\n)+)", text, re.MULTILINE)
+    listed = "".join(re.findall(r"^(?:Advanced c|C)ommands:\n((?:  .*\n)+)", text, re.MULTILINE))
     if not listed:
         return [] if words else ["run"]
-    return [name for name in re.findall(r"^  ([a-z][\w-]*)", listed[1], re.MULTILINE) if name != "help"]
+    return [name for name in re.findall(r"^  ([a-z][\w-]*)", listed, re.MULTILINE) if name != "help"]
 
 
 @pytest.mark.parametrize("program", [*LANGUAGES, "suite"])
