@@ -92,6 +92,34 @@ impl Job {
 const NODE: [&str; 2] = ["--wire", "sh node --id {id} --port {port}"];
 const SCRIPTED: [&str; 2] = ["--wire", "python3 scripted.py {id} {port} {gossip_interval_ms}"];
 
+/// The Python node. It accepts duplicate names in JSON while the file `buggy` exists.
+const CARELESS_NODE: &str = r#"
+import os, runpy, socket
+class Careless(socket.socket):
+    def recvfrom(self, *arguments):
+        datagram, source = super().recvfrom(*arguments)
+        return datagram.replace(b'"type":"PING","type"', b'"type"'), source
+if os.path.exists("buggy"):
+    socket.socket = Careless
+runpy.run_module("mumbai_gossip", run_name="__main__")
+"#;
+
+impl Job {
+    fn with_careless_node() -> Self {
+        let job = Self::new();
+        job.script("careless.py", CARELESS_NODE);
+        job.script("buggy", "");
+        job
+    }
+
+    fn careless(&self, arguments: &[&str]) -> Command {
+        let mut command = self.suite(&["run", "--skip", "*/plain-*"]);
+        command.args(arguments).args(["--wire", "python3 careless.py run --id {id} --port {port}"]);
+        command.env("PYTHONPATH", concat!(env!("CARGO_MANIFEST_DIR"), "/../python-node"));
+        command
+    }
+}
+
 /// Checks the exit status, and returns standard output followed by standard error.
 #[track_caller]
 fn expect(command: &mut Command, status: i32) -> String {
@@ -567,4 +595,12 @@ fn a_running_node_may_claim_a_profile_that_only_a_command_could_show() {
     let mut results = run::run(&[implementation], &ping, 1, &Ticker::default());
     results.profiles = run::assess(&results, &suite, |_| true);
     assert_eq!((results.profiles[1].verdict, results.exit_status()), (Conformance::NotTested, 0));
+}
+
+#[test]
+fn a_python_node_that_answers_an_invalid_datagram_violates_the_rule_of_that_datagram() {
+    let job = Job::with_careless_node();
+    let text = expect(&mut job.careless(&["--case", "MGP1-ERR-004/next-datagram"]), 1);
+    assert!(text.contains("rule      MGP1-JSN-004 "), "{text}");
+    assert!(text.contains("json.duplicate: {"), "{text}");
 }

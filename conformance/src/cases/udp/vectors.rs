@@ -18,7 +18,7 @@ use crate::oracle::store::Entry;
 use crate::oracle::{self, Decoded, json_equal};
 use crate::spec::fixtures::{Decode, Merge, Vector, load};
 use crate::spec::message::{entry, wall_ms};
-use crate::spec::requirements::{self, Requirement};
+use crate::spec::requirements::{self, Requirement, RequirementId};
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::{CaseError, LoggedDatagram, Violation};
 
@@ -58,26 +58,58 @@ fn next_datagram(mut vectors: Vec<Vector<Decode>>) -> Case {
         // A datagram of another case would meet the stale state first.
         let peer = harness.member("next", &*harness.start_node(NodeSettings::patient())?)?;
         let is_answered = || {
-            let (id, mark) = (format!("next-{}", later()), peer.mark());
+            let (id, mark) = (format!("{NEXT_PREFIX}{}", later()), peer.mark());
             let ping = peer.message("PING", json!({"pingId": id})).to_string();
             peer.send_bytes(&oracle::frame::deflate(ping.as_bytes(), 6));
             peer.wait_since(mark, |it| it.get("data/pingId") == &*id).is_some()
         };
         expect("MGP1-FRM-009", "an answer to a compressed PING").that(is_answered(), "none")?;
-        harness.in_any_order(|| {
-            vectors.iter().try_for_each(|Vector { id, data, .. }| {
+        for (index, Vector { id, data, .. }) in vectors.iter().enumerate() {
+            let (rejected, is_answered) = harness.in_any_order(|| {
                 peer.send_bytes(&data.datagram);
-                let (rejected, is_answered) = (peer.last_sent(), is_answered());
-                expect(
-                    "MGP1-ERR-004",
-                    format!("an answer to the compressed PING right after the vector {id}"),
-                )
-                .showing(&rejected)
-                .showing(&peer.last_sent())
-                .that(is_answered, "none")
-            })
-        })
+                (peer.last_sent(), is_answered())
+            });
+            expect(
+                "MGP1-ERR-004",
+                format!("an answer to the compressed PING right after the vector {id}"),
+            )
+            .showing(&rejected)
+            .showing(&peer.last_sent())
+            .that(is_answered, "none")?;
+            if has_answered_vector(&peer, 0) {
+                // A concurrent node may have answered an earlier vector late.
+                return vectors[..=index].iter().rev().try_for_each(|it| check_rejected(&peer, it));
+            }
+        }
+        Ok(())
     })
+}
+
+/// The start of the `pingId` of each PING that follows a vector in [`next_datagram`].
+const NEXT_PREFIX: &str = "next-";
+
+fn has_answered_vector(peer: &UdpPeer, mark: usize) -> bool {
+    peer.received_since(mark).iter().any(|it| {
+        it.answers_written_probe()
+            && it.get("data/pingId").as_str().is_some_and(|id| !id.starts_with(NEXT_PREFIX))
+    })
+}
+
+/// Sends an invalid vector alone, and blames an answer on the rule that the vector breaks. The
+/// traffic checker cannot read the vector's `pingId`, so it sees only a PONG without a probe.
+fn check_rejected(peer: &UdpPeer, vector: &Vector<Decode>) -> Result<(), CaseError> {
+    peer.settle();
+    let mark = peer.mark();
+    peer.send_bytes(&vector.data.datagram);
+    let sent = SentVector::by(peer, vector);
+    sent.check_node_answers(peer, "PING")?;
+    peer.settle();
+    match sent.check_effect(true, has_answered_vector(peer, mark), "PONG") {
+        Err(CaseError::Violated(cause)) => {
+            Err(Violation { symptom: Some(RequirementId::new("MGP1-LIV-001")), ..*cause }.into())
+        }
+        result => result,
+    }
 }
 
 fn level(requirement: &Requirement) -> Level {
