@@ -28,6 +28,7 @@ pub(super) fn main(explain: &Explain) -> Result<u8, String> {
         format!("the specification has no requirement {id}; see `mumbai-conformance list --requirements`")
     })?;
     let mut cases = cases::all(cases::seed::DEFAULT);
+    cases.extend(cases::single_vectors().into_iter().filter(|case| case.id == explain.id));
     cases.retain(|case| case.requirements.contains(id));
     if let Some(name) = case_name {
         cases.retain(|case| cases::glob::matches(&format!("{id}/{name}"), &case.id));

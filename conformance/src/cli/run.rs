@@ -7,7 +7,8 @@ use super::implementations::ImplementationOptions;
 use super::output::Output;
 use super::recorder::Recorder;
 use crate::cases::glob::matches;
-use crate::cases::{self, Case, Level, Needs};
+use crate::cases::{self, Case, Level, Needs, OVER_UDP};
+use crate::implementation::Implementation;
 use crate::implementation::command::process_group::unless_interrupted;
 use crate::report::console::Focus;
 use crate::run::{self, Coverage, NotRun, OutcomeStatus, Part, Results, stale_failures};
@@ -41,7 +42,12 @@ pub(super) struct CaseOptions {
 impl CaseOptions {
     /// Returns all test cases, after checking that every pattern matches at least one.
     pub(super) fn suite(&self) -> Result<Vec<Case>, String> {
-        let suite = cases::all(self.seed);
+        let mut suite = cases::all(self.seed);
+        // Other cases send the same vectors, so a single vector joins the suite only by its full id.
+        let named = Vec::from_iter(self.cases.iter().filter(|id| id.ends_with(OVER_UDP)));
+        if !named.is_empty() {
+            suite.extend(cases::single_vectors().into_iter().filter(|it| named.contains(&&it.id)));
+        }
         for (option, patterns) in [("--case", &self.cases), ("--skip", &self.skipped)] {
             let is_unknown = |pattern: &&String| !suite.iter().any(|it| matches(pattern, &it.id));
             if let Some(unknown) = patterns.iter().find(is_unknown) {
@@ -51,6 +57,19 @@ impl CaseOptions {
             }
         }
         Ok(suite)
+    }
+
+    /// Lets the id of a vector select its case over UDP, if no adapter could run the vector.
+    fn adapt_to(&mut self, implementations: &[Implementation]) {
+        if self.cases.is_empty() || implementations.iter().any(|it| it.offers(Needs::Codec)) {
+            return;
+        }
+        let vectors = cases::single_vectors();
+        for pattern in &mut self.cases {
+            if vectors.iter().any(|it| it.id.strip_suffix(OVER_UDP) == Some(pattern)) {
+                pattern.push_str(OVER_UDP);
+            }
+        }
     }
 
     pub(super) fn selects(&self, id: &str) -> bool {
@@ -68,6 +87,7 @@ pub(super) fn main(mut selection: Selection, output: &Output) -> Result<u8, Stri
         selection.implementations.expect_failures();
     }
     let (implementations, _) = selection.implementations.select()?;
+    selection.cases.adapt_to(&implementations);
     let suite = selection.cases.suite()?;
     output.check(&implementations)?;
     let about = about_this_run(selection.cases.seed);
@@ -106,13 +126,13 @@ impl Selection {
         results.seed = self.cases.seed;
         let CaseOptions { cases, skipped, .. } = &self.cases;
         results.is_selection = !cases.is_empty() || !skipped.is_empty() || self.sealed;
-        for implementation in &implementations {
+        for implementation in implementations.iter().filter(|it| !it.known_failures.is_empty()) {
             let (known, name) = (&implementation.known_failures, &implementation.name);
             results.stale.extend(stale_failures(
                 known,
                 name,
                 &results.outcomes,
-                suite.iter().map(|case| case.id.as_str()),
+                suite.iter().chain(&cases::single_vectors()).map(|case| case.id.as_str()),
             ));
         }
         results.profiles = run::assess(&results, suite, |case| self.selects(case));

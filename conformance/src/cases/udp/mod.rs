@@ -37,6 +37,7 @@ mod sync;
 mod takeovers;
 mod vectors;
 
+pub(crate) use self::vectors::single_vectors;
 use super::seed::Seed;
 use super::{Case, Level, Needs, OVER_UDP, Procedure, UdpTimeline, declare};
 use crate::spec::fixtures::Vector;

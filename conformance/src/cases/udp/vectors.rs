@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde_json::{Map, Value, json};
 
-use super::{Case, Level, declare, sync};
+use super::{Case, Level, OVER_UDP, declare, sync};
 use crate::checks::{Expectation, expect};
 use crate::implementation::NodeSettings;
 use crate::oracle::sealed::{self, OVERHEAD};
@@ -35,10 +35,37 @@ const NOT_VISIBLE: [&str; 2] = ["MGP1-ERR-001", "MGP1-ERR-005"];
 /// One case for each requirement that has vectors, and one for what follows a rejected vector.
 pub(super) fn cases() -> Vec<Case> {
     let (decode, merge) = (load::<Decode>().0, load::<Merge>().0);
-    let cases = requirements::all().iter().filter(|rule| !NOT_VISIBLE.contains(&rule.id.as_str()));
-    let mut cases = Vec::from_iter(cases.filter_map(|rule| case(rule, &decode, &merge)));
+    let mut cases = Vec::from_iter(visible_rules().filter_map(|rule| {
+        let vectors = Vectors::of(rule, &decode, &merge);
+        let count = vectors.decode.len() + vectors.merge.len();
+        let fault = format!("decides differently about one of {count} golden vectors");
+        (count > 0).then(|| vectors.into_case(&format!("{}/datagrams", rule.id), &fault, rule))
+    }));
     cases.push(next_datagram(decode));
     cases
+}
+
+/// Returns a case for each vector that [`cases`] send, which sends only that vector.
+pub(crate) fn single_vectors() -> Vec<Case> {
+    let (decode, merge) = (load::<Decode>().0, load::<Merge>().0);
+    let mut cases = Vec::new();
+    for rule in visible_rules() {
+        let all = Vectors::of(rule, &decode, &merge);
+        let mut add = |id: &str, fault: &str, decode, merge| {
+            cases.push(Vectors { decode, merge }.into_case(
+                &format!("{id}{OVER_UDP}"),
+                fault,
+                rule,
+            ));
+        };
+        all.decode.iter().for_each(|it| add(&it.id, &it.fault, vec![it.clone()], Vec::new()));
+        all.merge.iter().for_each(|it| add(&it.id, &it.fault, Vec::new(), vec![it.clone()]));
+    }
+    cases
+}
+
+fn visible_rules() -> impl Iterator<Item = &'static Requirement> {
+    requirements::all().iter().filter(|rule| !NOT_VISIBLE.contains(&rule.id.as_str()))
 }
 
 /// The other cases repeat a probe that gets no answer, so they forgive the loss of one datagram.
@@ -131,37 +158,34 @@ fn level(requirement: &Requirement) -> Level {
     }
 }
 
-fn case(
-    requirement: &Requirement,
-    decode: &[Vector<Decode>],
-    merge: &[Vector<Merge>],
-) -> Option<Case> {
-    let rule = requirement.id.as_str();
-    let decode: Vec<_> = decode
-        .iter()
-        .filter(|vector| vector.requirements[0] == rule && vector.data.keys.is_none())
-        .cloned()
-        .collect();
-    let merge: Vec<_> = merge
-        .iter()
-        .filter(|vector| vector.requirements[0] == rule && vector.data.config.is_empty())
-        .cloned()
-        .collect();
-    let count = decode.len() + merge.len();
+/// The vectors that one case sends.
+struct Vectors {
+    decode: Vec<Vector<Decode>>,
+    merge: Vec<Vector<Merge>>,
+}
 
-    let fault = format!("decides differently about one of {count} golden vectors");
-    let run = move |harness: &UdpHarness<'_>| {
-        let node = vectors_node(harness)?;
-        // These cases use the same keys.
-        let _exclusive = node.exclusive();
-        let mut run = VectorRun { harness, failures: Vec::new(), has_lost_node: false };
-        run.send_all(&decode, |sender, vector| sender.decode(vector))?;
-        run.send_all(&merge, |sender, vector| Ok(Box::new(|| sender.merge(vector))))?;
-        run.finish()
-    };
-    (count > 0).then(|| {
-        declare(&format!("{rule}/datagrams"), &fault).at_level(level(requirement)).over_udp(run)
-    })
+impl Vectors {
+    /// Selects the vectors of a requirement that need no special settings.
+    fn of(rule: &Requirement, decode: &[Vector<Decode>], merge: &[Vector<Merge>]) -> Self {
+        let decode = decode.iter().filter(|it| it.requirements[0] == rule.id);
+        let merge = merge.iter().filter(|it| it.requirements[0] == rule.id);
+        Self {
+            decode: decode.filter(|it| it.data.keys.is_none()).cloned().collect(),
+            merge: merge.filter(|it| it.data.config.is_empty()).cloned().collect(),
+        }
+    }
+
+    fn into_case(self, id: &str, fault: &str, rule: &Requirement) -> Case {
+        declare(id, fault).at_level(level(rule)).over_udp(move |harness| {
+            let node = vectors_node(harness)?;
+            // These cases use the same keys.
+            let _exclusive = node.exclusive();
+            let mut run = VectorRun { harness, failures: Vec::new(), has_lost_node: false };
+            run.send_all(&self.decode, |sender, vector| sender.decode(vector))?;
+            run.send_all(&self.merge, |sender, vector| Ok(Box::new(|| sender.merge(vector))))?;
+            run.finish()
+        })
+    }
 }
 
 fn vectors_node(harness: &UdpHarness<'_>) -> Result<Arc<Node>, CaseError> {
