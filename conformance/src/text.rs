@@ -37,6 +37,11 @@ pub(crate) fn counted(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
+/// Joins the texts that are not empty with semicolons.
+pub(crate) fn clauses(texts: &[&str]) -> String {
+    Vec::from_iter(texts.iter().copied().filter(|text| !text.is_empty())).join("; ")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

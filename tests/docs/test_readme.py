@@ -25,7 +25,7 @@ def suite(*arguments, **options):
 def test_the_first_command_prints_the_verdict():
     arguments, shown = re.search(r"```console\n\$ cargo conformance (.*?)\n(.*?)```", README, re.DOTALL).groups()
     # A busy machine can make a retry necessary.
-    printed = re.sub(r"; \d+ passed after a retry", "", suite(*shlex.split(arguments)))
+    printed = re.sub(r"; \d+ (test cases )?passed (only )?after a retry[^.\n]*", "", suite(*shlex.split(arguments)))
     assert is_shown(shown, printed), printed
 
 

@@ -9,6 +9,7 @@ use console::Style;
 
 use super::cause::headlines;
 use super::facts::{self, Depth, Fact, clip};
+use super::standing::{Standing, further_not_run};
 use super::{Screen, in_order, matrix, printable, shorten};
 use crate::run::{
     Conformance, Mode, NotRun, Outcome, OutcomeStatus, Part, Results, Retry, StatusCounts,
@@ -227,19 +228,19 @@ fn verdicts(results: &Results, screen: Screen) -> String {
     let mut seen = BTreeSet::new();
     let names = results.coverage.iter().map(|it| &it.implementation).chain(names);
     for name in names.filter(|name| seen.insert(*name)) {
-        let coverage = results.coverage.iter().find(|it| it.implementation == *name);
-        text += &screen.fill("", coverage.map_or(name, |it| &it.summary));
-        let profiles = results.profiles.iter().filter(|it| it.implementation == *name);
-        for it in profiles {
-            let style = match it.verdict {
+        let Standing { summary, profiles, facts } = Standing::of(name, results);
+        text += &screen.fill("", summary.unwrap_or(name));
+        for (profile, verdict, explanation) in profiles {
+            let style = match verdict {
                 Conformance::Conformant => Style::new().green(),
                 Conformance::Partial | Conformance::NotTested => Style::new().yellow(),
                 Conformance::Failed => Style::new().red(),
             };
-            let verdict = style.force_styling(screen.has_colors).apply_to(it.verdict.name());
-            text += &screen.fill(&format!("  {:<14}{verdict:<13}", it.profile), &it.detail);
+            let verdict = style.force_styling(screen.has_colors).apply_to(verdict.name());
+            let row = screen.fill(&format!("  {profile:<14}{verdict:<13}"), &explanation);
+            let _ = writeln!(text, "{}", row.trim_end());
         }
-        for (label, content) in coverage.into_iter().flat_map(facts::of_coverage) {
+        for (label, content) in facts {
             // The reader copies the command, and a line break would spoil the copy.
             let screen = if label == "the rest" { Screen::default() } else { screen };
             text += &screen.fill(&format!("  {label:<14}"), &content);
@@ -297,7 +298,7 @@ pub fn not_run(results: &Results) -> String {
             false => format!("NOT RUN {implementation} {what}: {why}\n"),
         }
     };
-    printable(&results.not_run.iter().map(describe).collect::<String>())
+    printable(&further_not_run(results).map(describe).collect::<String>())
 }
 
 /// Lists the skipped test cases by reason, the most frequent first. Reasons that differ only in

@@ -7,6 +7,7 @@ use super::{datagram, shorten};
 use crate::implementation::command::quote;
 use crate::interop::ClusterEvidence;
 use crate::run::{Coverage, Outcome};
+use crate::text::counted;
 use crate::verdict::{Direction, LoggedDatagram, Verdict, Violation};
 
 /// A label and its text, which can have several lines.
@@ -81,10 +82,17 @@ pub fn of(outcome: &Outcome, seed: u64, depth: Depth) -> Vec<Fact> {
     facts
 }
 
-/// Returns what became of the test cases of one implementation.
+/// Returns what the totals do not say about the test cases of one implementation.
 pub(super) fn of_coverage(coverage: &Coverage) -> Vec<Fact> {
     let Coverage { timelines, timelines_played, rest, .. } = coverage;
-    let mut facts = vec![("test cases", coverage.breakdown())];
+    let absent = [
+        (coverage.need_adapter, "that only an adapter can run (`--adapter`)"),
+        (coverage.need_node, "that only a node command can run (`--wire`)"),
+        (coverage.not_started, "that the run did not reach"),
+    ];
+    let absent = absent.into_iter().filter(|(count, _)| *count > 0);
+    let describe = |(count, why)| ("left out", format!("{} {why}", counted(count, "test case")));
+    let mut facts = Vec::from_iter(absent.map(describe));
     let played = || format!("{timelines_played} of {timelines} played over UDP");
     facts.extend((*timelines > 0).then(|| ("timelines", played())));
     facts.extend(rest.as_ref().map(|rest| ("the rest", format!("{} {rest}", program()))));

@@ -89,7 +89,15 @@ impl Coverage {
             let cases = String::from_iter(patterns(&unplayed).into_iter().map(select));
             format!("run{cases} {}", implementation.arguments)
         });
-        Self { summary: format!("{name} {}.", all.standing(results)), ..all }
+        let retried = outcomes.iter().filter(|it| it.retry.is_some());
+        let caveat = match retried.count() {
+            0 | 1 => String::new(),
+            count => format!(
+                "; {count} test cases passed only after a retry, which can mean a race in the node \
+                 or a busy machine"
+            ),
+        };
+        Self { summary: format!("{name} {}{caveat}.", all.standing(results)), ..all }
     }
 
     /// Returns the number of test cases that should have run, but did not.
@@ -140,14 +148,14 @@ impl Coverage {
             format!("passed {}", counted(pass, "selected test case"))
         } else {
             let how = match (skipped, self.need_adapter, self.need_node) {
-                (1.., 1.., _) => "over UDP with this command",
-                (1.., ..) => "with these commands",
-                (0, 1.., _) => "over UDP",
-                (0, 0, 1..) => "through an adapter",
-                (0, 0, 0) => "here",
+                (1.., 1.., _) => " over UDP with this command",
+                (1.., ..) => " with these commands",
+                (0, 1.., _) => " over UDP",
+                (0, 0, 1..) => " through an adapter",
+                (0, 0, 0) => "",
             };
-            let check = if warning > 0 { "check of a MUST" } else { "check" };
-            format!("passed every {check} that is possible {how}")
+            let checks = if warning > 0 { "checks of MUSTs" } else { "checks" };
+            format!("passed the suite's {checks}{how}")
         };
         match warning {
             0 => verdict,

@@ -11,6 +11,7 @@ use crate::cases::Case;
 use crate::checks::Shortfall;
 use crate::sequences;
 use crate::spec::requirements::{self, Requirement};
+use crate::text::clauses;
 use crate::verdict::Verdict;
 
 /// The number of requirements that a verdict names. The JSON report lists all of them.
@@ -69,6 +70,12 @@ pub struct ProfileVerdict {
     pub verdict: Conformance,
     /// One line that explains the verdict.
     pub detail: String,
+    /// The part of `detail` that says what the run found.
+    #[serde(skip)]
+    pub finding: String,
+    /// What kept the profile incomplete, apart from a missing adapter or node command.
+    #[serde(skip)]
+    pub obstacle: Option<String>,
     /// Whether the claim is explicit; see [`Claim::is_explicit`].
     pub explicit: bool,
     /// The number of testable MUSTs that were checked and held.
@@ -275,15 +282,14 @@ fn assess_profile(
         .iter()
         .filter(|requirement| !violations.must.contains(requirement.id.as_str()))
         .partition(|requirement| passed.iter().any(|it| it.has_checked(requirement)));
-    let remedy = || remedy(&incomplete, &unchecked);
-    let (verdict, mut detail) = if !violations.must.is_empty() {
+    let (verdict, count) = if !violations.must.is_empty() {
         let known = if violations.are_known { " (known)" } else { "" };
         (Conformance::Failed, format!("{}{known}", name_some(&violations.must)))
     } else if passed.is_empty() && violations.should.is_empty() {
-        (Conformance::NotTested, remedy())
+        (Conformance::NotTested, String::new())
     } else if !unchecked.is_empty() {
         let count = format!("{} of {} MUST requirements checked", checked.len(), testable.len());
-        (Conformance::Partial, format!("{count}; {}", remedy()))
+        (Conformance::Partial, count)
     } else if !incomplete.is_empty() {
         let has_run = |it: &&Applied<'_>| {
             !matches!(it.completion, Completion::Passed | Completion::Warned)
@@ -295,23 +301,31 @@ fn assess_profile(
         } else {
             format!("{} of {} test cases did not {verb}", incomplete.len(), cases.len())
         };
-        (Conformance::Partial, format!("{count}; {}", remedy()))
+        (Conformance::Partial, count)
     } else {
         (Conformance::Conformant, format!("all {} MUST requirements checked", testable.len()))
     };
+    let remedy = match verdict {
+        Conformance::Partial | Conformance::NotTested => Remedy::of(&incomplete, &unchecked),
+        Conformance::Conformant | Conformance::Failed => Remedy::default(),
+    };
+    let mut remarks = Vec::new();
     if !violations.should.is_empty() {
-        detail += &format!("; warning for {}", name_some(&violations.should));
+        remarks.push(format!("warning for {}", name_some(&violations.should)));
     }
     let retried = passed.iter().filter(|it| it.outcome.is_some_and(|it| it.retry.is_some()));
     let retried = retried.count();
     if retried > 0 {
-        detail += &format!("; {retried} passed after a retry");
+        remarks.push(format!("{retried} passed after a retry"));
     }
+    let remarks = remarks.join("; ");
     ProfileVerdict {
         implementation: claim.implementation.clone(),
         profile: profile.to_owned(),
         verdict,
-        detail,
+        detail: clauses(&[&count, &remedy.describe(), &remarks]),
+        finding: clauses(&[&count, &remarks]),
+        obstacle: remedy.obstacle,
         explicit: claim.is_explicit,
         checked: checked.len(),
         testable: testable.len(),
@@ -371,35 +385,48 @@ fn name_some(ids: &BTreeSet<&str>) -> String {
     }
 }
 
-/// Says what would complete a profile, given its cases that did not finish.
-fn remedy(incomplete: &[&Completion], unchecked: &[&Requirement]) -> String {
-    let (mut undecided, mut skipped, mut parts) = (Vec::new(), Vec::new(), Vec::new());
-    for completion in incomplete {
-        match completion {
-            Completion::Undecided(reason) => undecided.push(reason.as_str()),
-            Completion::Skipped(reason) => skipped.push(reason.as_str()),
-            Completion::NotOffered(part) => parts.push(part.means()),
-            Completion::Passed | Completion::Warned => {}
+/// What would complete a profile.
+#[derive(Default)]
+struct Remedy {
+    /// An adapter or a node command that the implementation lacks.
+    means: Option<String>,
+    obstacle: Option<String>,
+}
+
+impl Remedy {
+    fn of(incomplete: &[&Completion], unchecked: &[&Requirement]) -> Self {
+        let (mut undecided, mut skipped, mut parts) = (Vec::new(), Vec::new(), Vec::new());
+        for completion in incomplete {
+            match completion {
+                Completion::Undecided(reason) => undecided.push(reason.as_str()),
+                Completion::Skipped(reason) => skipped.push(reason.as_str()),
+                Completion::NotOffered(part) => parts.push(part.means()),
+                Completion::Passed | Completion::Warned => {}
+            }
         }
+        // An undecided case has a cause that the user must fix before anything else matters.
+        if let Some(reason) = by_frequency(undecided).first() {
+            return Self { means: None, obstacle: Some((*reason).to_owned()) };
+        }
+        let means = (!parts.is_empty()).then(|| by_frequency(parts).join(" and "));
+        let obstacle = match by_frequency(skipped)[..] {
+            [] if means.is_some() => None,
+            [] => {
+                let ids = unchecked.iter().map(|requirement| requirement.id.as_str()).collect();
+                Some(format!("no test case checked {}", name_some(&ids)))
+            }
+            [only] => Some(only.to_owned()),
+            // Every report lists the reasons together with the skipped test cases.
+            _ => Some("see the skipped test cases".to_owned()),
+        };
+        Self { means, obstacle }
     }
-    // An undecided case has a cause that the user must fix before anything else matters.
-    if let Some(reason) = by_frequency(undecided).first() {
-        return (*reason).to_owned();
-    }
-    let (parts, skipped) = (by_frequency(parts).join(" and "), by_frequency(skipped));
-    // Every report lists the reasons together with the skipped test cases.
-    let reasons = match skipped[..] {
-        [] => String::new(),
-        [only] => only.to_owned(),
-        _ => "see the skipped test cases".to_owned(),
-    };
-    match (parts.is_empty(), reasons.is_empty()) {
-        (false, true) => format!("{parts} would cover the rest"),
-        (false, false) => format!("it needs {parts}; {reasons}"),
-        (true, false) => reasons,
-        (true, true) => {
-            let ids = unchecked.iter().map(|requirement| requirement.id.as_str()).collect();
-            format!("no test case checked {}", name_some(&ids))
+
+    fn describe(&self) -> String {
+        match (&self.means, &self.obstacle) {
+            (Some(means), None) => format!("{means} would cover the rest"),
+            (Some(means), Some(obstacle)) => format!("it needs {means}; {obstacle}"),
+            (None, obstacle) => obstacle.clone().unwrap_or_default(),
         }
     }
 }

@@ -98,6 +98,8 @@ fn profile(name: &str, verdict: Conformance, detail: &str) -> ProfileVerdict {
         profile: name.to_owned(),
         verdict,
         detail: detail.to_owned(),
+        finding: detail.to_owned(),
+        obstacle: None,
         explicit: true,
         checked: 0,
         testable: 0,

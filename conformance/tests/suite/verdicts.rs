@@ -5,9 +5,11 @@ use std::time::{Duration, SystemTime};
 
 use conformance::cases::{self, Case, Needs};
 use conformance::checks::{CheckedRequirements, expect, record};
+use conformance::implementation::Implementation;
+use conformance::implementation::command::CommandLine;
 use conformance::report::about::About;
 use conformance::report::{console, html, json, junit, summary};
-use conformance::run::{self, Claim, Conformance, NotRun, Outcome, Part, Results, Retry};
+use conformance::run::{self, Claim, Conformance, Coverage, NotRun, Outcome, Part, Results, Retry};
 use conformance::spec::requirements;
 use conformance::verdict::{Verdict, Violation};
 
@@ -227,6 +229,36 @@ fn a_case_about_a_must_that_stops_at_a_warning_prevents_conformance() {
     assert_eq!(assessed(results).profiles[0].verdict, Partial);
 }
 
+/// Renders a run without an adapter, in which all cases passed, and some of them after a retry.
+fn screen_over_udp(retried: usize) -> String {
+    let mut results = results(&["core", "membership", "anti-entropy"], |case| {
+        (case.needs == Needs::Wire).then_some(Verdict::Pass)
+    });
+    for outcome in &mut results.outcomes[..retried] {
+        outcome.retry = Some(Retry { slowdown: 2, first_failure: "was late".to_owned() });
+    }
+    results.not_run = vec![NotRun::by_choice("node", Part::Adapter, "add an adapter".to_owned())];
+    let mut results = assessed(results);
+    let mut node = Implementation::named("node", String::new());
+    node.wire_command = CommandLine::parse("node").ok();
+    results.coverage = vec![Coverage::of(&node, &Vec::from_iter(&*SUITE), &results)];
+    console::render(&results, 1, false)
+}
+
+#[test]
+fn the_last_screen_has_one_total_and_asks_for_an_adapter_once() {
+    let text = screen_over_udp(0);
+    assert!(text.starts_with("node passed the suite's checks over UDP.\n"), "{text}");
+    assert_eq!(["an adapter", " passed,"].map(|it| text.matches(it).count()), [1, 1], "{text}");
+}
+
+#[test]
+fn several_retries_are_named_as_a_possible_race() {
+    let sentence = "over UDP; 2 test cases passed only after a retry, which can mean a race";
+    assert!(screen_over_udp(2).contains(sentence));
+    assert!(!screen_over_udp(1).contains("a race"));
+}
+
 fn about() -> About {
     About {
         jdk: Some("17.0.99".to_owned()),
@@ -255,7 +287,8 @@ fn every_format_shows_the_same_verdicts_and_marks_a_retry() {
     let page = html::page(&results, &about(), &[]);
     for (index, it) in results.profiles.iter().enumerate() {
         let (profile, verdict, detail) = (&it.profile, it.verdict.name(), &it.detail);
-        assert!(terminal.contains(&format!("\n  {profile:<14}{verdict:<13}{detail}\n")));
+        assert!(terminal.contains(&format!("\n  {profile:<14}{verdict:<13}{}", it.finding)));
+        assert!(it.obstacle.iter().all(|obstacle| terminal.contains(obstacle)));
         assert!(markdown.contains(&format!("| node | {profile} | {verdict} | {detail} |")));
         assert_eq!(report["profiles"][index]["verdict"], verdict);
         assert!(page.contains(&report["profiles"][index].to_string()));
