@@ -85,7 +85,12 @@ def check_case(page, checks, label):
 
 
 def check_problems(page, checks, label):
+    link = page.locator("#problems .index a").nth(5)
+    link.click()
+    checks.that(link.inner_text() in page.inner_text(".problem:focus"), f"{label}: the index leads to a problem that was not shown")
     page.click("#problems .list > button")
+    overflows = page.locator("#problems .log").evaluate_all("all => all.some(it => it.scrollWidth > it.clientWidth)")
+    checks.that(not overflows, f"{label}: datagrams wrap")
     kinds = {mark.split()[-1] for mark in page.locator("#problems .head .mark").all_inner_texts()}
     chips = " ".join(page.locator("#verdicts .chip").all_inner_texts())
     for kind in ("fail", "error", "inconclusive", "warning", "skipped", "pass"):
@@ -109,7 +114,7 @@ def check_verdicts(page, checks, label):
     verdicts = page.locator(".profiles .mark").all_inner_texts()
     checks.that(verdicts == ["failed", "not tested"], f"{label}: each claimed profile has its verdict: {verdicts}")
     summary = page.inner_text("#summary")
-    checks.that("Passed after a retry" in summary, f"{label}: a retry is marked")
+    checks.that("pass after a retry" in page.inner_text("#problems .index"), f"{label}: a retry is marked")
     checks.that("`" not in summary and "Java" not in summary, f"{label}: no raw backticks and no Java version")
     first = page.locator("#problems [data-outcome]").first
     checks.that(f"start with {first.locator('.head .mono').inner_text()}" in summary, f"{label}: the failure to start with is first")

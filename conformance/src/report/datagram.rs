@@ -9,6 +9,11 @@ use crate::verdict::{Direction, LoggedDatagram};
 /// Formats a line such as `1203 ms  sent to  127.0.0.1:9001  zlib 312 B  {"data":…}`, from the
 /// implementation's point of view.
 pub fn line(datagram: &LoggedDatagram) -> String {
+    excerpt(&whole_line(datagram))
+}
+
+/// Works like [`line`], but does not shorten the datagram.
+pub(super) fn whole_line(datagram: &LoggedDatagram) -> String {
     let LoggedDatagram { at_ms, direction, peer, bytes } = datagram;
     let arrow = match direction {
         Direction::Sent => "sent to ",
@@ -28,7 +33,7 @@ pub fn line(datagram: &LoggedDatagram) -> String {
         Decoded::Accepted { .. } => content,
         Decoded::Rejected { reason } => format!("{reason}: {content}"),
     };
-    format!("{at_ms} ms  {arrow} {peer}  {} {} B  {}", frame(bytes), bytes.len(), excerpt(&content))
+    format!("{at_ms} ms  {arrow} {peer}  {} {} B  {content}", frame(bytes), bytes.len())
 }
 
 /// Shows a text with escapes for its line breaks, and for bytes that are not UTF-8.

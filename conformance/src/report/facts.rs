@@ -58,7 +58,7 @@ pub fn of(outcome: &Outcome, seed: u64, depth: Depth) -> Vec<Fact> {
     facts.extend(outcome.note.clone().map(|note| ("note", note)));
     facts.extend(of_model(outcome, depth));
     for (label, text) in &mut facts {
-        let width = if *label == "datagrams" { [230, 500, 500] } else { [150, 600, usize::MAX] };
+        let width = if *label == "datagrams" { [230, 450, 1_500] } else { [150, 600, usize::MAX] };
         *text = clip(text, depth.pick([2, 30, usize::MAX]), depth.pick(width));
     }
     facts.extend(logs(outcome, depth));
@@ -196,7 +196,7 @@ fn last<T>(items: &[T], count: usize) -> &[T] {
 }
 
 fn lines_of(datagrams: &[LoggedDatagram]) -> String {
-    Vec::from_iter(datagrams.iter().map(datagram::line)).join("\n")
+    Vec::from_iter(datagrams.iter().map(datagram::whole_line)).join("\n")
 }
 
 /// Keeps the first `height` lines of a text, and the first `width` characters of each line.

@@ -27,6 +27,7 @@
     return it;
   }
   const number = value => value.toLocaleString('en');
+  const capitalized = text => text[0].toUpperCase() + text.slice(1);
   const plural = (count, word) => `${number(count)} ${word}${count === 1 ? '' : 's'}`;
   const took = ms => ms >= 1000 ? `${(ms / 1000).toFixed(1)} s` : ms >= 1 ? `${Math.round(ms)} ms` : '< 1 ms';
   /** A requirement or a message, in which text between a pair of backticks becomes code. */
@@ -37,7 +38,7 @@
   function setTheme(theme) {
     if (theme === 'auto') delete document.documentElement.dataset.theme;
     else document.documentElement.dataset.theme = theme;
-    const name = theme[0].toUpperCase() + theme.slice(1);
+    const name = capitalized(theme);
     $('theme').querySelector('span').textContent = name;
     $('theme').setAttribute('aria-label', `Color theme: ${theme === 'auto' ? 'system default' : theme}`);
     try { localStorage.setItem('conformance-theme', theme); } catch { /* a page from a file may have no storage */ }
@@ -119,18 +120,19 @@
   const isNarrow = () => state.impl || state.through || state.verdict.size;
 
   // ---- summary ------------------------------------------------------------------------------------------------------------------------
+  // The sentence about a sole implementation replaces the headline, provided that it explains the exit status.
+  const soleSummary = data.standings.length === 1 && (data.exitStatus === 0 || data.counts.fail > 0) && data.standings[0].summary;
   function summary() {
     const { counts, about, headline } = data;
     const kind = { 1: 'fail', 3: 'error', 4: 'inconclusive' }[data.exitStatus] || (data.isConformant || (data.interop && !counts.known) ? 'pass' : 'known');
-    const advice = kind === 'known' && data.profiles.some(profile => profile.verdict === 'partial') ? ' Each partial profile below says what would complete it.' : '';
-    const words = { pass: 'passed', fail: 'failed', warning: 'with a warning', error: 'with an error', known: 'known to fail' };
-    const totals = VERDICTS.filter(verdict => counts[verdict]).map(verdict => `${number(counts[verdict])} ${words[verdict] || verdict}`).join(', ');
-    $('summary').append(el('div', { class: `verdict ${kind}` }, el('p', {}, headline[0].toUpperCase() + headline.slice(1)),
-      el('p', {}, `${data.interop ? 'Scenarios' : 'Test cases'}: ${totals || 'none ran'}. Exit status ${data.exitStatus}.${advice}`)));
+    const words = { pass: 'passed', warning: 'with a warning', error: 'with an error', known: 'known to fail' };
+    const totals = VERDICTS.filter(verdict => verdict !== 'fail' && counts[verdict]).map(verdict => `${number(counts[verdict])} ${words[verdict] || verdict}`).join(', ');
+    const unit = data.interop ? 'scenarios' : 'test cases';
+    $('summary').append(el('div', { class: `verdict ${kind}` }, el('p', {}, soleSummary || capitalized(headline)),
+      el('p', {}, `${capitalized(counts.fail ? `other ${unit}` : unit)}: ${totals || 'none ran'}. Exit status ${data.exitStatus}.`)));
     if (!data.interop) {
       $('summary').append(el('div', { class: 'cards' }, data.implementations.map(card)));
       for (const cause of data.commonCauses) $('summary').append(el('p', { class: 'note' }, sentence(cause)));
-      for (const line of data.repeated) $('summary').append(el('p', { class: 'note' }, 'Passed after a retry: ', sentence(line)));
     }
     const facts = {
       Started: about.started.replace('T', ' ').replace('Z', ' UTC'), Duration: took(data.seconds * 1000), 'Random seed': about.seed,
@@ -138,24 +140,24 @@
     };
     $('summary').append(el('dl', { class: 'about' }, Object.entries(facts).map(([name, value]) => el('div', {}, el('dt', {}, name), el('dd', {}, String(value))))));
   }
-  function card(implementation) {
+  function card(implementation, index) {
+    const standing = data.standings[index];
     // Profiles with the same verdict and the same explanation share a row.
     const profiles = [];
-    for (const one of profilesOf(implementation.name)) {
-      const same = profiles.find(row => row.verdict === one.verdict && row.detail === one.detail);
-      if (same) same.profile += `, ${one.profile}`;
-      else profiles.push({ ...one });
+    for (const [profile, verdict, detail] of standing.profiles) {
+      const same = profiles.find(row => row.verdict === verdict && row.detail === detail);
+      if (same) same.profile += `, ${profile}`;
+      else profiles.push({ profile, verdict, detail });
     }
     const notRun = data.notRun.filter(part => part.implementation === implementation.name);
     const counts = tally(outcomes.filter(outcome => outcome.implementation === implementation.name));
-    const coverage = data.coverage.find(one => one.implementation === implementation.name);
     return el('article', { class: 'card' }, el('h3', {}, implementation.name), implementation.says ? el('p', {}, implementation.says) : null,
-      coverage ? el('p', {}, coverage.summary) : null,
+      standing.summary && !soleSummary ? el('p', {}, standing.summary) : null,
       profiles.length ? el('table', { class: 'profiles', 'aria-label': `Profiles that ${implementation.name} claims` }, el('tbody', {}, profiles.map(profile => el('tr', {},
         el('th', { scope: 'row' }, profile.profile),
         el('td', {}, el('span', { class: `mark is-${PROFILE_TONE[profile.verdict]}` }, profile.verdict)),
         el('td', {}, sentence(profile.detail)))))) : el('p', {}, spoken(counts)),
-      ...(coverage ? coverage.facts : []).map(([label, text]) => el('p', {}, `${label[0].toUpperCase()}${label.slice(1)}: ${text}`)),
+      standing.facts.map(([label, text]) => el('p', {}, sentence(`${capitalized(label)}: ${text}`))),
       el('ul', {}, notRun.map(part => el('li', {}, el('span', {}, sentence(part.asked ? `Hint: ${part.why}` : `Not run (${part.what}): ${part.why}`))))));
   }
 
@@ -230,11 +232,11 @@
   }
   /** Pairs of a label and a text. A log is folded unless the node crashed, because it is seldom the evidence. */
   function factRows(pairs, crashed) {
-    const log = (text, kind = 'log') => el('pre', { class: kind, tabindex: '0' }, text);
+    const log = content => el('pre', { class: 'log', tabindex: '0' }, content);
     const content = (label, text) => label === 'node log' ? el('details', { open: crashed }, el('summary', {}, data.interop ? text.split('\n')[0] : plural(text.split('\n').length, 'line')), log(text))
-      : ['steps', 'datagrams'].includes(label) ? log(text, 'log rows') : sentence(text);
-    return pairs.map(([label, text]) => [el('dt', {}, label[0].toUpperCase() + label.slice(1)),
-      el('dd', { class: label === 'actual' ? 'broken' : null }, content(label, text))]);
+      : ['steps', 'datagrams'].includes(label) ? log(text.split('\n').map(line => el('span', { class: `row of-${label}` }, line))) : sentence(text);
+    return pairs.map(([label, text]) => [el('dt', {}, capitalized(label)),
+      el('dd', {}, content(label, text))]);
   }
   function facts(outcome) {
     const { facts: own, firstAttempt, crashed, retry } = outcome.detail;
@@ -401,7 +403,26 @@
     place.append(more);
     // The interop matrix links to every problem.
     show(data.interop ? list.length : 5);
+    if (!data.interop && list.length > 1) place.before(problemIndex(list, show));
   }
+  /** One line for each problem. Its link first calls `show`, because only the first problems are in the document. */
+  function problemIndex(list, show) {
+    const entry = (outcome, position) => {
+      const jump = event => {
+        // The address holds the filters, which following the link would clear.
+        event.preventDefault();
+        show(position + 1);
+        $(`problem-${outcome.index}`).scrollIntoView();
+        $(`problem-${outcome.index}`).focus({ preventScroll: true });
+      };
+      const [, gist = ''] = outcome.detail.facts[0] || [];
+      return el('li', {}, resultMark(outcome),
+        el('a', { class: 'mono', href: `#problem-${outcome.index}`, on: { click: jump } }, ran.length > 1 ? `${outcome.implementation} ` : null, outcome.of.id),
+        el('span', { class: 'soft' }, sentence(gist)));
+    };
+    return el('nav', { class: 'index', 'aria-label': 'Index of the failures and retries' }, el('ol', {}, list.map(entry)));
+  }
+  const resultMark = outcome => el('span', { class: `mark is-${outcome.verdict}` }, `${GLYPH[outcome.verdict]} ${outcome.verdict}${outcome.detail.retry ? ' after a retry' : ''}`);
   function problem(outcome) {
     const place = el('div', {});
     const button = el('button', { type: 'button', class: 'quiet', 'aria-expanded': 'false' }, 'All datagrams, with a sequence diagram');
@@ -410,8 +431,8 @@
       button.setAttribute('aria-expanded', String(!was));
       place.replaceChildren(...(was ? [] : [details(outcome, false)]));
     });
-    return el('article', { class: 'problem', id: `problem-${outcome.index}`, 'data-outcome': outcome.key },
-      el('div', { class: 'head' }, el('span', { class: `mark is-${outcome.verdict}` }, `${GLYPH[outcome.verdict]} ${outcome.verdict}${outcome.detail.retry ? ' after a retry' : ''}`),
+    return el('article', { class: 'problem', id: `problem-${outcome.index}`, tabindex: '-1', 'data-outcome': outcome.key },
+      el('div', { class: 'head' }, resultMark(outcome),
         el('strong', {}, outcome.implementation), el('span', { class: 'mono' }, outcome.of.id), el('span', { class: 'soft' }, `${outcome.through}, ${took(outcome.ms)}`)),
       facts(outcome), data.interop ? null : [button, place]);
   }
