@@ -41,6 +41,16 @@ impl Recorder {
         Self { ticker: Ticker::default(), began: Instant::now(), finished: Mutex::default() }
     }
 
+    /// Creates a recorder that describes the first failure at once.
+    pub(super) fn describing(seed: u64) -> Self {
+        Self { ticker: Ticker::describing(seed), ..Self::new() }
+    }
+
+    /// Returns the descriptions that were printed.
+    pub(super) fn announced(&self) -> Vec<String> {
+        self.ticker.announced()
+    }
+
     /// Returns the results so far, if anything has finished.
     pub(super) fn interrupted(&self, mode: Mode, seed: u64) -> Option<Results> {
         let mut outcomes = lock(&self.finished).clone();
@@ -51,7 +61,9 @@ impl Recorder {
         };
         let why = format!("a signal ended the run before all {tasks} had finished");
         let (not_run, took) = (vec![NotRun::failed(command, part, why)], self.began.elapsed());
-        let results = Results { mode, seed, outcomes, not_run, took, ..Results::default() };
+        let announced = self.announced();
+        let results =
+            Results { mode, seed, outcomes, not_run, took, announced, ..Results::default() };
         Some(results).filter(|results| !results.outcomes.is_empty())
     }
 
@@ -60,8 +72,12 @@ impl Recorder {
     pub(super) fn print_failures(&self, seed: u64) {
         let results = self.interrupted(Mode::Run, seed);
         if let Some(results) = results.filter(|it| it.outcomes.iter().any(Outcome::is_problem)) {
-            let layout =
-                Layout { screen: Screen::stderr(), focus: Focus::WholeRun, saves_evidence: true };
+            let layout = Layout {
+                screen: Screen::stderr(),
+                focus: Focus::WholeRun,
+                saves_evidence: true,
+                follows_progress: true,
+            };
             // Standard output may be meant for a report that a program reads.
             eprintln!("\n{}", layout.render(&results, seed).trim_end());
         }

@@ -110,7 +110,8 @@ impl Selection {
             implementation.arguments.insert_str(0, "--sealed ");
         }
         implementations.iter_mut().for_each(|implementation| implementation.is_strict = is_strict);
-        let (jobs, recorder) = (self.implementations.jobs(), Arc::new(Recorder::new()));
+        let jobs = self.implementations.jobs();
+        let recorder = Arc::new(Recorder::describing(self.cases.seed));
         let print_failures = {
             let (recorder, seed) = (Arc::clone(&recorder), self.cases.seed);
             move || recorder.print_failures(seed)
@@ -122,6 +123,7 @@ impl Selection {
         results
             .outcomes
             .retain(|it| it.status() == OutcomeStatus::Fail || self.cases.selects(&it.case));
+        results.announced = recorder.announced();
         results.not_run.extend(missing);
         results.seed = self.cases.seed;
         let CaseOptions { cases, skipped, .. } = &self.cases;

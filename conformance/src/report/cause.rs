@@ -7,7 +7,6 @@ use serde::Serialize;
 
 use crate::cases::Level;
 use crate::run::{Outcome, OutcomeStatus, Results};
-use crate::spec::requirements;
 use crate::verdict::Verdict;
 
 /// The number of failures from which a report names a common cause.
@@ -44,16 +43,12 @@ impl fmt::Display for CommonCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { implementation, requirement, failures, all_failures, first_case, is_basic } =
             self;
-        let sentence = sentence(requirement);
         let why = match failures {
             _ if *is_basic => "; most other cases need it to pass".to_owned(),
             1 => String::new(),
             _ => format!(", which {failures} of {all_failures} failures share"),
         };
-        write!(
-            f,
-            "{implementation}: start with {first_case}: it violates {requirement}{why}\n  {sentence}"
-        )
+        write!(f, "{implementation}: start with {first_case}: it violates {requirement}{why}")
     }
 }
 
@@ -113,24 +108,18 @@ impl<'a> Failures<'a> {
         self.0.len() >= MIN_FAILURES || self.first().level == Level::Basic
     }
 
-    /// Says where to start, and names the most common cause if that is another requirement.
-    fn headline(&self) -> String {
-        let (first, most) = (self.cause(self.first()), self.cause(self.most_common()));
-        if most == first {
-            return first.to_string();
-        }
+    /// Names the most common cause, unless the first failure has that cause.
+    fn second_cause(&self) -> Option<String> {
+        let most = self.cause(self.most_common());
         let CommonCause { implementation, requirement, failures, all_failures, first_case, .. } =
-            most;
-        format!(
-            "{first}\n{implementation}: then read {first_case}: it violates {requirement}, which \
-             {failures} of {all_failures} failures share\n  {}",
-            sentence(&requirement)
-        )
+            &most;
+        (most != self.cause(self.first())).then(|| {
+            format!(
+                "{implementation}: then read {first_case}: it violates {requirement}, which \
+                 {failures} of {all_failures} failures share"
+            )
+        })
     }
-}
-
-fn sentence(requirement: &str) -> &'static str {
-    requirements::find(requirement).map_or("", |found| found.sentence.as_str())
 }
 
 /// Sorts the outcomes by status. The failures that the headlines name come first, so that a short
@@ -176,8 +165,13 @@ pub fn common_causes(results: &Results) -> Vec<CommonCause> {
     failures.filter(Failures::need_a_headline).map(|it| it.cause(it.first())).collect()
 }
 
-/// Returns the text with which a report begins, for each implementation that has a common cause.
-pub(super) fn headlines(results: &Results) -> Vec<String> {
+/// Says which failure to read after the one that [`common_causes`] names.
+pub(super) fn second_causes(results: &Results) -> Vec<String> {
     let failures = Failures::of_each_implementation(results).into_iter();
-    failures.filter(Failures::need_a_headline).map(|it| it.headline()).collect()
+    failures.filter(Failures::need_a_headline).filter_map(|it| it.second_cause()).collect()
+}
+
+/// Says which failures to read first.
+pub(super) fn headlines(results: &Results) -> Vec<String> {
+    common_causes(results).iter().map(ToString::to_string).chain(second_causes(results)).collect()
 }

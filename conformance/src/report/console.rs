@@ -7,10 +7,10 @@ use std::fmt::Write as _;
 
 use console::Style;
 
-use super::cause::headlines;
+use super::cause::second_causes;
 use super::facts::{self, Depth, Fact, clip};
 use super::standing::{Standing, further_not_run};
-use super::{Screen, in_order, matrix, printable, shorten};
+use super::{Screen, common_causes, in_order, matrix, printable, shorten};
 use crate::run::{
     Conformance, Mode, NotRun, Outcome, OutcomeStatus, Part, Results, Retry, StatusCounts,
 };
@@ -32,7 +32,11 @@ pub fn problem(outcome: &Outcome, seed: u64) -> Option<String> {
 
 /// Returns a heading, followed by the facts about an outcome.
 pub(super) fn describe(outcome: &Outcome, seed: u64, depth: Depth) -> String {
-    block(Screen::default(), &heading(outcome), &facts::of(outcome, seed, depth))
+    describe_on(Screen::default(), outcome, seed, depth)
+}
+
+pub(super) fn describe_on(screen: Screen, outcome: &Outcome, seed: u64, depth: Depth) -> String {
+    block(screen, &heading(outcome), &facts::of(outcome, seed, depth))
 }
 
 fn block(screen: Screen, heading: &str, facts: &[Fact]) -> String {
@@ -74,6 +78,8 @@ pub struct Layout {
     pub focus: Focus,
     /// Whether the run saves the datagrams and logs that the report leaves out.
     pub saves_evidence: bool,
+    /// Whether the report follows the progress in the same stream, and so need not repeat it.
+    pub follows_progress: bool,
 }
 
 impl Layout {
@@ -83,8 +89,7 @@ impl Layout {
         let Self { screen, .. } = self;
         let problems = Vec::from_iter(in_order(results).into_iter().filter(|it| it.is_problem()));
         let is_green = results.exit_status() == 0;
-        let mut sections = Vec::from_iter(headlines(results).iter().map(|it| screen.fill("", it)));
-        sections.extend(self.problems(&problems, seed));
+        let mut sections = self.problems(results, &problems, seed);
         let mut notes = remarks(results);
         match results.mode {
             // The matrix is the verdict of `interop`, and has the reasons for skipped scenarios.
@@ -99,7 +104,7 @@ impl Layout {
         // Scripts read this line, so it is never wrapped.
         let totals = style.force_styling(screen.has_colors).apply_to(totals(results, seed));
         let verdicts = verdicts(results, screen);
-        match self.where_to_start(&problems, seed) {
+        match self.where_to_start(results, &problems, seed) {
             Some(start) => sections.extend([verdicts, start, format!("{totals}\n")]),
             None => sections.push(format!("{verdicts}{totals}\n")),
         }
@@ -108,7 +113,7 @@ impl Layout {
     }
 
     /// Describes the first problems, one in each section, and counts the rest.
-    fn problems(self, problems: &[&Outcome], seed: u64) -> Vec<String> {
+    fn problems(self, results: &Results, problems: &[&Outcome], seed: u64) -> Vec<String> {
         let is_described =
             |it: &Outcome| it.status() != OutcomeStatus::Known || self.focus == Focus::NamedCases;
         let (mut sections, mut rest) = (Vec::new(), String::new());
@@ -122,7 +127,10 @@ impl Layout {
             }
             let subject = outcome.cluster.is_none().then_some(&outcome.implementation);
             let depth = if introduced.insert(subject) { Depth::Normal } else { Depth::Brief };
-            sections.push(block(self.screen, &heading(outcome), &facts::of(outcome, seed, depth)));
+            let description = |depth| describe_on(self.screen, outcome, seed, depth);
+            let is_above =
+                self.follows_progress && results.announced.contains(&description(Depth::Normal));
+            sections.push(if is_above { String::new() } else { description(depth) });
         }
         rest += &self.screen.fill("", &others(problems.get(MAX_SHOWN..).unwrap_or_default()));
         if sections.len() > 1 && !self.saves_evidence {
@@ -145,18 +153,27 @@ impl Layout {
 
     /// Repeats the first problem that fails the run, because its description may have scrolled away.
     /// For each other implementation or cluster, names only its first such problem.
-    fn where_to_start(self, problems: &[&Outcome], seed: u64) -> Option<String> {
+    fn where_to_start(self, results: &Results, problems: &[&Outcome], seed: u64) -> Option<String> {
         let is_harmless =
             |it: &Outcome| matches!(it.status(), OutcomeStatus::Warning | OutcomeStatus::Known);
         let mut seen = BTreeSet::new();
         let mut firsts =
             problems.iter().filter(|it| !is_harmless(it) && seen.insert(&it.implementation));
+        let causes = common_causes(results);
         let heading = |it: &Outcome| {
+            if let Some(cause) = causes.iter().find(|cause| cause.explains(it)) {
+                return cause.to_string();
+            }
             let case = it.cluster.as_ref().map_or(it.case.as_str(), |cluster| cluster.scenario);
             format!("{}: start with {case}", it.implementation)
         };
         let first = firsts.next()?;
         let others: String = firsts.map(|it| self.screen.fill("", &heading(it))).collect();
+        // Only a few lines follow the description of a sole problem among named cases.
+        if problems.len() == 1 && self.focus == Focus::NamedCases {
+            return None;
+        }
+        let next = self.screen.fill("", &second_causes(results).join("\n"));
         let wanted =
             ["rule", "problem", "missing", "error", "at fault", "expected", "actual", "replay"];
         let mut facts = facts::of(first, seed, Depth::Normal);
@@ -165,7 +182,7 @@ impl Layout {
         for (_, text) in facts.iter_mut().filter(|(it, _)| !["rule", "replay"].contains(it)) {
             *text = clip(text, 1, 170);
         }
-        Some(others + &block(self.screen, &heading(first), &facts))
+        Some(others + &block(self.screen, &heading(first), &facts) + &next)
     }
 }
 

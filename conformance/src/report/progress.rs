@@ -8,9 +8,10 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use super::Screen;
-use super::console::heading;
+use super::console::{describe_on, heading};
+use super::facts::Depth;
 use crate::lock;
-use crate::run::{NotRun, Outcome, Progress};
+use crate::run::{NotRun, Outcome, OutcomeStatus, Progress};
 use crate::text::{counted, shorten};
 
 /// Pause between two status lines in a log file. A terminal shows the status all the time.
@@ -24,6 +25,10 @@ pub struct Ticker {
     terminal: console::Term,
     began: Instant,
     running: Mutex<RunningGroups>,
+    /// The random seed for replay commands. Without it, failures are only named.
+    seed: Option<u64>,
+    /// The description of each implementation's first failure.
+    announced: Mutex<BTreeMap<String, String>>,
 }
 
 /// One group of cases for each implementation.
@@ -42,6 +47,8 @@ impl Default for Ticker {
         Self {
             terminal: console::Term::stderr(),
             began: Instant::now(),
+            seed: None,
+            announced: Mutex::default(),
             running: Mutex::new(RunningGroups { groups: BTreeMap::new(), printed: Instant::now() }),
         }
     }
@@ -49,12 +56,42 @@ impl Default for Ticker {
 
 // Write errors are ignored, because a run continues even if nobody reads its progress.
 impl Ticker {
-    /// Replaces the status line with a text that stays.
+    /// Creates a ticker that describes the first failure of each implementation at once.
+    pub(crate) fn describing(seed: u64) -> Self {
+        Self { seed: Some(seed), ..Self::default() }
+    }
+
+    /// Returns the descriptions that were printed.
+    pub(crate) fn announced(&self) -> Vec<String> {
+        lock(&self.announced).values().cloned().collect()
+    }
+
+    /// Returns the lines to print about an outcome.
+    fn announce(&self, outcome: &Outcome) -> String {
+        if !outcome.is_problem() {
+            return String::new();
+        }
+        let mut announced = lock(&self.announced);
+        let is_first = outcome.status() == OutcomeStatus::Fail
+            && !announced.contains_key(&outcome.implementation);
+        let Some(seed) = self.seed.filter(|_| is_first) else {
+            return Screen::stderr().fill("  ", &heading(outcome));
+        };
+        let description = describe_on(Screen::stderr(), outcome, seed, Depth::Normal);
+        announced.insert(outcome.implementation.clone(), description.clone());
+        format!("\n{description}\n")
+    }
+
     fn print(&self, text: &str) {
+        self.print_lines(&Screen::stderr().fill("", text));
+    }
+
+    /// Replaces the status line with lines that stay.
+    fn print_lines(&self, lines: &str) {
         if self.terminal.is_term() {
             let _ = self.terminal.clear_line();
         }
-        let _ = self.terminal.write_str(&Screen::stderr().fill("", text));
+        let _ = self.terminal.write_str(lines);
     }
 }
 
@@ -79,8 +116,7 @@ impl Progress for Ticker {
         if let Some(group) = running.groups.get_mut(&outcome.implementation) {
             group.done += 1;
         }
-        let problem = outcome.is_problem().then(|| format!("  {}", heading(outcome)));
-        self.print(&problem.unwrap_or_default());
+        self.print_lines(&self.announce(outcome));
         let Some(status) = running.status(self.began.elapsed()) else {
             return;
         };

@@ -28,6 +28,25 @@ impl Screen {
         Self::of(&Term::stderr(), console::colors_enabled_stderr())
     }
 
+    /// Returns whether standard output and standard error reach the same terminal, pipe or file.
+    #[cfg(unix)]
+    pub(crate) fn is_shared() -> bool {
+        use std::os::fd::{AsFd, BorrowedFd};
+        use std::os::unix::fs::MetadataExt;
+        let identity = |stream: BorrowedFd<'_>| {
+            let file = std::fs::File::from(stream.try_clone_to_owned().ok()?).metadata().ok()?;
+            Some((file.dev(), file.ino()))
+        };
+        let output = identity(std::io::stdout().as_fd());
+        output.is_some() && output == identity(std::io::stderr().as_fd())
+    }
+
+    /// Returns whether standard output and standard error both reach the console.
+    #[cfg(not(unix))]
+    pub(crate) fn is_shared() -> bool {
+        Term::stdout().is_term() && Term::stderr().is_term()
+    }
+
     fn of(stream: &Term, has_colors: bool) -> Self {
         Self { width: stream.size_checked().map(|(_, columns)| columns.into()), has_colors }
     }

@@ -148,6 +148,8 @@ pub struct Results {
     pub outdated: Vec<String>,
     /// Warnings about the user's commands and files. They do not change the exit status either.
     pub input_warnings: Vec<String>,
+    /// The descriptions of failures that were printed to standard error during the run.
+    pub announced: Vec<String>,
     /// One timing for each implementation.
     pub timings: Vec<RunTiming>,
     /// The wall-clock time of the run.

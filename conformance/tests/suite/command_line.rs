@@ -604,3 +604,15 @@ fn a_python_node_that_answers_an_invalid_datagram_violates_the_rule_of_that_data
     assert!(text.contains("rule      MGP1-JSN-004 "), "{text}");
     assert!(text.contains("json.duplicate: {"), "{text}");
 }
+
+#[test]
+fn the_first_failure_of_a_python_node_is_described_in_the_progress_and_once_in_each_stream() {
+    let job = Job::new();
+    let descriptions = |text: &[u8]| String::from_utf8_lossy(text).matches("\n  rule  ").count();
+    let mut command = job.ping(&SCRIPTED);
+    let apart = command.env("MODE", "talkative").output().unwrap();
+    assert_eq!([descriptions(&apart.stderr), descriptions(&apart.stdout)], [1, 1]);
+    let log = std::fs::File::create(job.0.path().join("log")).unwrap();
+    expect(command.stdout(log.try_clone().unwrap()).stderr(log), 1);
+    assert_eq!(descriptions(job.read("log").as_bytes()), 1);
+}

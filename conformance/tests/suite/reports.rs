@@ -257,7 +257,7 @@ fn a_red_run_ends_with_the_rule_to_start_from_and_its_replay_command() {
     assert!(end[0].starts_with("4 passed, 3 failed, "), "{text}");
     assert!(end[2].ends_with(" run --case MGP1-STO-006/hostile --seed 1 --impl broken"), "{text}");
     assert!(end[6].starts_with("  rule      MGP1-STO-006 A node MUST keep"), "{text}");
-    assert_eq!(end[7], "broken: start with MGP1-STO-006/hostile");
+    assert!(end[7].starts_with("broken: start with MGP1-STO-006/hostile: "), "{text}");
 }
 
 #[test]
@@ -354,7 +354,7 @@ fn a_common_cause_counts_only_the_failures_that_violate_its_requirement() {
 #[test]
 fn the_console_names_and_shows_the_most_common_cause_even_if_its_cases_come_last() {
     let text = console::render(&failures_with_two_causes(), 1, false);
-    assert!(text.starts_with("broken: start with MGP1-STO-006/first: it violates MGP1-STO-006\n"));
+    assert!(text.contains("broken: start with MGP1-STO-006/first: it violates MGP1-STO-006\n"));
     let most = "then read MGP1-DIS-003/0: it violates MGP1-LIV-002, which 24 of 36 failures share";
     assert!(text.contains(most), "{text}");
     let second = text.lines().filter(|line| line.starts_with("FAIL ")).nth(1);
