@@ -29,6 +29,7 @@ const SHORTENED: [(&str, &[ShortOption]); 6] = [
             TARGET,
             ("cases", "Select test cases, as in 'MGP1-FRM-*'"),
             ("skipped", "Leave out test cases"),
+            ("failed", "Rerun the test cases that failed"),
             ("max_failures", "Stop after N failures"),
             HTML,
             JSON,

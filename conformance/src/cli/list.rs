@@ -18,7 +18,7 @@ pub(super) struct ListOptions {
 
 pub(super) fn main(list: &ListOptions) -> Result<u8, String> {
     if list.requirements {
-        let suite = cases::all(list.cases.seed);
+        let suite = cases::all(list.cases.seed());
         for requirement in requirements::all() {
             let (id, keyword) = (&requirement.id, requirement.keyword.name());
             let cases = count(&suite, id);

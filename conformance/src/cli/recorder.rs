@@ -66,20 +66,19 @@ impl Recorder {
             Results { mode, seed, outcomes, not_run, took, announced, ..Results::default() };
         Some(results).filter(|results| !results.outcomes.is_empty())
     }
+}
 
-    /// Prints the report of an interrupted `run` if it has found a problem. It writes no file,
-    /// because a script could take a report or a list of known failures for complete.
-    pub(super) fn print_failures(&self, seed: u64) {
-        let results = self.interrupted(Mode::Run, seed);
-        if let Some(results) = results.filter(|it| it.outcomes.iter().any(Outcome::is_problem)) {
-            let layout = Layout {
-                screen: Screen::stderr(),
-                focus: Focus::WholeRun,
-                saves_evidence: true,
-                follows_progress: true,
-            };
-            // Standard output may be meant for a report that a program reads.
-            eprintln!("\n{}", layout.render(&results, seed).trim_end());
-        }
+/// Prints the report of an interrupted `run` if it has found a problem. It writes no file, because a
+/// script could take a report or a list of known failures for complete.
+pub(super) fn print_interrupted(results: &Results) {
+    if results.outcomes.iter().any(Outcome::is_problem) {
+        let layout = Layout {
+            screen: Screen::stderr(),
+            focus: Focus::WholeRun,
+            saves_evidence: true,
+            follows_progress: true,
+        };
+        // Standard output may be meant for a report that a program reads.
+        eprintln!("\n{}", layout.render(results, results.seed).trim_end());
     }
 }

@@ -1,17 +1,19 @@
 //! `run`: selects test cases and implementations, runs them, and reports the verdicts.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::about_this_run;
 use super::implementations::ImplementationOptions;
+use super::last_failures::{self, LastFailures};
 use super::output::Output;
-use super::recorder::Recorder;
+use super::recorder::{Recorder, print_interrupted};
 use crate::cases::glob::matches;
 use crate::cases::{self, Case, Level, Needs, OVER_UDP};
 use crate::implementation::Implementation;
 use crate::implementation::command::process_group::unless_interrupted;
 use crate::report::console::Focus;
-use crate::run::{self, Coverage, NotRun, OutcomeStatus, Part, Results, stale_failures};
+use crate::run::{self, Coverage, Mode, NotRun, OutcomeStatus, Part, Results, stale_failures};
 use crate::spec::requirements;
 
 /// Selects test cases and implementations.
@@ -19,6 +21,10 @@ use crate::spec::requirements;
 pub(super) struct Selection {
     #[command(flatten)]
     pub(super) cases: CaseOptions,
+    /// Run only the test cases that failed when they last ran on this implementation, with the same
+    /// random seed. If no failure is recorded, run all selected cases
+    #[arg(long)]
+    failed: bool,
     #[command(flatten)]
     implementations: ImplementationOptions,
     /// Run only the test cases over UDP, with encryption enabled on every node (profile sealed)
@@ -34,17 +40,40 @@ pub(super) struct CaseOptions {
     /// Leave out test cases by id or pattern (repeatable)
     #[arg(long = "skip", value_name = "PATTERN")]
     skipped: Vec<String>,
-    /// Set the random seed of the test cases; each failure shows its seed
-    #[arg(long, default_value_t = cases::seed::DEFAULT)]
-    pub(super) seed: u64,
+    /// Set the random seed of the test cases; each failure shows its seed [default: 1]
+    #[arg(long)]
+    seed: Option<u64>,
+    /// The ids to which `--failed` narrows the selection, if any.
+    #[arg(skip)]
+    failures: BTreeSet<String>,
 }
 
 impl CaseOptions {
+    pub(super) fn seed(&self) -> u64 {
+        self.seed.unwrap_or(cases::seed::DEFAULT)
+    }
+
+    fn narrow_to_failures(&mut self, implementations: &[Implementation]) {
+        for last in implementations.iter().filter_map(LastFailures::read) {
+            self.seed.get_or_insert(last.seed);
+            self.failures.extend(last.cases);
+        }
+        if self.failures.is_empty() {
+            eprintln!("--failed: no failure is recorded, so all selected test cases run");
+        }
+    }
+
+    fn focus(&self) -> Focus {
+        let is_whole = self.cases.is_empty() && self.failures.is_empty();
+        if is_whole { Focus::WholeRun } else { Focus::NamedCases }
+    }
+
     /// Returns all test cases, after checking that every pattern matches at least one.
     pub(super) fn suite(&self) -> Result<Vec<Case>, String> {
-        let mut suite = cases::all(self.seed);
+        let mut suite = cases::all(self.seed());
         // Other cases send the same vectors, so a single vector joins the suite only by its full id.
-        let named = Vec::from_iter(self.cases.iter().filter(|id| id.ends_with(OVER_UDP)));
+        let named = self.cases.iter().chain(&self.failures);
+        let named = Vec::from_iter(named.filter(|id| id.ends_with(OVER_UDP)));
         if !named.is_empty() {
             suite.extend(cases::single_vectors().into_iter().filter(|it| named.contains(&&it.id)));
         }
@@ -74,7 +103,9 @@ impl CaseOptions {
 
     pub(super) fn selects(&self, id: &str) -> bool {
         let is_named = self.cases.iter().any(|pattern| matches(pattern, id));
-        (self.cases.is_empty() || is_named) && !self.skips(id)
+        (self.cases.is_empty() || is_named)
+            && (self.failures.is_empty() || self.failures.contains(id))
+            && !self.skips(id)
     }
 
     fn skips(&self, id: &str) -> bool {
@@ -87,34 +118,43 @@ pub(super) fn main(mut selection: Selection, output: &Output) -> Result<u8, Stri
         selection.implementations.expect_failures();
     }
     let (implementations, _) = selection.implementations.select()?;
+    if selection.failed {
+        selection.cases.narrow_to_failures(&selection.implementations()?.0);
+    }
     selection.cases.adapt_to(&implementations);
     let suite = selection.cases.suite()?;
     output.check(&implementations)?;
-    let about = about_this_run(selection.cases.seed);
-    let focus = if selection.cases.cases.is_empty() { Focus::WholeRun } else { Focus::NamedCases };
-    Ok(output.report(
-        selection.run(&suite, output.strict)?,
-        focus,
-        &about,
-        &suite,
-        &implementations,
-    ))
+    let about = about_this_run(selection.cases.seed());
+    let results = selection.run(&suite, output.strict)?;
+    Ok(output.report(results, selection.cases.focus(), &about, &suite, &implementations))
 }
 
 impl Selection {
-    /// Runs the selected test cases of `suite`, and computes the verdicts.
-    pub(super) fn run(&self, suite: &[Case], is_strict: bool) -> Result<Results, String> {
+    /// Returns the implementations to test, and the reference nodes that are missing here.
+    fn implementations(&self) -> Result<(Vec<Implementation>, Vec<NotRun>), String> {
         let (mut implementations, missing) = self.implementations.select()?;
         for implementation in implementations.iter_mut().filter(|_| self.sealed) {
             implementation.is_sealed = true;
             implementation.arguments.insert_str(0, "--sealed ");
         }
+        Ok((implementations, missing))
+    }
+
+    /// Runs the selected test cases of `suite`, and computes the verdicts.
+    pub(super) fn run(&self, suite: &[Case], is_strict: bool) -> Result<Results, String> {
+        let (mut implementations, missing) = self.implementations()?;
         implementations.iter_mut().for_each(|implementation| implementation.is_strict = is_strict);
         let jobs = self.implementations.jobs();
-        let recorder = Arc::new(Recorder::describing(self.cases.seed));
+        let recorder = Arc::new(Recorder::describing(self.cases.seed()));
         let print_failures = {
-            let (recorder, seed) = (Arc::clone(&recorder), self.cases.seed);
-            move || recorder.print_failures(seed)
+            let (recorder, seed) = (Arc::clone(&recorder), self.cases.seed());
+            let implementations = implementations.clone();
+            move || {
+                if let Some(mut results) = recorder.interrupted(Mode::Run, seed) {
+                    last_failures::record(&implementations, &mut results);
+                    print_interrupted(&results);
+                }
+            }
         };
         let mut results = unless_interrupted(print_failures, || {
             run::run(&implementations, &self.plan(suite), jobs, &*recorder)
@@ -125,9 +165,10 @@ impl Selection {
             .retain(|it| it.status() == OutcomeStatus::Fail || self.cases.selects(&it.case));
         results.announced = recorder.announced();
         results.not_run.extend(missing);
-        results.seed = self.cases.seed;
-        let CaseOptions { cases, skipped, .. } = &self.cases;
-        results.is_selection = !cases.is_empty() || !skipped.is_empty() || self.sealed;
+        results.seed = self.cases.seed();
+        results.is_selection = self.cases.focus() == Focus::NamedCases
+            || !self.cases.skipped.is_empty()
+            || self.sealed;
         for implementation in implementations.iter().filter(|it| !it.known_failures.is_empty()) {
             let (known, name) = (&implementation.known_failures, &implementation.name);
             results.stale.extend(stale_failures(
@@ -142,6 +183,7 @@ impl Selection {
         let selected = Vec::from_iter(suite.iter().filter(|case| self.selects(case)));
         let coverage = implementations.iter().map(|it| Coverage::of(it, &selected, &results));
         results.coverage = coverage.collect();
+        last_failures::record(&implementations, &mut results);
         Ok(results)
     }
 

@@ -103,10 +103,12 @@ impl Layout {
         let style = if is_green { Style::new().green() } else { Style::new().red() };
         // Scripts read this line, so it is never wrapped.
         let totals = style.force_styling(screen.has_colors).apply_to(totals(results, seed));
+        let offer = |it| printable(&format!("To rerun what failed: {} {it}\n", facts::program()));
+        let reruns = String::from_iter(results.reruns.iter().filter(|_| !is_green).map(offer));
         let verdicts = verdicts(results, screen);
         match self.where_to_start(results, &problems, seed) {
-            Some(start) => sections.extend([verdicts, start, format!("{totals}\n")]),
-            None => sections.push(format!("{verdicts}{totals}\n")),
+            Some(start) => sections.extend([verdicts, start, format!("{reruns}{totals}\n")]),
+            None => sections.push(format!("{verdicts}{reruns}{totals}\n")),
         }
         sections.retain(|section| !section.is_empty());
         sections.join("\n")

@@ -251,9 +251,9 @@ fn explain_absence(case: &Case, is_selected: bool, claim: &Claim, results: &Resu
     });
     match not_run {
         Some(not_run) if !not_run.asked => Completion::Undecided(not_run.summary.clone()),
-        _ if !is_selected => Completion::Undecided(
-            "a run without --case, --skip or --sealed would cover the rest".to_owned(),
-        ),
+        _ if !is_selected => {
+            Completion::Undecided("a run of all test cases would cover the rest".to_owned())
+        }
         Some(_) => Completion::NotOffered(part),
         None => Completion::Undecided("the run stopped early (--max-failures)".to_owned()),
     }

@@ -150,6 +150,8 @@ pub struct Results {
     pub input_warnings: Vec<String>,
     /// The descriptions of failures that were printed to standard error during the run.
     pub announced: Vec<String>,
+    /// For each implementation with recorded failures, the arguments of the suite that rerun them.
+    pub reruns: Vec<String>,
     /// One timing for each implementation.
     pub timings: Vec<RunTiming>,
     /// The wall-clock time of the run.

@@ -74,6 +74,7 @@ impl Job {
     fn suite(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(SUITE);
         command.args(arguments).current_dir(self.0.path());
+        command.env("XDG_CACHE_HOME", self.0.path().join("cache"));
         command.env_remove("NO_COLOR").env_remove("CLICOLOR_FORCE");
         command
     }
@@ -615,4 +616,26 @@ fn the_first_failure_of_a_python_node_is_described_in_the_progress_and_once_in_e
     let log = std::fs::File::create(job.0.path().join("log")).unwrap();
     expect(command.stdout(log.try_clone().unwrap()).stderr(log), 1);
     assert_eq!(descriptions(job.read("log").as_bytes()), 1);
+}
+
+#[test]
+fn the_vector_that_a_python_node_failed_is_rerun_with_its_seed_until_it_passes() {
+    let job = Job::with_careless_node();
+    let vectors = ["--case", "MGP1-JSN-004/top-level", "--case", "MGP1-FRM-011/then-nul"];
+    let first = expect(job.careless(&vectors).args(["--seed", "7"]), 1);
+    assert!(first.contains("1 passed, 1 failed") && first.contains(" run --failed "), "{first}");
+    std::fs::remove_file(job.0.path().join("buggy")).unwrap();
+    let rerun = expect(&mut job.careless(&["--failed"]), 0);
+    for part in ["\n1 passed, 0 failed", "seed 7", "core          partial"] {
+        assert!(rerun.contains(part), "{part}: {rerun}");
+    }
+    let last = expect(job.careless(&vectors).arg("--failed"), 0);
+    assert!(last.contains("no failure is recorded") && last.contains("\n2 passed"), "{last}");
+}
+
+#[test]
+fn an_unwritable_cache_only_removes_the_offer_to_rerun_a_python_node() {
+    let job = Job::new();
+    job.script("cache", "");
+    assert!(!expect(job.ping(&SCRIPTED).env("MODE", "talkative"), 1).contains("--failed"));
 }
