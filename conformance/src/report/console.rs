@@ -87,7 +87,7 @@ impl Layout {
     /// status is 0.
     pub fn render(self, results: &Results, seed: u64) -> String {
         let Self { screen, .. } = self;
-        let problems = Vec::from_iter(in_order(results).into_iter().filter(|it| it.is_problem()));
+        let problems = problems_of(results);
         let is_green = results.exit_status() == 0;
         let mut sections = self.problems(results, &problems, seed);
         let mut notes = remarks(results);
@@ -100,18 +100,30 @@ impl Layout {
             }
         }
         sections.push(screen.fill("", &notes));
-        let style = if is_green { Style::new().green() } else { Style::new().red() };
-        // Scripts read this line, so it is never wrapped.
-        let totals = style.force_styling(screen.has_colors).apply_to(totals(results, seed));
+        let totals = self.last_line(results, seed);
         let offer = |it| printable(&format!("To rerun what failed: {} {it}\n", facts::program()));
         let reruns = String::from_iter(results.reruns.iter().filter(|_| !is_green).map(offer));
         let verdicts = verdicts(results, screen);
         match self.where_to_start(results, &problems, seed) {
-            Some(start) => sections.extend([verdicts, start, format!("{reruns}{totals}\n")]),
-            None => sections.push(format!("{verdicts}{reruns}{totals}\n")),
+            Some(start) => sections.extend([verdicts, start, format!("{reruns}{totals}")]),
+            None => sections.push(format!("{verdicts}{reruns}{totals}")),
         }
         sections.retain(|section| !section.is_empty());
         sections.join("\n")
+    }
+
+    /// Renders the problems and the notes, without verdicts and totals.
+    pub(crate) fn render_problems(self, results: &Results) -> String {
+        let mut sections = self.problems(results, &problems_of(results), results.seed);
+        sections.push(self.screen.fill("", &(remarks(results) + &skipped(results))));
+        sections.into_iter().filter(|it| !it.is_empty()).map(|it| it + "\n").collect()
+    }
+
+    /// Renders the totals. Scripts read this line, so it is never wrapped.
+    pub(crate) fn last_line(self, results: &Results, seed: u64) -> String {
+        let style =
+            if results.exit_status() == 0 { Style::new().green() } else { Style::new().red() };
+        format!("{}\n", style.force_styling(self.screen.has_colors).apply_to(totals(results, seed)))
     }
 
     /// Describes the first problems, one in each section, and counts the rest.
@@ -186,6 +198,10 @@ impl Layout {
         }
         Some(others + &block(self.screen, &heading(first), &facts) + &next)
     }
+}
+
+fn problems_of(results: &Results) -> Vec<&Outcome> {
+    in_order(results).into_iter().filter(|it| it.is_problem()).collect()
 }
 
 /// Returns the [`remarks`], what the generated sequences exercised, and the skipped test cases.

@@ -639,3 +639,21 @@ fn an_unwritable_cache_only_removes_the_offer_to_rerun_a_python_node() {
     job.script("cache", "");
     assert!(!expect(job.ping(&SCRIPTED).env("MODE", "talkative"), 1).contains("--failed"));
 }
+
+#[test]
+fn a_replay_of_python_nodes_ends_with_what_still_fails_and_the_totals_of_all_bundles() {
+    let job = Job::new();
+    let broken = format!("env MODE=talkative {}", SCRIPTED[1]);
+    let mut run = job.ping(&["--bundle", "b", "--wire", &broken]);
+    expect(run.args(SCRIPTED).env("MODE", "talkative"), 1);
+    // The scripted node cannot pass the other basic cases, which the bundles would run too.
+    for (name, wire) in [("env", &*broken), ("python3", SCRIPTED[1])] {
+        let file = format!("b/{name}/MGP1-LIV-001.plain-ping/bundle.json");
+        let mut bundle: Value = serde_json::from_str(&job.read(&file)).unwrap();
+        bundle["arguments"] = job.ping(&["--wire", wire]).get_args().map(OsStr::to_str).collect();
+        job.script(&file, &bundle.to_string());
+    }
+    let text = expect(job.suite(&["replay", "b"]).env("MODE", "answer"), 1);
+    let end = "the same verdict as in the bundle: fail of MGP1-DIS-002\n1 passed, 1 failed, ";
+    assert!(text.contains(end) && text.matches(" passed, ").count() == 1, "{text}");
+}
