@@ -31,9 +31,9 @@ pub(super) struct Sequences {
     /// Stop after this long on each implementation, for example 5m
     #[arg(long, default_value = "1m", value_parser = |text: &str| Micros::try_from(text.to_owned()))]
     time: Micros,
-    /// Stop after this many sequences on each implementation
-    #[arg(long, value_name = "N", default_value_t = u64::MAX, hide_default_value = true)]
-    count: u64,
+    /// Stop after this many sequences on each implementation, unless --time expires first
+    #[arg(long, value_name = "N")]
+    count: Option<u64>,
     /// Generate the sequences from this random seed [default: the current time]
     #[arg(long)]
     seed: Option<u64>,

@@ -52,7 +52,9 @@ impl<'a> Search<'a> {
         let limit = Duration::from_micros(options.time.0);
         let (mut spent, mut next_progress) = (Duration::ZERO, MIN_PROGRESS_INTERVAL);
         let (mut number, mut consecutive_errors) = (0, 0);
-        while number < options.count && spent < limit && consecutive_errors < MAX_CONSECUTIVE_ERRORS
+        while options.count.is_none_or(|count| number < count)
+            && spent < limit
+            && consecutive_errors < MAX_CONSECUTIVE_ERRORS
         {
             let sequence = generate(Seed(seed).number(&format!("sequence {number}")));
             let began = Instant::now();
@@ -88,6 +90,11 @@ impl<'a> Search<'a> {
             return Err("no sequence ran; raise --time or --count".to_owned());
         }
         self.print_summary(seed, options.checks);
+        if let Some(count) = options.count.filter(|count| number < *count && spent >= limit) {
+            print(&format!(
+                "  only {number} of {count} sequences ran; raise --time for the rest\n"
+            ));
+        }
         if consecutive_errors == MAX_CONSECUTIVE_ERRORS {
             print(&format!("  the search gave up after {consecutive_errors} errors in a row\n"));
         }
