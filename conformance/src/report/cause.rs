@@ -6,7 +6,7 @@ use std::fmt;
 use serde::Serialize;
 
 use crate::cases::Level;
-use crate::run::{Outcome, OutcomeStatus, Results};
+use crate::run::{History, Outcome, OutcomeStatus, Results};
 use crate::verdict::Verdict;
 
 /// The number of failures from which a report names a common cause.
@@ -134,7 +134,10 @@ pub fn in_order(results: &Results) -> Vec<&Outcome> {
 
 fn by_distance(results: &Results) -> Vec<&Outcome> {
     let mut outcomes: Vec<&Outcome> = results.outcomes.iter().collect();
-    outcomes.sort_by_key(|outcome| (outcome.status(), distance(outcome)));
+    // A case that only shared the crashed node has a note, and its datagrams explain nothing.
+    let is_bystander =
+        |it: &Outcome| it.has_crashed && (it.note.is_some() || it.history != History::None);
+    outcomes.sort_by_key(|it| (it.status(), distance(it), is_bystander(it)));
     outcomes
 }
 

@@ -8,6 +8,7 @@ use std::fmt::Write as _;
 use console::Style;
 
 use super::cause::second_causes;
+use super::crash::{self, Crash};
 use super::facts::{self, Depth, Fact, clip};
 use super::standing::{Standing, further_not_run};
 use super::{Screen, common_causes, in_order, matrix, printable, shorten};
@@ -22,7 +23,7 @@ pub use super::progress::Ticker;
 /// cause, which is among the first.
 pub(super) const MAX_SHOWN: usize = 10;
 
-/// The number of skipped test cases that a note names.
+/// The number of test cases that a note names.
 const MAX_NAMED: usize = 2;
 
 /// Describes an outcome in full. Returns `None` if the test case passed or was skipped.
@@ -89,7 +90,13 @@ impl Layout {
         let Self { screen, .. } = self;
         let problems = problems_of(results);
         let is_green = results.exit_status() == 0;
-        let mut sections = self.problems(results, &problems, seed);
+        // Only a few lines follow the description of a sole problem among named cases.
+        let is_short = self.focus == Focus::NamedCases && problems.len() == 1;
+        // The node's own error belongs on the last screen, so a crash is described there.
+        let mut listed = problems.clone();
+        let crash = listed.iter().position(|it| !is_short && Crash::of(it).is_some());
+        let crash = crash.map(|index| listed.remove(index));
+        let mut sections = self.problems(results, &listed, seed);
         let mut notes = remarks(results);
         match results.mode {
             // The matrix is the verdict of `interop`, and has the reasons for skipped scenarios.
@@ -104,8 +111,15 @@ impl Layout {
         let offer = |it| printable(&format!("To rerun what failed: {} {it}\n", facts::program()));
         let reruns = String::from_iter(results.reruns.iter().filter(|_| !is_green).map(offer));
         let verdicts = verdicts(results, screen);
-        match self.where_to_start(results, &problems, seed) {
-            Some(start) => sections.extend([verdicts, start, format!("{reruns}{totals}")]),
+        let crash = crash
+            .map(|it| describe_on(screen, it, seed, Depth::Normal) + &self.same_crash(it, results));
+        match self.where_to_start(results, &problems, seed).filter(|_| !is_short) {
+            Some(start) => sections.extend([
+                verdicts,
+                start,
+                crash.unwrap_or_default(),
+                format!("{reruns}{totals}"),
+            ]),
             None => sections.push(format!("{verdicts}{reruns}{totals}")),
         }
         sections.retain(|section| !section.is_empty());
@@ -140,11 +154,13 @@ impl Layout {
                 continue;
             }
             let subject = outcome.cluster.is_none().then_some(&outcome.implementation);
-            let depth = if introduced.insert(subject) { Depth::Normal } else { Depth::Brief };
+            let is_full = introduced.insert(subject) || Crash::of(outcome).is_some();
+            let depth = if is_full { Depth::Normal } else { Depth::Brief };
             let description = |depth| describe_on(self.screen, outcome, seed, depth);
             let is_above =
                 self.follows_progress && results.announced.contains(&description(Depth::Normal));
-            sections.push(if is_above { String::new() } else { description(depth) });
+            let description = if is_above { String::new() } else { description(depth) };
+            sections.push(description + &self.same_crash(outcome, results));
         }
         rest += &self.screen.fill("", &others(problems.get(MAX_SHOWN..).unwrap_or_default()));
         if sections.len() > 1 && !self.saves_evidence {
@@ -152,6 +168,17 @@ impl Layout {
         }
         sections.push(rest);
         sections
+    }
+
+    /// Counts the other test cases that ended with the crash of this outcome, if there are any.
+    fn same_crash(self, outcome: &Outcome, results: &Results) -> String {
+        let others = crash::other_cases(outcome, &results.outcomes);
+        if others.is_empty() {
+            return String::new();
+        }
+        let names = name_some(others.into_iter().map(str::to_owned));
+        self.screen
+            .fill("", &format!("{} crashed in the same way in {names}.", outcome.implementation))
     }
 
     /// Says what each adapter calls itself, and in which requirement groups the problems are.
@@ -183,11 +210,10 @@ impl Layout {
         };
         let first = firsts.next()?;
         let others: String = firsts.map(|it| self.screen.fill("", &heading(it))).collect();
-        // Only a few lines follow the description of a sole problem among named cases.
-        if problems.len() == 1 && self.focus == Focus::NamedCases {
-            return None;
-        }
         let next = self.screen.fill("", &second_causes(results).join("\n"));
+        if Crash::of(first).is_some() {
+            return Some(others + &self.screen.fill("", &heading(first)) + &next);
+        }
         let wanted =
             ["rule", "problem", "missing", "error", "at fault", "expected", "actual", "replay"];
         let mut facts = facts::of(first, seed, Depth::Normal);
@@ -200,8 +226,11 @@ impl Layout {
     }
 }
 
+/// Returns the problems in the order of the report, with one outcome for each crash.
 fn problems_of(results: &Results) -> Vec<&Outcome> {
-    in_order(results).into_iter().filter(|it| it.is_problem()).collect()
+    let mut crashes = BTreeSet::new();
+    let problems = in_order(results).into_iter().filter(|it| it.is_problem());
+    problems.filter(|it| Crash::of(it).is_none_or(|crash| crashes.insert(crash))).collect()
 }
 
 /// Returns the [`remarks`], what the generated sequences exercised, and the skipped test cases.
@@ -356,17 +385,23 @@ fn skipped(results: &Results) -> String {
     for (stem, (last_words, outcomes)) in groups {
         let name =
             |it: &&Outcome| if results.claims.len() > 1 { it.title() } else { it.case.clone() };
-        let mut names = Vec::from_iter(outcomes.iter().take(MAX_NAMED).map(name));
-        if let more @ 1.. = outcomes.len() - names.len() {
-            names.push(format!("{more} more"));
-        }
-        let (why, names) = (list(&Vec::from_iter(last_words), "or"), list(&names, "and"));
+        let why = list(&Vec::from_iter(last_words), "or");
+        let names = name_some(outcomes.iter().map(name));
         let _ = writeln!(text, "{} skipped: {stem}{why} ({names})", outcomes.len());
         if let Some((_, details)) = outcomes[0].summary().split_once('\n') {
             let _ = writeln!(text, "{}", clip(details, 12, 600));
         }
     }
     text
+}
+
+/// Names the first test cases, and counts the rest.
+fn name_some(mut cases: impl Iterator<Item = String>) -> String {
+    let mut names = Vec::from_iter(cases.by_ref().take(MAX_NAMED));
+    if let more @ 1.. = cases.count() {
+        names.push(format!("{more} more"));
+    }
+    list(&names, "and")
 }
 
 /// Joins items as in `a, b or c`.

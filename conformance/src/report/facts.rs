@@ -35,7 +35,7 @@ impl Depth {
 pub fn of(outcome: &Outcome, seed: u64, depth: Depth) -> Vec<Fact> {
     let mut facts = match &outcome.verdict {
         Verdict::Pass => Vec::new(),
-        Verdict::Fail(violation) => of_violation(violation, until_crash(outcome), depth),
+        Verdict::Fail(violation) => of_violation(violation, until_crash(outcome, depth), depth),
         Verdict::ClusterFailed(summary) => vec![("problem", summary.clone())],
         Verdict::Inconclusive(gap) => {
             vec![
@@ -100,13 +100,18 @@ pub(super) fn of_coverage(coverage: &Coverage) -> Vec<Fact> {
 }
 
 /// Returns the transcript, without the suite's futile attempts to reach a node that has crashed.
-fn until_crash(outcome: &Outcome) -> &[LoggedDatagram] {
+fn until_crash(outcome: &Outcome, depth: Depth) -> &[LoggedDatagram] {
     // The datagram that killed the node is usually among the first that it did not answer.
-    const UNANSWERED: usize = 3;
+    let unanswered = depth.pick([1, 2, 3]);
     let all = &outcome.transcript[..];
     let answered =
         all.iter().rposition(|it| it.direction == Direction::Sent).map_or(0, |it| it + 1);
-    if outcome.has_crashed { &all[..all.len().min(answered + UNANSWERED)] } else { all }
+    let end = all.len().min(answered + unanswered);
+    match (outcome.has_crashed, depth) {
+        (false, _) => all,
+        (true, Depth::Full) => last(&all[..end], unanswered + 1),
+        (true, _) => last(&all[..end], unanswered),
+    }
 }
 
 fn of_violation(violation: &Violation, transcript: &[LoggedDatagram], depth: Depth) -> Vec<Fact> {
@@ -178,6 +183,9 @@ fn of_cluster(cluster: &ClusterEvidence, verdict: &Verdict, depth: Depth) -> Vec
 /// Returns the end of each node's output. After a crash, the last lines usually name the cause.
 /// Otherwise many lines come from other test cases that share the node.
 fn logs(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
+    if let Some(message) = outcome.crash_message.clone().filter(|_| depth != Depth::Full) {
+        return vec![("node log", message)];
+    }
     let count =
         depth.pick(if outcome.has_crashed { [3, 10, usize::MAX] } else { [0, 4, usize::MAX] });
     let end = |log: &str| {

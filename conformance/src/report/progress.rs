@@ -3,12 +3,13 @@
 //! There is no estimate of the remaining time, because a few cases take most of it, and which ones
 //! depends on the node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use super::Screen;
 use super::console::{describe_on, heading};
+use super::crash::Crash;
 use super::facts::Depth;
 use crate::lock;
 use crate::run::{NotRun, Outcome, OutcomeStatus, Progress};
@@ -29,6 +30,8 @@ pub struct Ticker {
     seed: Option<u64>,
     /// The description of each implementation's first failure.
     announced: Mutex<BTreeMap<String, String>>,
+    /// The crashes that have been named.
+    crashes: Mutex<BTreeSet<Crash>>,
 }
 
 /// One group of cases for each implementation.
@@ -49,6 +52,7 @@ impl Default for Ticker {
             began: Instant::now(),
             seed: None,
             announced: Mutex::default(),
+            crashes: Mutex::default(),
             running: Mutex::new(RunningGroups { groups: BTreeMap::new(), printed: Instant::now() }),
         }
     }
@@ -68,7 +72,8 @@ impl Ticker {
 
     /// Returns the lines to print about an outcome.
     fn announce(&self, outcome: &Outcome) -> String {
-        if !outcome.is_problem() {
+        let is_repeated = Crash::of(outcome).is_some_and(|it| !lock(&self.crashes).insert(it));
+        if !outcome.is_problem() || is_repeated {
             return String::new();
         }
         let mut announced = lock(&self.announced);

@@ -51,6 +51,8 @@ pub struct Outcome {
     pub log: Option<String>,
     /// Whether a node exited on its own, or its adapter reported an internal error.
     pub has_crashed: bool,
+    /// The few lines in which a node that has exited most likely says why.
+    pub crash_message: Option<String>,
     /// Why the test case was skipped, unless the node or the system lacks something that it needs.
     pub omission: Option<Omission>,
     /// How the test case passed, if it passed only after a retry.
@@ -138,6 +140,7 @@ impl Outcome {
             transcript: Vec::new(),
             log: None,
             has_crashed: false,
+            crash_message: None,
             omission: None,
             retry: None,
             first_attempt: None,

@@ -197,8 +197,18 @@ impl<'a> UdpRunner<'a> {
         let failure = |it| run_case(self.implementation, case, || Verdict::Fail(Box::new(it)));
         let excused = harness.excused().into_iter().map(failure).collect();
         let log = logs(&used, moment);
-        let outcome =
-            Outcome { checked, transcript, log, has_crashed, took, excused, ..verdict.into() };
+        let crash_message =
+            used.iter().filter(|_| has_crashed).find_map(|node| node.process().crash_message());
+        let outcome = Outcome {
+            checked,
+            transcript,
+            log,
+            has_crashed,
+            crash_message,
+            took,
+            excused,
+            ..verdict.into()
+        };
         // Once the whole run is cancelled, it has failed already, and another proof adds nothing.
         let is_cancelled = nodes.blockers.of(Scope::All).is_some();
         if let Some(reason) = harness.blocker().filter(|_| is_cancelled || !outcome.is_proven()) {
@@ -256,10 +266,12 @@ impl<'a> UdpRunner<'a> {
             };
             let Some(case) = cases.iter().find(|case| case.id == outcome.case) else { continue };
             let crashed = seen_crash(outcome).cloned().unwrap_or_else(|| {
+                let crash_message = node.process().crash_message();
                 run_case(self.implementation, case, || Outcome {
                     transcript: outcome.transcript.clone(),
                     log: node.process().log(),
                     has_crashed: true,
+                    crash_message,
                     ..Verdict::Fail(Box::new(crash(exit))).into()
                 })
             });

@@ -391,6 +391,23 @@ fn a_crash_shows_the_first_datagrams_that_the_node_did_not_answer() {
 }
 
 #[test]
+fn a_crash_in_many_cases_is_one_message_on_the_last_screen() {
+    let crash = |number| {
+        let verdict = Verdict::fail("MGP1-ERR-004", "a running node", "status 255");
+        let failure = outcome(&format!("MGP1-LIV-008/{number}"), Needs::Wire, verdict);
+        Outcome { has_crashed: true, crash_message: Some("no such method".to_owned()), ..failure }
+    };
+    let mut results = results();
+    results.outcomes.extend((0..28).map(crash));
+    let text = in_terminal(&results);
+    assert_eq!(text.matches("status 255").count(), 1, "{text}");
+    for part in ["no such method", "frame.unknown: 010203", "MGP1-LIV-008/2 and 25 more"] {
+        assert!(text.lines().rev().take(24).any(|line| line.contains(part)), "{part}: {text}");
+    }
+    assert_eq!(junit::report(&results, &about()).unwrap().matches("\"MGP1-ERR-004\"").count(), 28);
+}
+
+#[test]
 fn the_matrix_counts_a_failure_under_the_violated_requirement() {
     let failure = outcome("MGP1-LIV-008/a", Needs::Wire, Verdict::fail("MGP1-JSN-009", "x", "y"));
     let text =

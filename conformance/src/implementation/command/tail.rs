@@ -19,6 +19,12 @@ const AROUND_MOMENT: (usize, usize) = (20, 100);
 const FIRST_LINES: usize = 3;
 /// The last lines in a description.
 const LAST_LINES: usize = 5;
+/// The time within which a crashing process writes its error and its stack trace.
+const BURST: Duration = Duration::from_millis(50);
+/// How many lines explain a crash: those from the start of that burst, and the last lines.
+const CRASH_LINES: (usize, usize) = (5, 9);
+/// Standard error does not explain a crash if standard output has gone on for this long after it.
+const STALE_ERRORS: Duration = Duration::from_secs(1);
 const LINE_BYTES: usize = 400;
 /// How long to wait for the last lines of an ended process. Its own child processes can keep the
 /// stream open.
@@ -30,7 +36,7 @@ pub struct Tail(Arc<Mutex<KeptLines>>);
 
 #[derive(Default)]
 struct KeptLines {
-    first: Vec<String>,
+    first: Vec<(Instant, String)>,
     /// The last lines, which come after `first`, each with the time at which it was read.
     lines: VecDeque<(Instant, String)>,
     /// The number of lines so far, including those that were dropped.
@@ -39,6 +45,21 @@ struct KeptLines {
 }
 
 impl KeptLines {
+    fn last_time(&self) -> Option<Instant> {
+        self.lines.back().or(self.first.last()).map(|(at, _)| *at)
+    }
+
+    /// Some runtimes write an error below its stack trace, and some above it, so both ends stay.
+    fn last_burst(&self) -> Option<String> {
+        let (all, last) = (Vec::from_iter(self.first.iter().chain(&self.lines)), self.last_time()?);
+        let end = all.len().saturating_sub(CRASH_LINES.1);
+        let start = all.partition_point(|(at, _)| *at + BURST < last).min(end);
+        let lines = Vec::from_iter(all.iter().map(|(_, line)| line.as_str()));
+        let gap = (start + CRASH_LINES.0).min(end);
+        let ellipsis = (gap < end).then_some("…");
+        Some([&lines[start..gap], ellipsis.as_slice(), &lines[end..]].concat().join("\n"))
+    }
+
     /// The first lines, those around `moment` and the last `count`, with `…` for each gap.
     fn lines(&self, count: usize, moment: Option<Instant>) -> Vec<String> {
         let place = moment.map(|moment| self.lines.partition_point(|(at, _)| *at < moment));
@@ -50,7 +71,7 @@ impl KeptLines {
                 true => Some(line.clone()),
                 false => is_shown(index + 1).then(|| "…".to_owned()),
             });
-        self.first.iter().cloned().chain(rest).collect()
+        self.first.iter().map(|(_, line)| line.clone()).chain(rest).collect()
     }
 }
 
@@ -82,7 +103,7 @@ impl Tail {
         let mut kept = self.kept();
         kept.count += 1;
         if kept.first.len() < FIRST_LINES {
-            return kept.first.push(line);
+            return kept.first.push((Instant::now(), line));
         }
         if kept.lines.len() == KEPT_LINES {
             kept.lines.pop_front();
@@ -140,6 +161,13 @@ impl Tail {
     }
 }
 
+/// Returns the few lines in which a process that has crashed most likely says why.
+pub(crate) fn crash_message(output: &Tail, errors: &Tail) -> Option<String> {
+    let (output, errors) = (output.kept(), errors.kept());
+    let is_stale = errors.last_time().map(|at| at + STALE_ERRORS) < output.last_time();
+    if is_stale { output.last_burst() } else { errors.last_burst() }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -152,6 +180,20 @@ mod tests {
         (0..5_000).for_each(|number| tail.push(number.to_string()));
         let text = tail.text_around(Some(moment));
         assert!(text.contains("earlier\n0\n1\n") && text.lines().count() < 200, "{text}");
+    }
+
+    #[test]
+    fn a_crash_message_has_both_ends_of_the_last_burst_in_either_stream() {
+        let (start, [quiet, crashing]) = (Instant::now(), [Tail::default(), Tail::default()]);
+        quiet.kept().lines.push_back((start, "listening".to_owned()));
+        crashing.kept().lines.extend(vec![(start, "routine".to_owned()); 20]);
+        crashing.kept().lines.extend((0..60).map(|it| (start + 2 * STALE_ERRORS, it.to_string())));
+        for message in [crash_message(&quiet, &crashing), crash_message(&crashing, &quiet)] {
+            assert_eq!(
+                message.unwrap().replace('\n', " "),
+                "0 1 2 3 4 … 51 52 53 54 55 56 57 58 59"
+            );
+        }
     }
 
     #[test]

@@ -13,7 +13,7 @@ use super::{Launcher, NodeProcess, NodeSettings, NotLaunched, Timing};
 use crate::implementation::command::process_group::Group;
 #[cfg(unix)]
 use crate::implementation::command::process_group::RELAY_TIMEOUT;
-use crate::implementation::command::tail::Tail;
+use crate::implementation::command::tail::{self, Tail};
 use crate::implementation::command::template::TemplateError;
 use crate::implementation::command::{CommandLine, show};
 use crate::implementation::shortage::{self, Shortage};
@@ -456,6 +456,10 @@ impl NodeProcess for Process {
         let streams = [&self.output, &self.errors].map(|it| it.text_around(moment));
         let written: Vec<String> = streams.into_iter().filter(|text| !text.is_empty()).collect();
         (!written.is_empty()).then(|| written.join("\n"))
+    }
+
+    fn crash_message(&mut self) -> Option<String> {
+        self.unexpected_exit().and_then(|_| tail::crash_message(&self.output, &self.errors))
     }
 
     fn has_crashed(&mut self) -> bool {

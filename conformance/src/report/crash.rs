@@ -1,0 +1,26 @@
+//! One bug can crash the node in dozens of test cases. A terminal shows them as one failure.
+
+use crate::run::{Outcome, OutcomeStatus};
+
+/// The implementation and the way it exited, which the outcomes of one crash have in common. The
+/// logs cannot tell crashes apart, because they differ in times and addresses.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Crash(String, String);
+
+impl Crash {
+    /// Returns `None` unless a crash is all that fails the test case.
+    pub(super) fn of(outcome: &Outcome) -> Option<Self> {
+        let is_crash = outcome.has_crashed
+            && outcome.status() == OutcomeStatus::Fail
+            && outcome.cluster.is_none()
+            && outcome.further_findings().next().is_none();
+        is_crash.then(|| Self(outcome.implementation.clone(), outcome.summary()))
+    }
+}
+
+/// Returns the ids of the other test cases that ended with the same crash.
+pub(super) fn other_cases<'a>(outcome: &Outcome, all: &'a [Outcome]) -> Vec<&'a str> {
+    let crash = Crash::of(outcome);
+    let same = all.iter().filter(|it| crash.is_some() && Crash::of(it) == crash);
+    same.map(|it| it.case.as_str()).filter(|case| *case != outcome.case).collect()
+}
