@@ -5,13 +5,8 @@ import java.net.InetSocketAddress;
 import java.nio.ByteBuffer;
 import java.nio.channels.Selector;
 import java.time.Duration;
-import java.util.ArrayList;
 import java.util.List;
-import java.util.Locale;
-import java.util.Map;
 import java.util.NavigableMap;
-import java.util.concurrent.CountDownLatch;
-import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.ReentrantLock;
 import mumbai.gossip.protocol.Effects;
@@ -19,13 +14,9 @@ import mumbai.gossip.protocol.Event;
 import mumbai.gossip.protocol.Machine;
 import mumbai.gossip.protocol.Now;
 import mumbai.gossip.protocol.Outcome;
-import mumbai.gossip.protocol.Snapshot;
-import mumbai.gossip.protocol.State;
 import mumbai.gossip.protocol.Status;
 import mumbai.gossip.wire.Address;
 import mumbai.gossip.wire.Entry;
-import mumbai.gossip.wire.Keyring;
-import mumbai.gossip.wire.Reason;
 
 /**
  * A machine on a UDP socket. One thread receives, ticks and sends; other threads call the machine
@@ -36,33 +27,18 @@ public final class UdpNode {
     private static final int MAX_DATAGRAM = 65_507;
     /** Datagrams that are received in a row, unless a tick is due. */
     private static final int BATCH = 16;
-    /** The pause after an error, in milliseconds, so that a persistent error does not cause a busy loop. */
-    private static final long PAUSE_AFTER_ERROR = 20;
     /** How often a node that has failed tries to close its port and to report this. */
     private static final int LAST_TRIES = 50;
-    /** Seconds between two look-ups while the node has no live member, or a seed is DEAD. */
-    private static final int RESOLVE_SOON = 5;
-    /** Seconds between two look-ups while nothing suggests that a name has changed. */
-    private static final int RESOLVE = 60;
-
-    private static final long SECOND = 1_000;
-    /** The longest pause between two saves, in milliseconds. A state that is slow to write is saved less often. */
-    private static final long LONGEST_STATE_PAUSE = 10_000;
-
-    private static final int STATE_SHARE = 20;
     /** How long a stop waits by default for peers to acknowledge the last writes. */
     public static final Duration STOP_TIMEOUT = Duration.ofSeconds(5);
-    /** How long a stop waits for a DNS lookup or a read of the key file that is in progress. */
-    private static final long WORKER_GRACE_MILLIS = 200;
 
     private final long start = System.nanoTime();
     private final Seeds seeds;
     private final Observer observer;
     private final NonMemberBudget nonMembers = new NonMemberBudget(start);
-    private final RateLimitedLog rejections = new RateLimitedLog(LOGGER, 10);
+    private final RejectionLog rejections = new RejectionLog(LOGGER);
     private final RateLimitedLog errors = new RateLimitedLog(LOGGER, 10);
     private final RateLimitedLog unsent = new RateLimitedLog(LOGGER, 60);
-    private final RateLimitedLog clocks = new RateLimitedLog(LOGGER, 60);
     /** Fair, so that a program that writes in a loop cannot hold up the protocol. */
     private final ReentrantLock lock = new ReentrantLock(true);
 
@@ -71,18 +47,11 @@ public final class UdpNode {
     private final Sockets sockets;
     private final InetSocketAddress local;
     private final Machine machine;
-    private final Thread thread;
+    private final NodeThread thread;
     /** Null without a state directory. */
     private final StateFile stateFile;
-    /** Writes the last state when the node has ended; null without a state file. */
-    private final Thread stateThread;
 
-    private final List<Thread> workers = new ArrayList<>();
-    private final CountDownLatch ended = new CountDownLatch(1);
-    /** Has a permit when there is a seed that was not looked up. */
-    private final Semaphore newSeeds = new Semaphore(1);
-    /** The pause before the state is saved again, in milliseconds. */
-    private long statePause = SECOND;
+    private final Workers workers;
     /** Freed when memory is short, to close the port and report the failure. */
     private byte[] reserve = new byte[1 << 18];
     // Allocated in advance, because they must still run after an OutOfMemoryError.
@@ -181,20 +150,16 @@ public final class UdpNode {
                 stateFile.writeFirst(machine.snapshot());
             }
             status = machine.status();
+            workers = new Workers(LOGGER, local.getPort());
             thread = new NodeThread(this::run, "mumbai-gossip-" + local.getPort());
             thread.setDaemon(daemon);
             thread.start();
-            // Threads of their own, because file systems and name services can block.
-            startThread("seeds", this::followSeeds, () -> {});
-            stateThread = stateFile == null
-                    ? null
-                    : startThread("state", this::keepState, () -> {
-                        try (stateFile) {
-                            saveState();
-                        }
-                    });
+            workers.startSeeds(seeds, this::status, this::setSeeds);
+            if (stateFile != null) {
+                workers.startState(stateFile, () -> call((node, now) -> node.snapshot()));
+            }
             if (keyFile != null) {
-                startThread("keys", () -> followKeys(keyFile), () -> {});
+                workers.startKeys(keyFile, this::status);
             }
             started = true;
         } finally {
@@ -275,7 +240,14 @@ public final class UdpNode {
 
     /** Resolves the seeds in the background. */
     void resolveSeeds() {
-        newSeeds.release();
+        workers.resolveSeeds();
+    }
+
+    private void setSeeds(List<String> addresses, boolean isComplete) {
+        call((node, now) -> {
+            node.setSeeds(now, addresses, isComplete);
+            return null;
+        });
     }
 
     /** Returns whether a stop has been requested. */
@@ -304,29 +276,10 @@ public final class UdpNode {
 
     /** Waits until the port is free and the state is saved, even if the node has failed. */
     public void awaitStop() {
-        boolean interrupted = false;
-        while (thread.isAlive() || stateThread != null && stateThread.isAlive()) {
-            try {
-                thread.join();
-                if (stateThread != null) {
-                    stateThread.join();
-                }
-            } catch (InterruptedException e) {
-                interrupted = true;
-            }
-        }
+        thread.awaitExit();
         // After an OutOfMemoryError, the node's thread may have failed to close the sockets.
         close();
-        try {
-            for (Thread worker : workers) {
-                worker.join(WORKER_GRACE_MILLIS);
-            }
-        } catch (InterruptedException e) {
-            interrupted = true;
-        }
-        if (interrupted) {
-            Thread.currentThread().interrupt();
-        }
+        workers.awaitStop();
     }
 
     private void run() {
@@ -336,7 +289,7 @@ public final class UdpNode {
                     step();
                 } catch (IOException | RuntimeException e) {
                     errors.warn(() -> "the node continues after an unexpected error: " + e, e);
-                    pause(PAUSE_AFTER_ERROR);
+                    NodeThread.pauseAfterError();
                 }
             }
             underLock(() -> {});
@@ -347,8 +300,7 @@ public final class UdpNode {
         }
         boolean wasStopping = stopping;
         retry(closing);
-        ended.countDown();
-        newSeeds.release();
+        workers.stop();
         if (failure != null) {
             retry(reporting);
         }
@@ -389,7 +341,7 @@ public final class UdpNode {
                 work.run();
                 return;
             } catch (Throwable e) {
-                pause(PAUSE_AFTER_ERROR);
+                NodeThread.pauseAfterError();
             }
         }
     }
@@ -427,144 +379,11 @@ public final class UdpNode {
             }
             Outcome outcome = machine.receive(now(), source, datagram);
             nonMembers.spend(nonMember ? System.nanoTime() - begin : 0);
-            if (outcome.rejected() == Reason.SEAL_TIME) {
-                if (machine.isAlive(source)) {
-                    // An ALIVE member's clock is in range, so this is a replay of an old datagram.
-                    return;
-                }
-                double seconds = (Keyring.time(datagram) - System.currentTimeMillis()) / 1_000.0;
-                clocks.warn(() -> String.format(
-                        Locale.ROOT,
-                        "rejected a datagram because its sender's clock differs from this node's; "
-                                + "synchronize the clocks (the clock of %s differs by %+.1f seconds)",
-                        source,
-                        seconds));
-            } else if (outcome.rejected() != null) {
-                rejections.warn(() -> describe(outcome.rejected(), datagram) + " ("
-                        + outcome.rejected().code() + ", " + datagram.length + " bytes from " + source + ")");
+            if (outcome.rejected() != null) {
+                rejections.warn(outcome.rejected(), datagram, source, machine.isAlive(source));
             }
         });
         return true;
-    }
-
-    /** Describes a rejection, with advice if the two nodes are configured differently. */
-    private static String describe(Reason reason, byte[] datagram) {
-        if (reason == Reason.FRAME_UNKNOWN && Keyring.isSealed(datagram)) {
-            return "rejected an encrypted datagram; start this node with Builder.keyFile";
-        }
-        return switch (reason) {
-            case SEAL_MISSING -> "rejected a plaintext datagram; start its sender with Builder.keyFile";
-            case SEAL_KEY -> "rejected a datagram encrypted with an unknown key; give its sender this node's key file";
-            case CLUSTER_MISMATCH ->
-                "rejected a datagram from another cluster; all nodes of a cluster need the same Builder.cluster";
-            default -> "rejected a datagram";
-        };
-    }
-
-    /** A thread that ends only with the node: an interrupt would also close the socket. */
-    private static final class NodeThread extends Thread {
-        NodeThread(Runnable work, String name) {
-            super(work, name);
-        }
-
-        @Override
-        public void interrupt() {
-            // Ignored, because an interrupt would close the socket.
-        }
-    }
-
-    /** What a thread does beside the protocol. */
-    @FunctionalInterface
-    private interface Work {
-        void run() throws IOException, InterruptedException;
-    }
-
-    /**
-     * Starts a thread.
-     *
-     * @param work runs until the node has ended, and begins again after an error
-     * @param last runs once afterwards
-     */
-    private Thread startThread(String name, Work work, Work last) {
-        RateLimitedLog failures = new RateLimitedLog(LOGGER, 60);
-        RateLimitedLog lastFailure = new RateLimitedLog(LOGGER, 60);
-        Thread worker = new NodeThread(
-                () -> {
-                    while (ended.getCount() > 0) {
-                        attempt(work, name, failures, "; retrying");
-                    }
-                    attempt(last, name, lastFailure, "; the latest changes were not saved");
-                },
-                "mumbai-gossip-" + name + "-" + local.getPort());
-        worker.setDaemon(true);
-        worker.start();
-        workers.add(worker);
-        return worker;
-    }
-
-    private static void attempt(Work work, String name, RateLimitedLog failures, String effect) {
-        try {
-            work.run();
-        } catch (Throwable e) {
-            try {
-                failures.warn(() -> (e instanceof IOException
-                                ? e.getMessage()
-                                : "unexpected error in the thread for " + name + ": " + e)
-                        + effect);
-            } catch (Throwable unreported) {
-                // Such as a second OutOfMemoryError.
-            }
-            pause(PAUSE_AFTER_ERROR);
-        }
-    }
-
-    /** Resolves the seeds periodically. It waits first, so that a persistent error does not cause a busy loop. */
-    private void followSeeds() throws InterruptedException {
-        for (int second = 1; ended.getCount() > 0; second++) {
-            // A DEAD seed may have been replaced at another address.
-            boolean isUrgent = status.members().stream().allMatch(member -> member.state() == State.DEAD)
-                    || status.members().stream()
-                            .anyMatch(member -> member.state() == State.DEAD && seeds.contains(member.address()));
-            boolean isDue =
-                    newSeeds.tryAcquire(1, TimeUnit.SECONDS) || second % (isUrgent ? RESOLVE_SOON : RESOLVE) == 0;
-            if (isDue && ended.getCount() > 0) {
-                seeds.resolve((addresses, isComplete) -> call((node, now) -> {
-                    node.setSeeds(now, addresses, isComplete);
-                    return null;
-                }));
-            }
-        }
-    }
-
-    private void followKeys(KeyFile keyFile) throws InterruptedException {
-        Map<String, Long> reported = Map.of();
-        for (int seconds = 1; !ended.await(1, TimeUnit.SECONDS); seconds++) {
-            keyFile.check();
-            Map<String, Long> accepted = status.acceptedByKey();
-            // The operator learns of the first plaintext datagram at once.
-            if (seconds == 60 || accepted.containsKey(Keyring.PLAIN) && !reported.containsKey(Keyring.PLAIN)) {
-                keyFile.reportOtherSeals(accepted);
-                reported = accepted;
-                seconds = 0;
-            }
-        }
-    }
-
-    private void keepState() throws IOException, InterruptedException {
-        while (!ended.await(statePause, TimeUnit.MILLISECONDS)) {
-            saveState();
-        }
-    }
-
-    private void saveState() throws IOException {
-        Snapshot current = call((node, now) -> node.snapshot());
-        long begin = System.nanoTime();
-        try {
-            stateFile.write(current);
-        } finally {
-            statePause = Math.min(
-                    LONGEST_STATE_PAUSE, Math.max(SECOND, STATE_SHARE * (System.nanoTime() - begin) / 1_000_000));
-        }
     }
 
     /** Calls the machine, then sends its datagrams and reports its events. */
@@ -623,14 +442,6 @@ public final class UdpNode {
         } catch (IOException | RuntimeException e) {
             selector.close();
             throw e;
-        }
-    }
-
-    private static void pause(long milliseconds) {
-        try {
-            Thread.sleep(milliseconds);
-        } catch (InterruptedException e) {
-            Thread.currentThread().interrupt();
         }
     }
 

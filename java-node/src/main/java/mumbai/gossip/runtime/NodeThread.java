@@ -1,0 +1,39 @@
+package mumbai.gossip.runtime;
+
+/** A thread that exits only when its node stops. */
+final class NodeThread extends Thread {
+    private static final long PAUSE_AFTER_ERROR_MILLIS = 20;
+
+    NodeThread(Runnable work, String name) {
+        super(work, name);
+    }
+
+    @Override
+    public void interrupt() {
+        // Ignored, because an interrupt would close the socket.
+    }
+
+    /** Waits for this thread to exit, even if the caller is interrupted. The caller keeps its interrupt. */
+    void awaitExit() {
+        boolean interrupted = false;
+        while (isAlive()) {
+            try {
+                join();
+            } catch (InterruptedException e) {
+                interrupted = true;
+            }
+        }
+        if (interrupted) {
+            Thread.currentThread().interrupt();
+        }
+    }
+
+    /** Sleeps briefly, so that a persistent error does not cause a busy loop. */
+    static void pauseAfterError() {
+        try {
+            Thread.sleep(PAUSE_AFTER_ERROR_MILLIS);
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+        }
+    }
+}

@@ -1,0 +1,189 @@
+package mumbai.gossip.runtime;
+
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.TimeUnit;
+import java.util.function.Supplier;
+import mumbai.gossip.protocol.Snapshot;
+import mumbai.gossip.protocol.State;
+import mumbai.gossip.protocol.Status;
+import mumbai.gossip.wire.Keyring;
+
+/**
+ * Resolves a node's seeds, reloads its key file and saves its state. Each job has a thread of its own,
+ * because file systems and name services can block.
+ */
+final class Workers {
+    /** Seconds between two look-ups while the node has no live member, or a seed is DEAD. */
+    private static final int RESOLVE_SOON = 5;
+    /** Seconds between two look-ups while nothing suggests that a name has changed. */
+    private static final int RESOLVE = 60;
+
+    private static final long SECOND = 1_000;
+    /** The longest pause between two saves, in milliseconds. A state that is slow to write is saved less often. */
+    private static final long LONGEST_STATE_PAUSE = 10_000;
+
+    private static final int STATE_SHARE = 20;
+    /** How long a stop waits for a DNS lookup or a read of the key file that is in progress. */
+    private static final long WORKER_GRACE_MILLIS = 200;
+
+    private final System.Logger logger;
+    private final int port;
+    private final List<Thread> threads = new ArrayList<>();
+    private final CountDownLatch ended = new CountDownLatch(1);
+    /** Has a permit when there is a seed that was not looked up. */
+    private final Semaphore newSeeds = new Semaphore(1);
+    /** The pause before the state is saved again, in milliseconds. */
+    private long statePause = SECOND;
+    /** Writes the last state when the node has stopped; null without a state file. */
+    private NodeThread stateThread;
+
+    /** The node's port becomes part of the threads' names. */
+    Workers(System.Logger logger, int port) {
+        this.logger = logger;
+        this.port = port;
+    }
+
+    /** Passes the seeds' addresses to {@code resolved}, as {@link Seeds#resolve} does. */
+    void startSeeds(Seeds seeds, Supplier<Status> status, Seeds.User resolved) {
+        startThread("seeds", () -> followSeeds(seeds, status, resolved), () -> {});
+    }
+
+    void startKeys(KeyFile keyFile, Supplier<Status> status) {
+        startThread("keys", () -> followKeys(keyFile, status), () -> {});
+    }
+
+    /** Saves the state periodically and after {@link #stop}, and then closes the file. */
+    void startState(StateFile stateFile, Supplier<Snapshot> state) {
+        stateThread = startThread("state", () -> keepState(stateFile, state), () -> {
+            try (stateFile) {
+                saveState(stateFile, state.get());
+            }
+        });
+    }
+
+    /** Resolves the seeds now, in the background. */
+    void resolveSeeds() {
+        newSeeds.release();
+    }
+
+    /** Makes the threads exit, without waiting. */
+    void stop() {
+        ended.countDown();
+        newSeeds.release();
+    }
+
+    /** Waits until the state is saved, and briefly for the other threads. */
+    void awaitStop() {
+        if (stateThread != null) {
+            stateThread.awaitExit();
+        }
+        boolean interrupted = Thread.interrupted();
+        try {
+            for (Thread thread : threads) {
+                thread.join(WORKER_GRACE_MILLIS);
+            }
+        } catch (InterruptedException e) {
+            interrupted = true;
+        }
+        if (interrupted) {
+            Thread.currentThread().interrupt();
+        }
+    }
+
+    /** What a thread does beside the protocol. */
+    @FunctionalInterface
+    private interface Work {
+        void run() throws IOException, InterruptedException;
+    }
+
+    /**
+     * Starts a thread.
+     *
+     * @param work runs until the node has ended, and begins again after an error
+     * @param last runs once afterwards
+     */
+    private NodeThread startThread(String name, Work work, Work last) {
+        RateLimitedLog failures = new RateLimitedLog(logger, 60);
+        RateLimitedLog lastFailure = new RateLimitedLog(logger, 60);
+        NodeThread worker = new NodeThread(
+                () -> {
+                    while (ended.getCount() > 0) {
+                        attempt(work, name, failures, "; retrying");
+                    }
+                    attempt(last, name, lastFailure, "; the latest changes were not saved");
+                },
+                "mumbai-gossip-" + name + "-" + port);
+        worker.setDaemon(true);
+        worker.start();
+        threads.add(worker);
+        return worker;
+    }
+
+    private static void attempt(Work work, String name, RateLimitedLog failures, String effect) {
+        try {
+            work.run();
+        } catch (Throwable e) {
+            try {
+                failures.warn(() -> (e instanceof IOException
+                                ? e.getMessage()
+                                : "unexpected error in the thread for " + name + ": " + e)
+                        + effect);
+            } catch (Throwable unreported) {
+                // Such as a second OutOfMemoryError.
+            }
+            NodeThread.pauseAfterError();
+        }
+    }
+
+    /** Resolves the seeds periodically. It waits first, so that a persistent error does not cause a busy loop. */
+    private void followSeeds(Seeds seeds, Supplier<Status> status, Seeds.User resolved)
+            throws InterruptedException {
+        for (int second = 1; ended.getCount() > 0; second++) {
+            List<Status.MemberStatus> members = status.get().members();
+            // A DEAD seed may have been replaced at another address.
+            boolean isUrgent = members.stream().allMatch(member -> member.state() == State.DEAD)
+                    || members.stream()
+                            .anyMatch(member -> member.state() == State.DEAD && seeds.contains(member.address()));
+            boolean isDue =
+                    newSeeds.tryAcquire(1, TimeUnit.SECONDS) || second % (isUrgent ? RESOLVE_SOON : RESOLVE) == 0;
+            if (isDue && ended.getCount() > 0) {
+                seeds.resolve(resolved);
+            }
+        }
+    }
+
+    private void followKeys(KeyFile keyFile, Supplier<Status> status) throws InterruptedException {
+        Map<String, Long> reported = Map.of();
+        for (int seconds = 1; !ended.await(1, TimeUnit.SECONDS); seconds++) {
+            keyFile.check();
+            Map<String, Long> accepted = status.get().acceptedByKey();
+            // The operator learns of the first plaintext datagram at once.
+            if (seconds == 60 || accepted.containsKey(Keyring.PLAIN) && !reported.containsKey(Keyring.PLAIN)) {
+                keyFile.reportOtherSeals(accepted);
+                reported = accepted;
+                seconds = 0;
+            }
+        }
+    }
+
+    private void keepState(StateFile stateFile, Supplier<Snapshot> state) throws IOException, InterruptedException {
+        while (!ended.await(statePause, TimeUnit.MILLISECONDS)) {
+            saveState(stateFile, state.get());
+        }
+    }
+
+    private void saveState(StateFile stateFile, Snapshot current) throws IOException {
+        long begin = System.nanoTime();
+        try {
+            stateFile.write(current);
+        } finally {
+            statePause = Math.min(
+                    LONGEST_STATE_PAUSE, Math.max(SECOND, STATE_SHARE * (System.nanoTime() - begin) / 1_000_000));
+        }
+    }
+}
