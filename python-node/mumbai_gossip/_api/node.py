@@ -4,42 +4,32 @@ from __future__ import annotations
 
 import atexit
 import contextlib
-import functools
 import logging
 import os
-import random
 import threading
 import time
 from collections import Counter
 from collections.abc import Callable, Iterable
 from datetime import timedelta
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Literal, TypeVar, overload
+from typing import Any, Literal, TypeVar, overload
 
-from .._protocol.config import Config
-from .._protocol.machine import Machine, Snapshot
+from .._protocol.machine import Machine
 from .._protocol.members import DEAD
-from .._runtime.event_log import EventLog
 from .._runtime.loop import SECONDS_FOR_LAST_ENTRIES, Runtime, read_clocks
-from .._runtime.seeds import Seeds, resolve
-from .._runtime.sockets import Sockets
+from .._runtime.seeds import Seeds
 from .._wire.entry import Entry
-from .._wire.identifiers import address_of
 from ..errors import NodeStopped, Refused, StartError
 from ..events import EntryChanged, Event, MemberChanged, Restarted
-from ..parameters import ConfigError, Parameters
+from ..parameters import Parameters
 from . import arguments
-from .metadata import Metadata
 from .metrics import Metric, metrics
+from .queued_writes import QueuedWrites, apply_write
+from .startup import Startup
 from .status import EntryStatus, EntryUpdate, MemberStatus, entry_fields, entry_status, member_fields, member_status
 from .subscribers import Subscribers, join_all
 from .subscription import Subscription
-from .tuning import Tuning
 from .values import checked_entry
-
-if TYPE_CHECKING:
-    from .._runtime.key_file import KeyFile
-    from .._runtime.state_file import StateFile
 
 _T = TypeVar("_T")
 _log = logging.getLogger("mumbai_gossip")
@@ -48,7 +38,7 @@ _POLL_INTERVAL_SECONDS = 0.01
 _THREAD_EXIT_SECONDS = 1.0
 
 
-class ProductionGossipProtocol:
+class ProductionGossipProtocol(Startup):
     """A gossip node. Every method may be called from any thread.
 
     Use it as a context manager, or call `start` and `stop`. A node that is still running when the
@@ -57,9 +47,6 @@ class ProductionGossipProtocol:
     While the node is not running, writes are queued for the next `start`, and reads show the last
     known state together with the queued writes.
     """
-
-    # Whether log messages name command-line flags rather than this class's arguments.
-    _logs_flags = False
 
     def __init__(
         self,
@@ -112,38 +99,30 @@ class ProductionGossipProtocol:
         """
         if on_event is not None:
             arguments.check_listener("on_event", on_event)
-        if parameters and not isinstance(parameters, Parameters):
-            raise ConfigError(f"parameters must be a Parameters object, not {type(parameters).__name__}")
-        if isinstance(lease_ms, bool) or not isinstance(lease_ms, int) or lease_ms < 0:
-            raise ConfigError(f"lease_ms must be a non-negative integer, not {lease_ms!r}")
-        self.node_id = node_id
-        self.host = arguments.host("host", host)
-        self.port = arguments.port("port", port)
-        self._seeds = arguments.seeds(initial_nodes)
-        self._advertise = arguments.advertised(advertise)
-        self._options: dict[str, Any] = {"cluster": cluster, "legacy": legacy, "lease": lease_ms}
-        self._metadata = Metadata(metadata)
-        self._tuning = Tuning(parameters or Parameters(), functools.partial(_log.warning, "%s: %s", node_id))
-        self._key_file = arguments.path("key_file", key_file)
-        self._plain = plain
-        self._state_dir = arguments.path("state_dir", state_dir)
+        super().__init__(
+            node_id,
+            host,
+            port,
+            initial_nodes,
+            cluster=cluster,
+            metadata=metadata,
+            advertise=advertise,
+            parameters=parameters,
+            legacy=legacy,
+            key_file=key_file,
+            plain=plain,
+            state_dir=state_dir,
+            lease_ms=lease_ms,
+        )
         self._on_event = on_event
         self._subscribers = Subscribers()
         # Guards the state machine and the queued writes.
         self._lock = threading.RLock()
         # Serializes starts and stops. It is separate, so that other calls proceed during a stop.
         self._lifecycle = threading.RLock()
-        # The last runtime is kept after a stop, for reads and for the next start.
-        self._runtime: Runtime | None = None
-        self._queued: dict[str, Entry] = {}
         # Whether this is a child process's copy of a running node.
         self._is_forked = False
         self._statistics = Counter(messages_sent=0, messages_received=0, bytes_sent=0, bytes_received=0, failed_sends=0)
-
-    @property
-    def address(self) -> str:
-        """The listen address as `host:port`, with the actual port once the node has started."""
-        return address_of(self.host.strip("[]"), self.port)
 
     @property
     def running(self) -> bool:
@@ -191,27 +170,7 @@ class ProductionGossipProtocol:
                     raise error from cause
 
     def _start(self) -> None:
-        key_path, state_path = arguments.anchored(self._key_file), arguments.anchored(self._state_dir)
-        with contextlib.ExitStack() as on_failure:
-            sockets = self._listen()
-            on_failure.callback(sockets.close)
-            event_log = EventLog(self.node_id, names_flags=self._logs_flags)
-            on_failure.callback(event_log.close)
-            key_file = self._open_key_file(key_path, event_log)
-            config = self._config(sockets.port, key_file, event_log)
-            sockets.advertise(config.address)
-            state_file = self._open_state_file(state_path, event_log)
-            if state_file is not None:
-                on_failure.callback(state_file.close)
-            # The system's random source, because an attacker must not be able to predict a `pingId`.
-            machine = Machine(config, read_clocks(), random.SystemRandom(), self._previous_run(state_file))
-            if state_file is not None:
-                state_file.write_first(machine.snapshot())
-            self._apply_queued_writes(machine)
-            on_failure.pop_all()
-        event_log.started(config.address)
-        self.port = sockets.port
-        self._key_file, self._state_dir = key_path, state_path
+        machine, sockets, event_log, key_file, state_file = self._prepare_run()
         self._is_forked = False
         self._tuning.freeze()
         self._subscribers.open()
@@ -223,64 +182,8 @@ class ProductionGossipProtocol:
             machine, sockets, event_log, self._statistics, self._lock, seeds, key_file, state_file, publish
         )
         # Cleared last, because `get_cluster_data` does not take the lock.
-        self._queued = {}
+        self._queued = QueuedWrites()
         _running.add(self)
-
-    def _config(self, port: int, key_file: KeyFile | None, event_log: EventLog) -> Config:
-        host, advertised_port = self._advertise or (self.host, 0)
-        return Config(
-            self.node_id,
-            resolve(host, advertised_port or port),
-            seeds=None if self._seeds else (),
-            metadata=self._metadata.read(event_log.warn),
-            parameters=self._tuning.checked_parameters(),
-            keyring=key_file.keyring if key_file else None,
-            **self._options,
-        )
-
-    def _listen(self) -> Sockets:
-        local = resolve(self.host, self.port)
-        try:
-            return Sockets(local)
-        except OSError as why:
-            raise OSError(f"cannot listen on {self.address}: {why.strerror or why}") from why
-
-    def _open_key_file(self, path: str | None, event_log: EventLog) -> KeyFile | None:
-        if path is None:
-            if self._plain is not None:
-                raise ConfigError("`plain` needs a key file")
-            return None
-        from .._runtime.key_file import KeyFile
-
-        return KeyFile(path, self._plain or "refuse", event_log.warn)
-
-    def _open_state_file(self, directory: str | None, event_log: EventLog) -> StateFile | None:
-        if directory is None:
-            return None
-        from .._runtime.state_file import StateFile
-
-        return StateFile(directory, self._options["cluster"], event_log.warn)
-
-    def _previous_run(self, state_file: StateFile | None) -> Snapshot | None:
-        if self._runtime is not None:
-            return self._runtime.machine.snapshot()
-        snapshot = state_file.read() if state_file else None
-        if state_file and snapshot:
-            state_file.check_age(snapshot, self.parameters.tombstone_retention)
-        return snapshot
-
-    def _apply_queued_writes(self, machine: Machine) -> None:
-        refusals = []
-        for entry in list(self._queued.values()):
-            try:
-                _write(machine, entry)
-            except Refused as why:
-                # If the write stayed queued, every later start would fail too.
-                del self._queued[entry.key]
-                refusals.append(why)
-        if refusals:
-            refusals[0].advice += f" (queued writes discarded: {len(refusals)})"
-            raise refusals[0]
 
     def wait_until_loaded(self, timeout: float | timedelta = 5.0) -> bool:
         """Waits until reads show the cluster's entries, including registrations.
@@ -454,7 +357,7 @@ class ProductionGossipProtocol:
         # Repeats only if another thread starts the node between the two attempts.
         while True:
             try:
-                return self._call(lambda machine: _write(machine, entry))
+                return self._call(lambda machine: apply_write(machine, entry))
             except NodeStopped:
                 if self._queue(entry):
                     return None
@@ -464,12 +367,8 @@ class ProductionGossipProtocol:
         with self._lock:
             if self.running:
                 return False
-            if entry.key not in self._queued and len(self._queued) >= self.parameters.max_entries:
-                refusal = Refused("entry.capacity")
-                refusal.key = entry.key
-                raise refusal
             is_first_after_stop = self._runtime is not None and not self._queued
-            self._queued[entry.key] = entry
+            self._queued.add(entry, self.parameters.max_entries)
         if is_first_after_stop:
             _log.warning(
                 "%s: a write will not be sent because this node has already left the cluster; "
@@ -551,7 +450,7 @@ class ProductionGossipProtocol:
         """Returns the stored entries, followed by the queued writes, which take precedence."""
         self._check_process()
         with self._lock:
-            queued = list(self._queued.values())
+            queued = self._queued.entries()
             if self._runtime is None:
                 return queued
             machine = self._runtime.machine
@@ -608,14 +507,6 @@ class ProductionGossipProtocol:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         self.stop()
-
-
-def _write(machine: Machine, entry: Entry) -> None:
-    try:
-        machine.write(read_clocks(), entry.key, entry.value, registered=entry.registered)
-    except Refused as why:
-        why.key = entry.key
-        raise
 
 
 _running: set[ProductionGossipProtocol] = set()

@@ -1,0 +1,152 @@
+"""Turns the arguments of a node into open sockets, open files and a state machine."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import logging
+import os
+import random
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Any
+
+from .._protocol.config import Config
+from .._protocol.machine import Machine, Snapshot
+from .._runtime.event_log import EventLog
+from .._runtime.loop import Runtime, read_clocks
+from .._runtime.seeds import resolve
+from .._runtime.sockets import Sockets
+from .._wire.identifiers import address_of
+from ..parameters import ConfigError, Parameters
+from . import arguments
+from .metadata import Metadata
+from .queued_writes import QueuedWrites
+from .tuning import Tuning
+
+if TYPE_CHECKING:
+    from .._runtime.key_file import KeyFile
+    from .._runtime.state_file import StateFile
+
+_log = logging.getLogger("mumbai_gossip")
+
+
+class Startup:
+    """What a node starts from: its arguments, its previous run and its queued writes.
+
+    This is a base class because applications can assign to a node's `node_id`, `host` and `port` before a start.
+    """
+
+    # Whether log messages name command-line flags rather than this class's arguments.
+    _logs_flags = False
+
+    def __init__(
+        self,
+        node_id: str,
+        host: str,
+        port: int,
+        initial_nodes: Iterable[tuple[str, int] | str] | None,
+        *,
+        cluster: str,
+        metadata: dict[str, Any] | None,
+        advertise: tuple[str, int] | str | None,
+        parameters: Parameters | None,
+        legacy: bool,
+        key_file: str | os.PathLike[str] | None,
+        plain: str | None,
+        state_dir: str | os.PathLike[str] | None,
+        lease_ms: int,
+    ) -> None:
+        if parameters and not isinstance(parameters, Parameters):
+            raise ConfigError(f"parameters must be a Parameters object, not {type(parameters).__name__}")
+        if isinstance(lease_ms, bool) or not isinstance(lease_ms, int) or lease_ms < 0:
+            raise ConfigError(f"lease_ms must be a non-negative integer, not {lease_ms!r}")
+        self.node_id = node_id
+        self.host = arguments.host("host", host)
+        self.port = arguments.port("port", port)
+        self._seeds = arguments.seeds(initial_nodes)
+        self._advertise = arguments.advertised(advertise)
+        self._options: dict[str, Any] = {"cluster": cluster, "legacy": legacy, "lease": lease_ms}
+        self._metadata = Metadata(metadata)
+        self._tuning = Tuning(parameters or Parameters(), functools.partial(_log.warning, "%s: %s", node_id))
+        self._key_file = arguments.path("key_file", key_file)
+        self._plain = plain
+        self._state_dir = arguments.path("state_dir", state_dir)
+        # The last runtime is kept after a stop, for reads and for the next start.
+        self._runtime: Runtime | None = None
+        self._queued = QueuedWrites()
+
+    @property
+    def address(self) -> str:
+        """The listen address as `host:port`, with the actual port once the node has started."""
+        return address_of(self.host.strip("[]"), self.port)
+
+    def _prepare_run(self) -> tuple[Machine, Sockets, EventLog, KeyFile | None, StateFile | None]:
+        """Opens everything that a run needs. After an exception, nothing stays open."""
+        key_path, state_path = arguments.anchored(self._key_file), arguments.anchored(self._state_dir)
+        with contextlib.ExitStack() as on_failure:
+            sockets = self._listen()
+            on_failure.callback(sockets.close)
+            event_log = EventLog(self.node_id, names_flags=self._logs_flags)
+            on_failure.callback(event_log.close)
+            key_file = self._open_key_file(key_path, event_log)
+            config = self._config(sockets.port, key_file, event_log)
+            sockets.advertise(config.address)
+            state_file = self._open_state_file(state_path, event_log)
+            if state_file is not None:
+                on_failure.callback(state_file.close)
+            # The system's random source, because an attacker must not be able to predict a `pingId`.
+            machine = Machine(config, read_clocks(), random.SystemRandom(), self._previous_run(state_file))
+            if state_file is not None:
+                state_file.write_first(machine.snapshot())
+            self._apply_queued_writes(machine)
+            on_failure.pop_all()
+        event_log.started(config.address)
+        self.port = sockets.port
+        self._key_file, self._state_dir = key_path, state_path
+        return machine, sockets, event_log, key_file, state_file
+
+    def _config(self, port: int, key_file: KeyFile | None, event_log: EventLog) -> Config:
+        host, advertised_port = self._advertise or (self.host, 0)
+        return Config(
+            self.node_id,
+            resolve(host, advertised_port or port),
+            seeds=None if self._seeds else (),
+            metadata=self._metadata.read(event_log.warn),
+            parameters=self._tuning.checked_parameters(),
+            keyring=key_file.keyring if key_file else None,
+            **self._options,
+        )
+
+    def _listen(self) -> Sockets:
+        local = resolve(self.host, self.port)
+        try:
+            return Sockets(local)
+        except OSError as why:
+            raise OSError(f"cannot listen on {self.address}: {why.strerror or why}") from why
+
+    def _open_key_file(self, path: str | None, event_log: EventLog) -> KeyFile | None:
+        if path is None:
+            if self._plain is not None:
+                raise ConfigError("`plain` needs a key file")
+            return None
+        from .._runtime.key_file import KeyFile
+
+        return KeyFile(path, self._plain or "refuse", event_log.warn)
+
+    def _open_state_file(self, directory: str | None, event_log: EventLog) -> StateFile | None:
+        if directory is None:
+            return None
+        from .._runtime.state_file import StateFile
+
+        return StateFile(directory, self._options["cluster"], event_log.warn)
+
+    def _previous_run(self, state_file: StateFile | None) -> Snapshot | None:
+        if self._runtime is not None:
+            return self._runtime.machine.snapshot()
+        snapshot = state_file.read() if state_file else None
+        if state_file and snapshot:
+            state_file.check_age(snapshot, self._tuning.parameters().tombstone_retention)
+        return snapshot
+
+    def _apply_queued_writes(self, machine: Machine) -> None:
+        self._queued.apply_to(machine)
