@@ -92,6 +92,13 @@ class EventLog:
         if self._may_log(text):
             self._add(logging.WARNING, text)
 
+    def overloaded(self) -> None:
+        """Logs, once per minute, that the inbox has dropped datagrams."""
+        self.warn(
+            "this node is overloaded and is dropping datagrams, so its entries may be stale; "
+            "give it more CPU time, or write less often"
+        )
+
     def cannot_send(self, to: str, why: OSError, remedy: str) -> None:
         """Logs, once per minute, why a datagram was not sent."""
         if self._may_log("cannot send"):

@@ -15,19 +15,22 @@ from typing import TYPE_CHECKING, TypeVar
 from .._protocol.machine import Machine
 from .._protocol.members import DEAD
 from .._time import Now
-from ..errors import NodeStopped
+from .._wire.message import mentions_ping_id
+from ..errors import NodeStopped, Rejected
 from ..events import Event, Synchronized
 from .calls import CallQueue
 from .event_log import EventLog
+from .inbox import Inbox
 from .seeds import Seeds
-from .sockets import Sockets
+from .sockets import Datagram, Sockets
 
 if TYPE_CHECKING:
     from .key_file import KeyFile
     from .state_file import StateFile
 
 _T = TypeVar("_T")
-_EVENTS_AT_ONCE = 64
+# How long datagrams are handled in a row before the socket is read again.
+_BATCH_MS = 10
 # Burst allowance for non-members, because a new node gets answers from all its peers at once.
 _NON_MEMBER_BURST_SECONDS = 1.0
 # How long a stop waits by default for a peer to acknowledge the last writes.
@@ -57,6 +60,7 @@ class Runtime:
         self.machine = machine
         self.is_running = True
         self._sockets = sockets
+        self._inbox = Inbox(time.monotonic, machine.members.has_address, self._is_urgent)
         self._event_log = event_log
         self._publish = publish
         self._statistics = statistics
@@ -211,7 +215,7 @@ class Runtime:
                     self._sleeps_until = self.machine.wake
                 try:
                     pause = max(0, self._sleeps_until - read_clocks().mono) / 1000
-                    ready = selector.select(min(pause, _MAX_SLEEP_SECONDS))
+                    ready = selector.select(min(pause, _MAX_SLEEP_SECONDS) if self._inbox.is_empty() else 0)
                     if any(key.fileobj is self._wake_receiver for key, _ in ready):
                         self._wake_receiver.recv(4096)
                     self._handle_events()
@@ -274,39 +278,66 @@ class Runtime:
                 self._event_log.failed()
 
     def _handle_events(self) -> None:
-        """Runs due timers and takes datagrams. Releases the lock now and then for other threads."""
+        """Runs due timers, reads the socket, and handles a batch of datagrams."""
         with self._lock:
-            for _ in range(_EVENTS_AT_ONCE):
-                if not self.is_running:
-                    return
-                now = read_clocks()
-                if now.mono >= self.machine.wake:
-                    self.machine.tick(now)
-                    self._flush()
-                elif not self._receive(now):
+            if not self.is_running:
+                return
+            if (now := read_clocks()).mono >= self.machine.wake:
+                self.machine.tick(now)
+                self._flush()
+            self._inbox.fill(self._read)
+            batch_ends = read_clocks().mono + _BATCH_MS
+            while (received := self._inbox.take()) is not None:
+                self._receive(received)
+                if read_clocks().mono >= min(batch_ends, self.machine.wake):
                     break
+            if self._inbox.take_dropped():
+                self._event_log.overloaded()
 
-    def _receive(self, now: Now) -> bool:
-        """Takes one datagram; returns false if there is none."""
+    def _read(self) -> Datagram | None:
         try:
-            datagram, address = self._sockets.receive()
-        except BlockingIOError:
-            return False
+            received = self._sockets.receive()
         except OSError:
-            # Some systems report here that an earlier datagram could not be delivered.
-            return True
+            # Either no datagram is waiting, or the system reports that an earlier one could not be delivered.
+            return None
         self._statistics["messages_received"] += 1
-        self._statistics["bytes_received"] += len(datagram)
-        begin, is_member = time.monotonic(), self.machine.members.has_address(address)
-        if begin < self._blocked_until and not is_member:
-            self.machine.counters["sender.unknown"] += 1
+        self._statistics["bytes_received"] += len(received.payload)
+        return received
+
+    def _has_time_for(self, source: str) -> bool:
+        return time.monotonic() >= self._blocked_until or self.machine.members.has_address(source)
+
+    def _charge_non_members(self, begin: float) -> None:
+        spent = time.monotonic() - begin
+        self._blocked_until = max(self._blocked_until, begin - _NON_MEMBER_BURST_SECONDS) + 4 * spent
+
+    def _is_urgent(self, received: Datagram) -> bool:
+        # Once non-members have used up their time, their datagrams are passed on to be dropped unread.
+        if not self._has_time_for(received.source):
             return True
+        begin, config, frame = time.monotonic(), self.machine.config, received.payload
+        try:
+            if config.keyring is not None:
+                frame = config.keyring.open(frame, read_clocks().wall, config.parameters.seal_window).frame
+            return mentions_ping_id(frame)
+        except Rejected:
+            return False
+        finally:
+            if not self.machine.members.has_address(received.source):
+                self._charge_non_members(begin)
+
+    def _receive(self, received: Datagram) -> None:
+        datagram, address = received.payload, received.source
+        if not self._has_time_for(address):
+            self.machine.counters["sender.unknown"] += 1
+            return
+        now, begin, is_member = read_clocks(), time.monotonic(), self.machine.members.has_address(address)
+        self._sockets.answering(received)
         reason, skipped = self.machine.receive(now, address, datagram)
-        # Sent before the next datagram is read, so that the receivers need not wait.
+        # Sent before the next datagram is handled, so that the receivers need not wait.
         self._flush()
         if not is_member:
-            spent = time.monotonic() - begin
-            self._blocked_until = max(self._blocked_until, begin - _NON_MEMBER_BURST_SECONDS) + 4 * spent
+            self._charge_non_members(begin)
         if reason == "seal.time":
             # An ALIVE member's clock is right, so its datagram must be a replay.
             if not self.machine.members.is_alive(address):
@@ -315,7 +346,6 @@ class Runtime:
             if reason == "frame.unknown" and datagram[0] == 0xE1 and self.machine.config.keyring is None:
                 reason = "frame.unknown (sealed)"
             self._event_log.refused([reason] if reason else [skip.reason for skip in skipped], address)
-        return True
 
 
 def _start_thread(name: str, run: Callable[..., None], *arguments: object) -> threading.Thread:

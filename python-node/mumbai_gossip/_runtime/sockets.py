@@ -7,6 +7,7 @@ import selectors
 import socket
 import sys
 import time
+from typing import NamedTuple
 
 from .._wire.identifiers import address_of, socket_address
 from .own_address import is_own
@@ -17,6 +18,17 @@ _LARGEST = 65_536
 _ALL_ADDRESSES = ("0.0.0.0", "::")
 _IS_WINDOWS = sys.platform == "win32"
 _CHECK_INTERVAL_SECONDS = 1.0
+
+
+class Datagram(NamedTuple):
+    """A datagram that has been read."""
+
+    payload: bytes
+    source: str
+    arrived: float
+    """When it was read, in seconds of the monotonic clock."""
+    is_for_other: bool
+    """Whether it was sent to an address of this host other than the advertised one."""
 
 
 class Sockets:
@@ -88,21 +100,22 @@ class Sockets:
         for udp in filter(None, (self._main, self._advertised)):
             selector.register(udp, selectors.EVENT_READ)
 
-    def receive(self) -> tuple[bytes, str]:
-        """A datagram and its source; raises BlockingIOError if there is none."""
-        self._other = None
+    def receive(self) -> Datagram:
+        """Reads a datagram; raises BlockingIOError if there is none."""
         if self._advertised is not None:
             with contextlib.suppress(BlockingIOError):
                 datagram, source = self._advertised.recvfrom(_LARGEST)
-                return datagram, address_of(source[0], source[1])
+                return Datagram(datagram, address_of(source[0], source[1]), time.monotonic(), is_for_other=False)
         # Only a second socket tells which datagrams were sent to the advertised address.
         is_for_other = self._advertised is not None
         # Register the second socket here, because only the receiving thread may change its selector.
         self._check_source()
         datagram, source = self._main.recvfrom(_LARGEST)
-        sender = address_of(source[0], source[1])
-        self._other = sender if is_for_other else None
-        return datagram, sender
+        return Datagram(datagram, address_of(source[0], source[1]), time.monotonic(), is_for_other)
+
+    def answering(self, datagram: Datagram) -> None:
+        """Makes replies leave from the socket that received this datagram, until `answered`."""
+        self._other = datagram.source if datagram.is_for_other else None
 
     def answered(self) -> None:
         """Forgets the source of the last datagram, so that later datagrams to it leave from the advertised address."""

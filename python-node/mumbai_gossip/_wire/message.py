@@ -92,6 +92,15 @@ def inflate(datagram: bytes) -> bytes:
     return text
 
 
+def mentions_ping_id(frame: bytes) -> bool:
+    """Whether a frame may be a probe or an answer; raises Rejected.
+
+    It looks for the name `pingId` without parsing, which an overloaded node has no time for. An entry
+    can contain that name too, so use the result only to choose the order of datagrams.
+    """
+    return b'"pingId"' in inflate(frame)
+
+
 def read(text: Object, skipped: list[Skip], own_cluster: str | None = None) -> Message:
     """Reads a message; raises Rejected with the first check of chapter 10 that fails."""
     version, cluster = text.get("protocolVersion"), text.get("cluster")

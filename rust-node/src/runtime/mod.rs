@@ -3,6 +3,7 @@
 mod builder;
 mod calls;
 mod error;
+mod inbox;
 mod log;
 mod node;
 mod own_address;

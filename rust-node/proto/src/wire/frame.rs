@@ -54,6 +54,15 @@ pub(super) fn with_text<T>(
     }
 }
 
+/// Whether a frame may be a probe or an answer.
+///
+/// It looks for the name `pingId` without parsing, which an overloaded node has no time for. An entry
+/// can contain that name too, so use the result only to choose the order of datagrams.
+pub fn mentions_ping_id(frame: &[u8]) -> bool {
+    let mentions = |text: &str| text.contains("\"pingId\"");
+    with_text(frame, |text| Ok(str::from_utf8(text).is_ok_and(mentions))).unwrap_or(false)
+}
+
 /// The zlib stream of a text of at most `MAX_TEXT` bytes.
 pub(super) fn deflate(text: &[u8]) -> Vec<u8> {
     ZLIB.with_borrow_mut(|zlib| {

@@ -21,7 +21,7 @@ pub(crate) mod constants;
 mod cursor;
 mod entries;
 mod entry;
-mod frame;
+pub(crate) mod frame;
 mod heartbeats;
 mod jcs;
 pub(crate) mod json;

@@ -19,10 +19,12 @@ import mumbai.gossip.wire.Address;
  * that it advertises, because the system could choose any other as source (MGP1-ENV-002).
  */
 final class Sockets implements Closeable {
+    private static final int MAX_DATAGRAM = 65_507;
     private static final int RECEIVE_BUFFER = 1 << 20;
     private static final long CHECK_INTERVAL_NANOS = 1_000_000_000;
     private static final boolean IS_WINDOWS = System.getProperty("os.name", "").startsWith("Windows");
 
+    private final ByteBuffer buffer = ByteBuffer.allocate(MAX_DATAGRAM);
     private final Selector selector;
     private final DatagramChannel main;
     private final InetSocketAddress local;
@@ -38,7 +40,7 @@ final class Sockets implements Closeable {
 
     private long nextCheck = System.nanoTime();
     /** The source of the last datagram, if it was sent to another address of this host. */
-    private InetSocketAddress other;
+    private String other;
 
     /** Listens on an address. The selector notices datagrams. */
     Sockets(Selector selector, InetSocketAddress listen) throws IOException {
@@ -96,8 +98,6 @@ final class Sockets implements Closeable {
             share(second, false);
             second.register(selector, SelectionKey.OP_READ);
             advertised = second;
-            // Until now, the main socket also received what was sent to the advertised address.
-            other = null;
         } catch (IOException | UnsupportedOperationException e) {
             if (second != null) {
                 second.close();
@@ -118,15 +118,26 @@ final class Sockets implements Closeable {
         }
     }
 
-    /** Reads a datagram and returns its source, or null if there is none. */
-    InetSocketAddress receive(ByteBuffer buffer) throws IOException {
-        other = null;
-        InetSocketAddress from = advertised == null ? null : (InetSocketAddress) advertised.receive(buffer);
+    /** Reads a datagram, or returns null if there is none. */
+    Datagram receive() throws IOException {
+        Datagram datagram = advertised == null ? null : receive(advertised, false);
+        // Only a second socket tells which datagrams were sent to the advertised address.
+        return datagram != null ? datagram : receive(main, advertised != null);
+    }
+
+    private Datagram receive(DatagramChannel channel, boolean isForOther) throws IOException {
+        InetSocketAddress from = (InetSocketAddress) channel.receive(buffer.clear());
         if (from == null) {
-            from = (InetSocketAddress) main.receive(buffer);
-            other = from;
+            return null;
         }
-        return from;
+        byte[] payload = new byte[buffer.flip().remaining()];
+        buffer.get(payload);
+        return new Datagram(payload, Address.of(from), System.nanoTime(), isForOther);
+    }
+
+    /** Makes replies leave from the socket that received this datagram, until {@link #answered}. */
+    void answering(Datagram datagram) {
+        other = datagram.isForOther() ? datagram.source() : null;
     }
 
     /** Forgets the source of the last datagram, so that later datagrams to it leave from the advertised address. */
@@ -135,9 +146,10 @@ final class Sockets implements Closeable {
     }
 
     /** Sends a datagram; returns the number of its bytes, or 0 if there was no room. */
-    int send(byte[] datagram, InetSocketAddress to) throws IOException {
+    int send(byte[] datagram, String address) throws IOException {
+        InetSocketAddress to = Address.socket(address);
         checkSource();
-        if (advertised != null && hasSource && !to.equals(other) && canReach(source, to.getAddress())) {
+        if (advertised != null && hasSource && !address.equals(other) && canReach(source, to.getAddress())) {
             try {
                 return advertised.send(ByteBuffer.wrap(datagram), to);
             } catch (IOException e) {

@@ -2,7 +2,6 @@ package mumbai.gossip.runtime;
 
 import java.io.IOException;
 import java.net.InetSocketAddress;
-import java.nio.ByteBuffer;
 import java.nio.channels.Selector;
 import java.time.Duration;
 import java.util.List;
@@ -13,7 +12,6 @@ import mumbai.gossip.protocol.Effects;
 import mumbai.gossip.protocol.Event;
 import mumbai.gossip.protocol.Machine;
 import mumbai.gossip.protocol.Now;
-import mumbai.gossip.protocol.Outcome;
 import mumbai.gossip.protocol.Status;
 import mumbai.gossip.wire.Address;
 import mumbai.gossip.wire.Entry;
@@ -24,9 +22,8 @@ import mumbai.gossip.wire.Entry;
  */
 public final class UdpNode {
     private static final System.Logger LOGGER = new BackgroundLogger(UdpNode.class);
-    private static final int MAX_DATAGRAM = 65_507;
-    /** Datagrams that are received in a row, unless a tick is due. */
-    private static final int BATCH = 16;
+    /** How long datagrams are handled in a row before the socket is read again. */
+    private static final long BATCH_MILLIS = 10;
     /** How often a node that has failed tries to close its port and to report this. */
     private static final int LAST_TRIES = 50;
     /** How long a stop waits by default for peers to acknowledge the last writes. */
@@ -35,18 +32,18 @@ public final class UdpNode {
     private final long start = System.nanoTime();
     private final Seeds seeds;
     private final Observer observer;
-    private final NonMemberBudget nonMembers = new NonMemberBudget(start);
-    private final RejectionLog rejections = new RejectionLog(LOGGER);
+    private final RateLimitedLog overload = new RateLimitedLog(LOGGER, 60);
     private final RateLimitedLog errors = new RateLimitedLog(LOGGER, 10);
     private final RateLimitedLog unsent = new RateLimitedLog(LOGGER, 60);
     /** Fair, so that a program that writes in a loop cannot hold up the protocol. */
     private final ReentrantLock lock = new ReentrantLock(true);
 
-    private final ByteBuffer buffer = ByteBuffer.allocate(MAX_DATAGRAM);
     private final Selector selector;
     private final Sockets sockets;
     private final InetSocketAddress local;
     private final Machine machine;
+    private final Intake intake;
+    private final Inbox inbox;
     private final NodeThread thread;
     /** Null without a state directory. */
     private final StateFile stateFile;
@@ -150,6 +147,8 @@ public final class UdpNode {
                 stateFile.writeFirst(machine.snapshot());
             }
             status = machine.status();
+            intake = new Intake(machine, keyFile == null ? null : keyFile.keyring(), new RejectionLog(LOGGER));
+            inbox = new Inbox(System::nanoTime, intake);
             workers = new Workers(LOGGER, local.getPort());
             thread = new NodeThread(this::run, "mumbai-gossip-" + local.getPort());
             thread.setDaemon(daemon);
@@ -347,10 +346,22 @@ public final class UdpNode {
     }
 
     private void step() throws IOException {
-        selector.select(Math.max(1, due - now().mono()));
-        selector.selectedKeys().clear();
-        for (int i = 0; i < BATCH && receive() && now().mono() < due; i++) {
+        if (inbox.isEmpty()) {
+            selector.select(Math.max(1, due - now().mono()));
+            selector.selectedKeys().clear();
+        }
+        inbox.fill(this::read);
+        long batchEnds = now().mono() + BATCH_MILLIS;
+        while (!inbox.isEmpty()) {
+            underLock(this::receive);
             // A tick that waited for a slow batch would mark silent members too late.
+            if (now().mono() >= Math.min(batchEnds, due)) {
+                break;
+            }
+        }
+        if (inbox.takeDropped() > 0) {
+            overload.warn(() -> "this node is overloaded and is dropping datagrams, so its entries may be stale; "
+                    + "give it more CPU time, or write less often");
         }
         underLock(() -> {
             if (now().mono() >= due) {
@@ -360,30 +371,20 @@ public final class UdpNode {
         });
     }
 
-    private boolean receive() throws IOException {
-        buffer.clear();
-        InetSocketAddress from = sockets.receive(buffer);
-        if (from == null) {
-            return false;
+    private Datagram read() throws IOException {
+        Datagram datagram = sockets.receive();
+        if (datagram != null) {
+            traffic = traffic.received(datagram.payload().length);
         }
-        byte[] datagram = new byte[buffer.flip().remaining()];
-        buffer.get(datagram);
-        traffic = traffic.received(datagram.length);
-        String source = Address.of(from);
-        underLock(() -> {
-            boolean nonMember = !machine.isMember(source);
-            long begin = System.nanoTime();
-            if (nonMember && !nonMembers.isLeft(begin)) {
-                machine.dropUnread();
-                return;
-            }
-            Outcome outcome = machine.receive(now(), source, datagram);
-            nonMembers.spend(nonMember ? System.nanoTime() - begin : 0);
-            if (outcome.rejected() != null) {
-                rejections.warn(outcome.rejected(), datagram, source, machine.isAlive(source));
-            }
-        });
-        return true;
+        return datagram;
+    }
+
+    private void receive() {
+        Datagram datagram = inbox.take();
+        if (datagram != null) {
+            sockets.answering(datagram);
+            intake.receive(datagram, now());
+        }
     }
 
     /** Calls the machine, then sends its datagrams and reports its events. */
@@ -420,7 +421,7 @@ public final class UdpNode {
 
     private void send(Effects.Outbound outbound) {
         try {
-            int sent = sockets.send(outbound.datagram(), Address.socket(outbound.to()));
+            int sent = sockets.send(outbound.datagram(), outbound.to());
             traffic = sent > 0 ? traffic.sent(sent) : traffic.failed();
         } catch (IOException | RuntimeException e) {
             traffic = traffic.failed();

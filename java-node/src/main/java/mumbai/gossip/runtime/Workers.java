@@ -141,8 +141,7 @@ final class Workers {
     }
 
     /** Resolves the seeds periodically. It waits first, so that a persistent error does not cause a busy loop. */
-    private void followSeeds(Seeds seeds, Supplier<Status> status, Seeds.User resolved)
-            throws InterruptedException {
+    private void followSeeds(Seeds seeds, Supplier<Status> status, Seeds.User resolved) throws InterruptedException {
         for (int second = 1; ended.getCount() > 0; second++) {
             List<Status.MemberStatus> members = status.get().members();
             // A DEAD seed may have been replaced at another address.

@@ -65,6 +65,19 @@ public final class Codec {
         return legacy && !json.has("protocolVersion") ? Dialect.read(json, source) : read(json);
     }
 
+    /**
+     * Returns whether a frame may be a probe or an answer.
+     *
+     * <p>It looks for the name {@code pingId} without parsing, which an overloaded node has no time for. An entry
+     * can contain that name too, so use the result only to choose the order of datagrams.
+     *
+     * @throws RefusedException if the frame holds no text
+     */
+    @SuppressWarnings("ByteBufferBackingArray") // The text of a frame fills its whole array.
+    public static boolean mentionsPingId(byte[] frame) throws RefusedException {
+        return new String(Frame.text(frame).array(), StandardCharsets.ISO_8859_1).contains("\"pingId\"");
+    }
+
     /** The answer of the command {@code decode} to a datagram (chapter 10). */
     public ObjectNode answer(byte[] datagram) {
         ObjectNode answer = JsonNodeFactory.instance.objectNode();

@@ -1,0 +1,66 @@
+package mumbai.gossip.runtime;
+
+import mumbai.gossip.protocol.Machine;
+import mumbai.gossip.protocol.Now;
+import mumbai.gossip.protocol.Outcome;
+import mumbai.gossip.wire.Codec;
+import mumbai.gossip.wire.Keyring;
+import mumbai.gossip.wire.RefusedException;
+
+/** Examines datagrams and passes them to the machine, within the budget for non-members. Needs the machine's lock. */
+final class Intake implements Inbox.Triage {
+    private final NonMemberBudget nonMembers = new NonMemberBudget(System.nanoTime());
+    private final Machine machine;
+    /** Null unless the node encrypts. */
+    private final Keyring keyring;
+
+    private final RejectionLog rejections;
+
+    Intake(Machine machine, Keyring keyring, RejectionLog rejections) {
+        this.machine = machine;
+        this.keyring = keyring;
+        this.rejections = rejections;
+    }
+
+    void receive(Datagram datagram, Now now) {
+        String source = datagram.source();
+        boolean nonMember = !isMember(source);
+        long begin = System.nanoTime();
+        if (nonMember && !nonMembers.isLeft(begin)) {
+            machine.dropUnread();
+            return;
+        }
+        Outcome outcome = machine.receive(now, source, datagram.payload());
+        nonMembers.spend(nonMember ? System.nanoTime() - begin : 0);
+        if (outcome.rejected() != null) {
+            rejections.warn(outcome.rejected(), datagram.payload(), source, machine.isAlive(source));
+        }
+    }
+
+    @Override
+    public boolean isMember(String source) {
+        return machine.isMember(source);
+    }
+
+    @Override
+    public boolean isUrgent(Datagram datagram) {
+        boolean nonMember = !isMember(datagram.source());
+        long begin = System.nanoTime();
+        // Once non-members have used up their time, their datagrams are passed on to be dropped unread.
+        if (nonMember && !nonMembers.isLeft(begin)) {
+            return true;
+        }
+        try {
+            byte[] payload = datagram.payload();
+            // The machine checks the sender's clock later.
+            return Codec.mentionsPingId(
+                    keyring == null
+                            ? payload
+                            : keyring.open(payload, 0, Long.MAX_VALUE).frame());
+        } catch (RefusedException e) {
+            return false;
+        } finally {
+            nonMembers.spend(nonMember ? System.nanoTime() - begin : 0);
+        }
+    }
+}

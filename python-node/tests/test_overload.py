@@ -1,0 +1,88 @@
+"""A node that receives more than it can handle."""
+
+from __future__ import annotations
+
+import socket
+import zlib
+from unittest import mock
+
+import pytest
+from support import eventually
+
+from mumbai_gossip import ProductionGossipProtocol
+from mumbai_gossip._runtime.inbox import Inbox
+from mumbai_gossip._runtime.sockets import Datagram
+from mumbai_gossip._wire.message import mentions_ping_id
+
+PROBE = zlib.compress(b'{"data":{"pingId":"1"}}')
+ENTRIES = zlib.compress(b'{"data":{"localData":{}}}')
+
+
+class SlowNode:
+    """An inbox in virtual time. Examining a datagram takes 1 ms, and handling it takes 100 ms."""
+
+    def __init__(self) -> None:
+        self.now = 0.0
+        self.inbox = Inbox(lambda: self.now, lambda source: source in ("busy", "quiet"), self._is_urgent)
+
+    def _is_urgent(self, datagram: Datagram) -> bool:
+        self.now += 0.001
+        return mentions_ping_id(datagram.payload)
+
+    def add(self, source: str, payload: bytes, count: int = 1) -> None:
+        datagrams = iter([Datagram(payload, source, self.now, False)] * count)
+        self.inbox.fill(lambda: next(datagrams, None))
+
+    def handle(self) -> Datagram:
+        datagram = self.inbox.take()
+        assert datagram is not None
+        self.now += 0.1
+        return datagram
+
+
+def test_a_late_burst_loses_nothing_and_the_next_burst_keeps_its_order() -> None:
+    node = SlowNode()
+    for wait, first in ((2, PROBE), (0, ENTRIES)):
+        for payload in (ENTRIES, PROBE, ENTRIES):
+            node.add("busy", payload)
+        node.now += wait
+        handled = [node.handle().payload for _ in range(3)]
+        assert handled[0] == first
+        assert node.inbox.is_empty()
+    assert node.inbox.take_dropped() == 0
+
+
+@pytest.mark.parametrize(("prober", "per_round"), [("busy", 10), ("quiet", 500)])
+def test_an_overloaded_node_handles_each_probe_and_fresh_entries(prober: str, per_round: int) -> None:
+    node = SlowNode()
+    node.add("busy", ENTRIES)
+    node.now += 2
+    for _ in range(60):
+        node.add(prober, PROBE)
+        node.add("busy", ENTRIES, per_round)
+        assert node.handle().payload == PROBE
+        node.add("busy", ENTRIES, per_round)
+        assert node.handle().arrived > node.now - 3
+    assert node.inbox.take_dropped() > 0
+    node.now += 11
+    assert node.inbox.take() is None
+    assert node.inbox.is_empty()
+
+
+def test_a_flood_from_many_non_members_does_not_displace_a_member() -> None:
+    node = SlowNode()
+    node.add("quiet", PROBE)
+    for port in range(10_000):
+        node.add(str(port), PROBE)
+    assert "quiet" in (node.handle().source, node.handle().source)
+    assert node.inbox.take_dropped() > 0
+
+
+def test_a_node_that_drops_datagrams_says_that_it_is_overloaded(caplog: pytest.LogCaptureFixture) -> None:
+    with (
+        mock.patch("mumbai_gossip._runtime.inbox._CAPACITY", 0),
+        ProductionGossipProtocol("a", "127.0.0.1", 0) as node,
+        socket.socket(type=socket.SOCK_DGRAM) as peer,
+    ):
+        peer.sendto(ENTRIES, ("127.0.0.1", node.port))
+        eventually(lambda: "this node is overloaded" in caplog.text, "the warning")
