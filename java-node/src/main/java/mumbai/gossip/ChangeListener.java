@@ -1,5 +1,6 @@
 package mumbai.gossip;
 
+import mumbai.gossip.runtime.ShutdownSafeLogger;
 import org.jspecify.annotations.NullMarked;
 
 /**
@@ -25,7 +26,7 @@ public interface ChangeListener<T> {
      */
     @NullMarked
     default void unreadable(ValueTypeException reason) {
-        System.getLogger(ChangeListener.class.getName())
+        new ShutdownSafeLogger(ChangeListener.class)
                 .log(
                         System.Logger.Level.ERROR,
                         reason.getMessage() + "; skipping the change; override ChangeListener.unreadable to handle it");
@@ -38,7 +39,7 @@ public interface ChangeListener<T> {
      * @param changes how many changes were dropped
      */
     default void missed(long changes) {
-        System.getLogger(ChangeListener.class.getName())
+        new ShutdownSafeLogger(ChangeListener.class)
                 .log(System.Logger.Level.WARNING, "a listener was too slow and missed " + changes + " changes");
     }
 
@@ -49,6 +50,6 @@ public interface ChangeListener<T> {
      * @param reason an exception whose cause is the node's failure
      */
     default void failed(IllegalStateException reason) {
-        System.getLogger(ChangeListener.class.getName()).log(System.Logger.Level.WARNING, reason.getMessage());
+        new ShutdownSafeLogger(ChangeListener.class).log(System.Logger.Level.WARNING, reason.getMessage());
     }
 }

@@ -8,6 +8,7 @@ import java.util.concurrent.Executor;
 import java.util.concurrent.Flow;
 import java.util.function.Supplier;
 import mumbai.gossip.runtime.RateLimitedLog;
+import mumbai.gossip.runtime.ShutdownSafeLogger;
 import org.jspecify.annotations.NullMarked;
 import org.jspecify.annotations.Nullable;
 
@@ -18,7 +19,7 @@ import org.jspecify.annotations.Nullable;
 @NullMarked
 final class ChangeQueue<T> {
     static final int CAPACITY = 10_000;
-    private static final System.Logger LOGGER = System.getLogger(ChangeQueue.class.getName());
+    private static final System.Logger LOGGER = new ShutdownSafeLogger(ChangeQueue.class);
 
     private final RateLimitedLog rejections = new RateLimitedLog(LOGGER, 10);
     private final Executor threads;

@@ -135,6 +135,16 @@ public class MumbaiGossipProtocol implements AutoCloseable {
         lifecycle.stop(true, timeout);
     }
 
+    /**
+     * Tells whether the application can exit without losing a write.
+     *
+     * @return true if the node has left the cluster without warning that writes may be lost, and no write
+     *     is queued for the next start. False until a stop has finished, and after {@link #kill} or a failure
+     */
+    public boolean isStopConfirmed() {
+        return lifecycle.isStopConfirmed();
+    }
+
     /** Stops the node at once and without a leave message, so that its peers see a crash. */
     public void kill() {
         lifecycle.stop(false, UdpNode.STOP_TIMEOUT);
@@ -766,7 +776,8 @@ public class MumbaiGossipProtocol implements AutoCloseable {
             /**
              * Sets the mapper for writes and typed reads, for example to support {@code java.time}.
              * The default mapper has no modules, ignores unknown fields, and does not truncate
-             * fractions to integers. Untyped reads never use your mapper.
+             * fractions to integers. Untyped reads never use your mapper. Disable its {@code
+             * FAIL_ON_UNKNOWN_PROPERTIES}, or a value with a field from a newer application is unreadable.
              *
              * @param mapper the application's mapper, which the node does not modify
              * @return this builder

@@ -182,6 +182,13 @@ final class NodeLifecycle {
         return node.isRunning() && !node.isStopping();
     }
 
+    boolean isStopConfirmed() {
+        synchronized (lock) {
+            UdpNode current = node;
+            return current != null && current.isStopConfirmed() && queued.all().isEmpty();
+        }
+    }
+
     boolean isRunning() {
         UdpNode current = node;
         return current != null && current.isRunning();

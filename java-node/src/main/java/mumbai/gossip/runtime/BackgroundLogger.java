@@ -34,7 +34,7 @@ public final class BackgroundLogger implements System.Logger {
 
     /** A log with the name of a class. */
     public BackgroundLogger(Class<?> of) {
-        this.logger = System.getLogger(of.getName());
+        this.logger = new ShutdownSafeLogger(of);
     }
 
     private static Thread thread(Runnable lines) {

@@ -15,7 +15,7 @@ import mumbai.gossip.wire.Keyring;
 
 /** The file with the keys of a node, which can change while the node runs (chapter 15). */
 public final class KeyFile {
-    private static final System.Logger LOGGER = System.getLogger(KeyFile.class.getName());
+    private static final System.Logger LOGGER = new ShutdownSafeLogger(KeyFile.class);
     private static final Pattern KEY = Pattern.compile("[0-9a-fA-F]{32}");
     private static final Pattern WHOLE_KEY = Pattern.compile("[0-9a-fA-F]{64}");
     /** The key with which a line starts. A key that directly follows {@code #} was commented out on purpose. */

@@ -14,7 +14,7 @@ import mumbai.gossip.wire.Address;
 
 /** The seeds of a node. They can have host names, whose addresses change. */
 public final class Seeds {
-    private static final System.Logger LOGGER = System.getLogger(Seeds.class.getName());
+    private static final System.Logger LOGGER = new ShutdownSafeLogger(Seeds.class);
 
     private final Map<InetSocketAddress, RateLimitedLog> warnings = new ConcurrentHashMap<>();
     private final InetAddress local;

@@ -13,6 +13,7 @@ import mumbai.gossip.protocol.Event;
 import mumbai.gossip.protocol.Machine;
 import mumbai.gossip.protocol.Now;
 import mumbai.gossip.protocol.Status;
+import mumbai.gossip.protocol.StopEvents;
 import mumbai.gossip.wire.Address;
 import mumbai.gossip.wire.Entry;
 
@@ -62,6 +63,8 @@ public final class UdpNode {
     private volatile long leavesBy = Long.MAX_VALUE;
     /** Whether the machine was loaded after the last step. */
     private boolean wasLoaded;
+    /** Whether the machine has reported that it left with unconfirmed writes. */
+    private volatile boolean hasLeftUnconfirmed;
     /** What ended the node; null unless it has failed. */
     private volatile Throwable failure;
     /** When the machine wants its next tick. */
@@ -254,6 +257,11 @@ public final class UdpNode {
         return stopping;
     }
 
+    /** Returns whether the node has left the cluster, and peers have confirmed its writes. */
+    public boolean isStopConfirmed() {
+        return !thread.isAlive() && failure == null && !hasLeftUnconfirmed && call((node, now) -> node.hasLeft());
+    }
+
     /** Requests a stop with the default timeout, and waits for it. */
     public void stop(boolean leave) {
         requestStop(leave, STOP_TIMEOUT);
@@ -396,6 +404,9 @@ public final class UdpNode {
             renewAfterLoading();
             effects = machine.takeEffects();
             due = machine.wake();
+            if (machine.hasLeft() && effects.events().contains(StopEvents.UNCONFIRMED)) {
+                hasLeftUnconfirmed = true;
+            }
             if (!effects.events().stream().allMatch(UdpNode::isAboutEntry)) {
                 status = machine.status();
             }

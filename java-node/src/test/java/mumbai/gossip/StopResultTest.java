@@ -1,0 +1,91 @@
+package mumbai.gossip;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.LockSupport;
+import java.util.logging.Logger;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+/** How an application learns whether a stop may have lost writes. */
+class StopResultTest {
+    private static final Duration PATIENCE = Duration.ofMinutes(1);
+
+    @Test
+    void aStopIsConfirmedOnlyIfThePeerHasEveryWrite() throws Exception {
+        try (var peer = new MumbaiGossipProtocol("peer", "127.0.0.1", 0);
+                var node = new MumbaiGossipProtocol("node", "127.0.0.1", 0)) {
+            peer.start();
+            node.addNode("peer", "127.0.0.1", peer.getLocalAddress().getPort());
+            node.start();
+            assertTrue(node.awaitLoaded(PATIENCE));
+            node.setLocalData("early", 1);
+            assertFalse(node.isStopConfirmed());
+            node.stop(PATIENCE);
+            assertTrue(node.isStopConfirmed());
+            assertEquals(1, peer.getClusterData("early"));
+
+            node.setLocalData("late", 2);
+            assertFalse(node.isStopConfirmed());
+            peer.kill();
+            assertFalse(peer.isStopConfirmed());
+        }
+    }
+
+    @Test
+    void aStopInAShutdownHookReportsLostWrites(@TempDir Path directory) throws Exception {
+        Path output = directory.resolve("output");
+        String java = Path.of(System.getProperty("java.home"), "bin", "java").toString();
+        Process process = new ProcessBuilder(
+                        java,
+                        "-XX:TieredStopAtLevel=1",
+                        "-cp",
+                        System.getProperty("java.class.path"),
+                        Application.class.getName())
+                .redirectErrorStream(true)
+                .redirectOutput(output.toFile())
+                .start();
+        try {
+            assertTrue(process.waitFor(PATIENCE.toSeconds(), TimeUnit.SECONDS), "the application did not exit");
+            String text = Files.readString(output);
+            assertEquals(
+                    1,
+                    text.lines()
+                            .filter(line -> line.contains("recent writes may be lost"))
+                            .count(),
+                    text);
+            assertTrue(text.contains("confirmed: false"), text);
+        } finally {
+            process.destroyForcibly();
+        }
+    }
+
+    /** Writes after its only peer has crashed, and stops once the JVM has removed the log handlers. */
+    static final class Application {
+        private Application() {}
+
+        public static void main(String[] arguments) throws Exception {
+            var peer = new MumbaiGossipProtocol("peer", "127.0.0.1", 0);
+            var node = new MumbaiGossipProtocol("node", "127.0.0.1", 0);
+            peer.start();
+            node.addNode("peer", "127.0.0.1", peer.getLocalAddress().getPort());
+            peer.kill();
+            node.start();
+            node.setLocalData("order", "paid");
+            Runtime.getRuntime().addShutdownHook(new Thread(() -> {
+                while (Logger.getLogger("").getHandlers().length > 0) {
+                    LockSupport.parkNanos(1_000_000);
+                }
+                node.stop(Duration.ZERO);
+                System.out.println("confirmed: " + node.isStopConfirmed());
+            }));
+            System.exit(0);
+        }
+    }
+}
