@@ -2,7 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::path::{self, Path, PathBuf};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::mpsc as std_mpsc;
@@ -13,7 +13,7 @@ use thiserror::Error;
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 
-use super::node::{Node, milliseconds};
+use super::node::{Node, absolute, milliseconds};
 use super::seeds::{self, Resolver, Seed, Seeds};
 use super::socket::Sockets;
 use super::task::{Clocks, Reports, Task};
@@ -55,8 +55,24 @@ pub struct NodeBuilder {
     lease: Duration,
 }
 
+impl Node {
+    /// Returns a builder for a node that listens on `config.address`.
+    pub fn builder(config: Config) -> NodeBuilder {
+        NodeBuilder::new(config)
+    }
+
+    /// Starts a node that listens on `config.address`, on the current Tokio runtime. Port 0 selects
+    /// a free port.
+    ///
+    /// # Errors
+    /// Fails if the configuration is invalid, or if the address cannot be used.
+    pub async fn start(config: Config) -> Result<Self, StartError> {
+        Self::builder(config).start().await
+    }
+}
+
 impl NodeBuilder {
-    pub(super) fn new(config: Config) -> Self {
+    fn new(config: Config) -> Self {
         Self {
             listen: config.address,
             config,
@@ -200,12 +216,6 @@ impl NodeBuilder {
         let has_warned = AtomicBool::new(false);
         Ok(Node { id, address, calls, stops, reports, task: abort, has_keys, finished, has_warned })
     }
-}
-
-/// Resolves a path against the current working directory. An empty path means that directory.
-pub(super) fn absolute(path: PathBuf) -> PathBuf {
-    // Without a working directory, the first access fails with an error that names the path.
-    path::absolute(Path::new(".").join(&path)).unwrap_or(path)
 }
 
 /// Creates a machine from the state in a directory. The new state is saved before anything is sent,

@@ -6,9 +6,11 @@
 
 use alloc::sync::Arc;
 
-use super::store::Path;
 use crate::prelude::*;
 use crate::wire::Entry;
+
+/// The SHA-256 of a key.
+pub(super) type Path = [u8; 32];
 
 const SLOT_BITS: u32 = 10;
 

@@ -6,16 +6,13 @@ use core::cmp::Ordering;
 
 use sha2::{Digest, Sha256};
 
-use super::key_cache::KeyCache;
+use super::key_cache::{KeyCache, Path};
 use super::parameters::{Parameters, count};
 use super::time::{Millis, Wall};
 use super::visible::VisibleEntries;
 use super::{Counters, Event};
 use crate::prelude::*;
 use crate::wire::{Digests, Entry, Reason};
-
-/// The SHA-256 of a key.
-pub(super) type Path = [u8; 32];
 
 #[derive(Debug)]
 struct Held {

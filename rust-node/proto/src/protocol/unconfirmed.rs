@@ -9,7 +9,8 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use core::net::SocketAddr;
 
-use super::store::{Path, Store};
+use super::key_cache::Path;
+use super::store::Store;
 use super::time::Mono;
 use crate::prelude::*;
 use crate::wire::{Digests, Entry, Message};
