@@ -7,6 +7,7 @@
 mod broadcast;
 mod candidates;
 mod clock_repair;
+mod comparison;
 mod handoff;
 mod key_cache;
 mod leases;
@@ -22,6 +23,7 @@ mod reachability;
 mod registrations;
 mod stop;
 mod store;
+mod successor;
 mod sync;
 #[cfg(test)]
 mod testing;
