@@ -55,11 +55,10 @@ final class Exchanges {
     /** Handles a SYNC message from a verified sender, after its entries have been merged. */
     void onSync(Message message, List<Skip> skipped, boolean hasChanges) {
         if (message.body().digests() != null) {
-            node.unconfirmed.onRequest(message, node.mono());
+            node.unconfirmed.onRequest(message.body());
             onSyncRequest(message.address(), message.body());
             return;
         }
-        node.unconfirmed.onResponse(message);
         if (hasChanges) {
             node.reachability.progressed(node.mono());
         }
