@@ -24,9 +24,9 @@ _MAX_OVERTIME_WRITES = 1_500
 class Awaiting(Enum):
     """What a stopping node is waiting for."""
 
-    # Entries have yet to be sent or acknowledged.
+    # Entries have yet to be sent or confirmed.
     HANDOFF = auto()
-    # The handoff is over, but a live member may be about to confirm a write.
+    # The handoff is over, but a live member may be about to confirm a write from the overtime.
     CONFIRMATION = auto()
     # Peers have all writes, but the application may be in the middle of a batch.
     WRITER = auto()
