@@ -61,6 +61,10 @@ class SuccessorSearch:
             self._retry_at = mono + _RETRY_MS
         return self._comparison
 
+    def abandon(self) -> None:
+        """Ends the current comparison."""
+        self._comparison = None
+
     def _rank(self, peer: Peer) -> tuple[int, int, Peer]:
         """Stopping peers come after all others have stalled. An older peer is less likely to be loading its store."""
         stalls = self._stalls[peer]

@@ -104,6 +104,9 @@ def seek_successor(node: State) -> None:
     """Sends the requests that are due. They wait for queued broadcasts, whose entries would seem to be missing."""
     if node.stop is None or (node.broadcast.due != NEVER and node.members.has_staying_live_member()):
         return
+    if node.stop.is_outpaced:
+        node.successor.abandon()
+        return
     peers = [
         Peer(it.updated, it.address) for it in node.members if node.members.is_live(it.address) and not it.has_departed
     ]
