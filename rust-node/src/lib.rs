@@ -147,7 +147,6 @@ mod atomic_file;
 pub mod cli;
 #[cfg(feature = "cli")]
 mod client;
-mod disk;
 #[cfg(feature = "cli")]
 mod dns;
 #[cfg(feature = "cli")]

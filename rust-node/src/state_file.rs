@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 use std::fs::{self, File, TryLockError};
-use std::io::{self, Write};
+use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,7 +12,7 @@ use std::time::{Duration, Instant, SystemTime};
 use mumbai_gossip_proto::internal::{Json, parse_value, parts, read_address, shell_advice};
 use thiserror::Error;
 
-use crate::disk::{Contents, Disk, RealDisk};
+use crate::atomic_file::Replacement;
 use crate::protocol::Snapshot;
 use crate::runtime::{Interval, Worker};
 use crate::wire::{Entry, Reason};
@@ -61,7 +61,6 @@ fn remedy(why: &io::Error) -> &'static str {
 /// `state.json` in a directory of this node. A crash leaves the last complete file.
 #[derive(Debug)]
 pub(crate) struct StateFile {
-    disk: &'static dyn Disk,
     path: PathBuf,
     cluster: String,
     written: Option<Snapshot>,
@@ -83,24 +82,16 @@ impl Drop for StateFile {
 impl StateFile {
     /// Creates the directory if it is missing, and keeps other nodes from using it.
     pub(crate) fn open(directory: &Path, cluster: &str) -> Result<Self, StateError> {
-        Self::open_on(&RealDisk, directory, cluster)
-    }
-
-    /// Like [`open`](Self::open), but makes all changes through `disk`.
-    pub(crate) fn open_on(
-        disk: &'static dyn Disk,
-        directory: &Path,
-        cluster: &str,
-    ) -> Result<Self, StateError> {
         let access = |why| StateError::Access { path: directory.to_owned(), why };
         warn_if_unexpanded(directory);
-        disk.create_directory(directory).map_err(access)?;
+        fs::create_dir_all(directory).map_err(access)?;
         let lock = directory.join("lock");
-        let last_run = fs::metadata(&lock).and_then(|file| file.modified()).ok();
+        let last_run = last_run(directory);
         let path = directory.join("state.json");
-        let lock = match disk.open_lock(&lock) {
-            Ok(lock) => lock,
-            Err(why) if is_survivable(&why, &path) => disk.open_lock_for_reading(&lock),
+        let lock = match open_lock(&lock) {
+            Ok(lock) => Some(lock),
+            // A file that is open only for reading can be locked too.
+            Err(why) if is_survivable(&why, &path) => File::open(lock).ok(),
             Err(why) => return Err(access(why)),
         };
         match lock.as_ref().map_or(Ok(()), File::try_lock) {
@@ -109,7 +100,7 @@ impl StateFile {
             Err(TryLockError::Error(why)) => tracing::debug!(%why, "cannot lock"),
             Ok(()) => {}
         }
-        let file = Self { disk, path, cluster: cluster.to_owned(), written: None, lock, last_run };
+        let file = Self { path, cluster: cluster.to_owned(), written: None, lock, last_run };
         file.touch();
         Ok(file)
     }
@@ -126,23 +117,17 @@ impl StateFile {
         let (path, kept) = (self.path.display(), invalid.display());
         let Some(Content { snapshot, skipped, .. }) = parse(&self.path, &text, &self.cluster)?
         else {
-            self.disk.rename(&self.path, &invalid).map_err(|why| self.access(why))?;
+            fs::rename(&self.path, &invalid).map_err(|why| self.access(why))?;
             let cause = describe_damage(&text);
-            let done = format!("{path} is invalid; renamed it to {kept} and starting without it");
-            let planned = format!("{path} is invalid, so the node would start without it");
-            tracing::warn!("{}: {cause}", self.disk.describe(&done, &planned));
+            tracing::warn!(
+                "{path} is invalid; renamed it to {kept} and starting without it: {cause}"
+            );
             return Ok(None);
         };
-        if let Some((name, reason)) = skipped.first() {
+        if let Some(skipped) = describe_skipped(&self.path, &skipped) {
             // The next write loses them.
-            self.replace(&invalid, &|file| file.write_all(&text))
-                .map_err(|why| self.access(why))?;
-            let (count, saved) =
-                (skipped.len(), self.disk.describe("saved", "the node would save"));
-            tracing::warn!(
-                "{path} has invalid entries or members: skipping {count}, starting with {name:.80} \
-                 ({reason}); {saved} a copy of the file as {kept}"
-            );
+            self.replace(&invalid, |file| file.write_all(&text)).map_err(|why| self.access(why))?;
+            tracing::warn!("{skipped}; saved a copy of the file as {kept}");
         }
         Ok(Some(snapshot))
     }
@@ -183,7 +168,7 @@ impl StateFile {
     /// Replaces the file if the state has changed.
     pub(crate) fn write(&mut self, snapshot: Snapshot) -> Result<(), StateError> {
         if self.written.as_ref() != Some(&snapshot) {
-            self.replace(&self.path, &|file| self.encode(&snapshot, file))
+            self.replace(&self.path, |file| self.encode(&snapshot, file))
                 .map_err(|why| self.access(why))?;
             self.written = Some(snapshot);
         }
@@ -191,9 +176,17 @@ impl StateFile {
     }
 
     /// Atomically replaces a file in the state directory.
-    fn replace(&self, target: &Path, contents: Contents<'_>) -> io::Result<()> {
+    fn replace(
+        &self,
+        target: &Path,
+        write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+    ) -> io::Result<()> {
         // The directory is locked, so the name can be fixed, and crashes leave no files piling up.
-        self.disk.replace(target, self.path.with_extension("json.new"), contents)
+        let replacement = Replacement::create(self.path.with_extension("json.new"), 0o666)?;
+        let mut file = BufWriter::new(replacement.file());
+        write(&mut file)?;
+        file.into_inner()?;
+        replacement.commit(target)
     }
 
     fn encode(&self, snapshot: &Snapshot, file: &mut dyn Write) -> io::Result<()> {
@@ -208,6 +201,63 @@ impl StateFile {
         let (members, updated) = (members.join(","), snapshot.updated);
         writeln!(file, r#"}},"members":[{members}],"updated":{updated},"version":{VERSION}}}"#)
     }
+}
+
+/// The state with which a node would start. Neither changes nor locks the directory.
+#[cfg(feature = "cli")]
+pub(crate) fn inspect(
+    directory: &Path,
+    cluster: &str,
+    retention: Duration,
+) -> Result<Option<Snapshot>, StateError> {
+    let access = |why| StateError::Access { path: directory.to_owned(), why };
+    warn_if_unexpanded(directory);
+    let path = directory.join("state.json");
+    match check_writable(directory).and_then(|()| check_access(&directory.join("lock"))) {
+        Err(why) if path.is_file() => tracing::warn!("{}", access(why)),
+        checked => checked.map_err(access)?,
+    }
+    let Some(text) = read_text(&path)? else { return Ok(None) };
+    // A node does not start unless it can keep an invalid file under another name.
+    let Some(Content { snapshot, skipped, .. }) = parse(&path, &text, cluster)? else {
+        check_writable(directory).map_err(access)?;
+        let (path, cause) = (path.display(), describe_damage(&text));
+        tracing::warn!("{path} is invalid, so the node would start without it: {cause}");
+        return Ok(None);
+    };
+    if let Some(skipped) = describe_skipped(&path, &skipped) {
+        check_writable(directory).map_err(access)?;
+        tracing::warn!("{skipped}");
+    }
+    let (cluster, last_run) = (cluster.to_owned(), last_run(directory));
+    StateFile { path, cluster, written: None, lock: None, last_run }
+        .check_age(&snapshot, retention);
+    Ok(Some(snapshot))
+}
+
+/// Checks that the directory, or else its nearest existing parent, is a writable directory.
+#[cfg(feature = "cli")]
+fn check_writable(directory: &Path) -> io::Result<()> {
+    match directory.ancestors().find(|part| part.symlink_metadata().is_ok()) {
+        Some(existing) if existing.is_dir() => check_access(&existing.join(".")),
+        // A file is in the way, so this creates nothing and fails with the error of a start.
+        _ => fs::create_dir_all(directory),
+    }
+}
+
+/// Fails if the path exists and is not writable. Only Unix can tell without writing.
+#[cfg(feature = "cli")]
+#[cfg_attr(not(unix), allow(unused_variables))]
+fn check_access(path: &Path) -> io::Result<()> {
+    #[cfg(unix)]
+    if path.try_exists()? {
+        rustix::fs::access(path, rustix::fs::Access::WRITE_OK)?;
+    }
+    Ok(())
+}
+
+fn last_run(directory: &Path) -> Option<SystemTime> {
+    fs::metadata(directory.join("lock")).and_then(|file| file.modified()).ok()
 }
 
 /// `None` if there is no file.
@@ -248,6 +298,14 @@ fn describe_damage(text: &[u8]) -> String {
     }
 }
 
+fn describe_skipped(path: &Path, skipped: &[(&str, Reason)]) -> Option<String> {
+    let ((name, reason), count) = (skipped.first()?, skipped.len());
+    Some(format!(
+        "{} has invalid entries or members: skipping {count}, starting with {name:.80} ({reason})",
+        path.display()
+    ))
+}
+
 fn warn_if_unexpanded(directory: &Path) {
     if let Some(advice) = shell_advice(&directory.to_string_lossy()) {
         tracing::warn!("the state directory is literally {}{advice}", directory.display());
@@ -259,6 +317,19 @@ fn warn_if_unexpanded(directory: &Path) {
 fn is_survivable(error: &io::Error, state: &Path) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
         || state.is_file()
+}
+
+/// Opens the lock file without creating or truncating any file through a link.
+fn open_lock(path: &Path) -> io::Result<File> {
+    if path.is_symlink() {
+        fs::remove_file(path)?;
+    }
+    match File::create_new(path) {
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+            File::options().write(true).open(path)
+        }
+        created => created,
+    }
 }
 
 /// What a file of this version says.

@@ -49,17 +49,15 @@ class StandaloneNode(ProductionGossipProtocol):
 
     def check(self) -> None:
         """Takes the steps of `start`, with their errors and warnings, but opens no port and changes no file."""
-        from .._runtime.disk import DryRun
-        from .._runtime.state_file import StateFile
+        from .._runtime.state_file import inspect
 
         key_path, state_path = anchored(self._key_file), anchored(self._state_dir)
         with contextlib.closing(EventLog(self.node_id, names_flags=True)) as event_log:
             family = socket.AF_INET6 if resolve(self.host, self.port).startswith("[") else socket.AF_INET
             config = self._config(self.port or 1, self._open_key_file(key_path, event_log), event_log)
-            state_file = None if state_path is None else StateFile(state_path, config.cluster, event_log.warn, DryRun())
-            machine = Machine(config, read_clocks(), random.SystemRandom(), self._previous_run(state_file))
-            if state_file is not None:
-                state_file.write_first(machine.snapshot())
+            retention = self.parameters.tombstone_retention
+            earlier = None if state_path is None else inspect(state_path, config.cluster, retention, event_log.warn)
+            machine = Machine(config, read_clocks(), random.SystemRandom(), earlier)
             self._apply_queued_writes(machine)
             for warning in machine.take_warnings():
                 event_log.warn(warning)

@@ -8,7 +8,7 @@ import json
 import math
 import os
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 from .._protocol.machine import Snapshot
@@ -17,7 +17,6 @@ from .._wire.identifiers import is_address, is_integer
 from .._wire.json_text import NOT_JSON, canonical, parse
 from ..errors import Refused, Rejected
 from ..parameters import ConfigError
-from .disk import Disk
 from .literal_path import shell_advice
 
 try:
@@ -123,10 +122,107 @@ def _entries(items: Iterable[tuple[str, Any]]) -> tuple[list[Entry], list[tuple[
     return list(valid.values()), skipped
 
 
+def _replace(path: str, temporary: str, data: bytes) -> None:
+    """Replaces a file atomically and durably. Raises OSError."""
+    # Unlink rather than open whatever has the temporary name, because it may be a link to another file.
+    with contextlib.suppress(OSError):
+        os.unlink(temporary)
+    with open(temporary, "xb") as file:
+        file.write(data)
+        file.flush()
+        os.fsync(file.fileno())
+    os.replace(temporary, path)
+    # Windows and some network file systems cannot flush a directory, and the file has been replaced either way.
+    with contextlib.suppress(OSError):
+        directory = os.open(os.path.dirname(path) or ".", os.O_RDONLY)
+        try:
+            os.fsync(directory)
+        finally:
+            os.close(directory)
+
+
+def _warn_if_unexpanded(directory: str, warn: Callable[[str], None]) -> None:
+    if advice := shell_advice(directory):
+        warn(f"the state directory is literally {directory}{advice}")
+
+
+def _snapshot(fields: dict[str, Any]) -> tuple[Snapshot, str | None]:
+    """The valid part of a file, and a description of the rest."""
+    entries, skipped = _entries(fields["entries"].items())
+    skipped += [(member, "envelope.address") for member in fields["members"] if not is_address(member)]
+    snapshot = Snapshot(fields["updated"], [member for member in fields["members"] if is_address(member)], entries)
+    if not skipped:
+        return snapshot, None
+    name, reason = skipped[0]
+    first = f"{json.dumps(name, default=str)[:80]} ({reason})"
+    return snapshot, f"has invalid entries or members: skipping {len(skipped)}, starting with {first}"
+
+
+def _downtime(directory: str) -> float:
+    """The seconds since a node last ran, by the time of the lock file."""
+    lock = os.path.join(directory, "lock")
+    return time.time() - os.path.getmtime(lock) if os.path.exists(lock) and not os.path.islink(lock) else 0
+
+
+def _check_age(directory: str, away: float, snapshot: Snapshot, retention: int, warn: Callable[[str], None]) -> None:
+    if snapshot.entries and 1000 * away > retention:
+        warn(
+            f"this node was down for {away / 3600:.0f} hours, so it may bring back keys that were deleted in "
+            f"the meantime; delete them again, and empty {directory} after a long downtime"
+        )
+
+
+@contextlib.contextmanager
+def _naming_directory(directory: str) -> Iterator[None]:
+    try:
+        yield
+    except FileExistsError as why:
+        raise ConfigError(f"{directory} is not a directory; use another state directory") from why
+    except OSError as why:
+        raise OSError(f"cannot use {directory}: {why.strerror}; check that the state directory is writable") from why
+
+
+def _is_writable(directory: str) -> bool:
+    """Checks an absolute directory, or else its nearest existing parent."""
+    existing = directory
+    while not os.path.lexists(existing) and existing != os.path.dirname(existing):
+        existing = os.path.dirname(existing)
+    if not os.path.isdir(existing):
+        # A file is in the way, so this creates nothing and raises the error of a start.
+        with _naming_directory(directory):
+            os.makedirs(directory)
+    return os.access(existing, os.W_OK | os.X_OK, effective_ids=os.access in os.supports_effective_ids)
+
+
+def inspect(directory: str, cluster: str, retention: int, warn: Callable[[str], None]) -> Snapshot | None:
+    """The state with which a node would start. Neither changes nor locks the directory."""
+    _warn_if_unexpanded(directory, warn)
+    path, lock = os.path.join(directory, "state.json"), os.path.join(directory, "lock")
+    is_writable = _is_writable(directory)
+    unwritable = f"cannot write to {directory}; check that the state directory and its files are writable"
+    if not is_writable or (os.path.exists(lock) and not os.access(lock, os.W_OK)):
+        if not os.path.isfile(path):
+            raise OSError(unwritable)
+        warn(unwritable)
+    if (data := _read(path)) is None:
+        return None
+    if fields := _checked_fields(path, data, cluster):
+        snapshot, damage = _snapshot(fields)
+        _check_age(directory, _downtime(directory), snapshot, retention, warn)
+    else:
+        snapshot, damage = None, f"is invalid, so the node would start without it: {_describe_damage(data)}"
+    if damage:
+        # A node does not start unless it can keep an invalid file under another name.
+        if not is_writable:
+            raise OSError(unwritable)
+        warn(f"{path} {damage}")
+    return snapshot
+
+
 class StateFile:
     """`state.json` in a directory of this node. A crash leaves the last complete file."""
 
-    def __init__(self, directory: str, cluster: str, warn: Callable[[str], None], disk: Disk | None = None) -> None:
+    def __init__(self, directory: str, cluster: str, warn: Callable[[str], None]) -> None:
         """Creates a missing directory, and keeps other nodes from using it until `close`.
 
         `warn` gets a line for each problem. Raises OSError, and ConfigError if the path is that of a file.
@@ -134,27 +230,16 @@ class StateFile:
         self._path = os.path.join(directory, "state.json")
         self._cluster = cluster
         self._warn = warn
-        self._disk = disk or Disk()
         self._written: Snapshot | None = None
         self.failed_saves = 0
         self._touched = time.monotonic()
-        if advice := shell_advice(directory):
-            warn(f"the state directory is literally {directory}{advice}")
-        try:
-            self._disk.make_directory(directory)
-            # The system releases the lock when the process ends. The time of the file says until
-            # when a node ran.
-            lock = os.path.join(directory, "lock")
-            has_run = os.path.exists(lock) and not os.path.islink(lock)
-            self._last_run = os.path.getmtime(lock) if has_run else time.time()
-            self._lock = self._open_lock(lock)
+        _warn_if_unexpanded(directory, warn)
+        with _naming_directory(directory):
+            os.makedirs(directory, exist_ok=True)
+            self._downtime = _downtime(directory)
+            # The system releases the lock when the process exits.
+            self._lock = self._open_lock(os.path.join(directory, "lock"))
             self._touch()
-        except FileExistsError as why:
-            raise ConfigError(f"{directory} is not a directory; use another state directory") from why
-        except OSError as why:
-            raise OSError(
-                f"cannot use {directory}: {why.strerror}; check that the state directory is writable"
-            ) from why
         if fcntl is not None and self._lock >= 0:
             try:
                 fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -168,12 +253,18 @@ class StateFile:
 
     def _open_lock(self, path: str) -> int:
         """Returns the descriptor of the lock file, or -1 if the node has to run without it."""
+        no_links = getattr(os, "O_NOFOLLOW", 0)
         try:
-            return self._disk.open_lock(path)
+            if os.path.islink(path):
+                os.unlink(path)
+            return os.open(path, os.O_CREAT | os.O_RDWR | no_links, 0o666)
         except OSError as why:
             if not self._may_start_despite(why):
                 raise
-        return self._disk.open_lock_for_reading(path)
+        try:
+            return os.open(path, os.O_RDONLY | no_links)
+        except OSError:
+            return -1
 
     def _may_start_despite(self, why: BaseException | None) -> bool:
         """An unwritable directory without a state is probably a wrong path, unless the disk is full."""
@@ -183,7 +274,7 @@ class StateFile:
         self._touched = time.monotonic()
         # A failure only affects the warning about a long downtime.
         with contextlib.suppress(OSError):
-            self._disk.touch(os.path.join(os.path.dirname(self._path), "lock"))
+            os.utime(os.path.join(os.path.dirname(self._path), "lock"))
 
     def close(self) -> None:
         """Lets other nodes use the directory."""
@@ -204,45 +295,30 @@ class StateFile:
         if found is None:
             self._set_aside(_describe_damage(data))
             return None
-        updated, members, entries = found["updated"], found["members"], found["entries"]
-        valid, skipped = _entries(entries.items())
-        skipped += [(member, "envelope.address") for member in members if not is_address(member)]
+        snapshot, skipped = _snapshot(found)
         if skipped:
             self._keep_copy(data, skipped)
-        return Snapshot(updated, [member for member in members if is_address(member)], valid)
+        return snapshot
 
     def _set_aside(self, cause: str) -> None:
         try:
-            self._disk.rename(self._path, self._path + ".invalid")
+            os.replace(self._path, self._path + ".invalid")
         except OSError as why:
             raise OSError(f"cannot rename the invalid file {self._path}: {why.strerror}; remove it") from why
-        effect = self._disk.describe(
-            f"; renamed it to {self._path}.invalid and starting without it", ", so the node would start without it"
-        )
-        self._warn(f"{self._path} is invalid{effect}: {cause}")
+        self._warn(f"{self._path} is invalid; renamed it to {self._path}.invalid and starting without it: {cause}")
 
-    def _keep_copy(self, data: bytes, skipped: list[tuple[Any, str]]) -> None:
+    def _keep_copy(self, data: bytes, skipped: str) -> None:
         """Keeps what the next write loses."""
         copy = self._path + ".invalid"
         try:
-            self._disk.replace(copy, self._path + ".new", data)
+            _replace(copy, self._path + ".new", data)
         except OSError as why:
             raise OSError(f"cannot write {copy}: {why.strerror}") from why
-        name, reason = skipped[0]
-        saved = self._disk.describe("saved", "the node would save")
-        self._warn(
-            f"{self._path} has invalid entries or members: skipping {len(skipped)}, starting with "
-            f"{json.dumps(name, default=str)[:80]} ({reason}); {saved} a copy of the file as {copy}"
-        )
+        self._warn(f"{self._path} {skipped}; saved a copy of the file as {copy}")
 
     def check_age(self, snapshot: Snapshot, retention: int) -> None:
         """Warns if the entries are older than `retention`, in milliseconds: other nodes have forgotten deletions."""
-        away = time.time() - self._last_run
-        if snapshot.entries and 1000 * away > retention:
-            self._warn(
-                f"this node was down for {away / 3600:.0f} hours, so it may bring back keys that were deleted in "
-                f"the meantime; delete them again, and empty {os.path.dirname(self._path)} after a long downtime"
-            )
+        _check_age(os.path.dirname(self._path), self._downtime, snapshot, retention, self._warn)
 
     def write_first(self, snapshot: Snapshot) -> None:
         """Like `write`, but only warns if the node can usefully run without saving."""
@@ -263,7 +339,7 @@ class StateFile:
         others = canonical({"members": snapshot.members, "updated": snapshot.updated, "version": _VERSION})
         text = f'{{"cluster":"{self._cluster}","entries":{{{entries}}},{others[1:]}\n'
         try:
-            self._disk.replace(self._path, self._path + ".new", text.encode())
+            _replace(self._path, self._path + ".new", text.encode())
         except OSError as why:
             self.failed_saves += 1
             raise OSError(f"cannot write {self._path}: {why.strerror}") from why

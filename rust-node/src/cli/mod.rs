@@ -7,7 +7,6 @@
 mod arguments;
 mod commands;
 mod decode;
-mod dry_run;
 mod error;
 mod flag_names;
 mod follow;

@@ -6,7 +6,6 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde_json::Value;
 
-use super::dry_run::DryRun;
 use super::error::CliError;
 use super::log::warn;
 use super::run::{
@@ -15,7 +14,7 @@ use super::run::{
 use super::settings::Settings;
 use crate::key_file;
 use crate::runtime::{Attempt, check_seed_names};
-use crate::state_file::StateFile;
+use crate::state_file;
 use mumbai_gossip::protocol::{Machine, Now};
 use mumbai_gossip::{Config, StartError};
 
@@ -58,14 +57,9 @@ fn restore(settings: &Settings, config: Config, now: Now) -> Result<Machine, Sta
     let Some(directory) = &settings.state_dir else {
         return Ok(Machine::new(config, now, rand::random())?);
     };
-    let mut file = StateFile::open_on(&DryRun, &absolute(directory), &config.cluster)?;
-    let earlier = file.read()?;
-    if let Some(earlier) = &earlier {
-        file.check_age(earlier, Duration::from_millis(config.parameters.tombstone_retention));
-    }
-    let machine = Machine::restart(config, now, rand::random(), earlier)?;
-    file.write_first(machine.snapshot())?;
-    Ok(machine)
+    let retention = Duration::from_millis(config.parameters.tombstone_retention);
+    let earlier = state_file::inspect(&absolute(directory), &config.cluster, retention)?;
+    Ok(Machine::restart(config, now, rand::random(), earlier)?)
 }
 
 /// Tries the entries of `--set` and `--register`.

@@ -76,19 +76,14 @@ final class ValidateCommand {
     }
 
     private static void checkState(Config config, Options options) throws UsageException, IOException {
-        try (StateFile file = StateFile.dryRun(Path.of(options.text("state-dir", null)), config.cluster())) {
-            Snapshot earlier = file.read();
-            if (earlier != null) {
-                file.checkAge(earlier, RunCommand.parameters(options).get(Parameter.TOMBSTONE_RETENTION));
-            }
-            Now now = new Now(System.currentTimeMillis(), 0);
-            Machine machine = new Machine(config, now, earlier, Map.of());
-            checkRoom(machine, now, options);
-            file.writeFirst(machine.snapshot());
-            for (Event event : machine.takeEffects().events()) {
-                if (event instanceof Event.NetworkWarning warning) {
-                    log(System.Logger.Level.WARNING, config.nodeId() + ": " + warning.text());
-                }
+        long retention = RunCommand.parameters(options).get(Parameter.TOMBSTONE_RETENTION);
+        Snapshot earlier = StateFile.inspect(Path.of(options.text("state-dir", null)), config.cluster(), retention);
+        Now now = new Now(System.currentTimeMillis(), 0);
+        Machine machine = new Machine(config, now, earlier, Map.of());
+        checkRoom(machine, now, options);
+        for (Event event : machine.takeEffects().events()) {
+            if (event instanceof Event.NetworkWarning warning) {
+                log(System.Logger.Level.WARNING, config.nodeId() + ": " + warning.text());
             }
         }
     }

@@ -5,12 +5,15 @@ import com.fasterxml.jackson.databind.node.ArrayNode;
 import com.fasterxml.jackson.databind.node.JsonNodeFactory;
 import com.fasterxml.jackson.databind.node.TextNode;
 import java.io.BufferedReader;
+import java.io.BufferedWriter;
 import java.io.Closeable;
 import java.io.FileInputStream;
 import java.io.IOException;
 import java.io.InputStreamReader;
+import java.io.OutputStreamWriter;
 import java.io.Reader;
 import java.io.Writer;
+import java.nio.channels.Channels;
 import java.nio.channels.FileChannel;
 import java.nio.channels.OverlappingFileLockException;
 import java.nio.charset.CharacterCodingException;
@@ -18,7 +21,10 @@ import java.nio.charset.StandardCharsets;
 import java.nio.file.FileAlreadyExistsException;
 import java.nio.file.FileSystemException;
 import java.nio.file.Files;
+import java.nio.file.LinkOption;
 import java.nio.file.Path;
+import java.nio.file.StandardCopyOption;
+import java.nio.file.StandardOpenOption;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -52,7 +58,6 @@ public final class StateFile implements Closeable {
     private final Path path;
     private final String cluster;
     private final Path directory;
-    private final Disk disk;
     /** Holds the lock of the directory. The system releases it when the process ends. Null if it is missing. */
     private final FileChannel lock;
     /** Since a node last used the directory, in milliseconds. */
@@ -71,23 +76,12 @@ public final class StateFile implements Closeable {
      * @throws IllegalArgumentException when the path is that of a file
      */
     public StateFile(Path directory, String cluster) throws IOException {
-        this(directory, cluster, new Disk());
-    }
-
-    private StateFile(Path directory, String cluster, Disk disk) throws IOException {
-        this.disk = disk;
         this.path = directory.resolve("state.json");
         this.cluster = cluster;
         warnIfUnexpanded(directory);
-        try {
-            this.directory = disk.createDirectory(directory);
-        } catch (FileAlreadyExistsException e) {
-            throw new IllegalArgumentException(directory + " is not a directory; use a writable state directory", e);
-        } catch (IOException e) {
-            throw new IOException(
-                    "cannot create the directory " + e.getMessage() + "; use a writable state directory", e);
-        }
-        long lastRun = directory.resolve("lock").toFile().lastModified();
+        create(directory);
+        this.directory = directory.toRealPath();
+        away = downtime(directory);
         if (!IN_USE.add(this.directory)) {
             throw inUse(directory);
         }
@@ -97,13 +91,74 @@ public final class StateFile implements Closeable {
             IN_USE.remove(this.directory);
             throw e;
         }
-        away = lastRun == 0 ? 0 : System.currentTimeMillis() - lastRun;
         touch();
     }
 
-    /** Like the constructor, but the result only checks whether the directory could be changed. */
-    public static StateFile dryRun(Path directory, String cluster) throws IOException {
-        return new StateFile(directory, cluster, new DryRun());
+    private static void create(Path directory) throws IOException {
+        try {
+            Files.createDirectories(directory);
+        } catch (FileAlreadyExistsException e) {
+            throw new IllegalArgumentException(directory + " is not a directory; use a writable state directory", e);
+        } catch (IOException e) {
+            throw new IOException(
+                    "cannot create the directory " + e.getMessage() + "; use a writable state directory", e);
+        }
+    }
+
+    private static long downtime(Path directory) {
+        long lastRun = directory.resolve("lock").toFile().lastModified();
+        return lastRun == 0 ? 0 : System.currentTimeMillis() - lastRun;
+    }
+
+    /** The state with which a node would start, or null. Neither changes nor locks the directory. */
+    public static Snapshot inspect(Path directory, String cluster, long retention) throws IOException {
+        warnIfUnexpanded(directory);
+        Path path = directory.resolve("state.json");
+        Path lock = directory.resolve("lock");
+        boolean isWritable = isWritable(directory);
+        String unwritable =
+                "cannot write to " + directory + "; check that the state directory and its files are writable";
+        if (!isWritable || (Files.exists(lock) && !Files.isWritable(lock))) {
+            if (!Files.isRegularFile(path)) {
+                throw new IOException(unwritable);
+            }
+            LOGGER.log(System.Logger.Level.WARNING, unwritable);
+        }
+        if (!Files.exists(path)) {
+            return null;
+        }
+        Snapshot snapshot = null;
+        String damage;
+        try {
+            List<String> skipped = new ArrayList<>();
+            snapshot = parse(path, cluster, skipped);
+            checkAge(directory, downtime(directory), snapshot, retention);
+            if (skipped.isEmpty()) {
+                return snapshot;
+            }
+            damage = describeSkipped(skipped);
+        } catch (RefusedException e) {
+            damage = "is invalid, so the node would start without it: " + e.explanation();
+        }
+        // A node does not start unless it can keep an invalid file under another name.
+        if (!isWritable) {
+            throw new IOException(unwritable);
+        }
+        LOGGER.log(System.Logger.Level.WARNING, path + " " + damage);
+        return snapshot;
+    }
+
+    /** Checks the directory, or else its nearest existing parent. */
+    private static boolean isWritable(Path directory) throws IOException {
+        Path existing = directory.toAbsolutePath();
+        while (existing.getParent() != null && !Files.exists(existing, LinkOption.NOFOLLOW_LINKS)) {
+            existing = existing.getParent();
+        }
+        if (!Files.isDirectory(existing)) {
+            // A file is in the way, so this creates nothing and throws the error of a start.
+            create(directory);
+        }
+        return Files.isWritable(existing) && Files.isExecutable(existing);
     }
 
     private static void warnIfUnexpanded(Path directory) {
@@ -116,7 +171,7 @@ public final class StateFile implements Closeable {
     private void touch() {
         touched = System.nanoTime();
         // Without permission, the node only lacks a warning at a later start.
-        disk.touch(path.resolveSibling("lock"));
+        path.resolveSibling("lock").toFile().setLastModified(System.currentTimeMillis());
     }
 
     /** An unwritable directory without a state is probably a wrong path, unless the disk is full. */
@@ -130,17 +185,22 @@ public final class StateFile implements Closeable {
         FileChannel channel;
         boolean isReadOnly = false;
         try {
-            channel = disk.openLock(file);
+            if (Files.isSymbolicLink(file)) {
+                Files.delete(file);
+            }
+            channel = FileChannel.open(
+                    file, StandardOpenOption.CREATE, StandardOpenOption.WRITE, LinkOption.NOFOLLOW_LINKS);
         } catch (IOException e) {
             if (!mayStartWithoutSaving()) {
                 throw new IOException(
                         "cannot write " + e.getMessage() + "; check that the state directory is writable", e);
             }
-            channel = disk.openLockForReading(file);
-            isReadOnly = true;
-        }
-        if (channel == null) {
-            return null;
+            try {
+                channel = FileChannel.open(file, StandardOpenOption.READ, LinkOption.NOFOLLOW_LINKS);
+                isReadOnly = true;
+            } catch (IOException missing) {
+                return null;
+            }
         }
         boolean isFree;
         try {
@@ -275,7 +335,7 @@ public final class StateFile implements Closeable {
     private void keepCopy(List<String> skipped) throws IOException {
         Path copy = path.resolveSibling("state.json.invalid");
         try {
-            disk.copy(path, copy);
+            Files.copy(path, copy, StandardCopyOption.REPLACE_EXISTING);
         } catch (IOException e) {
             throw new IOException(
                     "cannot copy the file " + path + ", which has invalid entries, to " + copy
@@ -284,21 +344,23 @@ public final class StateFile implements Closeable {
         }
         LOGGER.log(
                 System.Logger.Level.WARNING,
-                path + " has invalid entries or members: skipping " + skipped.size() + ", starting with "
-                        + skipped.get(0) + "; " + disk.describe("saved", "the node would save")
-                        + " a copy of the file as " + copy);
+                path + " " + describeSkipped(skipped) + "; saved a copy of the file as " + copy);
+    }
+
+    private static String describeSkipped(List<String> skipped) {
+        return "has invalid entries or members: skipping " + skipped.size() + ", starting with " + skipped.get(0);
     }
 
     private Snapshot setAside(String cause) throws IOException {
         Path invalid = path.resolveSibling("state.json.invalid");
         try {
-            disk.rename(path, invalid);
+            Files.move(path, invalid, StandardCopyOption.REPLACE_EXISTING);
         } catch (IOException e) {
             throw new IOException("cannot rename the invalid file " + path + "; remove it", e);
         }
-        String effect = disk.describe(
-                "; renamed it to " + invalid + " and starting without it", ", so the node would start without it");
-        LOGGER.log(System.Logger.Level.WARNING, path + " is invalid" + effect + ": " + cause);
+        LOGGER.log(
+                System.Logger.Level.WARNING,
+                path + " is invalid; renamed it to " + invalid + " and starting without it: " + cause);
         return null;
     }
 
@@ -308,13 +370,17 @@ public final class StateFile implements Closeable {
      * @param retention how long nodes keep tombstones, in milliseconds
      */
     public void checkAge(Snapshot snapshot, long retention) {
+        checkAge(path.getParent(), away, snapshot, retention);
+    }
+
+    private static void checkAge(Path directory, long away, Snapshot snapshot, long retention) {
         if (away > retention && !snapshot.entries().isEmpty()) {
             LOGGER.log(
                     System.Logger.Level.WARNING,
                     "this node was down for " + TimeUnit.MILLISECONDS.toHours(away)
                             + " hours, so it may bring back keys that were deleted in the meantime; "
                             + "delete them again, and empty "
-                            + path.getParent() + " after a long downtime");
+                            + directory + " after a long downtime");
         }
     }
 
@@ -349,7 +415,7 @@ public final class StateFile implements Closeable {
         // An interrupted thread cannot use a channel, but it must still be able to save the final state.
         boolean wasInterrupted = Thread.interrupted();
         try {
-            disk.replace(path, path.resolveSibling("state.json.new"), out -> write(snapshot, out));
+            replace(snapshot);
         } catch (IOException e) {
             failedSaves++;
             throw new IOException("cannot write " + path + ": " + describe(e), e);
@@ -364,6 +430,29 @@ public final class StateFile implements Closeable {
     /** The message of a {@link FileSystemException} can be just a path, so its type is needed too. */
     private static String describe(IOException e) {
         return e instanceof FileSystemException cause && cause.getReason() == null ? e.toString() : e.getMessage();
+    }
+
+    /** Replaces the file atomically and durably. */
+    private void replace(Snapshot snapshot) throws IOException {
+        Path next = path.resolveSibling("state.json.new");
+        // Unlink rather than open whatever has the temporary name, because it may be a link to another file.
+        if (!Files.isDirectory(next, LinkOption.NOFOLLOW_LINKS)) {
+            Files.deleteIfExists(next);
+        }
+        try (FileChannel file = FileChannel.open(next, StandardOpenOption.CREATE_NEW, StandardOpenOption.WRITE);
+                Writer out = new BufferedWriter(
+                        new OutputStreamWriter(Channels.newOutputStream(file), StandardCharsets.UTF_8))) {
+            write(snapshot, out);
+            out.flush();
+            file.force(true);
+        }
+        Files.move(next, path, StandardCopyOption.ATOMIC_MOVE);
+        try (FileChannel parent = FileChannel.open(directory, StandardOpenOption.READ)) {
+            parent.force(true);
+        } catch (IOException e) {
+            // Windows and some network file systems cannot flush a directory.
+            LOGGER.log(System.Logger.Level.DEBUG, "cannot flush the state directory", e);
+        }
     }
 
     /** Writes one entry at a time, so that the whole JSON text is never in memory. */
