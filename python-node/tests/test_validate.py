@@ -54,3 +54,20 @@ def test_a_state_gets_the_warnings_of_run_and_stays_unchanged(tmp_path: Path) ->
     assert "has invalid entries" in log and "this node was down for" in log
     assert sorted(os.listdir(tmp_path)) == ["lock", "state.json"]
     assert ((tmp_path / "state.json").read_text(), (tmp_path / "lock").stat().st_mtime) == (STATE, 1)
+
+
+def test_an_error_repeats_neither_a_stray_argument_nor_a_secret() -> None:
+    for secret, arguments in (
+        ("passphrase", "{}"),
+        ("passphrase", "validate --id=a {}"),
+        ("passphrase", "validate --id=a --seed=http://me:{}@host"),
+        ("1f" * 32, "validate --id=a --config={}"),
+        ("1f" * 32, "validate --id=a --key-file={}"),
+    ):
+        got = run(*arguments.format(secret).split())
+        assert got.returncode == 2 and secret not in got.stderr
+
+
+def test_an_error_names_a_missing_file() -> None:
+    path = "conf/ProductionCluster2026.toml"
+    assert path in run("validate", "--id=a", "--config", path).stderr

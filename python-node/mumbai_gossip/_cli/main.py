@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import argparse
 import os
+import re
 import sys
 from collections.abc import Sequence
 from difflib import get_close_matches
@@ -67,10 +68,16 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 def _parse(arguments: Sequence[str] | None) -> dict[str, Any]:
     parser = _parser()
-    options, unknown = parser.parse_known_args(arguments)
+    # A stray argument, or the value of a misspelled flag, may be a secret.
+    try:
+        options, unknown = parser.parse_known_args(arguments)
+    except argparse.ArgumentError as why:
+        parser.error("unknown command <hidden>" if why.argument_name == "COMMAND" else str(why))
     if unknown:
-        # The value of a misspelled flag may be a secret.
-        parser.error(f"unrecognized arguments: {unknown[0].partition('=')[0]}")
+        flag = unknown[0].partition("=")[0]
+        if re.fullmatch(r"--\S*|-.", flag):
+            parser.error(f"unrecognized arguments: {flag}")
+        parser.error("unexpected argument <hidden>; give each flag one value, and quote spaces")
     return vars(options)
 
 
@@ -78,6 +85,7 @@ def _parser() -> argparse.ArgumentParser:
     top = _Parser(
         prog="mumbai-gossip-python",
         description="A gossip node: membership, failure detection and a key/value store over UDP",
+        exit_on_error=False,
     )
     top.add_argument("--version", action="version", version=f"mumbai-gossip {__version__} (Python)")
     commands = top.add_subparsers(dest="command", required=True, metavar="COMMAND", parser_class=_Parser)

@@ -24,7 +24,6 @@ from ..errors import Refused
 from ..parameters import ConfigError
 from .options import gather, nearly_json, with_flags
 from .output import write_line
-from .secrets import hide_secrets
 
 _log = logging.getLogger("mumbai_gossip")
 # This logger has a level of its own, so that --log cannot hide its lines.
@@ -83,10 +82,6 @@ def prepare(options: dict[str, Any], settings: dict[str, Any]) -> StandaloneNode
     log_format = settings.get("log_format", "text").lower()
     if log_format not in ("text", "json"):
         raise ValueError(f"--log-format takes text or json, not `{log_format}`")
-    key_file = settings.get("key_file", "")
-    # The library's error would show the path in its absolute form, in which no secret is hidden.
-    if hide_secrets(key_file) != key_file and not os.path.exists(key_file):
-        raise ConfigError("the key file's path looks like a key; save the key in a file, and pass that file's path")
     advertise, seeds = settings.get("advertise"), [str(seed) for seed in settings.get("seed", ())]
     node = StandaloneNode(
         node_id,

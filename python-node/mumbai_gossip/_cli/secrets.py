@@ -5,12 +5,14 @@ from __future__ import annotations
 import re
 
 _HIDDEN = "<hidden>"
+# Half the digits of a key or a generated token, so that a damaged copy is hidden too.
+_DIGITS = "[0-9a-fA-F]{32}"
 
 
 def hide_secrets(message: str) -> str:
-    """Hides the credentials in addresses, and the words that look like generated secrets."""
+    """Hides the credentials in addresses, and encryption keys and generated tokens outside paths."""
     message = re.sub(r"[^\s`'\"]+", lambda word: _hide_credentials(word[0]), message)
-    return re.sub(r"[A-Za-z0-9+/._-]+", lambda word: _HIDDEN if _is_generated(word[0]) else word[0], message)
+    return re.sub(r"[A-Za-z0-9/._-]+", lambda word: _HIDDEN if _has_secret(word[0]) else word[0], message)
 
 
 def _hide_credentials(word: str) -> str:
@@ -20,9 +22,6 @@ def _hide_credentials(word: str) -> str:
     return f"{scheme + separator if separator else ''}{_HIDDEN}@{host}" if ":" in before else word
 
 
-def _is_generated(word: str) -> bool:
-    """Hexadecimal or Base64. An absolute path stays, because it may contain the id of a container."""
-    return not word.startswith("/") and any(
-        re.fullmatch("[0-9a-fA-F]{32,}", run) or all(re.search(kind, run) for kind in ("[0-9]", "[a-z]", "[A-Z]"))
-        for run in re.findall("[A-Za-z0-9]{16,}", word)
-    )
+def _has_secret(word: str) -> bool:
+    """A path stays, because it may contain the id of a container."""
+    return "/" not in word and re.search(_DIGITS, word) is not None

@@ -41,6 +41,8 @@ use mumbai_gossip::sealed::new_key;
 use settings::Settings;
 
 const NAME: &str = "mumbai-gossip";
+const STRAY_ARGUMENT: &str =
+    "unexpected argument <hidden>; give each flag one value, and quote spaces; see --help";
 
 /// Runs the command line. The first argument is the name of the binary.
 pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
@@ -104,7 +106,7 @@ fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Result<(), CliErro
             let _ = why.print();
             return Ok(());
         }
-        Err(why) => return Err(CliError::usage(one_line(&without_credentials(why).to_string()))),
+        Err(why) => return Err(CliError::usage(describe(why))),
     };
     let mut output = BufWriter::new(io::stdout().lock());
     let written = match matches.subcommand() {
@@ -148,15 +150,25 @@ fn settings(arguments: &ArgMatches) -> Result<Settings, CliError> {
     flags.with_parameters(arguments).with_file()
 }
 
-/// Hides the value of a flag that often carries a password, whatever the password looks like.
-fn without_credentials(mut error: clap::Error) -> clap::Error {
-    let flag = error.get(ContextKind::InvalidArg).map(ContextValue::to_string).unwrap_or_default();
-    if error.kind() == ErrorKind::ValueValidation
-        && ["--check <", "--check-header <"].iter().any(|it| flag.starts_with(it))
-    {
-        error.insert(ContextKind::InvalidValue, ContextValue::String(secrets::HIDDEN.to_owned()));
-    }
-    error
+/// Describes a usage error without a stray argument, and without the value of a flag that often
+/// carries a password.
+fn describe(mut error: clap::Error) -> String {
+    let argument = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
+    let is_check = ["--check <", "--check-header <"].iter().any(|it| argument.starts_with(it));
+    let hidden = ContextValue::String(secrets::HIDDEN.to_owned());
+    match error.kind() {
+        ErrorKind::UnknownArgument if !is_flag(&argument) => return STRAY_ARGUMENT.to_owned(),
+        ErrorKind::InvalidSubcommand => error.insert(ContextKind::InvalidSubcommand, hidden),
+        ErrorKind::ValueValidation if is_check => error.insert(ContextKind::InvalidValue, hidden),
+        _ => None,
+    };
+    one_line(&error.to_string())
+}
+
+/// `--NAME` or `-X`.
+fn is_flag(argument: &str) -> bool {
+    (argument.starts_with("--") && !argument.contains(char::is_whitespace))
+        || (argument.starts_with('-') && argument.len() == 2)
 }
 
 /// Reduces one of clap's messages to its first paragraph and its first tip.

@@ -94,12 +94,10 @@ impl Token {
     }
 }
 
-/// Reads a token file. Any text can be a token, so an error hides a path that could be one.
+/// Reads a token file. A passphrase can be a token, so an error does not repeat a long bare word.
 fn read_file(path: &str) -> Result<String, String> {
-    let mut parts = Path::new(path).ancestors().filter(|part| part.file_name().is_some());
-    let is_path = parts.any(|part| part.symlink_metadata().is_ok())
-        || Path::new(path).extension().is_some_and(|extension| extension.len() <= "token".len());
-    if path.len() >= flaws::MIN_TOKEN && !is_path {
+    let is_bare_word = !path.contains(['/', '\\', '.']);
+    if path.len() >= flaws::MIN_TOKEN && is_bare_word && !Path::new(path).exists() {
         let advice =
             shell_advice(path).unwrap_or("; pass the path of a file, not the token itself");
         return Err(format!("cannot read the token file, because its path does not exist{advice}"));

@@ -181,6 +181,12 @@ fn an_error_does_not_repeat_a_secret_in_the_wrong_place() {
     for arguments in [
         format!("run --id=a --config={key}"),
         format!("run --id=a {key}"),
+        format!("run --id=a --key-file={key}"),
+        format!("run --id=a {phrase}"),
+        format!("run --id=a -- -{phrase}"),
+        format!("get k {phrase}"),
+        format!("help {phrase}"),
+        phrase.to_owned(),
         format!("run --id=a --seed={key}"),
         format!("run --id=a --set={key}"),
         format!("run --id=a --http=0 --http-token-file={phrase}"),

@@ -79,8 +79,10 @@ public final class CommandLine {
         String command = wantsHelp ? "--help" : arguments.isEmpty() ? "" : arguments.get(0);
         List<String> rest = arguments.isEmpty() ? arguments : arguments.subList(1, arguments.size());
         boolean legacy = command.equals("decode") && rest.equals(List.of("--legacy"));
-        if (!rest.isEmpty() && !legacy && !List.of("run", "validate", "--help").contains(command)) {
-            throw new UsageException(command + " takes no argument " + rest.get(0) + "; see --help");
+        if (!rest.isEmpty()
+                && !legacy
+                && List.of("decode", "keygen", "demo", "--version").contains(command)) {
+            throw Options.unexpected(rest.get(0), " for " + command);
         }
         switch (command) {
             case "run" -> RunCommand.run(Options.parse(rest, System.getenv()), out);
@@ -94,7 +96,7 @@ public final class CommandLine {
                 throw new UsageException(
                         command.isEmpty()
                                 ? "a command is missing; see --help"
-                                : "unknown command " + command + "; see --help");
+                                : "unknown command <hidden>; see --help");
         }
     }
 

@@ -102,7 +102,7 @@ final class Options {
             int equals = argument.indexOf('=');
             String flag = equals < 0 ? argument : argument.substring(0, equals);
             if (!flag.startsWith("--") || !TABLE.containsKey(flag.substring(2))) {
-                throw new UsageException("unknown flag " + flag + meant(flag) + "; see --help");
+                throw unexpected(flag, meant(flag));
             }
             boolean last = i + 1 == arguments.size();
             if (equals >= 0) {
@@ -125,6 +125,15 @@ final class Options {
         options.values.putAll(flags.values);
         options.places.keySet().removeAll(flags.values.keySet());
         return options;
+    }
+
+    /** Names an unknown flag, but neither its value nor a stray argument, which may be secrets. */
+    static UsageException unexpected(String argument, String advice) {
+        String flag = argument.split("=", 2)[0];
+        return new UsageException(
+                flag.matches("--\\S*|-.")
+                        ? "unknown flag " + flag + advice + "; see --help"
+                        : "unexpected argument <hidden>; give each flag one value, and quote spaces; see --help");
     }
 
     /** Advice for a flag that is cut off or too long, such as `--seeds`. */

@@ -1,7 +1,6 @@
 package mumbai.gossip.cli;
 
 import java.util.function.UnaryOperator;
-import java.util.regex.MatchResult;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.jspecify.annotations.NullMarked;
@@ -11,16 +10,16 @@ import org.jspecify.annotations.NullMarked;
 final class Secrets {
     private static final String HIDDEN = "<hidden>";
     private static final Pattern ARGUMENT = Pattern.compile("[^\\s`'\"]+");
-    private static final Pattern WORD = Pattern.compile("[A-Za-z0-9+/._-]+");
-    private static final Pattern RUN = Pattern.compile("[A-Za-z0-9]{16,}");
-    private static final Pattern RANDOM = Pattern.compile("[0-9a-fA-F]{32,}|(?=.*[0-9])(?=.*[a-z])(?=.*[A-Z]).*");
+    private static final Pattern WORD = Pattern.compile("[A-Za-z0-9/._-]+");
+    /** Half the digits of a key or a generated token, so that a damaged copy is hidden too. */
+    private static final Pattern DIGITS = Pattern.compile("[0-9a-fA-F]{32}");
 
     private Secrets() {}
 
-    /** Hides the credentials in addresses, and the words that look like generated secrets. */
+    /** Hides the credentials in addresses, and encryption keys and generated tokens outside paths. */
     static String hide(String message) {
         String withoutCredentials = replace(ARGUMENT, message, Secrets::hideCredentials);
-        return replace(WORD, withoutCredentials, word -> isGenerated(word) ? HIDDEN : word);
+        return replace(WORD, withoutCredentials, word -> hasSecret(word) ? HIDDEN : word);
     }
 
     private static String replace(Pattern pattern, String text, UnaryOperator<String> replacement) {
@@ -35,9 +34,8 @@ final class Secrets {
         return before.contains(":") ? scheme + HIDDEN + word.substring(at) : word;
     }
 
-    /** Hexadecimal or Base64. An absolute path stays, because it may contain the id of a container. */
-    private static boolean isGenerated(String word) {
-        return !word.startsWith("/")
-                && RUN.matcher(word).results().map(MatchResult::group).anyMatch(RANDOM.asMatchPredicate());
+    /** A path stays, because it may contain the id of a container. */
+    private static boolean hasSecret(String word) {
+        return !word.contains("/") && DIGITS.matcher(word).find();
     }
 }

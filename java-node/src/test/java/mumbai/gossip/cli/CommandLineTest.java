@@ -455,13 +455,27 @@ class CommandLineTest {
     @CsvSource({
         "--config=SECRET, 1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f",
         "SECRET, 1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f",
-        "--key-file=SECRET, pUqJrVyVRj5jsiYEkM/tFQ+WyJIv4s3X",
+        "SECRET, passphrase",
         "--seed=http://me:SECRET@host, passphrase",
         "--http-token=SECRET, passphrase"
     })
     void anErrorDoesNotRepeatASecretInTheWrongPlace(String argument, String secret) {
         assertEquals(2, run("", "validate", "--id=a", argument.replace("SECRET", secret)));
         assertFalse(err.toString(StandardCharsets.UTF_8).contains(secret), err::toString);
+    }
+
+    @ParameterizedTest
+    @CsvSource({"passphrase", "passphrase run", "keygen passphrase", "decode --key=passphrase"})
+    void noCommandRepeatsAStrayArgument(String arguments) {
+        assertEquals(2, run("", arguments.split(" ")));
+        assertFalse(err.toString(StandardCharsets.UTF_8).contains("passphrase"), err::toString);
+    }
+
+    @Test
+    void anErrorNamesAMissingFile() {
+        String name = "ProductionCluster2026.toml";
+        assertEquals(2, run("", "validate", "--id=a", "--config=conf/" + name));
+        assertTrue(err.toString(StandardCharsets.UTF_8).contains(name), err::toString);
     }
 
     @Test
