@@ -36,6 +36,7 @@ use clap_complete::Shell;
 
 use crate::secrets;
 use crate::terminal::report;
+use crate::token;
 use error::CliError;
 use mumbai_gossip::sealed::new_key;
 use settings::Settings;
@@ -71,6 +72,10 @@ fn command() -> Command {
         .required(true)
         .value_parser(value_parser!(Shell))
         .help("Shell to generate the script for");
+    let from = Arg::new("from")
+        .long("from")
+        .value_name("FILE")
+        .help("Print the token that clients read from this file, instead of a new token");
     Command::new(NAME)
         .version(env!("CARGO_PKG_VERSION"))
         .about("A gossip node: membership, failure detection and a key/value store over UDP")
@@ -89,7 +94,7 @@ fn command() -> Command {
             Command::new("keygen")
                 .about("Print a new encryption key, as a line for `run --key-file`"),
         )
-        .subcommand(Command::new("token").about("Print a new token for the HTTP API"))
+        .subcommand(Command::new("token").about("Print a new token for the HTTP API").arg(from))
         .subcommand(
             Command::new("decode")
                 .about("Read one hexadecimal datagram per line, and print each as JSON")
@@ -114,10 +119,13 @@ fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Result<(), CliErro
             decode::run(io::stdin().lock(), output, arguments.get_flag("legacy"))
         }
         Some(("keygen", _)) => writeln!(output, "{}", new_key()).and_then(|()| output.flush()),
-        Some(("token", _)) => {
+        Some(("token", arguments)) => {
             // Scripts store this output as a secret, and a line feed would end up in the clients' header.
             let end = if io::stdout().is_terminal() { "\n" } else { "" };
-            let token = hex::encode(rand::random::<[u8; 32]>());
+            let token = match arguments.get_one::<String>("from") {
+                Some(path) => token::first_in(path).map_err(CliError::usage)?,
+                None => hex::encode(rand::random::<[u8; 32]>()),
+            };
             write!(output, "{token}{end}").and_then(|()| output.flush())
         }
         Some(("completions", arguments)) => {

@@ -1,4 +1,4 @@
-//! Recognizes text that has ended up in a token file by mistake. No message repeats the text.
+//! The rules for a single token, as docs/http.md states them. No message repeats the token.
 
 /// Shortest token, in characters.
 pub(super) const MIN_TOKEN: usize = 16;
@@ -6,43 +6,30 @@ pub(super) const MIN_TOKEN: usize = 16;
 const GENERATED_TOKEN: usize = 64;
 /// Introduces a further token that an agent accepts.
 pub(super) const ALSO_ACCEPT: &str = "also-accept=";
+const QUOTES: [char; 2] = ['"', '\''];
 
-/// Why a word cannot be a token.
+/// The start and the end of a JSON object, a web page, and unfilled templates.
+const AROUND_TEXT: [(&str, &str); 5] =
+    [("{\"", "}"), ("<html", ">"), ("{{", "}}"), ("${", "}"), ("$(", ")")];
+/// Random passwords often start and end like these placeholders, so only a name counts in between.
+const AROUND_NAME: [(&str, &str); 3] = [("$", ""), ("%", "%"), ("<", ">")];
+
+/// Why a word is refused as a token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Invalid {
+pub(super) enum Flaw {
     #[error("there is no token outside `#` comments; generate one with `mumbai-gossip token`")]
     Missing,
-    #[error("only `#` starts a comment; remove the other comments")]
-    OtherComment,
-    #[error("the token follows the word `Bearer`; remove that word and anything before it")]
-    Header,
     #[error("`{ALSO_ACCEPT}` must follow the token that clients send; put that token first")]
     OnlyFurtherToken,
     #[error(
-        "a token must have at least {MIN_TOKEN} printable ASCII characters, and no others; remove \
-         typographic quotes and invisible characters"
+        "a token must be one word of at least {MIN_TOKEN} printable ASCII characters; remove any \
+         text before it, or generate one with `mumbai-gossip token`"
     )]
-    NotAscii,
-    #[error(
-        "a token must have at least {MIN_TOKEN} printable ASCII characters, but the first word has \
-         {0}; generate one with `mumbai-gossip token`"
-    )]
-    Short(usize),
-}
-
-/// Why a valid token is probably a text that anybody can guess.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Guessable {
-    #[error(
-        "the only token starts with `#` like a comment; replace it with the output of `mumbai-gossip token`"
-    )]
+    Malformed,
+    #[error("the token starts with `#` like a comment; generate one with `mumbai-gossip token`")]
     Comment,
-    #[error("the token starts with `$`, but variables are not expanded; write the token itself")]
-    Variable,
-    #[error("the token looks like an unfilled template; write the token itself")]
-    Template,
-    #[error("the token looks like an error message; check the program that writes it")]
-    Message,
+    #[error("the token is a placeholder, JSON or HTML; check the program that writes it")]
+    Placeholder,
 }
 
 /// Why a token works, but perhaps not as the user meant.
@@ -57,96 +44,60 @@ pub(super) enum Remark {
     )]
     Appended,
     #[error(
-        "only the first token is used; start other lines with `#`, or write `{ALSO_ACCEPT}TOKEN` \
-         to accept a second token"
+        "the words after the token are ignored; start a comment with `#`, or write \
+         `{ALSO_ACCEPT}TOKEN` to accept a second token"
     )]
     Ignored,
 }
 
-/// Checks a word, given the words that follow it on its line.
-pub(super) fn check(word: &str, rest: &[&str]) -> Result<(), Invalid> {
-    let is_ascii = word.bytes().all(|byte| byte.is_ascii_graphic());
-    if word.starts_with(ALSO_ACCEPT) {
-        Err(Invalid::OnlyFurtherToken)
-    } else if is_ascii && word.len() >= MIN_TOKEN {
-        Ok(())
-    } else if ["//", "/*", ";", "--"].iter().any(|start| word.starts_with(start)) {
-        Err(Invalid::OtherComment)
-    } else if [word].iter().chain(rest.first()).any(|it| it.eq_ignore_ascii_case("bearer")) {
-        Err(Invalid::Header)
-    } else if is_ascii {
-        Err(Invalid::Short(word.len()))
+/// Checks a token. The words that follow it matter because a placeholder can contain spaces.
+pub(super) fn flaw(token: &str, following: &[&str]) -> Option<Flaw> {
+    if token.starts_with(ALSO_ACCEPT) {
+        Some(Flaw::OnlyFurtherToken)
+    } else if token.len() < MIN_TOKEN || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
+        Some(Flaw::Malformed)
+    } else if token.starts_with('#') {
+        Some(Flaw::Comment)
     } else {
-        Err(Invalid::NotAscii)
-    }
-}
-
-/// Judges a valid token, given the words that follow it on its line.
-pub(super) fn guessable(token: &str, rest: &[&str]) -> Option<Guessable> {
-    let line = [&[token], rest].concat().join(" ");
-    let inner = assigned_value(token).unwrap_or(token);
-    let inner = unquoted(inner).unwrap_or(inner);
-    if token.starts_with('$') {
-        Some(Guessable::Variable)
-    } else if is_message(token, &line) {
-        Some(Guessable::Message)
-    } else if is_template(&line) || is_template(inner) || inner.len() < MIN_TOKEN {
-        Some(Guessable::Template)
-    } else {
-        None
+        is_placeholder(token, following).then_some(Flaw::Placeholder)
     }
 }
 
 pub(super) fn remark(token: &str) -> Option<Remark> {
-    let after_digits = token.trim_start_matches(|c: char| c.is_ascii_hexdigit());
-    let follows_generated = token.len() - after_digits.len() == GENERATED_TOKEN;
-    if token.contains(ALSO_ACCEPT) || (follows_generated && after_digits.starts_with('#')) {
+    let follows_generated = token.split_at_checked(GENERATED_TOKEN).is_some_and(|(start, rest)| {
+        is_generated(start) && rest.starts_with(|c: char| c.is_ascii_punctuation())
+    });
+    if token.contains(ALSO_ACCEPT) || follows_generated {
         Some(Remark::Appended)
-    } else if unquoted(token).is_some() {
+    } else if token.starts_with(QUOTES) && token.ends_with(QUOTES) {
         Some(Remark::Quoted)
     } else {
         assigned_value(token).map(|_| Remark::Named)
     }
 }
 
-/// JSON, markup, the name of an exception, or a sentence. A note after a random token is no sentence.
-fn is_message(token: &str, line: &str) -> bool {
-    let is_random = token.contains(|c: char| c.is_ascii_digit())
-        && token.chars().all(|c| c.is_ascii_alphanumeric() || "+/=-_".contains(c));
-    ["{\"", "{'", "[{", "[\"", "<?", "<!", "<html"].iter().any(|start| token.starts_with(start))
-        || ["Error", "Exception"].iter().any(|end| token.trim_end_matches(':').ends_with(end))
-        || (line != token && !is_random && !line.contains("{{"))
+pub(super) fn is_generated(text: &str) -> bool {
+    text.len() == GENERATED_TOKEN && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
-/// A placeholder, the name of a variable, or a reference to a secret store.
-fn is_template(text: &str) -> bool {
-    let around =
-        [("{", "}"), ("[", "]"), ("(", ")"), ("<", ">"), ("%", "%"), ("@", "@"), ("__", "__")];
-    let within = [("{{", "}}"), ("${", "}"), ("$(", ")"), ("ENC[", "]")];
-    let has = |(open, close): &(&str, &str)| {
-        text.split_once(open).is_some_and(|(_, rest)| rest.contains(close))
-    };
-    around.iter().any(|(open, close)| text.starts_with(open) && text.ends_with(close))
-        || within.iter().any(has)
-        || is_variable_name(text.trim_start_matches('$'))
-        || text.contains("://")
-        || text.starts_with("vault:")
+fn is_placeholder(token: &str, following: &[&str]) -> bool {
+    let text = assigned_value(token).unwrap_or(token).trim_matches(QUOTES);
+    let is_closed =
+        |end| [text].iter().chain(following).any(|it| it.trim_matches(QUOTES).ends_with(end));
+    let inside = |(start, end)| text.strip_prefix(start)?.strip_suffix(end);
+    text.is_empty()
+        || AROUND_TEXT.into_iter().any(|(start, end)| text.starts_with(start) && is_closed(end))
+        || AROUND_NAME.into_iter().filter_map(inside).any(is_name)
 }
 
-fn is_variable_name(text: &str) -> bool {
-    text.contains('_') && text.chars().all(|c| c.is_ascii_uppercase() || c == '_')
+/// Letters of one case, digits, `_` and `-`.
+fn is_name(text: &str) -> bool {
+    text.chars().all(|c| c.is_ascii_alphanumeric() || "_-".contains(c))
+        && !(text.contains(char::is_lowercase) && text.contains(char::is_uppercase))
 }
 
-fn unquoted(token: &str) -> Option<&str> {
-    ['"', '\''].into_iter().find_map(|quote| token.strip_prefix(quote)?.strip_suffix(quote))
-}
-
-/// The value in `NAME=VALUE`. The padding of Base64 is no assignment.
+/// The value in `…TOKEN=VALUE`, as in a file of environment variables.
 fn assigned_value(token: &str) -> Option<&str> {
     let (name, value) = token.split_once('=')?;
-    let is_name = name.len() >= "token".len()
-        && name.chars().all(|c| c.is_ascii_alphabetic() || "_-".contains(c))
-        && (name == name.to_ascii_lowercase() || name == name.to_ascii_uppercase());
-    let is_padding = value.chars().all(|c| c == '=') && !is_variable_name(name);
-    (is_name && !is_padding).then_some(value)
+    name.to_ascii_uppercase().ends_with("TOKEN").then_some(value)
 }

@@ -94,6 +94,11 @@ impl Token {
     }
 }
 
+/// The secret that a client with this file would send.
+pub(crate) fn first_in(path: &str) -> Result<String, String> {
+    Ok(Token::read(Some(path), VARIABLE, report)?.map(|it| it.current()).unwrap_or_default())
+}
+
 /// Reads a token file. A passphrase can be a token, so an error does not repeat a long bare word.
 fn read_file(path: &str) -> Result<String, String> {
     let is_bare_word = !path.contains(['/', '\\', '.']);

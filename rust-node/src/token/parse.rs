@@ -1,128 +1,114 @@
 //! Finds the tokens in the text of a file or an environment variable.
 
-use super::first_word;
-use super::flaws::{self, ALSO_ACCEPT, Guessable, Invalid, Remark};
+use std::fmt::Display;
+
+use super::flaws::{self, ALSO_ACCEPT, Flaw, Remark};
 
 /// What a text says.
 #[derive(Debug, PartialEq)]
 pub(super) struct Contents<'a> {
-    /// The token that clients send.
-    first: &'a str,
-    flaw: Option<Guessable>,
-    /// The values of `also-accept=`, which may be invalid.
-    further: Vec<&'a str>,
-    remark: Option<Remark>,
+    /// The token that clients send, and then the values of `also-accept=`.
+    tokens: Vec<(&'a str, Option<Flaw>)>,
+    has_ignored_words: bool,
 }
 
-/// The first token is the first word that is not in a comment. It may start with `#` only if
-/// nothing follows it but a `# comment` on the same line.
-pub(super) fn parse(text: &str) -> Result<Contents<'_>, Invalid> {
-    let lines: Vec<_> = text.lines().map(words).filter(|words| !words.is_empty()).collect();
-    let Some((&first, rest)) = lines.first().and_then(|words| words.split_first()) else {
-        return lone_comment(text).ok_or(Invalid::Missing);
+/// The secrets to use, and the warnings about them.
+type Loaded = (Vec<String>, Vec<String>);
+
+/// The first token is the first word that is not in a comment.
+pub(super) fn parse(text: &str) -> Result<Contents<'_>, Flaw> {
+    let mut words: Vec<_> = text.lines().flat_map(words).collect();
+    if words.is_empty() {
+        words.push(lone_comment(text).ok_or(Flaw::Missing)?);
+    }
+    let token_at = |at: usize| {
+        let token = if at == 0 { words[at] } else { words[at].strip_prefix(ALSO_ACCEPT)? };
+        Some((token, flaws::flaw(token, &words[at + 1..])))
     };
-    let is_ordinary = |word: &&str| !word.starts_with(ALSO_ACCEPT);
-    let rest: Vec<_> = rest.iter().copied().filter(is_ordinary).collect();
-    flaws::check(first, &rest)?;
-    let has_ignored = lines[1..].iter().flatten().any(is_ordinary)
-        || rest.iter().any(|word| flaws::check(word, &[]).is_ok());
-    Ok(Contents {
-        first,
-        flaw: flaws::guessable(first, &rest),
-        further: lines.iter().flatten().filter_map(|it| it.strip_prefix(ALSO_ACCEPT)).collect(),
-        remark: flaws::remark(first).or(has_ignored.then_some(Remark::Ignored)),
-    })
+    let tokens: Vec<_> = (0..words.len()).filter_map(token_at).collect();
+    match tokens.first() {
+        Some(&(_, Some(flaw @ (Flaw::Malformed | Flaw::OnlyFurtherToken)))) => Err(flaw),
+        _ => Ok(Contents { has_ignored_words: words.len() > tokens.len(), tokens }),
+    }
 }
 
 /// The words of a line up to its comment.
-fn words(line: &str) -> Vec<&str> {
-    let words = line.trim_start_matches('\u{feff}').split_whitespace();
-    words.take_while(|word| !word.starts_with('#')).collect()
+fn words(line: &str) -> impl Iterator<Item = &str> {
+    line.trim_start_matches('\u{feff}').split_whitespace().take_while(|it| !it.starts_with('#'))
 }
 
-fn lone_comment(text: &str) -> Option<Contents<'_>> {
-    let first = first_word(text);
-    let is_banner = !first.contains(char::is_alphanumeric) && text.split_whitespace().count() > 1;
-    let is_alone = text.trim_start_matches('\u{feff}').trim().lines().count() == 1
-        && text.split_whitespace().nth(1).is_none_or(|word| word.starts_with('#'));
-    let contents =
-        Contents { first, flaw: Some(Guessable::Comment), further: Vec::new(), remark: None };
-    (flaws::check(first, &[]).is_ok() && is_alone && !is_banner).then_some(contents)
+/// A token may start with `#` if nothing follows it but a `# comment` on the same line.
+fn lone_comment(text: &str) -> Option<&str> {
+    let text = text.trim_start_matches('\u{feff}').trim();
+    let mut words = text.split_whitespace();
+    let first = words.next()?;
+    let is_banner = !first.contains(char::is_alphanumeric);
+    let is_alone = words.next().is_none_or(|next| next.starts_with('#') && !is_banner);
+    (is_alone && text.lines().count() == 1).then_some(first)
 }
 
-/// Why the value of `also-accept=` must not be accepted.
-fn check_further(token: &str) -> Result<(), String> {
-    let flaw = match flaws::check(token, &[]) {
-        Err(invalid) => Some(invalid.to_string()),
-        Ok(()) => flaws::guessable(token, &[]).map(|flaw| flaw.to_string()),
-    };
-    flaw.map_or(Ok(()), |flaw| Err(format!("after `{ALSO_ACCEPT}`, {flaw}")))
+/// Says which token of the text a problem concerns.
+fn about(position: usize, problem: impl Display) -> String {
+    if position == 0 { problem.to_string() } else { format!("after `{ALSO_ACCEPT}`, {problem}") }
 }
 
 impl Contents<'_> {
-    /// The secrets for a process that starts, and the warnings. A guessable first token works,
-    /// because it did in earlier releases.
-    pub(super) fn at_startup(&self) -> (Vec<String>, Vec<String>) {
-        let doubt = self.flaw.map(|it| it.to_string()).or(self.remark.map(|it| it.to_string()));
-        let (mut secrets, mut warnings) = (vec![self.first.to_owned()], Vec::from_iter(doubt));
-        for token in &self.further {
-            match check_further(token) {
-                Ok(()) => secrets.push((*token).to_owned()),
-                Err(why) => warnings.push(format!("{why}; not accepting that token")),
+    /// A process that starts has no old token to keep, so it uses even a flawed first token.
+    pub(super) fn at_startup(&self) -> Loaded {
+        let (mut secrets, mut warnings) = (Vec::new(), Vec::new());
+        for (at, &(token, flaw)) in self.tokens.iter().enumerate() {
+            match flaw.map(|flaw| about(at, flaw)) {
+                Some(why) if at > 0 => warnings.push(format!("{why}; not accepting that token")),
+                why => {
+                    secrets.push(token.to_owned());
+                    warnings.extend(why.or(flaws::remark(token).map(|it| about(at, it))));
+                }
             }
         }
+        warnings.extend(self.has_ignored_words.then(|| Remark::Ignored.to_string()));
         (secrets, warnings)
     }
 
-    /// The secrets that replace `current`, and a warning. Fails if a new token is guessable, because
-    /// a template that has lost its secret must not open the API to whoever knows the template.
-    pub(super) fn at_reload(
-        &self,
-        current: &[String],
-    ) -> Result<(Vec<String>, Option<String>), String> {
-        let is_new = |token: &str| !current.iter().any(|it| it == token);
-        if let Some(flaw) = self.flaw.filter(|_| is_new(self.first) && !self.extends(current)) {
-            return Err(flaw.to_string());
-        }
-        self.further.iter().filter(|it| is_new(it)).try_for_each(|it| check_further(it))?;
-        let (mut secrets, mut warning) = (Vec::new(), self.remark.map(|it| it.to_string()));
-        for token in self.tokens() {
+    /// Replaces the secrets in `current`. Fails if a new token has a flaw, because a template that
+    /// has lost its secret must not open the API to whoever knows the template.
+    pub(super) fn at_reload(&self, current: &[String]) -> Result<Loaded, String> {
+        let (mut secrets, mut warnings) = (Vec::new(), Vec::new());
+        for (at, &(token, flaw)) in self.tokens.iter().enumerate() {
             // `>>` joins its text to a token that has no line feed after it. Running clients have the
             // token itself, whereas a command that starts now reads the joined text.
-            if let Some(before) = self.extended_by(token, current) {
-                secrets.push(before.clone());
-                let remark = Remark::Appended;
-                warning = Some(format!("{remark}; the previous token works only until a restart"));
+            if let Some(old) = self.extended_by(token, current) {
+                secrets.push(old.clone());
+                warnings
+                    .push(about(at, Remark::Appended) + "; the old token is valid until a restart");
+            } else if let Some(flaw) = flaw.filter(|_| current.iter().all(|old| old != token)) {
+                return Err(about(at, flaw));
+            } else {
+                warnings.extend(flaws::remark(token).map(|it| about(at, it)));
             }
             secrets.push(token.to_owned());
         }
-        Ok((secrets, warning))
-    }
-
-    fn tokens(&self) -> impl Iterator<Item = &str> {
-        [self.first].into_iter().chain(self.further.iter().copied())
-    }
-
-    fn extends(&self, current: &[String]) -> bool {
-        self.extended_by(self.first, current).is_some()
+        warnings.extend(self.has_ignored_words.then(|| Remark::Ignored.to_string()));
+        Ok((secrets, warnings))
     }
 
     /// The current secret that is missing from the text, because `token` joins it to a comment, to
     /// `also-accept=` or to the output of the command `token`. Any other suffix makes a new token,
     /// which must revoke the current secret.
     fn extended_by<'c>(&self, token: &str, current: &'c [String]) -> Option<&'c String> {
-        let is_generated = |it: &str| it.len() == 64 && it.bytes().all(|b| b.is_ascii_hexdigit());
-        let is_appended =
-            |it: &str| it.starts_with('#') || it.starts_with(ALSO_ACCEPT) || is_generated(it);
-        current.iter().find(|old| {
-            token.strip_prefix(*old).is_some_and(is_appended) && self.tokens().all(|it| it != *old)
-        })
+        let is_appended = |it: &str| {
+            it.starts_with('#') || it.starts_with(ALSO_ACCEPT) || flaws::is_generated(it)
+        };
+        let mut missing = current.iter().filter(|old| self.tokens.iter().all(|(it, _)| it != old));
+        missing.find(|old| token.strip_prefix(*old).is_some_and(is_appended))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use rand::prelude::*;
+
     use super::*;
+    use crate::token::first_word;
 
     const TOKEN: &str = "0123456789#abcdef";
     const OTHER: &str = "another-token-of-ours";
@@ -136,7 +122,7 @@ mod tests {
 
     fn at_reload(text: &str) -> Result<(Vec<String>, bool), String> {
         let reloaded = parse(text).map_err(|why| why.to_string())?.at_reload(&[TOKEN.to_owned()]);
-        reloaded.map(|(secrets, warning)| (secrets, warning.is_some()))
+        reloaded.map(|(secrets, warnings)| (secrets, !warnings.is_empty()))
     }
 
     #[test]
@@ -160,13 +146,10 @@ mod tests {
     #[test]
     fn each_kind_of_unusable_text_has_its_own_error() {
         for (text, error) in [
-            ("\n", Invalid::Missing),
-            ("// ours\n0123456789abcdef", Invalid::OtherComment),
-            ("Bearer 0123456789abcdef", Invalid::Header),
-            ("Authorization: Bearer 0123456789abcdef", Invalid::Header),
-            ("also-accept=0123456789abcdef", Invalid::OnlyFurtherToken),
-            ("“0123456789abcdef”", Invalid::NotAscii),
-            ("secret", Invalid::Short(6)),
+            ("\n", Flaw::Missing),
+            ("also-accept=0123456789abcdef", Flaw::OnlyFurtherToken),
+            ("Bearer 0123456789abcdef", Flaw::Malformed),
+            ("“0123456789abcdef”", Flaw::Malformed),
         ] {
             assert_eq!(parse(text), Err(error));
         }
@@ -186,7 +169,7 @@ mod tests {
 
     #[test]
     fn an_unusable_second_token_is_never_accepted() {
-        for second in ["", "short", "${THE_PREVIOUS_TOKEN}"] {
+        for second in ["", "short", "${THE_PREVIOUS_TOKEN}", BANNER] {
             let text = format!("{OTHER} {ALSO_ACCEPT}{second}");
             assert_eq!(at_startup(&text), (vec![OTHER.into()], 1));
             assert!(at_reload(&text).is_err());
@@ -194,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_guessable_text_works_at_startup_with_a_warning_but_is_not_reloaded() {
+    fn a_listed_form_works_at_startup_with_a_warning_but_is_not_reloaded() {
         for text in [
             "################\n",
             "#0123456789abcdef # ours",
@@ -204,19 +187,16 @@ mod tests {
             "\"{{gossip_http_token}}\"",
             "%GOSSIP_HTTP_TOKEN%",
             "<your-token-goes-here>",
-            "__gossip_token__",
-            "REPLACE_WITH_YOUR_TOKEN",
+            "$(/usr/local/bin/fetch token)",
             "MUMBAI_GOSSIP_HTTP_TOKEN=",
             "GOSSIP_TOKEN=$THE_TOKEN_OF_OURS",
-            "op://vault/gossip/token",
             r#"{"errors":["permission denied"]}"#,
             "<html><head><title>502 Bad Gateway</title></head>",
-            "AccessDeniedException",
-            "/usr/local/bin/fetch: line 3: vault: command not found",
-            "2026-01-05T10:00:00Z ERROR no such secret",
         ] {
-            assert_eq!(at_startup(text), (vec![first_word(text).into()], 1), "{text}");
+            let (secrets, warnings) = at_startup(text);
+            assert!(secrets == [first_word(text)] && warnings > 0, "{text}");
             assert!(at_reload(text).is_err(), "{text}");
+            assert!(at_reload(&format!("{OTHER} {ALSO_ACCEPT}{text}")).is_err(), "{text}");
         }
     }
 
@@ -225,7 +205,10 @@ mod tests {
         for text in [
             "q83vEjRWeJq8/e8SNFZ4+g==",
             "qwertyuiopasdfghjkl=",
-            "3f2504e0-4f89-41d3-9a0c-0305e82c3301 from Vault",
+            "3f2504e0-4f89-41d3-9a0c-0305e82c3301 # from Vault",
+            "$Zq4hN8wLc2Vb7TyR1sd",
+            "(r5!Gx$(Lp0@e)Wm^3zQ)",
+            "<b7&Kd://u2{{Xs}}9+f>",
             "eyJhbGciOiJIUzI1NiJ9.e30.ZRrHA1JJJW8opsbCGfG_HACGpVUMN_a9IV7pAx_Zmeo",
             "{p@ss=w0rd!%Xk9]<:;\"",
             "CorrectHorseBatteryStaple",
@@ -235,10 +218,27 @@ mod tests {
     }
 
     #[test]
-    fn quotes_a_name_or_a_joined_comment_stay_part_of_the_token_with_a_warning() {
+    fn a_random_password_replaces_the_old_token_unless_it_starts_a_comment() {
+        let mut random = StdRng::seed_from_u64(1);
+        for _ in 0..10_000 {
+            let password: String = (0..20).map(|_| random.random_range('!'..='~')).collect();
+            assert_eq!(at_reload(&password).is_err(), password.starts_with('#'), "{password}");
+        }
+    }
+
+    #[test]
+    fn a_token_with_a_note_replaces_the_old_token_with_a_warning() {
+        assert_eq!(at_reload(&format!("{OTHER}! for ops")), Ok((vec![format!("{OTHER}!")], true)));
+    }
+
+    #[test]
+    fn quotes_a_name_or_a_joined_comment_stay_part_of_any_token_with_a_warning() {
         for text in [format!("'{OTHER}'"), format!("TOKEN={OTHER}"), "1f".repeat(32) + "#new"] {
             assert_eq!(at_startup(&text), (vec![text.clone()], 1));
-            assert_eq!(at_reload(&text), Ok((vec![text], true)));
+            assert_eq!(at_reload(&text), Ok((vec![text.clone()], true)));
+            let both = format!("{TOKEN} {ALSO_ACCEPT}{text}");
+            assert_eq!(at_startup(&both), (vec![TOKEN.into(), text.clone()], 1));
+            assert_eq!(at_reload(&both), Ok((vec![TOKEN.into(), text], true)));
         }
     }
 
@@ -258,8 +258,8 @@ mod tests {
     }
 
     #[test]
-    fn a_guessable_token_that_is_in_use_can_be_rotated() {
-        let current = ["$6$a-token-of-ours".to_owned()];
+    fn a_flawed_token_that_is_in_use_can_be_rotated() {
+        let current = ["$a-token-of-our-own".to_owned()];
         for (first, second) in [(&*current[0], OTHER), (OTHER, &current[0])] {
             let text = format!("{first} {ALSO_ACCEPT}{second}");
             assert_eq!(parse(&text).unwrap().at_reload(&current).unwrap().0, [first, second]);

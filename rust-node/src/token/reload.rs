@@ -52,7 +52,7 @@ impl TokenFile {
         let adopt = |text: String| self.adopt(&text, all).map_err(|why| format!("{path}: {why}"));
         let warning = match read.and_then(adopt) {
             Ok(warning) => warning.map(|warning| format!("{path}: {warning}")),
-            Err(why) => Some(format!("{why}; keeping the current token")),
+            Err(why) => Some(format!("{why}; the old token is still valid for this process")),
         };
         let previous = std::mem::replace(&mut self.last_warning, warning.clone());
         warning.filter(|_| previous != self.last_warning)
@@ -61,7 +61,9 @@ impl TokenFile {
     /// Returns a warning about a text that was adopted.
     fn adopt(&self, text: &str, all: &[Token]) -> Result<Option<String>, String> {
         let current = self.token.accepted();
-        let (secrets, warning) = parse(text).map_err(|why| why.to_string())?.at_reload(&current)?;
+        let (secrets, warnings) =
+            parse(text).map_err(|why| why.to_string())?.at_reload(&current)?;
+        let warning = (!warnings.is_empty()).then(|| warnings.join("; "));
         if secrets == *current {
             return Ok(warning.filter(|_| text != self.source.first_text));
         }

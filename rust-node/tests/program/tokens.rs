@@ -7,6 +7,7 @@ use std::net::TcpStream;
 use tempfile::NamedTempFile;
 
 use crate::agent::{Agent, List, Running};
+use crate::process::program;
 use crate::{DEADLINE, until};
 
 struct TokenFile(NamedTempFile);
@@ -44,6 +45,13 @@ fn events(agent: &Agent, token: &str) -> impl Iterator<Item = String> + use<> {
     let mut lines = BufReader::new(stream).lines().map(Result::unwrap);
     assert!(lines.any(|line| line.starts_with("data: ")));
     lines.filter(|line| !["", ":"].contains(&line.as_str()))
+}
+
+#[test]
+fn the_token_command_finds_the_token_of_a_file_below_its_comments() {
+    let file = TokenFile::new("\u{feff}##################\r\n# Ours\r\nthe-old-token-of-ours\r\n");
+    let output = program(&["token", "--from", file.path()]).output().unwrap();
+    assert_eq!(output.stdout, b"the-old-token-of-ours");
 }
 
 #[tokio::test]
