@@ -8,7 +8,7 @@ use hyper::Method;
 use super::arguments::host_and_port;
 use super::error::CliError;
 use super::{follow, register, table, watch};
-use crate::client::{Client, ClientError, encoded, path};
+use crate::client::{Client, ClientError, NO_TLS, encoded, is_https, path};
 use crate::services::Retirement;
 use crate::terminal::{printable, report};
 use crate::text::json_or_text;
@@ -89,7 +89,7 @@ enum Action {
 #[derive(Debug, Args)]
 struct Server {
     /// Port or HOST:PORT of the node's HTTP API; repeat the flag to fail over between nodes
-    #[arg(long, value_name = "ADDRESS", default_value = "7100", value_parser = host_and_port)]
+    #[arg(long, value_name = "ADDRESS", default_value = "7100", value_parser = agent_address)]
     http: Vec<String>,
     /// File that contains the node's token [default: the value of MUMBAI_GOSSIP_HTTP_TOKEN]
     #[arg(long, value_name = "FILE")]
@@ -180,6 +180,11 @@ async fn retire(client: &mut Client, host: &str) -> Result<String, CliError> {
     }
     let effect = if live { "instances to remove once it stops" } else { "instances removed" };
     Ok(format!("retired {host}; {effect}: {instances}"))
+}
+
+/// An `https://` address with a port fails only when it is used, so that its fallbacks still work.
+fn agent_address(text: &str) -> Result<String, String> {
+    host_and_port(text).map_err(|why| if is_https(text) { NO_TLS.to_owned() } else { why })
 }
 
 /// Applies `--missing-status`.

@@ -12,6 +12,8 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinHandle;
 
 pub(crate) struct Connection {
+    /// The `HOST:PORT` with which the connection was opened.
+    address: String,
     peer: SocketAddr,
     sender: SendRequest<Body>,
     /// Drives the connection, and finishes when it closes.
@@ -27,7 +29,11 @@ impl Connection {
         let stream = TcpStream::connect(&addresses[..]).await?;
         let peer = stream.peer_addr()?;
         let (sender, driver) = handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-        Ok(Self { peer, sender, task: tokio::spawn(driver) })
+        Ok(Self { address: address.to_owned(), peer, sender, task: tokio::spawn(driver) })
+    }
+
+    pub(super) fn address(&self) -> &str {
+        &self.address
     }
 
     pub(super) fn peer(&self) -> SocketAddr {

@@ -34,6 +34,10 @@ const FAILOVER_TIMEOUT: Duration = Duration::from_secs(6);
 /// The time that an agent gets for a request that must not hold up the requests to another agent.
 pub(crate) const SIDE_REQUEST: Duration = Duration::from_secs(1);
 
+/// The advice for an `https://` address.
+pub(crate) const NO_TLS: &str = "client commands do not support TLS; use an agent on this host, or \
+    open a tunnel with `ssh -L` or stunnel and pass its local port to --http";
+
 /// Why a request failed. Each variant has a message for the user.
 #[derive(Debug, Clone, Error)]
 pub(crate) enum ClientError {
@@ -221,6 +225,10 @@ impl Client {
     }
 
     async fn open(&self) -> Result<Connection, ClientError> {
+        if is_https(self.agent()) {
+            let agent = secrets::hide(self.agent());
+            return Err(ClientError::Unreachable(format!("cannot connect to {agent}: {NO_TLS}")));
+        }
         let opened = timeout(CONNECT_TIMEOUT, Connection::open(self.agent())).await;
         opened.map_err(std::io::Error::from).flatten().map_err(|error| {
             ClientError::Unreachable(format!(
@@ -231,6 +239,8 @@ impl Client {
         })
     }
 
+    /// Sends the host's name in `Host`, because a proxy may route by it. An agent without a token
+    /// refuses names, so the request is then repeated on a connection to the IP address.
     async fn send_on(
         &self,
         connection: &mut Connection,
@@ -238,16 +248,44 @@ impl Client {
         path: &str,
         body: &str,
     ) -> std::io::Result<Response<Incoming>> {
-        // An agent without a token accepts only an IP address or `localhost` as the host.
-        let host = connection.peer().to_string();
+        let limit = if self.can_fail_over() { FAILOVER_TIMEOUT } else { RESPONSE_TIMEOUT };
+        let exchange = async {
+            let response = self.send_once(connection, method, path, body).await?;
+            let ip_address = connection.peer().to_string();
+            let is_name_refused = response.status() == StatusCode::FORBIDDEN
+                && connection.address() != ip_address
+                && (method == Method::GET || self.forbids_reads().await?);
+            if !is_name_refused {
+                return Ok(response);
+            }
+            *connection = Connection::open(&ip_address).await?;
+            self.send_once(connection, method, path, body).await
+        };
+        timeout(limit, exchange).await?
+    }
+
+    /// Tells a refused name from a read-only token, because both get status 403 for a write.
+    async fn forbids_reads(&self) -> std::io::Result<bool> {
+        let mut connection = Connection::open(self.agent()).await?;
+        let response = self.send_once(&mut connection, &Method::GET, "/members", "").await?;
+        Ok(response.status() == StatusCode::FORBIDDEN)
+    }
+
+    async fn send_once(
+        &self,
+        connection: &mut Connection,
+        method: &Method,
+        path: &str,
+        body: &str,
+    ) -> std::io::Result<Response<Incoming>> {
+        let host = connection.address();
         let mut request = Request::builder().method(method).uri(path).header(header::HOST, host);
         request = request.header(header::USER_AGENT, "mumbai-gossip");
         if let Some(token) = &self.token {
             request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.current()));
         }
         let request = request.body(Body::from(body.to_owned())).map_err(std::io::Error::other)?;
-        let limit = if self.can_fail_over() { FAILOVER_TIMEOUT } else { RESPONSE_TIMEOUT };
-        timeout(limit, connection.send(request)).await?
+        connection.send(request).await
     }
 
     /// Reads the whole body, and turns an error status into an error.
@@ -292,6 +330,10 @@ impl Client {
             secrets::hide(self.agent())
         ))
     }
+}
+
+pub(crate) fn is_https(address: &str) -> bool {
+    address.split_once("://").is_some_and(|(scheme, _)| scheme.eq_ignore_ascii_case("https"))
 }
 
 pub(crate) fn encoded(text: &str) -> PercentEncode<'_> {

@@ -320,7 +320,7 @@ async fn follow(
         events::stream(shared, prefix.unwrap_or_default(), retains, place, access.revoked(headers));
     // nginx would keep the events until it has a whole buffer.
     let unbuffered = HeaderName::from_static("x-accel-buffering");
-    let kind = (header::CONTENT_TYPE, "text/event-stream");
+    let kind = (header::CONTENT_TYPE, "text/event-stream; charset=utf-8");
     Ok(([kind, (unbuffered, "no")], events).into_response())
 }
 

@@ -98,6 +98,7 @@ impl Node {
         let head: Vec<_> =
             lines.by_ref().map(Result::unwrap).take_while(|it| !it.is_empty()).collect();
         assert!(head[0].contains(" 200 "), "{head:?}");
+        assert!(head.iter().any(|it| it.ends_with("event-stream; charset=utf-8")), "{head:?}");
         Events(lines)
     }
 }

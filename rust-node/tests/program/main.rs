@@ -15,6 +15,8 @@ mod key_file;
 mod operation;
 mod process;
 #[cfg(unix)]
+mod proxy;
+#[cfg(unix)]
 mod register;
 mod restart;
 #[cfg(target_os = "linux")]

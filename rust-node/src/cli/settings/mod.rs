@@ -18,6 +18,7 @@ use self::misplaced::{Misplaced, find_misplaced};
 use super::arguments::host_and_port;
 use super::error::CliError;
 use super::log::{Format, warn};
+use crate::client::is_https;
 use crate::http::Access;
 use crate::text::json_or_text;
 use crate::token::{READ_VARIABLE, Token, VARIABLE};
@@ -386,7 +387,12 @@ fn table<'de, D: serde::Deserializer<'de>>(source: D) -> Result<Vec<(String, Val
 
 /// The address for a server: a port of 127.0.0.1, or HOST:PORT.
 fn listen_address(text: &str) -> Result<SocketAddr, CliError> {
-    resolve(host_and_port(text).map_err(CliError::usage)?, text)
+    let address = host_and_port(text).map_err(CliError::usage);
+    if is_https(text) {
+        let line = format!("cannot serve `{text}`; write HOST:PORT, and leave TLS to a proxy");
+        return Err(if address.is_ok() { CliError::failure(line) } else { CliError::usage(line) });
+    }
+    resolve(address?, text)
 }
 
 /// An address with or without a port. Kubernetes gives a pod's address without a port.
