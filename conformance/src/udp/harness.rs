@@ -16,7 +16,7 @@ use crate::lock;
 use crate::oracle::sealed;
 use crate::spec::message::wall_ms;
 use crate::spec::requirements;
-use crate::verdict::{CaseError, LoggedDatagram, Violation};
+use crate::verdict::{CaseError, Direction, LoggedDatagram, Violation};
 
 /// How long [`UdpHarness::join`] waits before it checks again.
 const RETRY: Duration = Duration::from_millis(50);
@@ -171,7 +171,11 @@ impl<'a> UdpHarness<'a> {
     /// A case does not see an invalid datagram, and would call the reply missing.
     fn blame_invalid_reply(&self, own: Violation) -> Violation {
         let is_must = !own.is_warning() && self.log.judges(&own);
-        let Some(invalid) = self.log.last_rejected().filter(|_| is_must) else { return own };
+        let request =
+            own.evidence.iter().rfind(|it| is_must && it.direction == Direction::Received);
+        let Some(invalid) = request.and_then(|it| self.log.invalid_reply_to(it)) else {
+            return own;
+        };
         let steps =
             vec![format!("peers discard this datagram; the case expected {}", own.expected)];
         // Another case may report the datagram itself, so this case fails only if it does so again.
