@@ -13,7 +13,9 @@ use crate::cases::{self, Case, Level, Needs, OVER_UDP};
 use crate::implementation::Implementation;
 use crate::implementation::command::process_group::unless_interrupted;
 use crate::report::console::Focus;
-use crate::run::{self, Coverage, Mode, NotRun, OutcomeStatus, Part, Results, stale_failures};
+use crate::run::{
+    self, Coverage, Mode, NotRun, Outcome, OutcomeStatus, Part, Results, stale_failures,
+};
 use crate::spec::requirements;
 
 /// Selects test cases and implementations.
@@ -159,10 +161,15 @@ impl Selection {
         let mut results = unless_interrupted(print_failures, || {
             run::run(&implementations, &self.plan(suite), jobs, &*recorder)
         });
-        // Drop the basic cases that the plan added, unless they explain a failure.
+        // Drop the basic cases that the plan added, unless they have seen a violation.
+        let is_added =
+            |it: &Outcome| it.status() != OutcomeStatus::Fail && !self.cases.selects(&it.case);
+        let added = Vec::from_iter(results.outcomes.extract_if(.., |it| is_added(it)));
+        let has_failed_once =
+            |it: &Outcome| it.first_attempt.as_ref().is_some_and(|it| !it.violated().is_empty());
         results
             .outcomes
-            .retain(|it| it.status() == OutcomeStatus::Fail || self.cases.selects(&it.case));
+            .extend(added.into_iter().filter(|it| !it.is_problem() && has_failed_once(it)));
         results.announced = recorder.announced();
         results.not_run.extend(missing);
         results.seed = self.cases.seed();

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::capacity::Seat;
 use super::decision::{AttemptResult, Cause, Decision, Leniency, MAX_SHORTAGES, decide};
 use super::{Omission, Outcome, OutcomeStatus};
-use crate::implementation::shortage;
+use crate::implementation::shortage::{self, Shortage};
 use crate::oracle::pattern::excerpt;
 use crate::verdict::Verdict;
 
@@ -36,7 +36,7 @@ impl RecordedAttempt {
     fn is_setback(&self) -> bool {
         matches!(
             (self.result, self.leniency),
-            (AttemptResult::Suspect { .. }, _)
+            (AttemptResult::Suspect { .. } | AttemptResult::Void(Cause::NoStart), _)
                 | (AttemptResult::Void(Cause::Late), Leniency::Slowdown(_))
         )
     }
@@ -73,11 +73,13 @@ impl AttemptResult {
 pub(super) struct Attempts {
     first: Leniency,
     list: Vec<RecordedAttempt>,
+    /// What the machine lacked most recently.
+    shortage: Option<Shortage>,
 }
 
 impl Attempts {
     pub(super) fn new(first: Leniency) -> Self {
-        Self { first, list: Vec::new() }
+        Self { first, list: Vec::new(), shortage: None }
     }
 
     /// Returns the leniency of the next attempt, if the case needs one.
@@ -108,11 +110,7 @@ impl Attempts {
         }
         let stands = matches!(attempt.result, Pass | Proven | Void(Cause::SharedCrash));
         if let Some(shortage) = seat.leave(stands) {
-            let seen =
-                (!attempt.outcome.violated().is_empty()).then(|| what_went_wrong(&attempt.outcome));
-            let seen = seen.map(|it| format!("\n  the attempt {it}")).unwrap_or_default();
-            attempt.outcome =
-                attempt.outcome.replaced_by(Verdict::Error(format!("{shortage}{seen}")).into());
+            self.shortage = Some(shortage);
             attempt.result = Void(Cause::Shortage);
         }
         self.list.push(attempt);
@@ -123,7 +121,7 @@ impl Attempts {
     pub(super) fn finish(&mut self, objection: Option<Outcome>) -> Outcome {
         let (mut outcome, accepted) = match self.decide(false) {
             Decision::Accept(0) if self.list.len() == 1 => return self.list.remove(0).outcome,
-            Decision::Accept(index) => (self.list[index].outcome.clone(), Some(index)),
+            Decision::Accept(index) => (self.result_of(&self.list[index]), Some(index)),
             _ => (self.without_result(objection), None),
         };
         let setback = self.list.iter().position(RecordedAttempt::is_setback);
@@ -143,6 +141,15 @@ impl Attempts {
         Outcome { attempts: std::mem::take(&mut self.list), ..outcome }
     }
 
+    fn result_of(&self, accepted: &RecordedAttempt) -> Outcome {
+        match self.shortage.filter(|_| accepted.result == AttemptResult::Void(Cause::Shortage)) {
+            Some(shortage) => {
+                accepted.outcome.replaced_by(Verdict::Error(shortage.to_string()).into())
+            }
+            None => accepted.outcome.clone(),
+        }
+    }
+
     /// Words the last row of the table.
     fn without_result(&self, objection: Option<Outcome>) -> Outcome {
         let mut problems = self.list.iter().map(|it| &it.outcome).filter(|it| it.is_problem());
@@ -152,8 +159,9 @@ impl Attempts {
         };
         let is_timeline = matches!(self.first, Leniency::Patience(_));
         // A warning does not fail the run, so the lack of its confirmation must not either.
-        if let Some(warning) =
-            problems.next().filter(|it| !is_timeline && it.status() == OutcomeStatus::Warning)
+        if let Some(warning) = problems
+            .find(|it| !it.violated().is_empty())
+            .filter(|it| !is_timeline && it.status() == OutcomeStatus::Warning)
         {
             return warning.clone();
         }
@@ -236,7 +244,8 @@ mod tests {
             result,
             outcome: verdict(result).into(),
         };
-        Attempts { first, list: list.iter().map(record).collect() }.finish(objection)
+        Attempts { first, list: list.iter().map(record).collect(), shortage: None }
+            .finish(objection)
     }
 
     fn exit_status(outcome: &Outcome, fails_on_retry: bool) -> u8 {

@@ -61,7 +61,7 @@ pub struct Outcome {
     pub first_attempt: Option<Box<Outcome>>,
     /// Every attempt, oldest first, unless the only attempt is this outcome.
     pub attempts: Vec<RecordedAttempt>,
-    /// The failures that a control run has put down to another bug.
+    /// The failures that a control run has put down to another bug, or that a crash has displaced.
     pub excused: Vec<Outcome>,
     /// The scenario and the evidence from its nodes, if this is an outcome of `interop`.
     pub cluster: Option<Box<ClusterEvidence>>,
@@ -168,7 +168,17 @@ impl Outcome {
     pub(super) fn replaced_by(&self, other: Self) -> Self {
         let log = self.log.clone().filter(|_| other.is_problem());
         let Self { verdict, omission, has_crashed, known_failure, note, .. } = other;
-        Self { verdict, omission, has_crashed, known_failure, note, log, ..self.clone() }
+        let crash_message = other.crash_message;
+        Self {
+            verdict,
+            omission,
+            has_crashed,
+            crash_message,
+            known_failure,
+            note,
+            log,
+            ..self.clone()
+        }
     }
 
     /// Returns whether a crash or the bytes of a datagram prove the failure.
@@ -399,9 +409,8 @@ pub fn attempt_verdict(attempt: Attempt) -> Verdict {
         }
         Err(CaseError::Violated(mut own)) if is_detail && !own.is_warning() => {
             if traffic.is_certain() {
-                let Violation { requirement, expected, actual, .. } = traffic;
                 own.basis = Basis::Proof;
-                own.steps.push(format!("no delay explains {actual} ({requirement}: {expected})"));
+                own.steps.push(format!("no delay explains {}", traffic.actual));
             }
             Verdict::Fail(own)
         }

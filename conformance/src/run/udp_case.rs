@@ -233,7 +233,9 @@ impl<'a> UdpRunner<'a> {
         });
         for outcome in unconfirmed.take(CHECKED_REPLAYS) {
             let Some(case) = cases.iter().find(|case| case.id == outcome.case) else { continue };
-            let (alone, _) = self.attempt(case, &self.nodes.slower(self.nodes.slowdown()));
+            let mut nodes = self.nodes.slower(self.nodes.slowdown());
+            nodes.blockers = Arc::default();
+            let (alone, _) = self.attempt(case, &nodes);
             if alone.verdict == Verdict::Pass {
                 outcome.history = History::WholeRun;
             }
@@ -301,8 +303,10 @@ fn seen_crash(outcome: &Outcome) -> Option<&Outcome> {
 
 /// Fails a case for the crash of a shared node, and keeps the case's attempts.
 fn charge(outcome: &mut Outcome, crashed: Outcome) {
-    let Outcome { attempts, excused, .. } = std::mem::replace(outcome, crashed);
-    (outcome.attempts, outcome.excused) = (attempts, excused);
+    let mut earlier = std::mem::replace(outcome, crashed);
+    outcome.attempts = std::mem::take(&mut earlier.attempts);
+    outcome.excused = std::mem::take(&mut earlier.excused);
+    outcome.excused.extend(earlier.is_problem().then_some(earlier));
 }
 
 /// Adds the evidence that a long transcript has lost with its middle. Returns the time of the most

@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use super::datagram_log::violation_of_any_sender;
 use super::nodes::free_address;
 use super::order::InputOrder;
 use super::{DatagramLog, LOCALHOST, Node, Nodes, Pacer, ReceivedDatagram, Timeout, UdpPeer};
@@ -17,6 +18,7 @@ use crate::oracle::sealed;
 use crate::spec::message::wall_ms;
 use crate::spec::requirements;
 use crate::verdict::{CaseError, Direction, LoggedDatagram, Violation};
+use crate::warnings::warn;
 
 /// How long [`UdpHarness::join`] waits before it checks again.
 const RETRY: Duration = Duration::from_millis(50);
@@ -32,6 +34,16 @@ pub(crate) fn can_send_from(host: IpAddr) -> io::Result<bool> {
 pub(super) fn no_socket(error: &io::Error) -> CaseError {
     shortage::note(error);
     CaseError::Suite(format!("no socket for a peer: {error}"))
+}
+
+/// Skips a case whose node has failed to do something that its command need not support.
+pub(crate) fn unsupported_start(error: &NotLaunched, task: &str) -> CaseError {
+    if matches!(error, NotLaunched::Crashed(_)) {
+        warn(&format!(
+            "the node crashes when it has to {task}; make it exit with an error instead"
+        ));
+    }
+    CaseError::Skipped(format!("the node does not {task}"))
 }
 
 /// The host from which peers reach a node.
@@ -135,6 +147,9 @@ impl<'a> UdpHarness<'a> {
             )))
         });
         let used = lock(&self.used);
+        for answer in used.iter().filter_map(|node| node.process().invalid_answer()) {
+            violation_of_any_sender(&answer).into_iter().for_each(|it| self.log.add_violation(it));
+        }
         let has_written_key = |node: &Arc<Node>| {
             node.key_file.is_some() && node.process().log_tail().contains(sealed::HIDDEN_KEY)
         };
@@ -418,10 +433,9 @@ impl<'a> UdpHarness<'a> {
         settings: NodeSettings,
     ) -> Result<Arc<Node>, CaseError> {
         match self.start(NodeSettings { has_default_timing: true, ..settings }) {
-            Err(NotLaunched::Ended(_) | NotLaunched::Crashed(_) | NotLaunched::Silent(_)) => {
-                let reason = "the node does not start without its timing flags";
-                Err(CaseError::Skipped(reason.to_owned()))
-            }
+            Err(
+                error @ (NotLaunched::Ended(_) | NotLaunched::Crashed(_) | NotLaunched::Silent(_)),
+            ) => Err(unsupported_start(&error, "start without its timing flags")),
             result => self.keep(result),
         }
     }

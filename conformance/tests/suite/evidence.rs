@@ -52,9 +52,12 @@ fn fails<const N: usize>(bug: &str, before: &str, options: &str, cases: [&str; N
 
 #[test]
 fn one_invalid_message_of_a_python_node_fails_the_run() {
-    let bug = "def sent(it): 'peer-' in str(it) and once() and it.pop('senderId')";
-    let [ping] = fails(bug, "", "", ["MGP1-LIV-001/plain-ping"]);
-    assert_eq!(ping["broken"], "MGP1-ENV-001");
+    // The first PONG answers the PING with which the suite waits for the start.
+    for mark in ["PONG", "peer-"] {
+        let bug = format!("def sent(it): '{mark}' in str(it) and once() and it.pop('senderId')");
+        let [ping] = fails(&bug, "", "", ["MGP1-LIV-001/plain-ping"]);
+        assert_eq!(ping["broken"], "MGP1-ENV-001");
+    }
 }
 
 #[test]

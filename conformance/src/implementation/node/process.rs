@@ -470,6 +470,10 @@ impl NodeProcess for Process {
         !self.is_told_to_exit && !self.is_running()
     }
 
+    fn invalid_answer(&self) -> Option<Vec<u8>> {
+        self.probe.invalid_answer.clone()
+    }
+
     fn fatal_shortage(&mut self) -> Option<Shortage> {
         let Exit::Starved(shortage) = self.exit()? else { return None };
         Some(shortage)

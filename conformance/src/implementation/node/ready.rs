@@ -30,6 +30,8 @@ pub struct ReadinessProbe {
     address: SocketAddr,
     /// Why the last datagram was no answer.
     wrong_answer: Option<String>,
+    /// The last datagram from the node that receivers reject.
+    pub(super) invalid_answer: Option<Vec<u8>>,
 }
 
 impl ReadinessProbe {
@@ -38,7 +40,7 @@ impl ReadinessProbe {
         let socket = bind((address.ip(), 0))
             .map_err(|error| format!("cannot open a UDP socket on {}: {error}", address.ip()))?;
         let own = socket.local_addr().map_err(|error| error.to_string())?;
-        Ok(Self { socket, own, address, wrong_answer: None })
+        Ok(Self { socket, own, address, wrong_answer: None, invalid_answer: None })
     }
 
     /// Sends PINGs until the node answers. Fails after the time limit, or if `ended` returns a
@@ -118,6 +120,9 @@ impl ReadinessProbe {
                     ));
                 }
                 Decoded::Rejected { reason } => {
+                    if from == self.address {
+                        self.invalid_answer = Some(buffer[..length].to_vec());
+                    }
                     self.wrong_answer = Some(invalid_datagram(reason, from, &buffer[..length]));
                 }
             }

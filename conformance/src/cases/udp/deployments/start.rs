@@ -88,11 +88,9 @@ impl Network {
                 Err(CaseError::violated(requirement, expected, why))
             }
             Err(NotLaunched::Crashed(how)) if has_listened => Err(harness.crashed_at_start(how)),
-            Err(NotLaunched::Ended(_) | NotLaunched::Crashed(_) | NotLaunched::Silent(_)) => {
-                Err(CaseError::Skipped(format!("the node does not {place}")))
-            }
             Err(NotLaunched::NotOffered(reason)) => Err(CaseError::Skipped(reason)),
             Err(NotLaunched::Failed(why)) => Err(CaseError::Suite(why)),
+            Err(error) => Err(crate::udp::unsupported_start(&error, &place)),
         }
     }
 }
