@@ -75,7 +75,7 @@ pub(super) struct ImplementationOptions {
     #[arg(long, value_name = "SECONDS", default_value_t = Limits::default().run.as_secs(),
         value_parser = value_parser!(u64).range(1..=86_400))]
     run_timeout: u64,
-    /// Start no more test cases on an implementation after N failures [default: 20 over UDP]
+    /// Cancel an implementation's other test cases after N failures [default: 20 over UDP]
     #[arg(long, value_name = "N")]
     max_failures: Option<usize>,
     /// Run at most N implementations at once. For each, run at most N UDP test cases, and at most N
