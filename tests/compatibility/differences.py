@@ -4,7 +4,7 @@ Only the exceptions in CONTRIBUTING.md are reasons. A program that stops working
 """
 
 FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH = "217b640", "a2bc8c2", "a638fad", "eda15fc", "90cd4bb", "1af734e"
-SEVENTH = "7e7b3e0"
+SEVENTH, EIGHTH = "7e7b3e0", "2cb5196"
 
 # Removing these overloads would break the programs of a638fad. docs/upgrading.md has the workaround.
 OVERLOADED_JAVA_METHODS = {"MumbaiGossipProtocol.stop", "MumbaiGossipProtocol.getAll", "MumbaiGossipProtocol.watchKeys"}
@@ -144,6 +144,8 @@ REWORDED = [
 
 # Single assertions that no longer hold, in the same form. The rest of each test still runs.
 OUTDATED = [
+    # An error hid every name that resembled a secret, including real file names. It now hides only our own formats.
+    ([EIGHTH], "CommandLineTest.java", {"pUqJrVyVRj5jsiYEkM/tFQ+WyJIv4s3X": "1f" * 16}),
     # The test takes the first line of the log for its warning. That line now says whether gossip is encrypted.
     (
         [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH],
