@@ -69,6 +69,15 @@ def test_an_overloaded_node_handles_each_probe_and_fresh_entries(prober: str, pe
     assert node.inbox.is_empty()
 
 
+def test_a_node_that_is_behind_handles_the_newest_datagram_of_each_member_first() -> None:
+    node = SlowNode()
+    for _ in range(2):
+        node.now += 2
+        node.add("quiet", ENTRIES)
+        node.add("busy", ENTRIES, 20)
+    assert {(it.source, it.arrived) for it in (node.handle(), node.handle())} == {("quiet", 4), ("busy", 4)}
+
+
 def test_a_flood_from_many_non_members_does_not_displace_a_member() -> None:
     node = SlowNode()
     node.add("quiet", PROBE)

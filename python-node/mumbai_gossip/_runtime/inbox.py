@@ -3,12 +3,13 @@
 A sign of life is dated by its sender's clock. A node that worked through a long backlog in order
 would see only old signs of life, and mark healthy members DEAD. So once a datagram has waited too
 long, the node is behind until its inbox is empty. It then handles probes and answers first, and
-the other datagrams roughly newest first. To the protocol, that is a network that reorders and
+the other datagrams newest first. To the protocol, that is a network that reorders and
 loses datagrams, and anti-entropy repairs the loss.
 """
 
 from __future__ import annotations
 
+import bisect
 from collections import deque
 from collections.abc import Callable
 
@@ -28,6 +29,30 @@ _READ_AT_ONCE = 1 << 20
 _OVERHEAD = 512
 
 
+class _Turns:
+    """A queue for each sender. Senders take turns, so that a busy sender cannot hide a quiet one."""
+
+    def __init__(self, is_member: Callable[[str], bool]) -> None:
+        self._is_member = is_member
+        # Each queue is ordered by arrival. Non-members share the key None.
+        self.queues: dict[str | None, deque[Datagram]] = {}
+
+    def add(self, datagram: Datagram) -> None:
+        sender = datagram.source if self._is_member(datagram.source) else None
+        bisect.insort(self.queues.setdefault(sender, deque()), datagram, key=lambda queued: queued.arrived)
+
+    def take(self) -> Datagram | None:
+        """Removes and returns the newest datagram of the next sender."""
+        while self.queues:
+            sender = next(iter(self.queues))
+            queue = self.queues.pop(sender)
+            if len(queue) > 1:
+                self.queues[sender] = queue
+            if queue:
+                return queue.pop()
+        return None
+
+
 class Inbox:
     """Decides which datagram is handled next, and which datagrams are dropped."""
 
@@ -35,13 +60,11 @@ class Inbox:
         self, clock: Callable[[], float], is_member: Callable[[str], bool], is_urgent: Callable[[Datagram], bool]
     ) -> None:
         self._clock = clock
-        self._is_member = is_member
         self._is_urgent = is_urgent
         self._in_order: deque[Datagram] = deque()
-        # Senders take turns, so that a busy sender cannot hide a quiet one. Non-members share the key None.
-        self._by_sender: dict[str | None, deque[Datagram]] = {}
+        self._unexamined = _Turns(is_member)
         # Datagrams that turned out not to be urgent.
-        self._deferred: deque[Datagram] = deque()
+        self._deferred = _Turns(is_member)
         self._size = 0
         self._dropped = 0
 
@@ -60,9 +83,10 @@ class Inbox:
         """Removes and returns the datagram to handle next."""
         now = self._clock()
         if self._is_behind(now):
-            self._group_by_sender()
+            while self._in_order:
+                self._unexamined.add(self._in_order.popleft())
             self._shed(now)
-            datagram = self._find_urgent(now) or (self._deferred.pop() if self._deferred else None)
+            datagram = self._find_urgent(now) or self._deferred.take()
         else:
             datagram = self._in_order.popleft() if self._in_order else None
         if datagram is not None:
@@ -75,19 +99,13 @@ class Inbox:
         return dropped
 
     def _is_behind(self, now: float) -> bool:
-        if self._by_sender or self._deferred or self._size > _CAPACITY:
+        if self._unexamined.queues or self._deferred.queues or self._size > _CAPACITY:
             return True
         return bool(self._in_order) and now - self._in_order[0].arrived > _BEHIND_SECONDS
 
-    def _group_by_sender(self) -> None:
-        while self._in_order:
-            datagram = self._in_order.popleft()
-            sender = datagram.source if self._is_member(datagram.source) else None
-            self._by_sender.setdefault(sender, deque()).append(datagram)
-
     def _shed(self, now: float) -> None:
         """Drops expired datagrams, and then the oldest of the longest queue until the rest fits."""
-        queues = [self._deferred, *self._by_sender.values()]
+        queues = [*self._deferred.queues.values(), *self._unexamined.queues.values()]
         for queue in queues:
             while queue and now - queue[0].arrived > _EXPIRY_SECONDS:
                 self._drop_oldest(queue)
@@ -100,17 +118,14 @@ class Inbox:
 
     def _find_urgent(self, begin: float) -> Datagram | None:
         """Examines each sender's newest datagram in turn, and defers those that are not urgent."""
-        while self._by_sender:
-            sender = next(iter(self._by_sender))
-            queue = self._by_sender.pop(sender)
-            if not queue:
-                continue
-            # Deferred first, so that an exception from `is_urgent` leaves the inbox consistent.
-            self._deferred.append(queue.pop())
-            if queue:
-                self._by_sender[sender] = queue
-            if self._is_urgent(self._deferred[-1]):
-                return self._deferred.pop()
+        while (datagram := self._unexamined.take()) is not None:
+            try:
+                if self._is_urgent(datagram):
+                    return datagram
+            except Exception:
+                self._size -= _size_of(datagram)
+                raise
+            self._deferred.add(datagram)
             if self._clock() - begin > _SEARCH_SECONDS:
                 break
         return None

@@ -3,7 +3,7 @@
 //! A sign of life is dated by its sender's clock. A node that worked through a long backlog in order
 //! would see only old signs of life, and mark healthy members DEAD. So once a datagram has waited too
 //! long, the node is behind until its inbox is empty. It then handles probes and answers first, and
-//! the other datagrams roughly newest first. To the protocol, that is a network that reorders and
+//! the other datagrams newest first. To the protocol, that is a network that reorders and
 //! loses datagrams, and anti-entropy repairs the loss.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -36,15 +36,41 @@ pub(super) trait Triage {
 /// A member's address, or `None` for all non-members together.
 type Sender = Option<SocketAddr>;
 
+/// A queue for each sender. Senders take turns, so that a busy sender cannot hide a quiet one.
+#[derive(Default)]
+struct Turns {
+    /// Each queue is ordered by arrival, and is not empty.
+    queues: BTreeMap<Sender, VecDeque<Datagram>>,
+    last_turn: Sender,
+}
+
+impl Turns {
+    fn add(&mut self, datagram: Datagram, triage: &impl Triage) {
+        let sender = triage.is_member(datagram.source).then_some(datagram.source);
+        let queue = self.queues.entry(sender).or_default();
+        queue.insert(queue.partition_point(|queued| queued.arrived <= datagram.arrived), datagram);
+    }
+
+    /// Removes and returns the newest datagram of the next sender.
+    fn take(&mut self) -> Option<Datagram> {
+        let later = self.queues.range((Bound::Excluded(self.last_turn), Bound::Unbounded));
+        self.last_turn = *later.chain(&self.queues).next()?.0;
+        let queue = self.queues.get_mut(&self.last_turn)?;
+        let newest = queue.pop_back();
+        if queue.is_empty() {
+            self.queues.remove(&self.last_turn);
+        }
+        newest
+    }
+}
+
 /// Decides which datagram is handled next, and which datagrams are dropped.
 #[derive(Default)]
 pub(super) struct Inbox {
     in_order: VecDeque<Datagram>,
-    /// Senders take turns, so that a busy sender cannot hide a quiet one.
-    by_sender: BTreeMap<Sender, VecDeque<Datagram>>,
-    last_turn: Sender,
+    unexamined: Turns,
     /// Datagrams that turned out not to be urgent.
-    deferred: VecDeque<Datagram>,
+    deferred: Turns,
     size: usize,
     dropped: usize,
 }
@@ -72,9 +98,9 @@ impl Inbox {
     pub(super) fn take(&mut self, triage: &mut impl Triage) -> Option<Datagram> {
         let now = triage.now();
         let datagram = if self.is_behind(now) {
-            self.group_by_sender(triage);
+            self.in_order.drain(..).for_each(|datagram| self.unexamined.add(datagram, triage));
             self.shed(now);
-            self.find_urgent(triage, now).or_else(|| self.deferred.pop_back())
+            self.find_urgent(triage, now).or_else(|| self.deferred.take())
         } else {
             self.in_order.pop_front()
         };
@@ -87,22 +113,16 @@ impl Inbox {
     }
 
     fn is_behind(&self, now: Instant) -> bool {
-        !self.by_sender.is_empty()
-            || !self.deferred.is_empty()
+        !self.unexamined.queues.is_empty()
+            || !self.deferred.queues.is_empty()
             || self.size > CAPACITY
             || self.in_order.front().is_some_and(|oldest| now - oldest.arrived > BEHIND)
     }
 
-    fn group_by_sender(&mut self, triage: &impl Triage) {
-        for datagram in self.in_order.drain(..) {
-            let sender = triage.is_member(datagram.source).then_some(datagram.source);
-            self.by_sender.entry(sender).or_default().push_back(datagram);
-        }
-    }
-
     /// Drops expired datagrams, and then the oldest of the longest queue until the rest fits.
     fn shed(&mut self, now: Instant) {
-        let mut queues: Vec<_> = self.by_sender.values_mut().chain([&mut self.deferred]).collect();
+        let mut queues: Vec<_> =
+            self.unexamined.queues.values_mut().chain(self.deferred.queues.values_mut()).collect();
         for queue in &mut queues {
             while let Some(expired) = queue.pop_front_if(|oldest| now - oldest.arrived > EXPIRY) {
                 self.size -= size(&expired);
@@ -116,32 +136,22 @@ impl Inbox {
             self.size -= size(&oldest);
             self.dropped += 1;
         }
-        self.by_sender.retain(|_, queue| !queue.is_empty());
+        self.deferred.queues.retain(|_, queue| !queue.is_empty());
+        self.unexamined.queues.retain(|_, queue| !queue.is_empty());
     }
 
     /// Examines each sender's newest datagram in turn, and defers those that are not urgent.
     fn find_urgent(&mut self, triage: &mut impl Triage, begin: Instant) -> Option<Datagram> {
         loop {
-            let datagram = self.next_in_turn()?;
+            let datagram = self.unexamined.take()?;
             if triage.is_urgent(&datagram) {
                 return Some(datagram);
             }
-            self.deferred.push_back(datagram);
+            self.deferred.add(datagram, triage);
             if triage.now() - begin > SEARCH {
                 return None;
             }
         }
-    }
-
-    fn next_in_turn(&mut self) -> Option<Datagram> {
-        let later = self.by_sender.range((Bound::Excluded(self.last_turn), Bound::Unbounded));
-        self.last_turn = *later.chain(&self.by_sender).next()?.0;
-        let queue = self.by_sender.get_mut(&self.last_turn)?;
-        let newest = queue.pop_back();
-        if queue.is_empty() {
-            self.by_sender.remove(&self.last_turn);
-        }
-        newest
     }
 }
 
@@ -229,6 +239,19 @@ mod tests {
             node.0 += Duration::from_secs(11);
             assert!(inbox.take(&mut node).is_none() && inbox.is_empty());
         }
+    }
+
+    #[test]
+    fn a_node_that_is_behind_handles_the_newest_datagram_of_each_member_first() {
+        let (mut node, mut inbox) = (SlowNode(Instant::now()), Inbox::default());
+        for _ in 0..2 {
+            node.0 += Duration::from_secs(2);
+            node.add(&mut inbox, QUIET, ENTRIES, 1);
+            node.add(&mut inbox, BUSY, ENTRIES, 20);
+        }
+        let (newest, first, second) = (node.0, node.handle(&mut inbox), node.handle(&mut inbox));
+        assert_ne!(first.source, second.source);
+        assert_eq!([first.arrived, second.arrived], [newest; 2]);
     }
 
     #[test]

@@ -18,7 +18,7 @@ import java.util.function.LongSupplier;
  * <p>A sign of life is dated by its sender's clock. A node that worked through a long backlog in order
  * would see only old signs of life, and mark healthy members DEAD. So once a datagram has waited too
  * long, the node is behind until its inbox is empty. It then handles probes and answers first, and
- * the other datagrams roughly newest first. To the protocol, that is a network that reorders and
+ * the other datagrams newest first. To the protocol, that is a network that reorders and
  * loses datagrams, and anti-entropy repairs the loss.
  */
 final class Inbox {
@@ -40,10 +40,9 @@ final class Inbox {
     private final LongSupplier nanoTime;
     private final Triage triage;
     private final Deque<Datagram> inOrder = new ArrayDeque<>();
-    /** Senders take turns, so that a busy sender cannot hide a quiet one. */
-    private final Map<String, Deque<Datagram>> bySender = new LinkedHashMap<>();
+    private final Turns unexamined = new Turns();
     /** Datagrams that turned out not to be urgent. */
-    private final Deque<Datagram> deferred = new ArrayDeque<>();
+    private final Turns deferred = new Turns();
 
     private int size;
     private int dropped;
@@ -60,6 +59,34 @@ final class Inbox {
     interface Reader {
         /** Returns null if no datagram is waiting. */
         Datagram read() throws IOException;
+    }
+
+    /** A queue for each sender. Senders take turns, so that a busy sender cannot hide a quiet one. */
+    private final class Turns {
+        /** Each queue is ordered by arrival. */
+        final Map<String, List<Datagram>> queues = new LinkedHashMap<>();
+
+        void add(Datagram datagram) {
+            String sender = triage.isMember(datagram.source()) ? datagram.source() : NON_MEMBERS;
+            List<Datagram> queue = queues.computeIfAbsent(sender, absent -> new ArrayList<>());
+            int found = Collections.binarySearch(queue, datagram, Comparator.comparingLong(Datagram::arrived));
+            queue.add(found < 0 ? -found - 1 : found + 1, datagram);
+        }
+
+        /** Removes and returns the newest datagram of the next sender, or null if there is none. */
+        Datagram take() {
+            while (!queues.isEmpty()) {
+                String sender = queues.keySet().iterator().next();
+                List<Datagram> queue = queues.remove(sender);
+                if (queue.size() > 1) {
+                    queues.put(sender, queue);
+                }
+                if (!queue.isEmpty()) {
+                    return queue.remove(queue.size() - 1);
+                }
+            }
+            return null;
+        }
     }
 
     Inbox(LongSupplier nanoTime, Triage triage) {
@@ -89,10 +116,12 @@ final class Inbox {
         long now = nanoTime.getAsLong();
         Datagram datagram;
         if (isBehind(now)) {
-            groupBySender();
+            while (!inOrder.isEmpty()) {
+                unexamined.add(inOrder.remove());
+            }
             shed(now);
             Datagram urgent = findUrgent(now);
-            datagram = urgent != null ? urgent : deferred.pollLast();
+            datagram = urgent != null ? urgent : deferred.take();
         } else {
             datagram = inOrder.poll();
         }
@@ -110,61 +139,48 @@ final class Inbox {
     }
 
     private boolean isBehind(long now) {
-        return !bySender.isEmpty() || !deferred.isEmpty() || size > CAPACITY || hasWaited(inOrder, BEHIND, now);
-    }
-
-    private void groupBySender() {
-        while (!inOrder.isEmpty()) {
-            Datagram datagram = inOrder.remove();
-            String sender = triage.isMember(datagram.source()) ? datagram.source() : NON_MEMBERS;
-            bySender.computeIfAbsent(sender, absent -> new ArrayDeque<>()).add(datagram);
-        }
+        return !unexamined.queues.isEmpty()
+                || !deferred.queues.isEmpty()
+                || size > CAPACITY
+                || (!inOrder.isEmpty() && now - inOrder.getFirst().arrived() > BEHIND);
     }
 
     /** Drops expired datagrams, and then the oldest of the longest queue until the rest fits. */
     private void shed(long now) {
-        List<Deque<Datagram>> queues = new ArrayList<>(bySender.values());
-        queues.add(deferred);
-        for (Deque<Datagram> queue : queues) {
-            while (hasWaited(queue, EXPIRY, now)) {
+        List<List<Datagram>> queues = new ArrayList<>(deferred.queues.values());
+        queues.addAll(unexamined.queues.values());
+        for (List<Datagram> queue : queues) {
+            while (!queue.isEmpty() && now - queue.get(0).arrived() > EXPIRY) {
                 dropOldest(queue);
             }
         }
         while (size > CAPACITY) {
-            dropOldest(Collections.max(queues, Comparator.comparingInt(Deque::size)));
+            dropOldest(Collections.max(queues, Comparator.comparingInt(List::size)));
         }
     }
 
-    private void dropOldest(Deque<Datagram> queue) {
-        size -= sizeOf(queue.remove());
+    private void dropOldest(List<Datagram> queue) {
+        size -= sizeOf(queue.remove(0));
         dropped++;
     }
 
     /** Examines each sender's newest datagram in turn, and defers those that are not urgent. */
     private Datagram findUrgent(long begin) {
-        while (!bySender.isEmpty()) {
-            String sender = bySender.keySet().iterator().next();
-            Deque<Datagram> queue = bySender.remove(sender);
-            if (queue.isEmpty()) {
-                continue;
+        for (Datagram datagram = unexamined.take(); datagram != null; datagram = unexamined.take()) {
+            try {
+                if (triage.isUrgent(datagram)) {
+                    return datagram;
+                }
+            } catch (RuntimeException e) {
+                size -= sizeOf(datagram);
+                throw e;
             }
-            // Deferred first, so that an exception from the triage leaves the inbox consistent.
-            deferred.add(queue.removeLast());
-            if (!queue.isEmpty()) {
-                bySender.put(sender, queue);
-            }
-            if (triage.isUrgent(deferred.getLast())) {
-                return deferred.removeLast();
-            }
+            deferred.add(datagram);
             if (nanoTime.getAsLong() - begin > SEARCH) {
                 break;
             }
         }
         return null;
-    }
-
-    private static boolean hasWaited(Deque<Datagram> queue, long limit, long now) {
-        return !queue.isEmpty() && now - queue.getFirst().arrived() > limit;
     }
 
     private static int sizeOf(Datagram datagram) {

@@ -82,6 +82,20 @@ class InboxTest implements Inbox.Triage {
     }
 
     @Test
+    void aNodeThatIsBehindHandlesTheNewestDatagramOfEachMemberFirst() throws IOException {
+        for (int round = 0; round < 2; round++) {
+            now += 2 * SECOND;
+            add("quiet", ENTRIES, 1);
+            add("busy", ENTRIES, 20);
+        }
+        for (String member : List.of("quiet", "busy")) {
+            Datagram datagram = handle();
+            assertEquals(member, datagram.source());
+            assertEquals(4 * SECOND, datagram.arrived());
+        }
+    }
+
+    @Test
     void aFloodFromManyNonMembersDoesNotDisplaceAMember() throws IOException {
         add("quiet", PROBE, 1);
         for (int port = 0; port < 10_000; port++) {
