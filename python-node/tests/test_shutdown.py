@@ -22,20 +22,16 @@ def begin_stop(cluster: Cluster, number: int, timeout: int = 5_000) -> None:
     cluster.do(number, lambda machine, now: machine.stop(now, timeout))
 
 
-def stop(cluster: Cluster, number: int, wait: int = 6_000) -> int:
-    """Stops a node, and returns how long the node stayed, up to `wait`."""
+def stop(cluster: Cluster, number: int) -> int:
+    """Stops a node, and returns how long the node waited."""
     begin_stop(cluster, number)
-    return cluster.run(wait, until=lambda: cluster[number].has_left)
+    return cluster.run(6_000, until=lambda: cluster[number].has_left)
 
 
-def write(cluster: Cluster, prefix: str, count: int, size: int = 10, node: int = 0) -> None:
-    """Writes keys whose values have `size` random bytes in hex."""
+def write(cluster: Cluster, prefix: str, count: int, size: int = 10) -> None:
+    """Writes keys at node 0 whose values have `size` random bytes in hex."""
     for number in range(count):
-        cluster.write(node, f"{prefix}{number}", cluster.random.randbytes(size).hex())
-
-
-def has_warned(cluster: Cluster, number: int) -> bool:
-    return any(text.startswith("recent writes may be lost") for text in cluster[number].take_warnings())
+        cluster.write(0, f"{prefix}{number}", cluster.random.randbytes(size).hex())
 
 
 def outcome(cluster: Cluster) -> tuple[bool, int]:
@@ -43,60 +39,8 @@ def outcome(cluster: Cluster) -> tuple[bool, int]:
     stop(cluster, 0)
     cluster.run(20)
     held = {key for number in range(1, len(cluster.nodes)) for key in cluster.contents(number)}
-    return has_warned(cluster, 0), len(cluster.contents(0).keys() - held)
-
-
-class Successor(unittest.TestCase):
-    def test_a_scale_down_in_any_order_loses_no_write_and_does_not_warn(self) -> None:
-        for seed in range(36):
-            self.check_scale_down(seed)
-
-    def check_scale_down(self, seed: int) -> None:
-        size = 2 + seed % 3
-        cluster = Cluster(size, seed)
-        cluster.run(4_000)
-        survivor, *order = cluster.random.sample(range(size), size)
-        writes = cluster.random.choice((1, 3, 10, 11, 40))
-        # The next stop begins after this time, or as soon as the previous node has left.
-        gap = cluster.random.choice((0, 20, 200, 5_000))
-        cluster.loss = cluster.random.choice((0, 0.05, 0.3))
-        case = f"seed {seed}: {writes} writes, loss {cluster.loss}, gap {gap}"
-
-        write(cluster, "k", writes, 250, cluster.random.choice(order))
-        for number in order:
-            stop(cluster, number, wait=gap)
-        for number in order:
-            stop(cluster, number)
-            self.assertFalse(has_warned(cluster, number), case)
-        self.assertEqual(len(cluster.contents(survivor)), writes, case)
-
-    def test_a_node_hands_off_the_writes_of_a_peer_that_has_left(self) -> None:
-        cluster = joined(3)
-        cluster.is_cut = lambda _source, to: to == address(2)
-        write(cluster, "k", 40, 250)
-        stop(cluster, 0)
-        cluster.is_cut = lambda _source, _to: False
-        stop(cluster, 1)
-        self.assertEqual((has_warned(cluster, 1), len(cluster.contents(2))), (False, 40))
-
-    def test_a_peer_that_never_starts_an_exchange_confirms_a_write_that_it_did_not_send_back(self) -> None:
-        with mock.patch("mumbai_gossip._protocol.machine.exchange.tick"):
-            cluster = joined(2)
-            cluster.is_cut = lambda source, _to: source == address(1)
-            cluster.write(0, "k")
-            cluster.run(3_500)
-            cluster.is_cut = lambda _source, _to: False
-            self.assertLess(stop(cluster, 0), 1_600)
-            self.assertFalse(has_warned(cluster, 0))
-
-    def test_a_whole_cluster_stops_quickly_and_quietly(self) -> None:
-        cluster = joined(5)
-        write(cluster, "k", 30, 100)
-        cluster.run(200)
-        for number in range(5):
-            begin_stop(cluster, number)
-        cluster.run(1_000)
-        self.assertTrue(all(cluster[number].has_left and not has_warned(cluster, number) for number in range(5)))
+    warns = any(text.startswith("recent writes may be lost") for text in cluster[0].take_warnings())
+    return warns, len(cluster.contents(0).keys() - held)
 
 
 class DepartedPeers(unittest.TestCase):
@@ -187,10 +131,10 @@ class PacketLoss(unittest.TestCase):
 
     def test_a_stop_that_loses_a_write_always_warns(self) -> None:
         losses = 0
-        for seed in range(24):
+        for seed in range(36):
             cluster = Cluster(2, seed)
             cluster.run(4_000)
-            cluster.loss = (0.5, 0.7, 0.9)[seed % 3]
+            cluster.loss = (0.3, 0.5, 0.7)[seed % 3]
             write(cluster, "k", (1, 8, 20, 40)[seed % 4], 250)
             warns, lost = outcome(cluster)
             self.assertTrue(warns or lost == 0, f"seed {seed}: {lost} writes were lost silently")

@@ -80,8 +80,10 @@ class Handoff:
         self._probed.append(mono)
         return True
 
-    def answered(self, probe_sent: Mono) -> None:
-        """Records the answer to a GOSSIP sent at `probe_sent`. Each round counts once."""
-        if probe_sent in self._probed:
-            self._probed.remove(probe_sent)
-            self.rounds_needed -= 1
+    def answered(self, probe_sent: Mono) -> bool:
+        """Records the answer to a GOSSIP sent at `probe_sent`. Returns whether it is a round's first answer."""
+        if probe_sent not in self._probed:
+            return False
+        self._probed.remove(probe_sent)
+        self.rounds_needed -= 1
+        return True

@@ -24,9 +24,9 @@ _MAX_OVERTIME_WRITES = 1_500
 class Awaiting(Enum):
     """What a stopping node is waiting for."""
 
-    # Entries have yet to be sent or confirmed.
+    # Entries have yet to be sent or acknowledged.
     HANDOFF = auto()
-    # The handoff is over, but a live member may be about to confirm a write from the overtime.
+    # The handoff is over, but a live member may be about to confirm a write.
     CONFIRMATION = auto()
     # Peers have all writes, but the application may be in the middle of a batch.
     WRITER = auto()
@@ -63,16 +63,11 @@ class Stop:
         """Returns whether neither new nor missing writes keep the node any longer."""
         return mono >= self._overtime
 
-    @property
-    def is_outpaced(self) -> bool:
-        """Whether new writes are only stored, so that no peer can catch up with this node."""
-        return self._overtime_writes > _MAX_OVERTIME_WRITES
-
     def on_write(self, mono: Mono) -> Delivery:
         """Records a write during the stop, and decides how it is delivered."""
         if self.is_in_overtime(mono):
             self._overtime_writes += 1
-            return Delivery.NONE if self.is_outpaced else Delivery.BROADCAST
+            return Delivery.BROADCAST if self._overtime_writes <= _MAX_OVERTIME_WRITES else Delivery.NONE
         self._stays_until = min(max(self._window_end, mono + _PAUSE_MS), self._overtime)
         return Delivery.HANDOFF
 

@@ -99,6 +99,12 @@ class Sync:
         self._exchange = None
         self._next_exchange = mono
 
+    def restart_with(self, member: str, mono: Mono) -> None:
+        """Like `restart`, but the new exchange is with this member."""
+        self.restart(mono)
+        self._avoided = None
+        self._preferred = [member]
+
     def tick(self, alive: list[str], mono: Mono, choice: Partner) -> None:
         """Abandons a stalled exchange (MGP1-SYN-006), and starts the next exchange when it is due.
 

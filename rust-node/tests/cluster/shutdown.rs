@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use mumbai_gossip::protocol::{Config, Machine};
 use rand::RngExt;
-use rand::seq::{IndexedRandom, SliceRandom};
 use serde_json::json;
 
 use crate::network::{Network, host};
@@ -32,16 +31,12 @@ fn warns_at_shutdown(net: &mut Network, node: usize) -> bool {
     warns_when_leaving(net, node)
 }
 
+/// Writes keys at node 0 whose values have `digits` random hex digits.
 fn write(net: &mut Network, prefix: &str, count: usize, digits: usize) {
-    write_at(net, 0, prefix, count, digits);
-}
-
-/// Writes keys whose values have `digits` random hex digits.
-fn write_at(net: &mut Network, node: usize, prefix: &str, count: usize, digits: usize) {
     for number in 0..count {
         let digit = |_| char::from_digit(net.random.random_range(0..16), 16).unwrap();
         let value: String = (0..digits).map(digit).collect();
-        net.set(host(node), &format!("{prefix}{number}"), value);
+        net.set(host(0), &format!("{prefix}{number}"), value);
     }
 }
 
@@ -55,98 +50,6 @@ fn lost(net: &mut Network) -> usize {
 
 fn encrypted(config: &mut Config) {
     config.keyring = Some("1".repeat(64).parse().unwrap());
-}
-
-#[test]
-fn a_scale_down_in_any_order_loses_no_write_and_does_not_warn() {
-    for seed in 0..60 {
-        let size = 2 + seed as usize % 3;
-        let mut net = Network::cluster(
-            size,
-            seed,
-            if seed % 2 == 0 { encrypted } else { |_: &mut Config| {} },
-        );
-        let mut order = Vec::from_iter(0..size);
-        order.shuffle(&mut net.random);
-        let survivor = order.pop().unwrap();
-        let writer = *order.choose(&mut net.random).unwrap();
-        let writes = *[1, 3, 10, 11, 40, 150].choose(&mut net.random).unwrap();
-        // The next stop begins after this time, or as soon as the previous node has left.
-        let gap = *[0, 20, 200, 5_000].choose(&mut net.random).unwrap();
-        net.loss = *[0.0, 0.05, 0.3].choose(&mut net.random).unwrap();
-        let case = format!("seed {seed}: {writes} writes, loss {}, gap {gap}", net.loss);
-
-        write_at(&mut net, writer, "k", writes, 500);
-        for &node in &order {
-            begin_stop(&mut net, node);
-            let next = net.now + gap;
-            net.until(5_010, |net| net.now >= next || net.machine(host(node)).has_left());
-        }
-        let warnings = order.iter().filter(|node| warns_when_leaving(&mut net, **node)).count();
-        let held = net.machine(host(survivor)).entries("k").count();
-        assert_eq!((held, warnings), (writes, 0), "{case}");
-    }
-}
-
-#[test]
-fn a_node_hands_off_the_writes_of_a_peer_that_has_left() {
-    let mut net = Network::cluster(3, 1, |_| {});
-    net.cut = |_, to| to == host(2);
-    write(&mut net, "k", 100, 500);
-    assert!(!warns_at_shutdown(&mut net, 0));
-    net.cut = |_, _| false;
-    assert!(!warns_at_shutdown(&mut net, 1));
-    assert_eq!(net.machine(host(2)).entries("k").count(), 100);
-}
-
-#[test]
-fn a_write_that_the_peer_holds_but_never_sent_back_does_not_delay_the_stop() {
-    let mut net = Network::cluster(2, 1, |config| config.parameters.sync_interval = 600_000);
-    net.cut = |from, _| from == host(1);
-    net.set(host(0), "k", 1);
-    net.run(3_500);
-    net.cut = |_, _| false;
-    let began = net.now;
-    assert!(!warns_at_shutdown(&mut net, 0) && net.now - began < 1_200);
-}
-
-#[test]
-fn a_stop_is_quick_and_quiet_while_peers_keep_writing() {
-    let mut net = Network::cluster(3, 1, |_| {});
-    write_at(&mut net, 1, "k", 2_000, 20);
-    net.run(500);
-    begin_stop(&mut net, 0);
-    net.until(500, |net| {
-        net.set(host(2), "counter", net.now);
-        write_at(net, 2, &format!("{}-", net.now), 20, 20);
-        net.machine(host(0)).has_left()
-    });
-    assert!(!warns_when_leaving(&mut net, 0));
-}
-
-#[test]
-fn a_whole_cluster_stops_quickly_and_quietly() {
-    for size in [2, 3, 20] {
-        let mut net = Network::cluster(size, 1, |_| {});
-        write(&mut net, "k", 30, 200);
-        net.run(200);
-        let began = net.now;
-        (0..size).for_each(|node| begin_stop(&mut net, node));
-        assert!((0..size).all(|node| !warns_when_leaving(&mut net, node)), "{size} nodes");
-        assert!(net.now - began < 1_000, "{size} nodes");
-    }
-}
-
-#[test]
-fn a_crashed_peer_delays_a_stop_by_at_most_a_second() {
-    for size in [2, 3] {
-        let mut net = Network::cluster(size, 1, |_| {});
-        net.set(host(0), "k", 1);
-        net.run(100);
-        net.kill(host(0));
-        let began = net.now;
-        assert!(!warns_at_shutdown(&mut net, 1) && net.now - began <= 1_000, "{size} nodes");
-    }
 }
 
 #[test]

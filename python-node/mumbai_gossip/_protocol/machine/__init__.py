@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from random import Random
 from typing import Any, NamedTuple, cast
 
-from ..._time import Clocks, Millis, Now, Wall
+from ..._time import NEVER, Clocks, Millis, Now, Wall
 from ..._wire.entry import Entry
 from ..._wire.message import Skip
 from ...errors import Rejected
@@ -72,7 +72,6 @@ class Machine:
         shutdown.begin_handoff_round(node)
         tick.run_timers(node)
         shutdown.end_handoff_round(node)
-        shutdown.seek_successor(node)
         shutdown.leave_if_stopped(node)
         node.visible.set_visible_from(node.leases.visible_from())
         node.update_readiness()
@@ -125,7 +124,7 @@ class Machine:
         send.probe(self._begin_step(now), address)
 
     def stop(self, now: Now, timeout: Millis) -> None:
-        """Begins a clean stop. The node leaves once a peer holds its entries, and at the latest after `timeout`.
+        """Begins a clean stop. The node leaves once peers have its writes, and at the latest after `timeout`.
 
         Keep running the node until it `has_left`. Another call can only shorten the wait.
         """
@@ -137,7 +136,7 @@ class Machine:
         """Whether the node has sent its leave message."""
         return isinstance(self._node.shutdown, Left)
 
-    # The steps that chapter 16 prescribes, without a successor. The caller waits while `has_unsent_entries` is true.
+    # The steps of `stop`, for a caller that keeps the time itself and waits while `has_unsent_entries` is true.
 
     def end_registrations(self, now: Now) -> None:
         """Deletes the registrations that end with this node."""
@@ -145,7 +144,7 @@ class Machine:
         self._finish_step()
 
     def confirm_entries(self, now: Now) -> None:
-        """Retransmits this node's writes until a peer answers."""
+        """Retransmits this node's writes until a peer has them."""
         shutdown.confirm_entries(self._begin_step(now))
         self._finish_step()
 
@@ -167,7 +166,7 @@ class Machine:
     def wake(self) -> int:
         """The monotonic time at which `tick` is due."""
         timers = self._node.timers
-        stop = shutdown.wake(self._node)
+        stop = NEVER if self._node.stop is None else self._node.stop.wake(self._node.now.mono)
         return int(max(min(timers.check, timers.gossip, timers.broadcast, stop), self._node.now.mono + 1))
 
     def take_effects(self) -> tuple[list[tuple[str, bytes]], list[Event]]:

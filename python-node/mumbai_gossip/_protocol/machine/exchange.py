@@ -61,9 +61,10 @@ def on_sync(node: State, m: Message, skipped: list[Skip], *, has_changes: bool) 
     """Handles a SYNC message from a verified sender, after its entries have been merged."""
     assert m.prefix is not None
     if m.digests is not None:
-        node.unconfirmed.on_request(m)
+        node.unconfirmed.on_request(m, node.now.mono)
         _on_sync_request(node, m.address, m.prefix, m.digests)
         return
+    node.unconfirmed.on_response(m)
     if has_changes:
         node.reachability.progressed(node.now.mono)
     skipped_future = any(skip.reason == "entry.future" for skip in skipped)

@@ -59,7 +59,6 @@ def _accept(node: State, m: Message, udp_source: str, skipped: list[Skip]) -> No
     _apply_heartbeats(node, m, sender, origin)
     has_changes = _merge(node, m, skipped)
     if m.type == "SYNC":
-        shutdown.on_sync(node, m)
         exchange.on_sync(node, m, skipped, has_changes=has_changes)
 
 
@@ -82,7 +81,7 @@ def _on_answer(node: State, m: Message, probe_sent: Mono) -> None:
         node.reachability.accepted(node.now.mono)
         node.pending_writes.acknowledge(probe_sent)
         if node.handoff is not None:
-            node.handoff.answered(probe_sent)
+            shutdown.on_answer(node, node.handoff, m, probe_sent)
 
 
 def _warn_if_refused(node: State, node_id: str, address: str) -> None:
@@ -134,7 +133,7 @@ def _merge(node: State, m: Message, skipped: list[Skip]) -> bool:
     has_changes = False
     for entry in m.entries or ():
         if entry.source_node == node.config.node_id:
-            node.unconfirmed.received(entry)
+            node.unconfirmed.received(entry, m)
         result = node.store.merge(entry, node.now.wall, skipped)
         if result is not Merge.LOST:
             node.registrations.received(entry, node.now.mono)

@@ -71,18 +71,17 @@ def send_filled(node: State, to: str, type: str, heartbeats: dict[str, int], **d
     if not recent or node.config.keyring is None:
         return
     if type == "GOSSIP" or node.members.admit_entries(to, node.now.mono):
-        send_entries(node, to, recent)
+        _send_entries(node, to, recent)
 
 
-def send_entries(node: State, to: str, entries: list[Entry]) -> int:
-    """Sends a GOSSIP with as many of the entries as fit, and returns their number."""
+def _send_entries(node: State, to: str, entries: list[Entry]) -> None:
+    """Sends a GOSSIP with as many of the entries as fit."""
     while True:
         datagram = encode(node, "GOSSIP", entries=entries, leases=node.leases_for(entries))
         if datagram is not None:
             break
         del entries[len(entries) * 3 // 4 :]
     push(node, to, datagram)
-    return len(entries)
 
 
 def send(node: State, to: str, type: str, **data: Any) -> None:

@@ -1,4 +1,4 @@
-"""A clean stop: end the registrations, hand off the last writes, find a successor, then leave (chapter 16).
+"""A clean stop: end the registrations, hand off the last writes, then leave (chapter 16).
 
 `Stop` has the policy, and this module carries it out.
 """
@@ -9,17 +9,12 @@ from ..._time import NEVER, Millis, Mono
 from ..._wire.entry import Entry
 from ..._wire.message import Message
 from ..broadcast import Source
-from ..comparison import Peer
 from ..handoff import Handoff
 from ..lifecycle import Accepted, HandingOff, Left, Running
 from ..stop import Awaiting, Stop
 from ..warnings import WarningKind
-from . import send, write
+from . import exchange, send, write
 from .state import State
-
-# The most datagrams that are sent in return for one SYNC response, and the entries that are tried in each.
-_MAX_BURST = 4
-_MAX_IN_MESSAGE = 32
 
 
 def stop(node: State, timeout: Millis) -> None:
@@ -45,11 +40,6 @@ def leave_if_stopped(node: State) -> None:
         leave(node)
 
 
-def wake(node: State) -> Mono:
-    """Returns when a request is retried, or the stop may be over."""
-    return NEVER if node.stop is None else min(node.stop.wake(node.now.mono), node.successor.wake(node.now.mono))
-
-
 def end_registrations(node: State) -> None:
     """Deletes the registrations that end with this node. With a lease, they all outlive it."""
     if node.config.lease > 0:
@@ -69,7 +59,17 @@ def confirm_entries(node: State) -> None:
 
 
 def _needs_round(node: State) -> bool:
-    return node.handoff is not None and node.handoff.is_running
+    return node.handoff is not None and (node.handoff.is_running or _has_missing_writes(node))
+
+
+def _has_missing_writes(node: State) -> bool:
+    """Returns whether there is evidence of packet loss: peers send writes back, but have not sent back all.
+
+    A peer whose store is full never sends a write back, so the evidence does not count in overtime.
+    """
+    if node.stop is not None and node.stop.is_in_overtime(node.now.mono):
+        return False
+    return node.unconfirmed.are_relayed and _may_lose_writes(node)
 
 
 def begin_handoff_round(node: State) -> None:
@@ -77,17 +77,17 @@ def begin_handoff_round(node: State) -> None:
     if node.handoff is None or not _needs_round(node) or node.members.is_alone():
         return
     if node.handoff.begin_round(node.now.mono):
-        for entry in _writes_to_repeat(node):
+        for entry in _writes_to_repeat(node, node.handoff):
             if node.store.get(entry.key) is entry and not node.broadcast.is_waiting(entry.key):
                 node.broadcast.add(entry, node.now.mono, Source.GOSSIP)
 
 
-def _writes_to_repeat(node: State) -> list[Entry]:
-    """Returns all unconfirmed writes, and the last writes (MGP1-REC-010).
+def _writes_to_repeat(node: State, handoff: Handoff) -> list[Entry]:
+    """Returns all unconfirmed writes, and the last writes while MGP1-REC-010 asks for them.
 
     Confirmed writes come last, because time can run out during the round.
     """
-    last = list(node.pending_writes.entries)
+    last = list(node.pending_writes.entries) if handoff.is_running else []
     unconfirmed = [entry for entry, _, _ in node.unconfirmed.held()]
     return [entry for entry in last if entry in node.unconfirmed] + unconfirmed + last
 
@@ -100,46 +100,12 @@ def end_handoff_round(node: State) -> None:
         send.probe_all(node, node.members.broadcast_targets())
 
 
-def seek_successor(node: State) -> None:
-    """Sends the requests that are due. They wait for queued broadcasts, whose entries would seem to be missing."""
-    if node.stop is None or (node.broadcast.due != NEVER and node.members.has_staying_live_member()):
-        return
-    if node.stop.is_outpaced:
-        node.successor.abandon()
-        return
-    peers = [
-        Peer(it.updated, it.address) for it in node.members if node.members.is_live(it.address) and not it.has_departed
-    ]
-    has_missing_writes = _has_missing_writes(node, node.stop)
-    comparison = node.successor.advance(peers, node.now.mono, has_missing_writes=has_missing_writes)
-    if comparison is not None:
-        for prefix, digests in comparison.requests():
-            send.send(node, comparison.peer.address, "SYNC", prefix=prefix, digests=digests)
-
-
-def on_sync(node: State, m: Message) -> None:
-    """Applies a SYNC from a verified sender to the search for a successor, and sends the entries that it lacks."""
-    if node.stop is None:
-        return
-    if m.digests is not None:
-        if not m.prefix and node.successor.on_request(m):
-            send.send(node, m.address, "SYNC", prefix="", digests={})
-        return
-    missing = node.successor.on_response(m, node.now.mono)
-    for _ in range(_MAX_BURST):
-        if missing:
-            del missing[: send.send_entries(node, m.address, missing[:_MAX_IN_MESSAGE])]
-    if node.successor.confirmed_until is not None:
-        node.unconfirmed.confirm_before(node.successor.confirmed_until)
-
-
-def _is_write_at_risk(node: State) -> bool:
-    """Returns whether to wait even for stalled peers. That ends in overtime, because a peer's store may be full."""
-    return node.stop is not None and not node.stop.is_in_overtime(node.now.mono) and _may_lose_writes(node)
-
-
-def _has_missing_writes(node: State, stop: Stop) -> bool:
-    return any(not stop.is_in_overtime(write.written) for write in node.unconfirmed.held())
+def on_answer(node: State, handoff: Handoff, answer: Message, probe_sent: Mono) -> None:
+    """Counts an answer. If writes are missing after a round, an exchange finds out whether the member holds them."""
+    if handoff.answered(probe_sent) and _has_missing_writes(node):
+        node.unconfirmed.begin_comparison(answer, probe_sent)
+        node.sync.restart_with(answer.address, node.now.mono)
+        exchange.tick(node)
 
 
 def has_unsent_entries(node: State) -> bool:
@@ -147,8 +113,7 @@ def has_unsent_entries(node: State) -> bool:
     is_queued = node.broadcast.due != NEVER
     if (is_queued or node.pending_writes.is_unacknowledged) and node.members.has_staying_live_member():
         return True
-    is_needed = _needs_round(node) or node.successor.is_running or _is_write_at_risk(node)
-    if is_needed and node.members.may_hear_from_any():
+    if _needs_round(node) and node.members.may_hear_from_any():
         return True
     has_recent = is_queued or node.broadcast.has_recent(node.now.mono)
     return has_recent and _is_joining(node) and not node.members.have_all_departed()
@@ -165,7 +130,7 @@ def _is_joining(node: State) -> bool:
 
 
 def _may_lose_writes(node: State) -> bool:
-    return any(node.unconfirmed.held()) or (node.successor.has_found_missing and node.members.may_hear_from_any())
+    return any(node.unconfirmed.held())
 
 
 def leave(node: State) -> None:

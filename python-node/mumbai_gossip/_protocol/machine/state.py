@@ -23,7 +23,6 @@ from ..reachability import Reachability
 from ..registrations import Registrations
 from ..stop import Stop
 from ..store import Store
-from ..successor import SuccessorSearch
 from ..sync import Sync
 from ..unconfirmed import UnconfirmedWrites
 from ..visible import VisibleEntries
@@ -89,7 +88,6 @@ class State:
         self.broadcast = Broadcast(limits.broadcast_interval, 3 * limits.gossip_interval)
         self.pending_writes = PendingWrites()
         self.unconfirmed = UnconfirmedWrites(self.store)
-        self.successor = SuccessorSearch(self.store)
         self.sync = Sync(limits, random)
 
     def random_token(self) -> str:

@@ -16,7 +16,7 @@ const MAX_WAITING_ALONE: usize = 1_000;
 /// The number of recent entries that are kept from each source.
 const MAX_RECENT: usize = 1_000;
 /// The number of entries that are tried in one message. More do not fit into 1,400 bytes.
-pub(super) const MAX_IN_MESSAGE: usize = 100;
+const MAX_IN_MESSAGE: usize = 100;
 
 /// How a new entry reached this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

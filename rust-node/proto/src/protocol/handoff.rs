@@ -142,12 +142,15 @@ impl Handoff {
         was_broadcasting
     }
 
-    /// Records the answer to a GOSSIP that was `sent` then. Each round counts once.
-    pub(super) fn answered(&mut self, sent: Mono) {
-        if let Some(round) = self.probed.iter().position(|probed| *probed == sent) {
+    /// Records the answer to a GOSSIP that was `sent` then. Returns whether it is the first answer
+    /// to a round.
+    pub(super) fn answered(&mut self, sent: Mono) -> bool {
+        let round = self.probed.iter().position(|probed| *probed == sent);
+        if let Some(round) = round {
             self.probed.remove(round);
             self.rounds_needed = self.rounds_needed.saturating_sub(1);
         }
+        round.is_some()
     }
 }
 

@@ -7,7 +7,6 @@
 mod broadcast;
 mod candidates;
 mod clock_repair;
-mod comparison;
 mod handoff;
 mod key_cache;
 mod leases;
@@ -23,7 +22,6 @@ mod reachability;
 mod registrations;
 mod stop;
 mod store;
-mod successor;
 mod sync;
 #[cfg(test)]
 mod testing;

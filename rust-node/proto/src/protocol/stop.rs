@@ -17,9 +17,9 @@ const RESERVE: Millis = Millis::from_secs(1);
 /// What a stopping node is waiting for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Awaiting {
-    /// Entries have yet to be sent or confirmed.
+    /// Entries have yet to be sent or acknowledged.
     Handoff,
-    /// The handoff is over, but a live member may be about to confirm a late write.
+    /// The handoff is over, but a live member may be about to confirm a write.
     Confirmation,
     Nothing,
 }

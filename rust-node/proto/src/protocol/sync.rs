@@ -134,6 +134,13 @@ impl Sync {
         self.due = now;
     }
 
+    /// Like [`restart`](Self::restart), but the new exchange is with this member.
+    pub(super) fn restart_with(&mut self, member: SocketAddr, now: Mono) {
+        self.restart(now);
+        self.avoided = None;
+        self.preferred = VecDeque::from([member]);
+    }
+
     /// Starts an exchange with one of these members.
     fn start(&mut self, mut members: Vec<SocketAddr>, choice: Partner<'_>, now: Mono) {
         let avoided = self.avoided.filter(|_| members.len() > 1);

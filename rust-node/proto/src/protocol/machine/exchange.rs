@@ -17,10 +17,11 @@ impl Machine {
     pub(super) fn on_sync(&mut self, m: &Message, found_new: bool, skipped: &[Skipped]) {
         let prefix = m.data.prefix.as_deref().unwrap_or_default();
         if let Some(digests) = &m.data.digests {
-            self.unconfirmed.on_request(&self.store, prefix, digests);
+            self.unconfirmed.on_request(&self.store, m, digests);
             self.on_sync_request(m.address, prefix, digests);
             return;
         }
+        self.unconfirmed.on_response(&self.store, m);
         if found_new {
             self.reachability.progressed(self.now.mono);
         }
@@ -129,13 +130,9 @@ impl Machine {
             if !self.members.is_live(partner) {
                 continue;
             }
-            let digests = self.store.digests(&prefix);
-            self.send_sync_request(partner, prefix, &digests);
+            let digests = Some(self.store.digests(&prefix));
+            let data = Data { digests, prefix: Some(prefix), ..Data::default() };
+            self.send(&[partner], Type::Sync, data);
         }
-    }
-
-    pub(super) fn send_sync_request(&mut self, to: SocketAddr, prefix: String, digests: &Digests) {
-        let data = Data { digests: Some(*digests), prefix: Some(prefix), ..Data::default() };
-        self.send(&[to], Type::Sync, data);
     }
 }

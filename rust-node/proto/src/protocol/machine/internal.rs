@@ -26,8 +26,8 @@ impl Machine {
         })
     }
 
-    /// Leaves a tombstone, unless readers see the key. The tombstone deletes no data, so it does
-    /// not count as an unconfirmed write.
+    /// Leaves a tombstone, unless readers see the key. The tombstone deletes no data, so a shutdown
+    /// neither waits for it nor warns about it.
     pub fn write_tombstone(&mut self, now: Now, key: &str) -> Result<(), Reason> {
         if self.get(key).is_some() {
             return Ok(());

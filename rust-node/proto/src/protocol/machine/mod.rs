@@ -42,7 +42,6 @@ use super::reachability::Reachability;
 use super::registrations::Registrations;
 use super::stop::Stop;
 use super::store::Store;
-use super::successor::SuccessorSearch;
 use super::sync::Sync;
 use super::time::{Clocks, Wall};
 use super::unconfirmed::UnconfirmedWrites;
@@ -157,7 +156,6 @@ pub struct Machine {
     registrations: Registrations,
     pending_writes: PendingWrites,
     unconfirmed: UnconfirmedWrites,
-    successor: Option<SuccessorSearch>,
     broadcasts: Broadcasts,
     sync: Sync,
     clock_repair: ClockRepair,
@@ -225,7 +223,6 @@ impl Machine {
             registrations: Registrations::default(),
             pending_writes: PendingWrites::default(),
             unconfirmed: UnconfirmedWrites::default(),
-            successor: None,
             broadcasts: Broadcasts::new(p),
             sync: Sync::new(p),
             clock_repair: ClockRepair::Idle,
@@ -263,7 +260,6 @@ impl Machine {
         self.begin_handoff_round();
         self.run_timers();
         self.end_handoff_round();
-        self.seek_successor();
         self.leave_if_stopped();
         self.update_visibility();
         self.update_readiness();

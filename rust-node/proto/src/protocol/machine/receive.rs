@@ -117,7 +117,6 @@ impl Machine {
         self.adopt_leases(extensions.leases);
         let found_new = self.merge(m, skipped);
         if m.kind == Type::Sync {
-            self.on_sync_while_stopping(m);
             self.on_sync(m, found_new, skipped);
         }
         Ok(())
@@ -163,7 +162,7 @@ impl Machine {
                 self.bootstrap.found_members(now);
             }
             self.reachability.accepted(now);
-            self.on_writes_acknowledged(probed.mono);
+            self.on_writes_acknowledged(m, probed.mono);
         }
     }
 
@@ -263,7 +262,7 @@ impl Machine {
         let mut found_new = false;
         for entry in m.data.local_data.iter().flatten() {
             if entry.source_node == self.config.node_id {
-                self.unconfirmed.received(entry, &self.store);
+                self.unconfirmed.received(entry, m, &self.store);
             }
             match self.store.merge(entry, self.now.wall, &mut self.counters, &mut self.events) {
                 Ok(Merged::Old) => {}

@@ -1,35 +1,31 @@
-//! A clean shutdown: end the registrations, hand off the last writes, find a successor, and leave
-//! (MGP1-REC-002, MGP1-REC-010, MGP1-LIV-019). [`Stop`] has the policy, and this file carries it out.
+//! A clean shutdown: end the registrations, hand off the last writes, and leave (MGP1-REC-002,
+//! MGP1-REC-010, MGP1-LIV-019). [`Stop`] has the policy, and this file carries it out.
 
 use alloc::sync::Arc;
-use core::net::SocketAddr;
 use core::time::Duration;
 
 use super::Machine;
 use super::tick::MAX_BURST;
 use crate::prelude::*;
 use crate::protocol::Now;
-use crate::protocol::broadcast::{MAX_IN_MESSAGE, Source};
-use crate::protocol::comparison::Peer;
+use crate::protocol::broadcast::Source;
 use crate::protocol::handoff::Handoff;
 use crate::protocol::lifecycle::Shutdown;
 use crate::protocol::stop::{Awaiting, MAX_WAIT, Stop};
-use crate::protocol::successor::SuccessorSearch;
 use crate::protocol::time::{Millis, Mono};
 use crate::protocol::warnings::Warning;
-use crate::wire::{Data, Digests, Entry, Message, Type};
+use crate::wire::{Data, Entry, Message, Type};
 
 impl Machine {
     /// Begins a [clean shutdown](Self#example). Keep running the node until it
-    /// [has left](Self::has_left), which it does once a peer holds its entries, and at the latest
+    /// [has left](Self::has_left), which it does once peers have its writes, and at the latest
     /// after `timeout` or five seconds. Another call can only shorten the wait.
     ///
     /// Writes keep working, and are sent for as long as there is time. Only a write in the first
     /// second restarts the handoff, so a steady writer does not prolong the wait.
     ///
     /// To control the steps yourself, call [`end_registrations`](Self::end_registrations),
-    /// [`confirm_entries`](Self::confirm_entries) and [`leave`](Self::leave) instead. Those steps
-    /// protect only this node's own writes, and can lose a few of them during packet loss.
+    /// [`confirm_entries`](Self::confirm_entries) and [`leave`](Self::leave) instead.
     pub fn stop(&mut self, now: Now, timeout: Duration) {
         let timeout = Millis(u64::try_from(timeout.as_millis()).unwrap_or(MAX_WAIT.0));
         self.step(now, |machine| {
@@ -75,7 +71,6 @@ impl Machine {
             self.retract_ending_registrations();
             self.begin_handoff();
             self.stop = Some(stop);
-            self.successor.get_or_insert_default();
         }
     }
 
@@ -110,13 +105,12 @@ impl Machine {
         }
     }
 
-    /// When the next round begins, a request is retried, or the stop may be over.
+    /// When the next round begins, or the stop may be over.
     pub(super) fn shutdown_wake(&self) -> Option<Mono> {
         let now = self.now.mono;
         let round = self.shutdown.next_round().filter(|_| self.needs_round());
         let stop = self.stop.as_ref().map(|stop| stop.wake(now));
-        let retry = self.successor.as_ref().and_then(|search| search.wake(now));
-        round.into_iter().chain(stop).chain(retry).min().map(|wake| wake.max(now + Millis(1)))
+        round.into_iter().chain(stop).min().map(|wake| wake.max(now + Millis(1)))
     }
 
     /// Deletes this node's registrations, except leased ones. This is the first step of
@@ -167,10 +161,7 @@ impl Machine {
     /// Returns whether leaving now could lose entries that waiting might still deliver. Peers that
     /// have announced their own departure are not waited for.
     pub fn has_unsent_entries(&self) -> bool {
-        self.awaits_live_member()
-            || self.awaits_handoff()
-            || self.awaits_successor()
-            || self.awaits_acceptance()
+        self.awaits_live_member() || self.awaits_handoff() || self.awaits_acceptance()
     }
 
     /// Whether a live member has yet to receive or acknowledge entries (MGP1-REC-002).
@@ -181,23 +172,19 @@ impl Machine {
 
     /// Whether the handoff needs more rounds, and a member may still answer them (MGP1-REC-010).
     fn awaits_handoff(&self) -> bool {
-        self.shutdown.has_unfinished_handoff() && self.members.may_hear_from_any()
+        (self.shutdown.has_unfinished_handoff() || self.has_missing_writes())
+            && self.members.may_hear_from_any()
     }
 
-    /// Stalled peers are waited for only if a write is at risk.
-    fn awaits_successor(&self) -> bool {
-        self.successor.as_ref().is_some_and(|search| {
-            let is_at_risk = search.has_found_missing() || self.has_missing_writes();
-            search.is_running() || (is_at_risk && self.members.may_hear_from_any())
-        })
-    }
-
-    /// Whether a write is unconfirmed. A late write gets some time first, because a steady writer
+    /// Whether the handoff has evidence of packet loss: peers send this node's writes back, but
+    /// have not sent back all of them. A late write gets some time first, because a steady writer
     /// always has a write in flight.
     fn has_missing_writes(&self) -> bool {
         let overdue = self.now.mono - self.config.parameters.half_interval();
         let is_missing = |(_, written)| written <= overdue || !self.is_late(written);
-        self.unconfirmed.held(&self.store).any(is_missing)
+        matches!(self.shutdown, Shutdown::HandingOff(_))
+            && self.unconfirmed.are_relayed()
+            && self.unconfirmed.held(&self.store).any(is_missing)
     }
 
     /// Whether a joining node has entries that peers may have ignored. Peers ignore its entries
@@ -211,9 +198,7 @@ impl Machine {
     }
 
     fn may_lose_writes(&self) -> bool {
-        let is_missing = self.successor.as_ref().is_some_and(SuccessorSearch::has_found_missing);
         self.unconfirmed.held(&self.store).next().is_some()
-            || (is_missing && self.members.may_hear_from_any())
     }
 
     /// Tells all live members that this node is leaving. This is the last step of
@@ -234,7 +219,6 @@ impl Machine {
         let members = self.members.live().to_vec();
         self.send(&members, Type::Membership, Data::default());
         self.shutdown.leave();
-        self.successor = None;
     }
 
     /// Returns whether the node has sent its leave message.
@@ -242,62 +226,18 @@ impl Machine {
         self.shutdown.has_left()
     }
 
-    /// Records that a member has merged the entries of the GOSSIP that was `sent` then.
-    pub(super) fn on_writes_acknowledged(&mut self, sent: Mono) {
+    /// Records that a member has merged the entries of the GOSSIP that was `sent` then. If writes
+    /// are still missing after a round, an exchange finds out whether the member holds them.
+    pub(super) fn on_writes_acknowledged(&mut self, answer: &Message, sent: Mono) {
         self.pending_writes.acknowledge(sent);
-        let Some(handoff) = self.shutdown.handoff() else { return };
-        handoff.answered(sent);
-        // Without `stop`, answered rounds end the wait, unless there is evidence of packet loss.
-        if self.unconfirmed.are_relayed() && self.has_missing_writes() {
-            self.successor.get_or_insert_default();
-        }
-    }
-
-    /// Sends the requests that are due. They wait for queued broadcasts, whose entries would seem
-    /// to be missing.
-    pub(super) fn seek_successor(&mut self) {
-        if self.successor.is_none()
-            || (!self.broadcasts.is_empty() && self.members.has_staying_live_member())
+        let has_missing_writes = self.has_missing_writes();
+        if let Some(handoff) = self.shutdown.handoff()
+            && handoff.answered(sent)
+            && has_missing_writes
         {
-            return;
-        }
-        let (has_missing_writes, now) = (self.has_missing_writes(), self.now.mono);
-        let staying = self.members.live().iter().filter(|it| !self.members.has_departed(**it));
-        let peers = staying
-            .filter_map(|&address| Some(Peer { updated: self.members.updated(address)?, address }));
-        if let Some(search) = &mut self.successor
-            && let Some(comparison) = search.advance(&self.store, peers, has_missing_writes, now)
-        {
-            let peer = comparison.peer.address;
-            for (prefix, digests) in comparison.requests(&self.store) {
-                self.send_sync_request(peer, prefix, &digests);
-            }
-        }
-    }
-
-    /// Applies a SYNC from a verified sender to the search for a successor, and sends the entries
-    /// that the sender lacks.
-    pub(super) fn on_sync_while_stopping(&mut self, m: &Message) {
-        let Some(search) = &mut self.successor else { return };
-        if m.data.digests.is_some() {
-            if m.data.prefix.as_deref() == Some("") && search.on_request(m) {
-                self.send_sync_request(m.address, String::new(), &Digests::default());
-            }
-            return;
-        }
-        let missing = search.on_response(&self.store, m, self.now.mono);
-        if let Some(time) = search.confirmed_until() {
-            self.unconfirmed.confirm_before(time);
-        }
-        self.retransmit(m.address, &missing);
-    }
-
-    /// Sends as many of the entries as fit into one burst.
-    fn retransmit(&mut self, to: SocketAddr, mut entries: &[Arc<Entry>]) {
-        for _ in 0..MAX_BURST {
-            let Some(first) = entries.chunks(MAX_IN_MESSAGE).next() else { return };
-            let data = Data { local_data: Some(first.to_vec()), ..Data::default() };
-            entries = &entries[self.send(&[to], Type::Gossip, data)..];
+            self.unconfirmed.begin_comparison(answer, sent);
+            self.sync.restart_with(answer.address, self.now.mono);
+            self.send_sync_requests();
         }
     }
 
@@ -310,7 +250,8 @@ impl Machine {
     }
 
     fn needs_round(&self) -> bool {
-        self.shutdown.has_unfinished_handoff() && !self.members.live().is_empty()
+        (self.shutdown.has_unfinished_handoff() || self.has_missing_writes())
+            && !self.members.live().is_empty()
     }
 
     /// When a round is due, queues its writes.
@@ -323,10 +264,11 @@ impl Machine {
         }
     }
 
-    /// All unconfirmed writes, and the last writes (MGP1-REC-010). Confirmed writes come last,
-    /// because time can run out during the round.
+    /// All unconfirmed writes, and the last writes while MGP1-REC-010 asks for them. Confirmed
+    /// writes come last, because time can run out during the round.
     fn writes_to_repeat(&self) -> Vec<Arc<Entry>> {
-        let last = self.pending_writes.entries().filter(|entry| self.store.holds(entry));
+        let is_due = self.shutdown.has_unfinished_handoff();
+        let last = self.pending_writes.entries().filter(|entry| is_due && self.store.holds(entry));
         let (open, confirmed): (Vec<_>, Vec<_>) =
             last.partition(|it| self.unconfirmed.contains(it, &self.store));
         let older = self.unconfirmed.held(&self.store).map(|(entry, _)| entry);

@@ -4,11 +4,9 @@ import static java.util.Objects.requireNonNull;
 
 import java.util.LinkedHashSet;
 import java.util.List;
-import java.util.Map;
 import java.util.Set;
-import java.util.stream.Stream;
 import mumbai.gossip.protocol.Broadcast.Source;
-import mumbai.gossip.protocol.Comparison.Peer;
+import mumbai.gossip.protocol.Stop.Awaiting;
 import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.Message;
 import mumbai.gossip.wire.Message.Body;
@@ -16,20 +14,14 @@ import org.jspecify.annotations.Nullable;
 
 /** Moves a node through the states of {@link Shutdown} (chapter 16), and carries out the policy of {@link Stop}. */
 final class CleanStop {
-    /** The most datagrams that are sent in return for one SYNC response. */
-    private static final int MAX_BURST = 4;
-
     private final NodeState node;
     private final Ticker ticker;
-    private final SuccessorSearch successor;
-    private final DatagramFill missingFit = new DatagramFill();
     /** Set if the node decides by itself when to leave. */
     private @Nullable Stop stop;
 
     CleanStop(NodeState node, Ticker ticker) {
         this.node = node;
         this.ticker = ticker;
-        this.successor = new SuccessorSearch(node.store);
     }
 
     /** Makes the node leave by itself within {@code timeout} milliseconds. */
@@ -44,22 +36,23 @@ final class CleanStop {
         return stop != null;
     }
 
-    /** Returns when a request is retried, or the stop may be over. */
+    /** Returns when the stop may be over. */
     Mono due() {
-        return stop == null ? Mono.NEVER : stop.wake(node.mono()).min(successor.wake(node.mono()));
+        return stop == null ? Mono.NEVER : stop.wake(node.mono());
     }
 
     /** Leaves if a stop has been requested and is over. */
     void leaveIfStopped() {
-        if (stop != null && (stop.isTimeUp(node.mono()) || !(hasUnsentEntries() || awaitsSuccessor(stop)))) {
+        if (stop != null && stop.isOver(node.mono(), awaiting())) {
             leave();
         }
     }
 
-    /** Stalled peers are waited for only if a write is at risk. A full peer never stores it, so not in overtime. */
-    private boolean awaitsSuccessor(Stop stop) {
-        boolean isAtRisk = mayLoseWrites() && !stop.isInOvertime(node.mono());
-        return successor.isRunning() || (isAtRisk && node.members.mayHearFromAny());
+    private Awaiting awaiting() {
+        if (hasUnsentEntries()) {
+            return Awaiting.HANDOFF;
+        }
+        return mayLoseWrites() && node.members.hasStayingLiveMember() ? Awaiting.CONFIRMATION : Awaiting.NOTHING;
     }
 
     /** Begins the handoff (MGP1-REC-010). */
@@ -72,7 +65,16 @@ final class CleanStop {
 
     private boolean needsRound() {
         return node.shutdown instanceof Shutdown.HandingOff state
-                && state.handoff().isRunning();
+                && (state.handoff().isRunning() || hasMissingWrites());
+    }
+
+    /**
+     * Returns whether there is evidence of packet loss: peers send writes back, but have not sent back
+     * all. A peer whose store is full never sends a write back, so the evidence does not count in overtime.
+     */
+    private boolean hasMissingWrites() {
+        boolean isInOvertime = stop != null && stop.isInOvertime(node.mono());
+        return !isInOvertime && node.unconfirmed.areRelayed() && mayLoseWrites();
     }
 
     /** Queues the pending writes for a broadcast, if a round is due. */
@@ -81,7 +83,7 @@ final class CleanStop {
                 && needsRound()
                 && !node.members.isAlone()
                 && state.handoff().beginRound(node.mono())) {
-            for (Entry entry : writesToRepeat()) {
+            for (Entry entry : writesToRepeat(state.handoff())) {
                 if (entry.equals(node.store.get(entry.key()))) {
                     node.broadcast.add(entry, Source.GOSSIP, node.mono());
                 }
@@ -90,11 +92,11 @@ final class CleanStop {
     }
 
     /**
-     * Returns all unconfirmed writes, and the last writes (MGP1-REC-010). Confirmed writes come last,
-     * because time can run out during the round.
+     * Returns all unconfirmed writes, and the last writes while MGP1-REC-010 asks for them. Confirmed
+     * writes come last, because time can run out during the round.
      */
-    private Set<Entry> writesToRepeat() {
-        List<Entry> last = node.pendingWrites.entries();
+    private Set<Entry> writesToRepeat(Handoff handoff) {
+        List<Entry> last = handoff.isRunning() ? node.pendingWrites.entries() : List.of();
         Set<Entry> writes = new LinkedHashSet<>();
         last.stream().filter(node.unconfirmed::contains).forEach(writes::add);
         node.unconfirmed.held().forEach(writes::add);
@@ -112,58 +114,15 @@ final class CleanStop {
         }
     }
 
-    /** Counts the answer to a GOSSIP that was sent at {@code probeSent}. */
-    void onAnswer(Mono probeSent) {
+    /** Counts an answer. If writes are missing after a round, an exchange finds out whether the member holds them. */
+    void onAnswer(Message answer, Mono probeSent) {
         node.pendingWrites.acknowledge(probeSent);
-        node.handoff().ifPresent(handoff -> handoff.answered(probeSent));
-    }
-
-    /** Sends the requests that are due. They wait for queued broadcasts, whose entries would seem to be missing. */
-    void seekSuccessor() {
-        if (stop == null || (ticker.isBroadcastScheduled() && node.members.hasStayingLiveMember())) {
-            return;
-        }
-        Stream<Peer> peers = node.members.live().stream()
-                .filter(member -> !member.hasDeparted())
-                .map(member -> new Peer(member.updated().millis(), member.address));
-        Comparison comparison = successor.advance(peers, mayLoseWrites(), node.mono());
-        if (comparison != null) {
-            comparison.requests().forEach(request -> sendRequest(comparison.peer.address(), request));
-        }
-    }
-
-    /** Applies a SYNC from a verified sender to the search for a successor, and sends the entries that it lacks. */
-    void onSync(Message message) {
-        if (stop == null) {
-            return;
-        }
-        if (message.body().digests() == null) {
-            retransmit(message.address(), successor.onResponse(message, node.mono()));
-            successor.confirmedUntil().ifPresent(node.unconfirmed::confirmBefore);
-        } else if (message.body().prefix().isEmpty() && successor.onRequest(message)) {
-            sendRequest(message.address(), Body.syncRequest("", Map.of()));
-        }
-    }
-
-    private void sendRequest(String to, Body request) {
-        node.outbox.send(to, requireNonNull(node.outbox.encode(Message.Type.SYNC, request)));
-    }
-
-    /** Sends as many of the entries as fit into one burst. */
-    private void retransmit(String to, List<Entry> entries) {
-        int sent = 0;
-        for (int i = 0; i < MAX_BURST; i++) {
-            List<Entry> rest = entries.subList(sent, entries.size());
-            DatagramFill.Result fitting = missingFit.largest(
-                    rest.size(),
-                    count -> node.outbox.encode(
-                            Message.Type.GOSSIP, Body.gossip(null, Map.of(), rest.subList(0, count))));
-            byte[] datagram = fitting.datagram();
-            if (datagram == null) {
-                return;
-            }
-            node.outbox.send(to, datagram);
-            sent += fitting.count();
+        if (node.shutdown instanceof Shutdown.HandingOff state
+                && state.handoff().answered(probeSent)
+                && hasMissingWrites()
+                && node.members.isLive(answer.address())) {
+            node.unconfirmed.beginComparison(answer, probeSent);
+            node.sync.restartWith(answer.address(), node.mono());
         }
     }
 
@@ -186,8 +145,7 @@ final class CleanStop {
     }
 
     private boolean mayLoseWrites() {
-        return node.unconfirmed.held().findAny().isPresent()
-                || (successor.hasFoundMissing() && node.members.mayHearFromAny());
+        return node.unconfirmed.held().findAny().isPresent();
     }
 
     /** Sends the leave message to all live members (MGP1-LIV-019), and warns if writes may be lost. */

@@ -55,10 +55,11 @@ final class Exchanges {
     /** Handles a SYNC message from a verified sender, after its entries have been merged. */
     void onSync(Message message, List<Skip> skipped, boolean hasChanges) {
         if (message.body().digests() != null) {
-            node.unconfirmed.onRequest(message.body());
+            node.unconfirmed.onRequest(message, node.mono());
             onSyncRequest(message.address(), message.body());
             return;
         }
+        node.unconfirmed.onResponse(message);
         if (hasChanges) {
             node.reachability.progressed(node.mono());
         }

@@ -52,10 +52,12 @@ final class Handoff {
         return ends;
     }
 
-    /** Records the answer to a GOSSIP sent at {@code probeSent}. Each round counts once. */
-    void answered(Mono probeSent) {
-        if (probed.remove(probeSent)) {
+    /** Records the answer to a GOSSIP sent at {@code probeSent}. Returns whether it is a round's first answer. */
+    boolean answered(Mono probeSent) {
+        boolean isFirst = probed.remove(probeSent);
+        if (isFirst) {
             roundsNeeded--;
         }
+        return isFirst;
     }
 }

@@ -90,7 +90,6 @@ public final class Machine {
             cleanStop.beginHandoffRound();
             ticker.broadcast();
             cleanStop.endHandoffRound();
-            cleanStop.seekSuccessor();
             cleanStop.leaveIfStopped();
         }
     }
@@ -196,7 +195,7 @@ public final class Machine {
     }
 
     /**
-     * Begins a clean stop. The node leaves once a peer holds its entries, and at the latest after
+     * Begins a clean stop. The node leaves once peers have its writes, and at the latest after
      * {@code timeout} milliseconds. Keep running it until it {@linkplain #hasLeft has left}. Another
      * call can only shorten the wait.
      */
@@ -225,7 +224,7 @@ public final class Machine {
     }
 
     /**
-     * Retransmits this node's writes until a peer answers. Call {@link #leave} once
+     * Retransmits this node's writes until a peer has them. Call {@link #leave} once
      * {@link #hasUnsentEntries} is false.
      */
     public void confirmEntries(Now now) {

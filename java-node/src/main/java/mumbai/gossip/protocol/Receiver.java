@@ -78,7 +78,6 @@ final class Receiver {
         adoptLeases(message);
         boolean hasChanges = merge(message, skipped);
         if (message.type() == Message.Type.SYNC) {
-            cleanStop.onSync(message);
             exchanges.onSync(message, skipped, hasChanges);
         }
     }
@@ -110,7 +109,7 @@ final class Receiver {
         // A peer sends heartbeats only to its members, and only after it has merged their entries.
         if (answer.body().heartbeats() != null) {
             node.reachability.accepted(node.mono());
-            cleanStop.onAnswer(probeSent.mono());
+            cleanStop.onAnswer(answer, probeSent.mono());
         }
     }
 
@@ -198,7 +197,7 @@ final class Receiver {
         }
         boolean hasChanges = false;
         for (Entry entry : message.body().localData()) {
-            node.unconfirmed.received(entry);
+            node.unconfirmed.received(entry, message);
             try {
                 Store.Merge result = node.store.merge(entry, node.wall());
                 if (result != Store.Merge.LOST) {

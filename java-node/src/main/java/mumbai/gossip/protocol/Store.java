@@ -22,8 +22,8 @@ import org.jspecify.annotations.Nullable;
 /** The entries, ordered by the paths of their keys (chapter 6), with the digests of chapter 8. */
 final class Store {
     private static final HexFormat HEX = HexFormat.of();
-    static final List<String> EACH_DIGIT = List.of("0123456789abcdef".split(""));
-    static final int PATH_DIGITS = 64;
+    private static final List<String> EACH_DIGIT = List.of("0123456789abcdef".split(""));
+    private static final int PATH_DIGITS = 64;
     /** Digests of prefixes up to this length are kept, the others are computed on demand. */
     private static final int KEPT_DIGITS = 3;
     /** The path breaks ties (MGP1-REC-004). */

@@ -134,6 +134,12 @@ final class Sync {
         nextExchange = now;
     }
 
+    /** Abandons the running exchange, and starts a new exchange with this member. */
+    void restartWith(String member, Mono now) {
+        exchange = new Exchange(member, now);
+        requestMore(now);
+    }
+
     /** Starts the exchange that is due, retries requests, or abandons a stalled exchange. */
     void tick(Partner choice, Mono now) {
         if (exchange == null) {

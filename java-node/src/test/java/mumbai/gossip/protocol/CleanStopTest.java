@@ -3,13 +3,10 @@ package mumbai.gossip.protocol;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import java.util.ArrayList;
-import java.util.Collections;
 import java.util.Comparator;
 import java.util.HashSet;
 import java.util.HexFormat;
 import java.util.List;
-import java.util.Random;
 import java.util.Set;
 import java.util.stream.IntStream;
 import mumbai.gossip.config.Parameter;
@@ -161,57 +158,6 @@ class CleanStopTest {
     }
 
     @Test
-    void aScaleDownInAnyOrderLosesNoWriteAndDoesNotWarn() throws RefusedException {
-        for (int i = 0; i < 60; i++) {
-            List<Node> order = new ArrayList<>(replaced(2 + i % 3));
-            Collections.shuffle(order, new Random(network.random.nextLong()));
-            Node survivor = order.remove(0);
-            int writes = anyOf(List.of(1, 3, 10, 11, 40, 150));
-            // The next stop begins after this time, or as soon as the previous node has left.
-            int gap = anyOf(List.of(0, 50, 200, 5_000));
-            network.loss = anyOf(List.of(0.0, 0.05, 0.3));
-            String context = "run " + i + ": " + writes + " writes, loss " + network.loss + ", gap " + gap;
-
-            write(anyOf(order), writes, 250);
-            for (Node node : order) {
-                node.beginStop(5_000);
-                network.until(node.machine::hasLeft, gap);
-            }
-            order.forEach(Node::stop);
-            assertEquals(writes, survivor.machine.visibleEntries().size(), context);
-            assertTrue(order.stream().noneMatch(CleanStopTest::hasWarned), context);
-        }
-    }
-
-    private <T> T anyOf(List<T> choices) {
-        return choices.get(network.random.nextInt(choices.size()));
-    }
-
-    private static boolean hasWarned(Node node) {
-        return node.events.stream().anyMatch(Event.NetworkWarning.class::isInstance);
-    }
-
-    @Test
-    void aNodeHandsOffTheWritesOfAPeerThatHasLeft() throws RefusedException {
-        List<Node> nodes = joined(3);
-        network.cut = (from, to) -> to.equals(nodes.get(2).address);
-        write(nodes.get(0), 100, 250);
-        nodes.get(0).stop();
-        network.cut = (from, to) -> false;
-        assertEquals(new Outcome(false, 0), stopFirst(nodes.subList(1, 3)));
-    }
-
-    @Test
-    void aWholeClusterStopsQuicklyAndQuietly() throws RefusedException {
-        List<Node> nodes = joined(5);
-        write(nodes.get(0), 30, 100);
-        network.run(200);
-        nodes.forEach(node -> node.beginStop(5_000));
-        network.run(1_000);
-        assertTrue(nodes.stream().allMatch(node -> node.machine.hasLeft() && !hasWarned(node)));
-    }
-
-    @Test
     void aStopWithPacketLossDeliversEveryWriteAndDoesNotWarn() throws RefusedException {
         for (double loss : List.of(0.05, 0.2)) {
             for (int size : List.of(2, 3)) {
@@ -229,7 +175,7 @@ class CleanStopTest {
         int losses = 0;
         for (int i = 0; i < 60; i++) {
             List<Node> nodes = replaced(2);
-            network.loss = List.of(0.5, 0.7, 0.9).get(i % 3);
+            network.loss = List.of(0.3, 0.5, 0.7).get(i % 3);
             write(nodes.get(0), List.of(1, 8, 30, 200).get(i % 4), 250);
             Outcome outcome = stopFirst(nodes);
             assertTrue(outcome.warns() || outcome.lost() == 0, "stop " + i + ": " + outcome);

@@ -145,15 +145,11 @@ final class Simulation {
 
         long stop(long timeout) {
             long begin = now;
-            beginStop(timeout);
+            machine.stop(time(), timeout);
+            finish();
             until(machine::hasLeft, timeout);
             up = false;
             return now - begin;
-        }
-
-        void beginStop(long timeout) {
-            machine.stop(time(), timeout);
-            finish();
         }
 
         void leave() {
