@@ -94,9 +94,15 @@ impl Token {
     }
 }
 
-/// The secret that a client with this file would send.
+/// The secret that a client with this file would send. A text that a reload would refuse is an error,
+/// because a rotation would turn its first word into a valid token.
 pub(crate) fn first_in(path: &str) -> Result<String, String> {
-    Ok(Token::read(Some(path), VARIABLE, report)?.map(|it| it.current()).unwrap_or_default())
+    let text = read_file(path)?;
+    let loaded =
+        parse::parse(&text).map_err(|why| why.to_string()).and_then(|it| it.at_reload(&[]));
+    let (secrets, warnings) = loaded.map_err(|why| format!("{path}: {why}"))?;
+    warnings.iter().for_each(|warning| report(&format!("{path}: {warning}")));
+    Ok(secrets.into_iter().next().unwrap_or_default())
 }
 
 /// Reads a token file. A passphrase can be a token, so an error does not repeat a long bare word.

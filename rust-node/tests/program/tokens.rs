@@ -54,6 +54,15 @@ fn the_token_command_finds_the_token_of_a_file_below_its_comments() {
     assert_eq!(output.stdout, b"the-old-token-of-ours");
 }
 
+#[test]
+fn the_token_command_prints_nothing_from_a_file_that_a_reload_would_refuse() {
+    for text in ["####################", r#"{"error":"permission denied"}"#] {
+        let file = TokenFile::new(text);
+        let output = program(&["token", "--from", file.path()]).output().unwrap();
+        assert!(!output.status.success() && output.stdout.is_empty(), "{output:?}");
+    }
+}
+
 #[tokio::test]
 async fn an_agent_and_its_running_clients_switch_to_a_replaced_token() {
     const OLD: &str = "the-old-token-of-ours";
