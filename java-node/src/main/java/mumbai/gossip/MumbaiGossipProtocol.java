@@ -136,7 +136,7 @@ public class MumbaiGossipProtocol implements AutoCloseable {
     }
 
     /**
-     * Tells whether the application can exit without losing a write.
+     * Tells whether peers confirmed all of this node's writes before it stopped.
      *
      * @return true if the node has left the cluster without warning that writes may be lost, and no write
      *     is queued for the next start. False until a stop has finished, and after {@link #kill} or a failure
