@@ -240,7 +240,7 @@ impl Client {
     }
 
     /// Sends the host's name in `Host`, because a proxy may route by it. An agent without a token
-    /// refuses names, so the request is then repeated on a connection to the IP address.
+    /// refuses names, and a proxy may know only the IP address, so that address is the fallback.
     async fn send_on(
         &self,
         connection: &mut Connection,
@@ -252,9 +252,11 @@ impl Client {
         let exchange = async {
             let response = self.send_once(connection, method, path, body).await?;
             let ip_address = connection.peer().to_string();
-            let is_name_refused = response.status() == StatusCode::FORBIDDEN
+            let refusals =
+                [StatusCode::FORBIDDEN, StatusCode::NOT_FOUND, StatusCode::MISDIRECTED_REQUEST];
+            let is_name_refused = refusals.contains(&response.status())
                 && connection.address() != ip_address
-                && (method == Method::GET || self.forbids_reads().await?);
+                && self.status_of_a_read().await? == response.status();
             if !is_name_refused {
                 return Ok(response);
             }
@@ -264,11 +266,11 @@ impl Client {
         timeout(limit, exchange).await?
     }
 
-    /// Tells a refused name from a read-only token, because both get status 403 for a write.
-    async fn forbids_reads(&self) -> std::io::Result<bool> {
+    /// Tells a refused name from a read-only token or a missing key, which get the same statuses.
+    async fn status_of_a_read(&self) -> std::io::Result<StatusCode> {
         let mut connection = Connection::open(self.agent()).await?;
         let response = self.send_once(&mut connection, &Method::GET, "/members", "").await?;
-        Ok(response.status() == StatusCode::FORBIDDEN)
+        Ok(response.status())
     }
 
     async fn send_once(

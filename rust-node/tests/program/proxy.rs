@@ -18,11 +18,11 @@ fn says(address: &str, arguments: &[&str]) -> String {
     String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
 }
 
-/// Returns the address of a proxy that routes by name, and allows only reads.
-fn read_only_proxy() -> String {
+/// Returns the address of a proxy that routes only this host, and allows only reads.
+fn read_only_proxy(routed: &str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("{NAME}:{}", listener.local_addr().unwrap().port());
-    let host = format!("host: {address}");
+    let host = format!("host: {}", address.replace(NAME, routed));
     thread::spawn(move || {
         for mut stream in listener.incoming().map(Result::unwrap) {
             let lines = BufReader::new(&stream).lines().map(Result::unwrap);
@@ -40,9 +40,14 @@ fn read_only_proxy() -> String {
 
 #[test]
 fn a_proxy_gets_the_name_and_its_refusal_of_a_write_is_reported() {
-    let proxy = read_only_proxy();
+    let proxy = read_only_proxy(NAME);
     assert_eq!(says(&proxy, &["get", "k"]), "1\n");
     assert_eq!(says(&proxy, &["delete", "k"]), "mumbai-gossip: 403 Forbidden\n");
+}
+
+#[test]
+fn a_proxy_that_routes_only_the_ip_address_still_works() {
+    assert_eq!(says(&read_only_proxy("127.0.0.1"), &["get", "k"]), "1\n");
 }
 
 #[tokio::test]
