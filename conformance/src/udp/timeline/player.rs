@@ -31,6 +31,8 @@ const LEAVE_TIMEOUT: u64 = 1_000;
 const WRITE_TIMEOUT: u64 = 500;
 /// How long a node may take to catch up in an attempt that is not on time, in milliseconds.
 const CATCH_UP_TIMEOUT: u64 = 5_000;
+/// After a longer stall, in milliseconds, an ALIVE sender can be DEAD before the node reads its input.
+const MAX_STALL: u64 = 2_400;
 /// How many of the steps before a failure the report shows.
 const SHOWN_STEPS: usize = 8;
 
@@ -368,7 +370,7 @@ impl Player<'_> {
         }
         self.stage.measure();
         let named = arrival.message.as_ref().and_then(|it| it["address"].as_str()?.parse().ok());
-        let sender = named.unwrap_or(arrival.from);
+        let (sender, began) = (named.unwrap_or(arrival.from), self.stage.now());
         if self.step < self.untimed_steps
             && !self.is_on_time()
             && self.stage.peers.get(sender).is_some()
@@ -385,6 +387,9 @@ impl Player<'_> {
         if !self.continues_greetings(self.step + 1) {
             self.stage.settle()?;
             self.stage.sender = None;
+        }
+        if self.stage.now() > began + MAX_STALL {
+            self.untimed_steps = 0;
         }
         Ok(())
     }
