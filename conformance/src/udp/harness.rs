@@ -202,7 +202,8 @@ impl<'a> UdpHarness<'a> {
         self.log.blocker()
     }
 
-    fn ensure_unblocked(&self) -> Result<(), CaseError> {
+    /// Ends a loop that waits for no datagram, once the attempt is blocked.
+    pub(crate) fn ensure_unblocked(&self) -> Result<(), CaseError> {
         self.blocker().map(CaseError::Skipped).map_or(Ok(()), Err)
     }
 

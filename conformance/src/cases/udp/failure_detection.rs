@@ -303,7 +303,7 @@ fn paused_process() -> Case {
         if !node.process().stop() {
             return Err(CaseError::Skipped("this system cannot pause a process".to_owned()));
         }
-        std::thread::sleep(Duration::from_millis(2 * node.timing.failure_timeout));
+        harness.sleep_until(wall_ms() + 2 * node.timing.failure_timeout);
         let marks = members.each_ref().map(UdpPeer::mark);
         let mark = unverified.mark();
         node.process().go_on();

@@ -322,6 +322,7 @@ fn plain_warning(id: &str, plain: Plain) -> Case {
         let limit = Duration::from_millis(MINUTE + node.timing.gossip_interval);
         let (started, step) = (Instant::now(), Duration::from_millis(100));
         while node.process().log_tail() == before && started.elapsed() < limit + 10 * step {
+            harness.ensure_unblocked()?;
             send_plain();
             std::thread::sleep(step);
         }
