@@ -1,7 +1,7 @@
 //! `run`: selects test cases and implementations, runs them, and reports the verdicts.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use super::about_this_run;
 use super::implementations::ImplementationOptions;
@@ -111,7 +111,10 @@ impl CaseOptions {
     }
 
     fn skips(&self, id: &str) -> bool {
-        self.skipped.iter().any(|pattern| matches(pattern, id))
+        // `--skip '*/over-udp'` is meant for the timelines, and not for a vector that was named.
+        static VECTORS: LazyLock<BTreeSet<String>> =
+            LazyLock::new(|| cases::single_vectors().into_iter().map(|it| it.id).collect());
+        self.skipped.iter().any(|pattern| matches(pattern, id)) && !VECTORS.contains(id)
     }
 }
 

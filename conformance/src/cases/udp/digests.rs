@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use super::sync::hold;
-use super::{Case, Level, declare};
+use super::{Case, Level, OVER_UDP, declare};
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
 use crate::oracle::REVERSED;
@@ -15,20 +15,29 @@ use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
 pub(super) fn cases() -> Vec<Case> {
-    vec![canonical_form()]
+    let fault =
+        "hashes entries in a form that is not canonical, so that equal stores seem to differ";
+    vec![canonical_form("MGP1-SYN-003/canonical-form", fault, None)]
 }
 
-/// Sends the entries of the golden vectors, and compares the digest that the node has of each.
-fn canonical_form() -> Case {
-    let case = declare(
-        "MGP1-SYN-003/canonical-form",
-        "hashes entries in a form that is not canonical, so that equal stores seem to differ",
-    )
-    .at_level(Level::Entries);
-    case.over_udp(|harness| {
+/// Returns a case for each vector that has entries.
+pub(super) fn single_vectors() -> impl Iterator<Item = Case> {
+    let vectors =
+        load::<Digest>().0.into_iter().enumerate().filter(|(_, it)| !it.data.local_data.is_empty());
+    vectors
+        .map(|(index, it)| canonical_form(&format!("{}{OVER_UDP}", it.id), &it.fault, Some(index)))
+}
+
+/// Sends the entries of the golden vectors, or `only` of one, and compares the node's digest of each.
+fn canonical_form(id: &str, fault: &str, only: Option<usize>) -> Case {
+    declare(id, fault).at_level(Level::Entries).over_udp(move |harness| {
         let peer = harness.member("digests", &*harness.shared_node()?)?;
         let mut has_digests = false;
         for (index, vector) in load::<Digest>().0.iter().enumerate() {
+            // An earlier vector must first show that the node compares digests at all.
+            if has_digests && only.is_some_and(|only| only != index) {
+                continue;
+            }
             // Vectors with more entries only test how digests are combined, so two entries are enough.
             for (key, sent) in vector.data.local_data.iter().take(2) {
                 let key = format!("{key}-digest-{index}");

@@ -13,6 +13,19 @@ use crate::spec::fixtures::{Legacy, Vector, load};
 use crate::udp::{UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
+/// Returns a case for each vector, which sends only that vector.
+pub(super) fn single_vectors() -> impl Iterator<Item = Case> {
+    load::<Legacy>().0.into_iter().map(|vector| {
+        let case = declare(&format!("{}{}", vector.id, super::OVER_UDP), &vector.fault);
+        case.needs_profile("legacy").over_udp(move |harness| {
+            let settings = NodeSettings { legacy: true, ..NodeSettings::default() };
+            let member =
+                harness.member("member", &*harness.shared_node_with("legacy", settings)?)?;
+            check(harness, &member, &vector)
+        })
+    })
+}
+
 pub(super) fn cases() -> Vec<Case> {
     vec![datagrams(), no_member_from_invalid_messages()]
 }

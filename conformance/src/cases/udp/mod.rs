@@ -37,7 +37,6 @@ mod sync;
 mod takeovers;
 mod vectors;
 
-pub(crate) use self::vectors::single_vectors;
 use super::seed::Seed;
 use super::{Case, Level, Needs, OVER_UDP, Procedure, UdpTimeline, declare};
 use crate::spec::fixtures::Vector;
@@ -112,4 +111,10 @@ fn sorted_gaps(received: &[ReceivedDatagram]) -> Vec<u64> {
     let mut gaps: Vec<u64> = received.windows(2).map(gap).collect();
     gaps.sort_unstable();
     gaps
+}
+
+/// Returns a case for each vector that a failure over UDP can name.
+pub(crate) fn single_vectors() -> Vec<Case> {
+    let others = digests::single_vectors().chain(legacy::single_vectors());
+    vectors::single_vectors().into_iter().chain(others).collect()
 }

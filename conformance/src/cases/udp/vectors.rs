@@ -46,7 +46,7 @@ pub(super) fn cases() -> Vec<Case> {
 }
 
 /// Returns a case for each vector that [`cases`] send, which sends only that vector.
-pub(crate) fn single_vectors() -> Vec<Case> {
+pub(super) fn single_vectors() -> Vec<Case> {
     let (decode, merge) = (load::<Decode>().0, load::<Merge>().0);
     let mut cases = Vec::new();
     for rule in visible_rules() {
