@@ -410,7 +410,10 @@ pub fn attempt_verdict(attempt: Attempt) -> Verdict {
         Err(CaseError::Violated(mut own)) if is_detail && !own.is_warning() => {
             if traffic.is_certain() {
                 own.basis = Basis::Proof;
-                own.steps.push(format!("no delay explains {}", traffic.actual));
+                own.steps.push(format!(
+                    "this needs no retry, because the traffic shows {}",
+                    traffic.actual
+                ));
             }
             Verdict::Fail(own)
         }
