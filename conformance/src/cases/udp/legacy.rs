@@ -17,6 +17,8 @@ use crate::verdict::CaseError;
 pub(super) fn single_vectors() -> impl Iterator<Item = Case> {
     load::<Legacy>().0.into_iter().map(|vector| {
         let case = declare(&format!("{}{}", vector.id, super::OVER_UDP), &vector.fault);
+        // Not every vector has an assertion about its own requirement.
+        let case = case.of_vector(vector.requirements.clone(), Vec::new());
         case.needs_profile("legacy").over_udp(move |harness| {
             let settings = NodeSettings { legacy: true, ..NodeSettings::default() };
             let member =
