@@ -16,6 +16,7 @@ use super::{
 };
 use crate::cases::{Case, Level, Procedure};
 use crate::implementation::node::start_limit::{Permit, Permits};
+use crate::implementation::shortage::Shortage;
 use crate::implementation::{Implementation, NodeSettings, NotLaunched};
 use crate::text::counted;
 use crate::udp::Nodes;
@@ -132,8 +133,9 @@ impl<'a> UdpRun<'a> {
             let mut why = format!("the node did not start: {error}");
             match seat.leave(matches!(error, NotLaunched::Crashed(_))) {
                 Some(_) if tries < MAX_SHORTAGES => continue,
+                // The error names what the node's own process lacked.
+                Some(Shortage::Memory(_) | Shortage::Port(_)) | None => {}
                 Some(shortage) => why = format!("{shortage}\n  {error}"),
-                None => {}
             }
             return Err(NotRun {
                 is_unanswered: matches!(error, NotLaunched::Silent(_)),
