@@ -1,8 +1,9 @@
-//! Decode and encode as functions, put to an adapter: one case for each vector.
+//! Decode and encode as functions, put to an adapter: one case for each vector, and one for the grid.
 
 use serde_json::{Value, json};
 
-use crate::cases::{Case, Needs};
+use crate::cases::grid::Author;
+use crate::cases::{Case, Needs, declare};
 use crate::checks::{expect, expect_no_mismatch};
 use crate::implementation::{Adapter, AdapterError};
 use crate::oracle::pattern::{difference, short};
@@ -31,7 +32,30 @@ pub(super) fn cases() -> Vec<Case> {
         Case { is_optional, ..case(vector, encodes) }
     });
     let keys = load::<KeyFileVector>().0.into_iter().map(|vector| case(vector, reads_keys));
-    plain().chain(decode).chain(legacy).chain(encode).chain(keys).collect()
+    plain()
+        .chain(decode)
+        .chain(legacy)
+        .chain(encode)
+        .chain(keys)
+        .chain([awkward_values()])
+        .collect()
+}
+
+fn awkward_values() -> Case {
+    let case =
+        declare("MGP1-ENV-005/awkward-values", "misreads an unusual type or value in some field");
+    case.through_adapter(Needs::Codec, |adapter| {
+        let author = Author { address: ([127, 0, 0, 1], 9001).into(), updated: WALL, now: WALL };
+        author.cells().iter().try_for_each(|cell| {
+            let answer = Decoder::default().ask(adapter, &cell.datagram)?;
+            let found =
+                difference(&cell.meaning.to_value(), &answer, "answer").map(|it| it.lines());
+            let found = found.map(|(expected, actual)| {
+                (format!("{expected}, for {}", cell.description), actual)
+            });
+            expect_no_mismatch(cell.requirement(), found)
+        })
+    })
 }
 
 /// These cases come first, because a decoder that rejects plain messages also fails most vectors

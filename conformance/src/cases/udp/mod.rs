@@ -22,6 +22,7 @@ mod environment;
 mod exchanges;
 mod failure_detection;
 mod forged_datagrams;
+mod grid;
 mod joining;
 mod leases;
 mod legacy;
@@ -66,6 +67,7 @@ pub(super) fn cases(seed: Seed) -> Vec<Case> {
         store::cases(),
         envelope::cases(),
         vectors::cases(),
+        grid::cases(),
         legacy::cases(),
         edges::cases(),
         takeovers::cases(),

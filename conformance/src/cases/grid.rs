@@ -1,0 +1,216 @@
+//! Puts each awkward value into each field and each map key of the messages. The oracle says what
+//! every such datagram means.
+
+use std::net::SocketAddr;
+
+use serde_json::{Value, json};
+
+use crate::oracle::pattern::short;
+use crate::oracle::reasons::requirement_of;
+use crate::oracle::{self, Decoded};
+use crate::spec::message::{envelope, with};
+
+/// The host in every address of the grid. A node may probe it, so it is on the loopback interface.
+const HOST: &str = "127.0.0.254";
+
+/// One message with one awkward value.
+pub(super) struct Cell {
+    /// Says what is where, as in `a PING with true at /type`.
+    pub(super) description: String,
+    pub(super) message: Value,
+    pub(super) datagram: Vec<u8>,
+    pub(super) meaning: Decoded,
+}
+
+impl Cell {
+    /// Returns the requirement that decides about the datagram.
+    pub(super) fn requirement(&self) -> &'static str {
+        let reason = match &self.meaning {
+            Decoded::Rejected { reason } => Some(*reason),
+            Decoded::Accepted { skipped, .. } => {
+                skipped.first().and_then(|it| it["reason"].as_str())
+            }
+        };
+        reason.and_then(requirement_of).unwrap_or("MGP1-JSN-008")
+    }
+}
+
+/// Strings that some language takes for a number, a boolean or a special name, and near misses of
+/// the lengths and of an address.
+fn strings() -> Vec<String> {
+    let words = [
+        "",
+        " ",
+        "0",
+        "9",
+        "10",
+        "-1",
+        "1e3",
+        "true",
+        "null",
+        "A",
+        "a\n",
+        "\na",
+        "a\0",
+        "é",
+        "٣",
+        "😀",
+        "%s",
+        "__proto__",
+        "constructor",
+        ":",
+        "[]:9",
+    ];
+    let ports =
+        ["", "0", "09", "+9", "9 ", "9\n", "٩", "65535", "65536", "4294967305", &"9".repeat(25)];
+    let lengths = [32, 33, 36, 37, 63, 64, 65, 256, 257].map(|length| "a".repeat(length));
+    words
+        .map(str::to_owned)
+        .into_iter()
+        .chain(ports.map(|port| format!("{HOST}:{port}")))
+        .chain(lengths)
+        .collect()
+}
+
+/// Leaves out the spellings of an integer that chapter 3 leaves open, such as `1.0` and `-0`.
+fn values() -> Vec<Value> {
+    let types = json!([null, true, false, [], [1], ["PING"], [[]], {}, {"0": 1}, {"a": null}, -1, 1.5, 1e30]);
+    let integers = [0, 1, 256, 1 << 16, 1 << 31, 1 << 32, oracle::MAX_INTEGER, 1 << 53, 1 << 63];
+    let types = types.as_array().into_iter().flatten().cloned();
+    types.chain(integers.map(Value::from)).chain(strings().into_iter().map(Value::from)).collect()
+}
+
+/// The member in whose name the grid is sent.
+pub(super) struct Author {
+    pub(super) address: SocketAddr,
+    pub(super) updated: u64,
+    pub(super) now: u64,
+}
+
+impl Author {
+    pub(super) const ID: &str = "grid";
+
+    /// The valid messages, each with the part of it that is varied.
+    const TEMPLATES: [(Template, &str); 6] = [
+        (Self::ping, ""),
+        (Self::gossip, "/data"),
+        (Self::gossip, "/leases"),
+        (Self::pong, "/data"),
+        (Self::request, "/data"),
+        (Self::response, "/data"),
+    ];
+
+    fn message(&self, kind: &str, data: Value) -> Value {
+        envelope(kind, Self::ID, self.address, self.updated, self.now, data)
+    }
+
+    /// It has another address, because a new id or `updated` would make the member unverified.
+    fn ping(&self, mark: &str) -> Value {
+        let ping = with(
+            self.message("PING", json!({"pingId": mark})),
+            "address",
+            json!(format!("{HOST}:9")),
+        );
+        ["cluster", "run", "lease", "leases"]
+            .into_iter()
+            .fold(ping, |it, name| with(it, name, Value::Null))
+    }
+
+    fn gossip(&self, mark: &str) -> Value {
+        let entry = json!({
+            "value": 1, "timestamp": self.now, "sourceNode": "other", "deleted": false, "registered": false,
+        });
+        let data = json!({"pingId": mark, "heartbeats": {format!("{HOST}:9"): 5}, "localData": {mark: entry}});
+        with(self.message("GOSSIP", data), "leases", json!({"other": null}))
+    }
+
+    fn pong(&self, mark: &str) -> Value {
+        self.message(
+            "PONG",
+            json!({"pingId": mark, "metadata": {"a": 1}, "heartbeats": {}, "localData": {}}),
+        )
+    }
+
+    fn request(&self, mark: &str) -> Value {
+        self.message("SYNC", json!({"prefix": mark, "digests": {"a": "0123456789abcdef"}}))
+    }
+
+    fn response(&self, mark: &str) -> Value {
+        self.message("SYNC", json!({"prefix": mark, "localData": {}, "more": ""}))
+    }
+
+    /// Returns the whole grid. Each cell has a `pingId`, `prefix` and key of its own, unless that is
+    /// the place of its awkward value.
+    pub(super) fn cells(&self) -> Vec<Cell> {
+        let (values, strings, mut cells) = (values(), strings(), Vec::new());
+        for (template, part) in Self::TEMPLATES {
+            for (parent, name) in places(&template(self, "KEY"), part) {
+                let is_map = parent == "/leases" || parent.matches('/').count() == 2;
+                let keys = strings.iter().filter(|_| is_map).map(|it| Change::Key(it));
+                for change in values.iter().map(Change::Value).chain(keys) {
+                    let mark = format!("ce11{:012x}", cells.len());
+                    let [parent, name] = [&parent, &name].map(|it| it.replace("KEY", &mark));
+                    cells.extend(change.apply(template(self, &mark), &parent, &name));
+                }
+            }
+        }
+        cells
+    }
+}
+
+/// Builds a valid message from a string that can be a `pingId`, a `prefix` or a key.
+type Template = fn(&Author, &str) -> Value;
+
+#[derive(Clone, Copy)]
+enum Change<'a> {
+    Value(&'a Value),
+    Key(&'a str),
+}
+
+impl Change<'_> {
+    fn apply(self, mut message: Value, parent: &str, name: &str) -> Option<Cell> {
+        let kind = message["type"].as_str()?.to_owned();
+        let fields = message.pointer_mut(parent)?.as_object_mut()?;
+        let usual = fields.remove(name)?;
+        let (key, value, what) = match self {
+            Self::Value(value) => {
+                (name, value.clone(), format!("{} at {parent}/{name}", short(value)))
+            }
+            Self::Key(key) => (key, usual, format!("the key {} in {parent}", short(&json!(key)))),
+        };
+        fields.insert(key.to_owned(), value);
+        let (description, datagram) =
+            (format!("a {kind} with {what}"), message.to_string().into_bytes());
+        Some(Cell { description, message, meaning: oracle::decode(&datagram), datagram })
+    }
+}
+
+/// Returns each field below a JSON pointer, as the pointer to its object and its name.
+fn places(message: &Value, parent: &str) -> Vec<(String, String)> {
+    let names =
+        message.pointer(parent).and_then(Value::as_object).into_iter().flat_map(|it| it.keys());
+    let with_children = |name: &String| {
+        [vec![(parent.to_owned(), name.clone())], places(message, &format!("{parent}/{name}"))]
+            .concat()
+    };
+    names.flat_map(with_children).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_grid_reaches_every_field_and_no_valid_address_leaves_loopback() {
+        let cells = Author { address: ([127, 0, 0, 1], 9_001).into(), updated: 1, now: 1 }.cells();
+        println!("{} cells", cells.len());
+        let reasons = oracle::reasons::REASONS.map(|(reason, _)| reason);
+        for reason in
+            reasons.into_iter().filter(|it| it.starts_with("envelope.") || it.starts_with("body."))
+        {
+            assert!(cells.iter().any(|it| it.meaning == Decoded::Rejected { reason }), "{reason}");
+        }
+        let addresses = Vec::from_iter(strings().iter().filter_map(|it| oracle::address(it)));
+        assert!(!addresses.is_empty() && addresses.iter().all(|it| it.ip().is_loopback()));
+    }
+}
