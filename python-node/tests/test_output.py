@@ -32,7 +32,7 @@ def test_an_unbuffered_command_writes_each_line_in_one_piece(arguments: list[str
     [
         ("--config={}", "1f" * 32),
         ("--seed={}", "1f" * 32),
-        ("--key-file={}", "pUqJrVyVRj5jsiYEkM/tFQ+WyJIv4s3X"),
+        ("--key-file={}", "1f" * 32),
         ("--advertise=http://me:{}@host", "passphrase"),
         ("--http-token={}", "passphrase"),
     ],

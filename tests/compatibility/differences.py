@@ -146,6 +146,7 @@ REWORDED = [
 OUTDATED = [
     # An error hid every name that resembled a secret, including real file names. It now hides only our own formats.
     ([EIGHTH], "CommandLineTest.java", {"pUqJrVyVRj5jsiYEkM/tFQ+WyJIv4s3X": "1f" * 16}),
+    ([EIGHTH], "test_output.py", {"pUqJrVyVRj5jsiYEkM/tFQ+WyJIv4s3X": "1f" * 32}),
     # The test takes the first line of the log for its warning. That line now says whether gossip is encrypted.
     (
         [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH],
