@@ -13,6 +13,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 const ASSUMED_NODE_SIZE: u64 = 64 << 20;
 /// The most memory that is left to the suite itself and to other processes.
 const MAX_MARGIN: u64 = 256 << 20;
+/// Version 1 of cgroups shows the lack of a limit as a larger number. Its statistics are slow to read.
+const UNLIMITED: u64 = 1 << 60;
 
 /// The size of the largest node at the end of its start, or 0. All runs of a process share the memory.
 static NODE_SIZE: AtomicU64 = AtomicU64::new(0);
@@ -53,7 +55,8 @@ struct Cgroup {
 
 impl Cgroup {
     fn room(&self) -> Option<Room> {
-        let limit = number(self.directory.join(self.version.limit_file), "")?;
+        let limit = number(self.directory.join(self.version.limit_file), "")
+            .filter(|it| *it < UNLIMITED)?;
         let stat = self.directory.join("memory.stat");
         let used = self.version.used.iter().filter_map(|name| number(&stat, name)).sum();
         Some(Room { limit, free: limit.saturating_sub(used) })

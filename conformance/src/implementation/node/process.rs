@@ -31,6 +31,9 @@ const PAUSE_TIMEOUT: Duration = Duration::from_secs(5);
 #[cfg(unix)]
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(15);
 
+/// A start that takes less is measured only at its end, because hundreds of starts wait for each other.
+const QUICK_START: Duration = Duration::from_millis(20);
+
 /// Java nodes run for only seconds, so thorough compilation takes more time than it saves. Only
 /// options that a node can override belong here: a JVM refuses to start with two garbage collectors.
 const JAVA_OPTIONS: &str = "-XX:TieredStopAtLevel=1";
@@ -209,11 +212,12 @@ enum Exit {
 
 impl Process {
     fn wait_until_ready(&mut self, within: Duration, slow_start: &Once) -> Result<(), String> {
-        let Self { child, size, .. } = self;
+        let Self { child, size, last_seen, .. } = self;
         let ready = self.probe.wait(&self.settings, within, slow_start, || match child.try_wait() {
             Ok(Some(status)) => Some(format!(
                 "exited immediately ({status}); a node must run until it gets SIGTERM\n  try: run the command in a terminal"
             )),
+            Ok(None) if last_seen.elapsed() < QUICK_START => None,
             Ok(None) => {
                 *size = memory::size_of_tree(child.id()).max(*size);
                 None
