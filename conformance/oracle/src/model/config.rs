@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::freedoms::LATE_TICK;
+use super::stored::Stored;
 use super::time::Time;
 use crate::canonical;
 use crate::spec::parameters;
@@ -12,7 +13,7 @@ pub(super) const DEFAULT_PACKET_SIZE: usize = 1_400;
 pub(super) const SAFE_PACKET_SIZE: usize = 1_232;
 
 /// The parameters of chapter 11 under their own names, and the other settings of a node.
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 pub(super) struct Config {
     pub id: String,
     pub address: String,
@@ -46,7 +47,7 @@ pub(super) struct Config {
 pub const BEHAVIOR_PROFILES: [&str; 4] = ["anti-entropy", "recovery", "networks", "leases"];
 
 /// Which of the [`BEHAVIOR_PROFILES`] a node implements.
-#[derive(Clone, Copy)]
+#[derive(Debug, Clone, Copy)]
 pub(super) struct Implemented {
     pub anti_entropy: bool,
     pub recovery: bool,
@@ -109,6 +110,16 @@ impl Config {
 
     pub fn other_seeds(&self) -> impl Iterator<Item = &String> {
         self.seeds.iter().filter(|seed| **seed != self.address)
+    }
+
+    /// MGP1-STO-007.
+    pub fn is_future(&self, timestamp: Time, wall: Time) -> bool {
+        timestamp > wall + self.max_future_skew
+    }
+
+    /// MGP1-STO-010.
+    pub fn is_expired(&self, entry: &Stored, wall: Time) -> bool {
+        (entry.deleted || entry.registered) && wall - entry.time() > self.tombstone_retention
     }
 
     /// The number of tombstones, or of other entries, that the node may hold.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::rc::Rc;
+use std::sync::Arc;
 
 use serde_json::Value;
 
@@ -20,9 +20,9 @@ pub(super) type Entries = BTreeMap<String, Stored>;
 /// An entry with its key. Two entries are equal if their canonical forms are.
 #[derive(Debug, Clone)]
 pub struct Stored {
-    entry: Rc<Entry>,
-    pub(super) key: Rc<str>,
-    pub(super) path: Rc<str>,
+    entry: Arc<Entry>,
+    pub(super) key: Arc<str>,
+    pub(super) path: Arc<str>,
     pub(super) digest: u64,
     /// The length of the canonical form.
     pub(super) size: usize,
@@ -42,6 +42,11 @@ impl Stored {
             size: text.len(),
             longest_size: longest_spelling(&text),
         }
+    }
+
+    /// Of two entries for a key, a node keeps the one with the greater rank (MGP1-STO-006).
+    pub(super) fn rank(&self) -> (u64, u64) {
+        (self.timestamp, self.digest)
     }
 
     /// The entry's `timestamp`.

@@ -96,12 +96,11 @@ impl Me {
     }
 
     pub fn is_future(&self, timestamp: Time) -> bool {
-        timestamp > self.wall + self.config.max_future_skew
+        self.config.is_future(timestamp, self.wall)
     }
 
     pub fn is_expired(&self, entry: &Stored) -> bool {
-        (entry.deleted || entry.registered)
-            && self.wall - entry.time() > self.config.tombstone_retention
+        self.config.is_expired(entry, self.wall)
     }
 
     pub fn is_writer_of(&self, entry: &Stored) -> bool {

@@ -216,7 +216,7 @@ impl Store {
                 None => ("STO-006/new-key", true),
                 Some(held) if me.is_future(held.time()) => ("STO-018/received", true),
                 Some(held) => {
-                    let wins = (entry.timestamp, entry.digest) > (held.timestamp, held.digest);
+                    let wins = entry.rank() > held.rank();
                     if !wins && entry != held {
                         self.changes.outvoted.insert(key.clone(), entry.clone());
                     }
