@@ -1,5 +1,7 @@
 //! Plays the steps of a timeline in real time, and checks what a peer can see of each.
 
+mod catch_up;
+
 use std::ops::Range;
 
 use serde_json::{Map, Value, json};
@@ -29,8 +31,6 @@ const WARM_UP: u64 = 400;
 const LEAVE_TIMEOUT: u64 = 1_000;
 /// Until when a node may make the writes of its command line. Timelines with writes allow for that.
 const WRITE_TIMEOUT: u64 = 500;
-/// How long a node may take to catch up in an attempt that is not on time, in milliseconds.
-const CATCH_UP_TIMEOUT: u64 = 5_000;
 /// After a longer stall, in milliseconds, an ALIVE sender can be DEAD before the node reads its input.
 const MAX_STALL: u64 = 2_400;
 /// How many of the steps before a failure the report shows.
@@ -192,54 +192,6 @@ impl Player<'_> {
 
     fn is_on_time(&self) -> bool {
         self.stage.clock().punctuality() == Punctuality::OnTime
-    }
-
-    /// Plays what is left of the untimed steps at the node's own pace.
-    fn play_untimed(&mut self, first: usize) -> Result<(), CaseError> {
-        for (index, step) in self.vector.timeline.steps.iter().enumerate().skip(first) {
-            if index >= self.untimed_steps {
-                break;
-            }
-            self.step = index;
-            self.stage.run_until(step.at, |_| false);
-            self.give_input(step, step.at)?;
-            self.check_entries_once_caught_up()?;
-        }
-        Ok(())
-    }
-
-    /// Keeps a node from voiding a wrong entry by being slow.
-    fn check_entries_once_caught_up(&mut self) -> Result<(), CaseError> {
-        let expect = self.vector.timeline.steps[self.step].expect.iter();
-        let mut entries = Vec::from_iter(expect.flat_map(reading::expectations));
-        entries.retain(|(subject, _)| matches!(subject, Subject::StoredEntry(_)));
-        if entries.is_empty() || !(self.first_read..self.untimed_steps).contains(&self.step) {
-            return Ok(());
-        }
-        for observation in self.read_once_caught_up(&entries)? {
-            if let Observation::Contradicts { expected, actual, evidence } = observation {
-                self.has_failed_regardless = true;
-                let actual = format!("{actual}, even after the node had time to catch up");
-                let violation = Violation::new(self.requirement_of(self.step), expected, actual);
-                return Err(Violation { evidence, ..violation }.into());
-            }
-        }
-        Ok(())
-    }
-
-    fn read_once_caught_up(
-        &mut self,
-        wanted: &[(Subject, Value)],
-    ) -> Result<Vec<Observation>, CaseError> {
-        let end = self.stage.now() + CATCH_UP_TIMEOUT;
-        loop {
-            let is_last = self.stage.now() >= end;
-            let seen = reading::read(&mut self.stage, wanted, Intrusion::None)?;
-            if is_last || !seen.iter().any(|it| matches!(it, Observation::Contradicts { .. })) {
-                return Ok(seen);
-            }
-            self.stage.run_until(self.stage.now() + SLACK, |_| false);
-        }
     }
 
     /// The timeline does not apply to a node that delays the writes of its command line.

@@ -1,0 +1,60 @@
+//! Checks the entries of a node that is too late for the deadlines of its timeline.
+
+use serde_json::Value;
+
+use super::{Player, SLACK};
+use crate::udp::timeline::reading::{self, Intrusion, Observation, Subject};
+use crate::verdict::{CaseError, Violation};
+
+/// How long a node may take to catch up in an attempt that is not on time, in milliseconds.
+const CATCH_UP_TIMEOUT: u64 = 5_000;
+
+impl Player<'_> {
+    /// Plays what is left of the untimed steps at the node's own pace.
+    pub(super) fn play_untimed(&mut self, first: usize) -> Result<(), CaseError> {
+        for (index, step) in self.vector.timeline.steps.iter().enumerate().skip(first) {
+            if index >= self.untimed_steps {
+                break;
+            }
+            self.step = index;
+            self.stage.run_until(step.at, |_| false);
+            self.give_input(step, step.at)?;
+            self.check_entries_once_caught_up()?;
+        }
+        Ok(())
+    }
+
+    /// Keeps a node from voiding a wrong entry by being slow.
+    pub(super) fn check_entries_once_caught_up(&mut self) -> Result<(), CaseError> {
+        let expect = self.vector.timeline.steps[self.step].expect.iter();
+        let mut entries = Vec::from_iter(expect.flat_map(reading::expectations));
+        entries.retain(|(subject, _)| matches!(subject, Subject::StoredEntry(_)));
+        if entries.is_empty() || !(self.first_read..self.untimed_steps).contains(&self.step) {
+            return Ok(());
+        }
+        for observation in self.read_once_caught_up(&entries)? {
+            if let Observation::Contradicts { expected, actual, evidence } = observation {
+                self.has_failed_regardless = true;
+                let actual = format!("{actual}, even after the node had time to catch up");
+                let violation = Violation::new(self.requirement_of(self.step), expected, actual);
+                return Err(Violation { evidence, ..violation }.into());
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn read_once_caught_up(
+        &mut self,
+        wanted: &[(Subject, Value)],
+    ) -> Result<Vec<Observation>, CaseError> {
+        let end = self.stage.now() + CATCH_UP_TIMEOUT;
+        loop {
+            let is_last = self.stage.now() >= end;
+            let seen = reading::read(&mut self.stage, wanted, Intrusion::None)?;
+            if is_last || !seen.iter().any(|it| matches!(it, Observation::Contradicts { .. })) {
+                return Ok(seen);
+            }
+            self.stage.run_until(self.stage.now() + SLACK, |_| false);
+        }
+    }
+}
