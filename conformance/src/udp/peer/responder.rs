@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::ReceivedDatagram;
 use crate::lock;
-use crate::oracle::{self, Extensions, sealed};
+use crate::oracle::{self, sealed};
 use crate::spec::message::{self, wall_ms};
 use crate::udp::DatagramLog;
 use crate::udp::order::BARRIER_PREFIX;
@@ -108,7 +108,7 @@ impl PeerState {
 
     fn take(&self, bytes: Vec<u8>, from: SocketAddr) {
         let frame = sealed::readable(&bytes);
-        let (decoded, extensions) = (oracle::decode(&frame), Extensions::of_datagram(&frame));
+        let (decoded, extensions) = oracle::decode_with_extensions(&frame);
         if from != self.node {
             // Nodes of other cases may send to this address, too.
             if decoded.message().is_some_and(|message| message["address"] == self.node.to_string())

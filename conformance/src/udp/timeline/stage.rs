@@ -81,9 +81,12 @@ pub(super) struct Stage<'a> {
 /// Decodes a datagram of the node. The traffic checker reports an invalid one.
 pub(super) fn decode(to: SocketAddr, bytes: Vec<u8>, origin: u64) -> Option<SentDatagram> {
     let opened = sealed::readable(&bytes);
-    let Decoded::Accepted { message, .. } = oracle::decode(&opened) else { return None };
+    let (Decoded::Accepted { message, .. }, extensions) = oracle::decode_with_extensions(&opened)
+    else {
+        return None;
+    };
     let at = message["timestamp"].as_u64()?.saturating_sub(origin);
-    let (frame, extensions) = (frame::text_of(&opened).ok()?.0, Extensions::of_datagram(&opened));
+    let frame = frame::text_of(&opened).ok()?.0;
     Some(SentDatagram { at, to, bytes, frame, message, extensions })
 }
 
