@@ -14,6 +14,7 @@ use super::answers::{Answer, ReceivedProbes};
 use super::datagram::{Judged, Sender, check_datagram};
 use super::store::path;
 use super::{Extensions, Key, decode, frame, legacy, sealed};
+use crate::model::history::History;
 use crate::verdict::Violation;
 
 /// The shortest `pingId` with 64 random bits. Its alphabet has 66 characters.
@@ -58,6 +59,7 @@ pub struct TrafficChecker {
     arrivals: BTreeMap<(String, Option<u64>), u64>,
     /// The prefixes that SYNC responses named, and who sent them.
     named: BTreeSet<(SocketAddr, String)>,
+    history: Option<History>,
 }
 
 impl TrafficChecker {
@@ -76,6 +78,12 @@ impl TrafficChecker {
     #[must_use]
     pub fn with_broadcast_interval(self, interval: u64) -> Self {
         Self { broadcast_interval: Some(interval), ..self }
+    }
+
+    /// Lets [`Self::check_history`] compare each datagram with all earlier ones.
+    #[must_use]
+    pub fn with_history(self, history: Option<History>) -> Self {
+        Self { history, ..self }
     }
 
     /// A part of the conversation of a running node, in which datagrams can be missing.
@@ -108,6 +116,9 @@ impl TrafficChecker {
 
     /// Notes a datagram that the node received when its wall clock showed `wall`.
     pub fn received(&mut self, from: SocketAddr, datagram: &[u8], wall: u64) {
+        if let Some(history) = &mut self.history {
+            history.received(from, datagram, &frame_of(datagram, &self.sender), wall);
+        }
         let frame = match &self.sender.keyring {
             Some(keyring) => keyring.open(datagram, wall),
             None => Ok(Cow::Borrowed(datagram)),
@@ -196,6 +207,20 @@ impl TrafficChecker {
             violation
         })?;
         Ok(judged)
+    }
+
+    /// Checks a datagram that a peer has read at `wall` against the node's history, if it has one.
+    ///
+    /// # Errors
+    /// A MUST that it breaks. The evidence is dated by the wall clock.
+    pub fn check_history(
+        &mut self,
+        to: SocketAddr,
+        datagram: &[u8],
+        wall: u64,
+    ) -> Result<(), Violation> {
+        let Some(history) = &mut self.history else { return Ok(()) };
+        history.sent(to, datagram, &frame_of(datagram, &self.sender), wall)
     }
 
     /// Checks a valid message against what the node has received and sent before.
@@ -413,6 +438,13 @@ impl TrafficChecker {
         let frame = frame::text_of(datagram).expect("it was decoded").0;
         Ok(Some(Judged { frame, message, extensions: Extensions::default(), advice: None }))
     }
+}
+
+/// Removes a seal whatever its time, because the node can handle the datagram at any later time.
+fn frame_of<'a>(datagram: &'a [u8], node: &Sender) -> Cow<'a, [u8]> {
+    let opened =
+        node.keyring.as_ref().and_then(|it| it.open(datagram, sealed::time(datagram)).ok());
+    opened.unwrap_or_else(|| sealed::readable(datagram))
 }
 
 /// The entries of a message, by key and `timestamp`.

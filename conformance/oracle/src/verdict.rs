@@ -100,6 +100,8 @@ pub struct Violation {
     pub is_unproven: bool,
     /// The requirement whose check failed first, if that failure was then traced to `requirement`.
     pub symptom: Option<RequirementId>,
+    /// The check of the node's [history](crate::model::history) that found the violation, if any.
+    pub history_check: Option<&'static str>,
 }
 
 impl Violation {
@@ -120,6 +122,7 @@ impl Violation {
             is_about_default: false,
             is_unproven: false,
             symptom: None,
+            history_check: None,
         }
     }
 

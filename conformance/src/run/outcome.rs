@@ -400,7 +400,9 @@ pub fn attempt_verdict(attempt: Attempt) -> Verdict {
         return Verdict::Fail(Box::new(crash(exit)));
     }
     let Some(traffic) = attempt.violation else { return verdict_of(attempt.result) };
-    let is_detail = traffic.basis == Basis::Rate || ANSWER_RULES.contains(&&*traffic.requirement);
+    let is_detail = traffic.basis == Basis::Rate
+        || traffic.history_check.is_some()
+        || ANSWER_RULES.contains(&&*traffic.requirement);
     match attempt.result {
         Err(CaseError::Violated(own))
             if own.symptom.is_some() && own.requirement == traffic.requirement =>

@@ -1,5 +1,6 @@
 //! What one case works with: nodes, peers, and a log of the datagrams between them.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
@@ -205,6 +206,11 @@ impl<'a> UdpHarness<'a> {
     /// Ends a loop that waits for no datagram, once the attempt is blocked.
     pub(crate) fn ensure_unblocked(&self) -> Result<(), CaseError> {
         self.blocker().map(CaseError::Skipped).map_or(Ok(()), Err)
+    }
+
+    /// Returns the checks of the [history](crate::oracle::model::history) that have failed so far.
+    pub fn failed_history_checks(&self) -> BTreeSet<&'static str> {
+        self.log.failed_history_checks()
     }
 
     pub(super) fn log(&self) -> DatagramLog {

@@ -9,16 +9,15 @@ use std::time::Duration;
 
 use super::blockers::{Blockers, Scope};
 use super::timeouts::slowdown;
-use super::{LOCALHOST, Timeout, TrafficCheckers};
+use super::{LOCALHOST, Timeout, TrafficCheckers, checker};
 use crate::implementation::node::key_file::KeyFile;
 use crate::implementation::node::process::free_port;
 use crate::implementation::node::ready::answers_now;
 use crate::implementation::node::start_limit::STARTS;
 use crate::implementation::{Launcher, NodeProcess, NodeSettings, NotLaunched, Timing, shortage};
 use crate::lock;
-use crate::oracle::{Plain, Sender, TrafficChecker};
+use crate::oracle::Plain;
 use crate::retry_policy::RetryPolicy;
-use crate::spec::parameters;
 
 /// The shared nodes that have the default settings. With `--target`, the target replaces them.
 const DEFAULT_NODES: [&str; 2] = ["default", "vectors"];
@@ -249,25 +248,8 @@ impl Nodes {
             settings.listen = free_address().map_err(NotLaunched::Failed)?;
         }
         let timing = self.launcher.timing(&settings);
-        let sender = Sender {
-            id: Some(settings.id.clone()),
-            address: Some(settings.advertise.unwrap_or(settings.listen).to_string()),
-            cluster: settings.cluster.clone(),
-            // The command can have metadata of its own.
-            metadata: (!settings.metadata.is_empty())
-                .then(|| settings.metadata.iter().cloned().collect()),
-            keyring: settings.keyring(),
-            ..Sender::default()
-        };
-        // The checker allows 10% of slack, because timestamps are rounded to milliseconds and nodes
-        // schedule their probes with the monotonic clock.
-        let interval = timing.gossip_interval * 9 / 10;
-        // The suite does not know the node's default interval, so no rate limit can be checked.
-        let interval = if settings.has_default_timing { 0 } else { interval };
-        let checker =
-            TrafficChecker::new(sender, settings.seeds.clone(), interval, settings.legacy)
-                .with_broadcast_interval(parameters::default("broadcastInterval"));
-        self.checkers.add(settings.address(), checker);
+        settings.is_stopping = Arc::default();
+        self.checkers.add(settings.address(), checker::of(&*self.launcher, &settings));
         let process = Mutex::new(self.launch(&settings)?);
         Ok(Arc::new(Node {
             process,
@@ -354,6 +336,7 @@ impl Nodes {
         }
         let exclusive = slot.as_ref().map(|node| Arc::clone(&node.exclusive)).unwrap_or_default();
         let node = slot.insert(self.start_with_lock(settings, exclusive)?);
+        self.checkers.share(node.address);
         lock(&self.ever_shared).push(Arc::clone(node));
         Ok(Arc::clone(node))
     }

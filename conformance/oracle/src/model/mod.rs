@@ -10,6 +10,7 @@
 //! | `checks` | the requirements, one file for each chapter; they only read the state |
 //! | `freedoms` | each choice that the model leaves to the node, with the sentence that grants it |
 //! | `steps` | the order in which one request is applied to the state and checked |
+//! | [`history`] | the checks that datagrams alone can decide, without an adapter |
 //!
 //! Each rule is a [`Check`], named after its requirement. The crate's README explains how to add
 //! one.
@@ -19,6 +20,7 @@ mod config;
 mod duty;
 mod finding;
 mod freedoms;
+pub mod history;
 mod ledger;
 mod observation;
 mod proven;

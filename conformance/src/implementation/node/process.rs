@@ -230,6 +230,12 @@ impl Process {
         })
     }
 
+    /// Notes that a signal is about to end the process. Returns whether that has happened before.
+    fn note_stop(&mut self) -> bool {
+        self.settings.is_stopping.store(true, std::sync::atomic::Ordering::SeqCst);
+        std::mem::replace(&mut self.is_told_to_exit, true)
+    }
+
     /// Returns why the process has exited, unless it is still running.
     fn exit(&mut self) -> Option<Exit> {
         if self.exit.is_none() {
@@ -276,7 +282,7 @@ impl Process {
         use std::os::unix::process::ExitStatusExt;
         // It may have ended before; then only its status matters.
         if self.is_running() {
-            self.is_told_to_exit = true;
+            self.note_stop();
             let _ = rustix::process::kill_process(leader(&self.child), number);
         }
         let status = self.child.wait_within(deadline)?;
@@ -339,7 +345,7 @@ impl Process {
     #[cfg(unix)]
     fn exit_gracefully(&mut self) {
         // Many programs take a second signal as the order to exit at once.
-        if std::mem::replace(&mut self.is_told_to_exit, true) {
+        if self.note_stop() {
             self.child.wait_within(LEAVE_TIMEOUT);
         } else {
             self.child.terminate(LEAVE_TIMEOUT);
@@ -416,7 +422,9 @@ impl NodeProcess for Process {
 
     fn kill(&mut self) {
         let was_running = self.is_running();
-        self.is_told_to_exit |= was_running;
+        if was_running {
+            self.note_stop();
+        }
         #[cfg(unix)]
         self.terminate_if_out_of_reach();
         self.child.kill();

@@ -26,6 +26,8 @@ pub use stale::{StaleFailure, stale_failures};
 
 /// The first revision whose entries say their revision, and list all findings of a case of sequences.
 const EXACT_ENTRIES: Revision = 5;
+/// The first revision that checks datagrams against a node's history.
+const HISTORY_CHECKS: Revision = 9;
 
 /// Marks a failure as known if one of the entries lists it. Otherwise notes why an entry that names
 /// its test case does not.
@@ -191,8 +193,12 @@ impl<'a> Entry<'a> {
             [] => failure.status() == OutcomeStatus::Inconclusive,
             ids => ids.iter().copied().all(is_same) || failure.symptom().is_some_and(is_same),
         };
+        // The history can show a bug in any case, and in another case in the next run.
+        let is_in_history =
+            matches!(&failure.verdict, Verdict::Fail(it) if it.history_check.is_some());
         // Older suites reported only the first finding of a case of sequences.
         let is_added = self.history.added(&failure.case) > recorded
+            || is_in_history && recorded < HISTORY_CHECKS
             || self.revision < EXACT_ENTRIES
                 && self.known.names(&failure.case)
                 && failure.case.starts_with(CASE_PREFIX);
@@ -200,7 +206,8 @@ impl<'a> Entry<'a> {
             && is_coverable(failure)
             && self.allows_crash(failure)
             && (is_added && failure.status() == OutcomeStatus::Fail
-                || self.known.predates(&failure.case, self.history) && is_same_bug())
+                || (is_in_history || self.known.predates(&failure.case, self.history))
+                    && is_same_bug())
     }
 
     fn mark_listed(&self, outcome: &mut Outcome) {

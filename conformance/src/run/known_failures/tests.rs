@@ -124,6 +124,19 @@ fn a_newer_case_may_find_a_listed_bug_again_but_no_other_bug() {
     }
 }
 
+#[test]
+fn the_history_may_show_a_listed_bug_in_any_case_and_any_bug_to_an_older_file() {
+    let check = |revision, requirement| {
+        let violation =
+            Violation { history_check: Some("x"), ..Violation::new(requirement, "x", "y") };
+        let entry = KnownFailure { revision: Some(revision), ..known(IDS[0]).remove(0) };
+        status(&entry, outcome("MGP1-LIV-001/other", Verdict::Fail(violation.into())))
+    };
+    assert_eq!(check(9, "MGP1-FRM-010"), OutcomeStatus::Known);
+    assert_eq!(check(9, "MGP1-SYN-001"), OutcomeStatus::Fail);
+    assert_eq!(check(8, "MGP1-SYN-001"), OutcomeStatus::Known);
+}
+
 const TIMELINE: &str = "MGP1-LIV-008/suspect/over-udp";
 
 #[test]

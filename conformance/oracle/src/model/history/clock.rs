@@ -1,0 +1,64 @@
+//! The order of the datagrams, and the time for which the node's timers have been running.
+
+use crate::model::time::Time;
+
+/// How long a node may take from building a message to dating it, or from reading a datagram to
+/// applying it, before the checks that prove nothing suspect the node.
+pub(super) const HANDLING: Time = 400;
+
+/// When the suite noted a datagram. No two datagrams have the same moment.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Moment {
+    pub wall: Time,
+    serial: u64,
+}
+
+impl Moment {
+    pub fn at(wall: Time) -> Self {
+        Self { wall, serial: 0 }
+    }
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Clock {
+    last: Moment,
+    /// The node's `gossipInterval`, if its timing is known.
+    interval: Option<Time>,
+    /// The `timestamp`s of the node's probes, each with the running time until then.
+    probes: Vec<(Time, Time)>,
+}
+
+impl Clock {
+    pub fn new(interval: Option<Time>) -> Self {
+        Self { last: Moment::default(), interval, probes: Vec::new() }
+    }
+
+    pub fn knows_timing(&self) -> bool {
+        self.interval.is_some()
+    }
+
+    pub fn next(&mut self, wall: Time) -> Moment {
+        self.last = Moment { wall: wall.max(self.last.wall), serial: self.last.serial + 1 };
+        self.last
+    }
+
+    /// A gap that is too long for MGP1-DIS-001 may be a pause (MGP1-LIV-013), and does not count.
+    pub fn note_probe(&mut self, timestamp: Time) {
+        let (last, running) = self.probes.last().copied().unwrap_or_default();
+        let gap = timestamp - last;
+        if gap > 0 {
+            let counts = self.interval.is_some_and(|interval| gap <= interval + interval / 8);
+            self.probes.push((timestamp, running + if counts { gap } else { 0 }));
+        }
+    }
+
+    /// Whether the node has run for clearly more than `timeout` between two times.
+    pub fn has_run(&self, since: Time, until: Time, timeout: Time) -> bool {
+        let place = |time| self.probes.partition_point(|(timestamp, _)| *timestamp <= time);
+        let between = self.probes.get(place(since)..place(until));
+        let (Some([first, .., last]), Some(interval)) = (between, self.interval) else {
+            return false;
+        };
+        last.1 - first.1 > timeout + timeout / 8 + 2 * interval + HANDLING
+    }
+}

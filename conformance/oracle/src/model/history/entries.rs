@@ -1,0 +1,323 @@
+//! Chapters 6 and 7: which versions of each key the node can hold, and which it may pass on.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::clock::{HANDLING, Moment};
+use super::event::{Checked, Event, Seen};
+use super::members::{Members, Origin};
+use crate::model::observation::MessageType;
+use crate::model::stored::Stored;
+use crate::model::time::Time;
+use crate::store::path;
+use crate::verdict::Basis;
+
+/// How far the node's wall clock can be from the suite's without failing MGP1-ENV-001.
+const CLOCK_ERROR: Time = 10_000;
+
+#[derive(Debug, Clone)]
+pub(super) struct Version {
+    pub entry: Stored,
+    /// The first datagram that had it.
+    pub arrival: Seen,
+    origins: Vec<Origin>,
+    /// Whether it came in another message than a SYNC, so that it can have caused a broadcast.
+    was_gossiped: bool,
+    /// The recipients of that broadcast.
+    recipients: BTreeSet<String>,
+    /// The first output, and the first SYNC response, that had it.
+    shown: Option<Seen>,
+    read: Option<Seen>,
+}
+
+impl Version {
+    /// Returns the check under which the node has skipped every copy so far.
+    fn skipped(&self, output: &Event<'_>) -> Option<(&'static str, &'static str)> {
+        if output.config.is_future(self.entry.time(), output.wall() + CLOCK_ERROR) {
+            return Some(("STO-007/skips", "is future-dated"));
+        }
+        let was_expired = output.config.is_expired(&self.entry, self.arrival.at.wall - CLOCK_ERROR);
+        was_expired.then_some(("STO-010/skips", "had expired"))
+    }
+
+    /// Returns what shows that the store had this version before a moment. Only a response is read
+    /// from the store, whereas a node may relay an entry while it is still storing it.
+    fn stored_before(&self, moment: Moment) -> Option<Floor<'_>> {
+        let floor = |seen, basis| Floor { entry: &self.entry, seen, basis };
+        let read = self.read.as_ref().filter(|it| it.at < moment);
+        let shown = self.shown.as_ref().filter(|it| it.at.wall + HANDLING < moment.wall);
+        read.map(|it| floor(it, Basis::Proof)).or(shown.map(|it| floor(it, Basis::Observation)))
+    }
+}
+
+/// A version that the store has had, and that only a greater version can have replaced.
+pub(super) struct Floor<'a> {
+    pub entry: &'a Stored,
+    pub seen: &'a Seen,
+    pub basis: Basis,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Key {
+    /// In the order of MGP1-STO-006.
+    pub versions: BTreeMap<(u64, u64), Version>,
+    /// Whether the node can have versions that no input had, because it may write the key itself.
+    pub is_open: bool,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Entries {
+    by_path: BTreeMap<Arc<str>, Key>,
+    /// The paths that can count toward the limit of MGP1-STO-012, and of MGP1-STO-013.
+    values: BTreeSet<Arc<str>>,
+    tombstones: BTreeSet<Arc<str>>,
+    sources: Sources,
+}
+
+/// Where the node's keys come from. An application around the node may write keys of its own.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Sources {
+    /// The node has sent no entry yet.
+    #[default]
+    Unknown,
+    OnlyTheSuite,
+    Others,
+}
+
+impl Entries {
+    pub fn new(writes: &[String]) -> Self {
+        let mut entries = Self::default();
+        writes.iter().for_each(|key| entries.open(&path(key).into()));
+        entries
+    }
+
+    fn open(&mut self, path: &Arc<str>) {
+        self.by_path.entry(Arc::clone(path)).or_default().is_open = true;
+        self.values.insert(Arc::clone(path));
+        self.tombstones.insert(Arc::clone(path));
+    }
+
+    pub fn are_all_keys_known(&self) -> bool {
+        self.sources == Sources::OnlyTheSuite
+    }
+
+    pub fn below<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a Key> {
+        let from = self.by_path.range(Arc::from(prefix)..);
+        from.take_while(move |(path, _)| path.starts_with(prefix)).map(|(_, key)| key)
+    }
+
+    fn find(&self, entry: &Stored) -> Option<(&Key, &Version)> {
+        let key = self.by_path.get(&entry.path)?;
+        Some((key, key.versions.get(&entry.rank())?))
+    }
+
+    /// Whether the store can have dropped a version by now, or replaced it with a lesser one.
+    fn may_drop(&self, output: &Event<'_>, version: &Version) -> bool {
+        let (config, entry) = (output.config, &version.entry);
+        let limit = config.store_limit(entry.deleted);
+        let may_evict = match entry.deleted {
+            true => self.tombstones.len() > limit,
+            false => {
+                self.values.len() > limit && self.values.iter().nth(limit) <= Some(&entry.path)
+            }
+        };
+        may_evict
+            || config.is_expired(entry, output.wall() + CLOCK_ERROR)
+            || config.is_future(entry.time(), version.arrival.at.wall - CLOCK_ERROR)
+    }
+
+    /// Returns the greatest version of a key that the store had before a moment.
+    pub fn floor<'a>(&self, output: &Event<'_>, key: &'a Key, moment: Moment) -> Option<Floor<'a>> {
+        let versions = key.versions.values().rev().filter(|it| it.skipped(output).is_none());
+        let mut lasting = versions.take_while(|it| !key.is_open && !self.may_drop(output, it));
+        lasting.find_map(|it| it.stored_before(moment))
+    }
+
+    /// Whether a version can have been new only once.
+    fn is_lasting(&self, output: &Event<'_>, key: &Key, entry: &Stored) -> bool {
+        let mut rivals = key.versions.range(entry.rank()..).map(|(_, it)| it);
+        !key.is_open && rivals.all(|it| it.skipped(output).is_some() || !self.may_drop(output, it))
+    }
+
+    pub fn received(&mut self, input: &Event<'_>, origin: &Origin) {
+        for entry in input.message.entries.values() {
+            if entry.source_node == input.config.id {
+                self.open(&entry.path);
+            }
+            let counted = if entry.deleted { &mut self.tombstones } else { &mut self.values };
+            counted.insert(Arc::clone(&entry.path));
+            let versions = &mut self.by_path.entry(Arc::clone(&entry.path)).or_default().versions;
+            let version = versions.entry(entry.rank()).or_insert_with(|| Version {
+                entry: entry.clone(),
+                arrival: input.seen.clone(),
+                origins: Vec::new(),
+                was_gossiped: false,
+                recipients: BTreeSet::new(),
+                shown: None,
+                read: None,
+            });
+            version.was_gossiped |= input.message.kind != MessageType::Response;
+            if !version.origins.contains(origin) {
+                version.origins.push(origin.clone());
+            }
+        }
+    }
+
+    pub fn sent(&mut self, output: &Event<'_>) {
+        for entry in output.message.entries.values() {
+            let key = self.by_path.get_mut(&entry.path);
+            self.sources = self.sources.max(if key.is_some() {
+                Sources::OnlyTheSuite
+            } else {
+                Sources::Others
+            });
+            let version = key.and_then(|key| key.versions.get_mut(&entry.rank()));
+            // A wrongly accepted entry must not cause further accusations.
+            let Some(version) = version.filter(|it| it.skipped(output).is_none()) else {
+                self.open(&entry.path);
+                continue;
+            };
+            version.shown.get_or_insert_with(|| output.seen.clone());
+            if output.message.kind == MessageType::Response {
+                version.read.get_or_insert_with(|| output.seen.clone());
+            }
+        }
+    }
+
+    /// Checks that the node had to accept each entry of another writer that it sends.
+    pub fn check_origins(&self, output: &Event<'_>, members: &Members) -> Checked {
+        let entries = output.message.entries.values();
+        for entry in entries.filter(|it| it.source_node != output.config.id) {
+            let Some((_, version)) = self.find(entry) else {
+                return self.report_unknown(output, entry);
+            };
+            let fails = |check, basis, reason| {
+                let expected =
+                    format!("the node to ignore {entry} for {:?}, which {reason}", entry.key);
+                let actual = format!("that entry in a {}", output.message.kind);
+                output.fails(check, basis, (expected, actual), [&version.arrival])
+            };
+            if let Some((check, reason)) = version.skipped(output) {
+                return fails(check, Basis::Proof, reason);
+            }
+            let unverified: Option<Vec<_>> =
+                version.origins.iter().map(|it| members.unverified(it)).collect();
+            if let Some(basis) =
+                unverified.and_then(|all| all.into_iter().min_by_key(|it| *it == Basis::Proof))
+            {
+                return fails("LIV-006/ignores", basis, "came from an unverified sender");
+            }
+        }
+        Ok(())
+    }
+
+    /// This is no proof, because the entry can come from saved state or from another process.
+    fn report_unknown(&self, output: &Event<'_>, entry: &Stored) -> Checked {
+        let versions =
+            self.by_path.get(&entry.path).into_iter().flat_map(|it| it.versions.values());
+        let is_same_write = |it: &&Version| {
+            (it.entry.timestamp, &it.entry.source_node) == (entry.timestamp, &entry.source_node)
+        };
+        let original = versions.filter(is_same_write).max_by_key(|it| it.arrival.at);
+        let (check, expected) = match original {
+            Some(it) => ("JSN-014/relayed", it.entry.canonical(&entry.key)),
+            None => ("ERR-002/received", "only entries that a valid message had".to_owned()),
+        };
+        let texts = (expected, entry.canonical(&entry.key));
+        output.fails(check, Basis::Observation, texts, original.map(|it| &it.arrival))
+    }
+
+    /// Checks that a response to a request from that moment has no key in an older version.
+    pub fn check_winners(&self, output: &Event<'_>, request: &Seen) -> Checked {
+        for (key, version) in output.message.entries.values().filter_map(|it| self.find(it)) {
+            let entry = &version.entry;
+            if let Some(floor) =
+                self.floor(output, key, request.at).filter(|it| it.entry.rank() > entry.rank())
+            {
+                let expected =
+                    format!("{:?} to keep {}, which the node has shown", entry.key, floor.entry);
+                let evidence = [floor.seen, &version.arrival, request];
+                return output.fails(
+                    "STO-006/winner",
+                    floor.basis,
+                    (expected, entry.to_string()),
+                    evidence,
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the version that beat this one on its arrival.
+    fn beaten_by<'a>(
+        &self,
+        output: &Event<'_>,
+        key: &'a Key,
+        version: &Version,
+    ) -> Option<Floor<'a>> {
+        self.floor(output, key, version.arrival.at)
+            .filter(|it| it.entry.rank() > version.entry.rank())
+    }
+
+    /// Checks that a probe or an answer has only entries that were new a short while ago.
+    pub fn check_recent(&self, output: &Event<'_>) -> Checked {
+        let entries =
+            output.message.entries.values().filter(|_| !output.message.ping_id.is_empty());
+        for (key, version) in entries.filter_map(|it| self.find(it)) {
+            let entry = &version.entry;
+            let old = version.shown.as_ref().filter(|it| {
+                output.is_after(it, 3 * output.config.gossip_interval)
+                    && self.is_lasting(output, key, entry)
+            });
+            if let Some(seen) = old.or(self.beaten_by(output, key, version).map(|it| it.seen)) {
+                let expected = "only entries that changed the store within three `gossipInterval`s";
+                let texts = (expected.to_owned(), format!("{entry} for {:?}", entry.key));
+                return output.fails(
+                    "DIS-002/only-recent",
+                    Basis::Observation,
+                    texts,
+                    [seen, &version.arrival],
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that each entry of a broadcast stands for a new entry that the recipient has not got.
+    /// That can be an older version, which was replaced while it waited for its broadcast.
+    pub fn check_broadcast(&mut self, output: &Event<'_>) -> Checked {
+        for entry in output.message.entries.values().filter(|_| output.message.is_broadcast()) {
+            let Some((key, version)) = self.find(entry) else { continue };
+            let mut causes = key.versions.range(..=entry.rank()).rev().filter(|(_, it)| {
+                let may_be_new =
+                    it.skipped(output).is_none() && self.beaten_by(output, key, it).is_none();
+                let is_due = !it.recipients.contains(&output.peer)
+                    || !self.is_lasting(output, key, &it.entry);
+                it.was_gossiped && may_be_new && is_due
+            });
+            let cause = causes.next().filter(|_| self.beaten_by(output, key, version).is_none());
+            if let Some((&rank, _)) = cause {
+                let cause =
+                    self.by_path.get_mut(&entry.path).and_then(|it| it.versions.get_mut(&rank));
+                cause.into_iter().for_each(|it| _ = it.recipients.insert(output.peer.clone()));
+            } else if !key.is_open {
+                let what = match (version.was_gossiped, version.recipients.contains(&output.peer)) {
+                    (false, _) => "came in a SYNC response",
+                    (_, true) => "this member has got already",
+                    _ => "had lost against the held entry",
+                };
+                let expected =
+                    "one broadcast of each new entry from a GOSSIP or an answer".to_owned();
+                let actual = format!("a broadcast of {entry} for {:?}, which {what}", entry.key);
+                let evidence = version.shown.iter().chain([&version.arrival]);
+                return output.fails(
+                    "DIS-003/once",
+                    Basis::Observation,
+                    (expected, actual),
+                    evidence,
+                );
+            }
+        }
+        Ok(())
+    }
+}

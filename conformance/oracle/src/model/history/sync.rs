@@ -1,0 +1,169 @@
+//! Chapter 8: the node's digests and responses must belong to a store that it can have had.
+
+use std::collections::BTreeMap;
+
+use super::clock::{HANDLING, Moment};
+use super::entries::Entries;
+use super::event::{Checked, Event, Seen};
+use super::members::{Members, Origin};
+use crate::model::observation::MessageType;
+use crate::model::stored::Digests;
+use crate::verdict::Basis;
+
+const DIGITS: &str = "0123456789abcdef";
+
+#[derive(Debug, Clone)]
+struct Request {
+    seen: Seen,
+    origin: Origin,
+    digests: Digests,
+}
+
+/// The requests of one peer for one prefix. A response has no id, so it can belong to any of them
+/// until all have got one.
+#[derive(Debug, Clone, Default)]
+struct Open {
+    requests: Vec<Request>,
+    responses: usize,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Requests {
+    /// By address and prefix.
+    received: BTreeMap<(String, String), Open>,
+    /// The digests of the node's last request, by address and prefix.
+    sent: BTreeMap<(String, String), Digests>,
+}
+
+impl Requests {
+    pub fn received(&mut self, input: &Event<'_>, origin: Origin) {
+        let message = &input.message;
+        if message.kind == MessageType::Request {
+            let open = self.received.entry((origin.address.clone(), message.prefix.clone()));
+            let request =
+                Request { seen: input.seen.clone(), origin, digests: message.digests.clone() };
+            open.or_default().requests.push(request);
+        }
+    }
+
+    pub fn check(&mut self, output: &Event<'_>, entries: &Entries, members: &Members) -> Checked {
+        let (message, id) = (&output.message, (output.peer.clone(), output.message.prefix.clone()));
+        match message.kind {
+            MessageType::Request => {
+                let previous = self.sent.insert(id, message.digests.clone());
+                check_request(output, entries, previous.as_ref() == Some(&message.digests))
+            }
+            MessageType::Response => {
+                let mut open = self.received.remove(&id).unwrap_or_default();
+                open.responses += 1;
+                let result = check_response(output, &open, entries, members);
+                if open.responses < open.requests.len() {
+                    self.received.insert(id, open);
+                }
+                result
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// A wrong digest is no proof, because the node may have written a key that no peer has seen yet.
+fn check_request(output: &Event<'_>, entries: &Entries, is_repeated: bool) -> Checked {
+    let message = &output.message;
+    // A repeated request may keep its digests for as long as the exchange lasts (MGP1-SYN-006).
+    let since = match (is_repeated, output.clock.knows_timing()) {
+        (false, _) => message.timestamp - HANDLING,
+        (true, true) => message.timestamp - HANDLING - 11 * output.config.sync_interval,
+        (true, false) => 0,
+    };
+    for digit in DIGITS.chars() {
+        let (prefix, digest) = (format!("{}{digit}", message.prefix), message.digests.get(&digit));
+        if !is_possible(output, entries, &prefix, Moment::at(since), digest.map_or(0, |it| *it)) {
+            let expected =
+                format!("a digest of the entries that the node can hold below {prefix:?}");
+            let actual =
+                digest.map_or("no digest".to_owned(), |it| format!("the digest {it:016x}"));
+            let arrivals = entries.below(&prefix).flat_map(|key| key.versions.values());
+            let last = arrivals.map(|it| &it.arrival).max_by_key(|it| it.at);
+            return output.fails("SYN-001/digests", Basis::Observation, (expected, actual), last);
+        }
+    }
+    Ok(())
+}
+
+fn check_response(
+    output: &Event<'_>,
+    open: &Open,
+    entries: &Entries,
+    members: &Members,
+) -> Checked {
+    let (message, all) = (&output.message, &open.requests);
+    let requests = Vec::from_iter(
+        all.iter().filter(|it| members.unverified(&it.origin) != Some(Basis::Proof)),
+    );
+    if requests.len() < open.responses {
+        let expected = "one response to each request of a verified sender, and no other".to_owned();
+        let actual = format!("another response for {:?} to {}", message.prefix, output.peer);
+        return output.fails(
+            "SYN-002/one-response",
+            Basis::Proof,
+            (expected, actual),
+            all.last().map(|it| &it.seen),
+        );
+    }
+    let first = &requests[0].seen;
+    entries.check_winners(output, first)?;
+    for digit in DIGITS.chars().filter(|it| !message.more.contains(*it)) {
+        let prefix = format!("{}{digit}", message.prefix);
+        let mut held =
+            entries.below(&prefix).filter_map(|key| entries.floor(output, key, first.at));
+        let Some(missing) = held.find(|it| !message.entries.contains_key(&*it.entry.key)) else {
+            continue;
+        };
+        let digests = Vec::from_iter(requests.iter().filter_map(|it| it.digests.get(&digit)));
+        if !digests.iter().any(|it| is_possible(output, entries, &prefix, first.at, **it)) {
+            let basis = if digests.is_empty() { missing.basis } else { Basis::Observation };
+            let expected = format!("all entries below {prefix:?}, or its last digit in `more`");
+            let actual = format!(
+                "no entry for {:?}, although the node has shown {}",
+                missing.entry.key, missing.entry
+            );
+            return output.fails(
+                "SYN-003/complete",
+                basis,
+                (expected, actual),
+                [first, missing.seen],
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Whether the entries below a prefix can have had this digest at any time since a moment.
+///
+/// Trying every combination of versions would take exponential time. Each uncertain version changes
+/// the digest by XOR, so Gaussian elimination decides whether some set of these changes explains it.
+fn is_possible(
+    output: &Event<'_>,
+    entries: &Entries,
+    prefix: &str,
+    since: Moment,
+    digest: u64,
+) -> bool {
+    if !entries.are_all_keys_known() || entries.below(prefix).any(|key| key.is_open) {
+        return true;
+    }
+    let reduce =
+        |basis: &[u64], value: u64| basis.iter().fold(value, |rest, it| rest.min(rest ^ it));
+    let (mut unexplained, mut basis) = (digest, Vec::new());
+    for key in entries.below(prefix) {
+        let floor = entries.floor(output, key, since).map(|it| it.entry);
+        let held = floor.map_or(0, |it| it.digest);
+        unexplained ^= held;
+        for (_, version) in key.versions.range(floor.map_or((0, 0), |it| it.rank())..) {
+            let change = reduce(&basis, held ^ version.entry.digest);
+            basis.extend(Some(change).filter(|it| *it != 0));
+        }
+    }
+    reduce(&basis, unexplained) == 0
+}

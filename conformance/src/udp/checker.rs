@@ -1,0 +1,58 @@
+//! Tells the traffic checker what the suite knows about a node that it starts.
+
+use std::sync::Arc;
+
+use serde_json::json;
+
+use crate::implementation::{Launcher, NodeSettings};
+use crate::oracle::model::history::{History, Process};
+use crate::oracle::{Sender, TrafficChecker};
+use crate::spec::parameters;
+
+/// The placeholders without which the history checks no deadline.
+const TIMERS: [&str; 4] =
+    ["gossip_interval_ms", "suspect_timeout_ms", "failure_timeout_ms", "verify_timeout_ms"];
+
+pub(super) fn of(launcher: &dyn Launcher, settings: &NodeSettings) -> TrafficChecker {
+    let sender = Sender {
+        id: Some(settings.id.clone()),
+        address: Some(settings.advertise.unwrap_or(settings.listen).to_string()),
+        cluster: settings.cluster.clone(),
+        // The command can have metadata of its own.
+        metadata: (!settings.metadata.is_empty())
+            .then(|| settings.metadata.iter().cloned().collect()),
+        keyring: settings.keyring(),
+        ..Sender::default()
+    };
+    // The checker allows 10% of slack, because timestamps are rounded to milliseconds and nodes
+    // schedule their probes with the monotonic clock.
+    let interval = launcher.timing(settings).gossip_interval * 9 / 10;
+    // The suite does not know the node's default interval, so no rate limit can be checked.
+    let interval = if settings.has_default_timing { 0 } else { interval };
+    // A running node has a past, and the history does not read version 0.
+    let has_history = launcher.running().is_none() && !settings.legacy;
+    TrafficChecker::new(sender, settings.seeds.clone(), interval, settings.legacy)
+        .with_broadcast_interval(parameters::default("broadcastInterval"))
+        .with_history(has_history.then(|| history(launcher, settings)))
+}
+
+fn history(launcher: &dyn Launcher, settings: &NodeSettings) -> History {
+    let timing = launcher.timing(settings);
+    let limit = |name| settings.limits.iter().find(|it| it.0 == name).map(|it| it.1);
+    History::new(Process {
+        config: json!({
+            "nodeId": settings.id, "cluster": settings.cluster, "seeds": settings.seeds,
+            "gossipInterval": timing.gossip_interval, "syncInterval": timing.sync_interval,
+            "suspectTimeout": timing.suspect_timeout, "failureTimeout": timing.failure_timeout,
+            "verifyTimeout": timing.verify_timeout, "deadRetention": timing.dead_retention,
+            "maxEntries": limit("max_entries"), "maxTombstones": limit("max_tombstones"),
+            "rememberedRetention": limit("remembered_retention_ms"),
+            "tombstoneRetention": limit("tombstone_retention_ms"),
+        }),
+        has_known_timing: !settings.has_default_timing
+            && TIMERS.iter().all(|name| launcher.has_placeholder(name)),
+        has_keys: settings.key_file.is_some(),
+        writes: settings.set.iter().chain(&settings.register).map(|it| it.0.clone()).collect(),
+        is_stopping: Arc::clone(&settings.is_stopping),
+    })
+}
