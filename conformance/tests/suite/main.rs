@@ -6,6 +6,7 @@ mod broken_nodes;
 mod command_line;
 mod credit;
 mod evidence;
+mod history;
 mod invariants;
 mod layers;
 mod limits;

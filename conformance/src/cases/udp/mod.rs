@@ -47,7 +47,7 @@ use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
 /// Returns all cases in the order in which a report lists their failures. The cases that many other
 /// cases rely on come first, and then the slowest cases, so that they start early. The last cases
 /// must tolerate a sudden load, because `cargo test` starts its CPU-bound cases while they run.
-pub(super) fn cases(seed: Seed) -> Vec<Case> {
+pub(super) fn cases(seed: Seed, busy_steps: u32) -> Vec<Case> {
     [
         basic_messages::cases(),
         digests::cases(),
@@ -76,6 +76,7 @@ pub(super) fn cases(seed: Seed) -> Vec<Case> {
         networks::cases(seed),
         leases::cases(),
         operations::cases(seed),
+        operations::busy::cases(seed, busy_steps),
         timelines(),
     ]
     .into_iter()

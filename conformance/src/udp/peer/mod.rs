@@ -289,6 +289,11 @@ impl UdpPeer {
         self.received_since(mark).into_iter().filter(ReceivedDatagram::is_probe).collect()
     }
 
+    /// Empties the inbox, so that a long case needs little memory. Earlier marks become invalid.
+    pub(crate) fn take_received(&self) -> Vec<ReceivedDatagram> {
+        std::mem::take(&mut lock(&self.shared.inbox))
+    }
+
     /// All datagrams that were received after a mark.
     pub fn received_since(&self, mark: usize) -> Vec<ReceivedDatagram> {
         lock(&self.shared.inbox)[mark..].to_vec()

@@ -19,7 +19,7 @@ pub(super) const AGENT: &str = "agent";
 pub(super) const SENDER: &str = "sender";
 /// A writer need not be a member. The node's own id is missing, because the node rewrites such
 /// entries.
-const WRITERS: [&str; 6] = [AGENT, AGENT, SENDER, "Z", "0.a_b:c-d", "IUT"];
+const WRITERS: [&str; 6] = [AGENT, AGENT, SENDER, "0", "0.a_b:c-d", "IUT"];
 
 /// The kind of message in which entries reach the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -125,6 +125,27 @@ impl Generator {
         self.history.push((key.clone(), sent.clone()));
         let carrier = self.pick(&[Carrier::Broadcast, Carrier::Probe, Carrier::SyncResponse]);
         self.operation(carrier, Map::from_iter([(key, sent)]))
+    }
+
+    /// Draws one to three messages with rival entries for the same keys, in any order of age.
+    pub(super) fn burst(&mut self) -> Vec<Operation> {
+        let mut burst = vec![self.any_message()];
+        for _ in 0..self.pick(&[0, 1, 1, 2]) {
+            let rivals = burst[0].entries.iter().map(|(key, sent)| {
+                let timestamp = sent["timestamp"].as_u64().unwrap_or(self.base);
+                let timestamp = timestamp.saturating_add_signed(self.pick(&[-1, -1, 0, 1]));
+                (key.clone(), self.new_entry(key, timestamp))
+            });
+            let rivals = rivals.collect();
+            let carrier = self.pick(&[
+                Carrier::Broadcast,
+                Carrier::Broadcast,
+                Carrier::Probe,
+                Carrier::SyncResponse,
+            ]);
+            burst.push(self.operation(carrier, rivals));
+        }
+        burst
     }
 
     fn operation(&mut self, carrier: Carrier, entries: Map<String, Value>) -> Operation {

@@ -2,11 +2,14 @@
 //! through SYNC and compares them with the oracle, so a failure shows the one message that caused
 //! it.
 
+pub(super) mod busy;
+mod crowd;
 mod expected;
 mod generator;
+mod invalid;
 mod senders;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
@@ -17,7 +20,7 @@ use super::digests::hashed_text;
 use super::{Case, declare};
 use crate::cases::seed::Seed;
 use crate::checks::expect;
-use crate::implementation::NodeSettings;
+use crate::implementation::{NodeSettings, Timing};
 use crate::oracle::store::{Entry, path};
 use crate::oracle::{LeaseItem, json_equal};
 use crate::udp::{ReceivedDatagram, UdpHarness};
@@ -36,12 +39,11 @@ fn any_messages(seed: Seed) -> Case {
     .also(&["MGP1-SYN-003", "MGP1-DIS-003"]);
     case.over_udp(move |harness| {
         let mut generator = Generator::new(seed, "generated messages");
-        let mut run = Run::start(harness, None)?;
+        let mut run = Run::start(harness, NodeSettings::patient(), None)?;
         for _ in 0..MESSAGES {
             run.apply(generator.any_message())?;
         }
-        run.check_all_entries()?;
-        run.check_nothing_else_was_relayed()
+        run.check_all_entries()
     })
 }
 
@@ -55,7 +57,11 @@ fn full_store(seed: Seed) -> Case {
     .also(&["MGP1-STO-013"]);
     case.over_udp(move |harness| {
         let mut generator = Generator::new(seed, "generated messages for a full store");
-        let mut run = Run::start(harness, Some(Limits { max_entries: 2, max_tombstones: 3 }))?;
+        let mut run = Run::start(
+            harness,
+            NodeSettings::patient(),
+            Some(Limits { max_entries: 2, max_tombstones: 3 }),
+        )?;
         // Only this profile says which of two equally old tombstones is dropped (MGP1-REC-004).
         let has_ties = harness.claims("recovery");
         for _ in 0..MESSAGES {
@@ -70,43 +76,44 @@ fn full_store(seed: Seed) -> Case {
 struct Run<'a> {
     harness: &'a UdpHarness<'a>,
     senders: Senders,
+    timing: Timing,
     limits: Option<Limits>,
     store: ExpectedStore,
     /// For each key, the datagram with the entry that the node holds.
     origins: BTreeMap<String, Option<LoggedDatagram>>,
-    /// Each entry that was new, by its canonical form, and how it arrived.
-    new_entries: BTreeMap<String, Carrier>,
+    /// The canonical form of each entry that was new.
+    new_entries: BTreeSet<String>,
     /// Whether the node has left an entry out of a response because the digests were equal. A node
     /// may return all entries whatever the digests, and a peer then cannot see its digests.
     compares_digests: bool,
 }
 
 impl<'a> Run<'a> {
-    fn start(harness: &'a UdpHarness<'a>, limits: Option<Limits>) -> Result<Self, CaseError> {
+    fn start(
+        harness: &'a UdpHarness<'a>,
+        mut settings: NodeSettings,
+        limits: Option<Limits>,
+    ) -> Result<Self, CaseError> {
         let placeholders = limits.iter().flat_map(|it| {
             [("max_entries", it.max_entries as u64), ("max_tombstones", it.max_tombstones as u64)]
         });
-        let node = harness.start_node(NodeSettings {
-            limits: placeholders.collect(),
-            ..NodeSettings::patient()
-        })?;
+        settings.limits.extend(placeholders);
+        let node = harness.start_node(settings)?;
         Ok(Self {
             harness,
             senders: Senders::join(harness, &node)?,
+            timing: node.timing,
             limits,
             store: ExpectedStore::default(),
             origins: BTreeMap::new(),
-            new_entries: BTreeMap::new(),
+            new_entries: BTreeSet::new(),
             compares_digests: false,
         })
     }
 
     /// Sends one message, and checks all that the node must do with its entries.
     fn apply(&mut self, mut operation: Operation) -> Result<(), CaseError> {
-        // A node that sends no requests may ignore responses.
-        if operation.carrier == Carrier::SyncResponse && !self.harness.claims("anti-entropy") {
-            operation.carrier = Carrier::Broadcast;
-        }
+        operation.carrier = self.offered(operation.carrier);
         let (carrier, mark) = (operation.carrier, self.senders.agent.mark());
         let datagram = self.senders.deliver(self.harness, &operation)?;
         for (key, sent) in &operation.entries {
@@ -123,7 +130,7 @@ impl<'a> Run<'a> {
                 continue;
             };
             self.origins.insert(key.clone(), datagram.clone());
-            self.new_entries.insert(entry.canonical(key), carrier);
+            self.new_entries.insert(entry.canonical(key));
             self.check_digest(key, &entry)?;
             if carrier != Carrier::SyncResponse {
                 self.check_broadcast(key, &entry, mark)?;
@@ -131,6 +138,12 @@ impl<'a> Run<'a> {
         }
         let last_key = operation.entries.keys().next_back().map_or("", String::as_str);
         self.check_digests(&path(last_key)[..operation.depth], &datagram)
+    }
+
+    /// A node that sends no requests may ignore responses.
+    fn offered(&self, carrier: Carrier) -> Carrier {
+        let is_ignored = carrier == Carrier::SyncResponse && !self.harness.claims("anti-entropy");
+        if is_ignored { Carrier::Broadcast } else { carrier }
     }
 
     fn read(&self, key: &str) -> Result<ReceivedDatagram, CaseError> {
@@ -155,7 +168,7 @@ impl<'a> Run<'a> {
         // A node that holds the right write with another value has merged correctly.
         let is_changed = held.and_then(Entry::read).zip(wanted).is_some_and(|(held, wanted)| {
             let is_rival = Entry::read(sent).is_some_and(|it| json_equal(&it.value, &held.value));
-            let is_earlier = self.new_entries.contains_key(&held.canonical(key));
+            let is_earlier = self.new_entries.contains(&held.canonical(key));
             !is_rival && !is_earlier && Entry { value: wanted.value.clone(), ..held } == *wanted
         });
         let requirement = match effect {
@@ -287,35 +300,6 @@ impl<'a> Run<'a> {
                 .showing(&response)
                 .that(held.is_some_and(|held| json_equal(held, &wanted)), describe(held))
         })
-    }
-
-    /// Checks that the node has passed on only new entries, and has broadcast none of them twice.
-    fn check_nothing_else_was_relayed(&self) -> Result<(), CaseError> {
-        let agent = &self.senders.agent;
-        let mut broadcasts: BTreeMap<String, ReceivedDatagram> = BTreeMap::new();
-        for message in agent.received_since(0) {
-            for (key, sent) in message.get("data/localData").as_object().into_iter().flatten() {
-                let text = Entry::read(sent).map(|it| it.canonical(key)).unwrap_or_default();
-                let requirement = if message.is_probe() { "MGP1-DIS-002" } else { "MGP1-DIS-003" };
-                let carrier =
-                    expect(requirement, "only entries that changed the store in a GOSSIP")
-                        .showing(&message)
-                        .some(self.new_entries.get(&text), &text)?;
-                // With keys, recent entries travel in a GOSSIP that looks like a broadcast.
-                if !message.is_broadcast() || agent.has_keys() {
-                    continue;
-                }
-                expect("MGP1-DIS-003", "no broadcast of an entry that came in a SYNC response")
-                    .showing(&message)
-                    .that(*carrier != Carrier::SyncResponse, &text)?;
-                let earlier = broadcasts.insert(text.clone(), message.clone());
-                expect("MGP1-DIS-003", "one broadcast of each new entry")
-                    .showing(&earlier)
-                    .showing(&message)
-                    .that(earlier.is_none(), format!("a second broadcast of {text}"))?;
-            }
-        }
-        Ok(())
     }
 }
 

@@ -19,8 +19,8 @@ pub(super) struct Senders {
     /// A member with a lease. It sends no entries, so every broadcast must reach it.
     pub(super) agent: UdpPeer,
     /// Answers a probe only to deliver entries in that answer.
-    answerer: UdpPeer,
-    stranger: UdpPeer,
+    pub(super) answerer: UdpPeer,
+    pub(super) stranger: UdpPeer,
 }
 
 impl Senders {

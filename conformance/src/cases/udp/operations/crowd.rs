@@ -1,0 +1,166 @@
+//! The members of a busy node that join, leave, crash, restart and move.
+
+use std::time::Duration;
+
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+use serde_json::{Value, json};
+
+use super::Run;
+use crate::checks::expect;
+use crate::spec::message::{entry, wall_ms};
+use crate::udp::{ReceivedDatagram, UdpPeer};
+use crate::verdict::CaseError;
+
+/// Ids that sort differently as numbers, without regard to case, or by the rules of a language.
+const IDS: [&str; 12] = ["0", "9", "10", "100", "1e3", "-1", "B", "Z", "_", "a", "iut-", "z"];
+
+enum State {
+    /// The node has shown that the peer is a verified member, and the peer answers every probe.
+    Live,
+    /// The peer has stopped answering, and may send the answer to this probe again.
+    Gone { answered: Value },
+}
+
+struct Member {
+    peer: UdpPeer,
+    state: State,
+}
+
+pub(super) struct Crowd {
+    size: usize,
+    members: Vec<Member>,
+    /// The sockets of members that have moved or are lost. The history checks what they still get.
+    abandoned: Vec<UdpPeer>,
+}
+
+impl Crowd {
+    pub(super) fn new(size: usize) -> Self {
+        Self { size, members: Vec::new(), abandoned: Vec::new() }
+    }
+
+    /// Lets one member crash and another leave for good, early enough for all timeouts to expire.
+    pub(super) fn lose_members(&mut self, run: &Run<'_>) -> Result<(), CaseError> {
+        for (id, last_message) in [("5", "GOSSIP"), ("6", "MEMBERSHIP")] {
+            let peer = new_member(run, id)?;
+            peer.stop_answering();
+            peer.send(last_message, json!({}));
+            self.abandoned.push(peer);
+        }
+        Ok(())
+    }
+
+    pub(super) fn is_complete(&self) -> bool {
+        self.members.len() == self.size
+    }
+
+    pub(super) fn live(&self) -> impl Iterator<Item = &UdpPeer> {
+        self.members.iter().filter(|it| matches!(it.state, State::Live)).map(|it| &it.peer)
+    }
+
+    /// Returns the peers that answer no probes.
+    pub(super) fn gone(&self) -> impl Iterator<Item = &UdpPeer> {
+        let gone = self.members.iter().filter(|it| !matches!(it.state, State::Live));
+        gone.map(|it| &it.peer).chain(&self.abandoned)
+    }
+
+    /// Changes one member, and says how.
+    pub(super) fn change(
+        &mut self,
+        run: &Run<'_>,
+        random: &mut ChaCha8Rng,
+    ) -> Result<String, CaseError> {
+        let id = IDS[random.random_range(0..IDS.len())];
+        if !self.is_complete() {
+            self.members.push(Member { peer: new_member(run, id)?, state: State::Live });
+            return Ok(format!("{id:?} joins"));
+        }
+        let Member { peer, state } = &mut self.members[random.random_range(0..self.size)];
+        let (name, choice) = (
+            format!("{:?} at {}", peer.behaviour().id, peer.address()),
+            random.random_range(0..10),
+        );
+        if matches!(state, State::Live) && choice < 7 {
+            let answered = peer
+                .probes_since(0)
+                .last()
+                .map_or(json!("unknown"), |it| it.get("data/pingId").clone());
+            *state = State::Gone { answered };
+            peer.stop_answering();
+            if choice < 3 {
+                return Ok(format!("{name} crashes"));
+            }
+            peer.send("MEMBERSHIP", json!({}));
+            return Ok(format!("{name} leaves"));
+        }
+        let what = match choice {
+            0..3 => "returns".to_owned(),
+            3 | 7 => {
+                peer.stop_answering();
+                peer.settle();
+                peer.send("MEMBERSHIP", json!({}));
+                let moved = new_member(run, &peer.behaviour().id)?;
+                self.abandoned.push(std::mem::replace(peer, moved));
+                format!("moves to {}", peer.address())
+            }
+            _ => {
+                // A restart can correct a clock, so `updated` need not grow.
+                let (step, is_renamed) =
+                    (random.random_range(-60_000..600_000), random.random_bool(0.5));
+                peer.change(|it| {
+                    it.updated = it.updated.saturating_add_signed(step);
+                    it.run = json!(format!("run-{}", it.updated));
+                    it.id = if is_renamed { id.to_owned() } else { it.id.clone() };
+                });
+                format!("restarts as {:?}", peer.behaviour().id)
+            }
+        };
+        peer.settle();
+        peer.change(|it| it.answers = true);
+        *state = State::Live;
+        join(run, peer).map(|()| format!("{name} {what}"))
+    }
+
+    /// Sends a late datagram of a member that is gone, or about that member.
+    pub(super) fn send_stale(&self, run: &Run<'_>, random: &mut ChaCha8Rng) -> Option<String> {
+        let Member { peer, state } = self.members.get(random.random_range(0..self.size))?;
+        let State::Gone { answered } = state else { return None };
+        // The node may store this entry for as long as it takes the member for verified.
+        let entries = run
+            .limits
+            .is_none()
+            .then(|| json!({"stale entry": entry(json!(1), wall_ms(), "gone")}));
+        match random.random_range(0..4) {
+            0 => peer.send("PONG", json!({"pingId": answered})),
+            1 => peer.send("GOSSIP", json!({"pingId": "stale", "localData": entries})),
+            2 => peer.send("SYNC", json!({"prefix": "", "digests": {}})),
+            _ => run
+                .senders
+                .member
+                .send("GOSSIP", json!({"heartbeats": {peer.address().to_string(): 1}})),
+        }
+        Some(format!("a late datagram from or about {}", peer.address()))
+    }
+}
+
+fn new_member(run: &Run<'_>, id: &str) -> Result<UdpPeer, CaseError> {
+    let peer = run.harness.peer(id, run.senders.member.node())?;
+    peer.change(|it| (it.sync, it.run) = (Some(json!({})), json!(format!("run-{}", it.updated))));
+    join(run, &peer).map(|()| peer)
+}
+
+/// A full member list has no room until another member is DEAD.
+fn join(run: &Run<'_>, peer: &UdpPeer) -> Result<(), CaseError> {
+    let pause = Duration::from_millis(run.timing.gossip_interval / 5);
+    let has_joined =
+        run.harness.wait_longer(Duration::from_millis(run.timing.failure_timeout), || {
+            let (mark, is_member) = (peer.mark(), peer.is_member()?);
+            if !is_member {
+                peer.wait_within(mark, pause, ReceivedDatagram::is_probe);
+            }
+            Ok(is_member)
+        })?;
+    let expected =
+        format!("{}, which answers every probe, to become a verified member", peer.address());
+    expect("MGP1-LIV-003", expected).showing(peer).that(has_joined, "answers without `heartbeats`")
+}

@@ -1,0 +1,75 @@
+//! Each check of a node's history finds a planted fault in the traffic of a busy node.
+
+use std::path::Path;
+
+use conformance::audit::{self, Copy};
+use conformance::cases::{self, Procedure};
+use conformance::oracle::model::history::CHECKS;
+use conformance::udp::{Nodes, UdpHarness};
+
+use crate::assert_none;
+
+const CASE: &str = "MGP1-STO-006/busy-node";
+const FAULTS: [(&str, &str); 18] = [
+    ("DIS-002/only-recent", "never stops repeating a recent entry"),
+    ("DIS-003/once", "broadcasts the entries of a SYNC response"),
+    ("DIS-007/stays-dead", "brings a DEAD member back because of a heartbeat"),
+    ("ERR-002/received", "accepts bytes after the end of a zlib stream"),
+    ("JSN-014/relayed", "rounds numbers to six decimals"),
+    ("LIV-003/answered", "adds members that a heartbeat names"),
+    ("LIV-006/ignores", "accepts entries from unverified senders"),
+    ("LIV-008/late", "never marks a member SUSPECT"),
+    ("LIV-009/late", "never marks a silent member DEAD"),
+    ("LIV-010/late", "ignores leave messages"),
+    ("LIV-011/early", "marks a member DEAD after suspectTimeout"),
+    ("LIV-016/forgets", "remembers lost addresses for ever"),
+    ("STO-006/winner", "keeps the entry that arrived last"),
+    ("STO-007/skips", "accepts entries from the far future"),
+    ("STO-010/skips", "counts an expired entry as skipped, but stores it"),
+    ("SYN-001/digests", "sends requests without the digests of its entries"),
+    ("SYN-002/one-response", "sends each response to its first member"),
+    ("SYN-003/complete", "leaves tombstones out of responses"),
+];
+
+fn repository() -> &'static Path {
+    Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
+}
+
+#[test]
+fn every_check_names_a_fault_of_the_audit() {
+    assert_eq!(FAULTS.map(|(check, _)| check), CHECKS);
+    let faults = audit::read(repository()).unwrap();
+    for (_, name) in FAULTS {
+        assert!(faults.iter().any(|it| it.name == name), "{name}");
+    }
+}
+
+#[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run audit`"]
+fn every_check_finds_its_fault() {
+    let faults = audit::read(repository()).unwrap();
+    let miss = |(check, name): &(&str, &str)| {
+        let copy = Copy::new(repository(), faults.iter().find(|it| it.name == *name)).unwrap();
+        // Another symptom of the fault can end the case first.
+        let finds = |seed| {
+            let case = cases::all(seed).into_iter().find(|it| it.id == CASE).unwrap();
+            let Procedure::Wire(body) = case.procedure else { unreachable!() };
+            let nodes = Nodes::with_slowdown(copy.implementation.launcher().unwrap().into(), 1);
+            let harness = UdpHarness::new(CASE, &nodes);
+            let failed = harness.run(body).result.is_err();
+            let checks = harness.failed_history_checks();
+            println!("{check}, seed {seed}: {checks:?}; a step failed: {failed}");
+            checks.contains(check)
+        };
+        (!(1..=3).any(finds)).then(|| format!("{check}: {name}"))
+    };
+    let misses = std::thread::scope(|scope| {
+        let spawn = |first| {
+            scope.spawn(move || {
+                Vec::from_iter(FAULTS.iter().skip(first).step_by(3).filter_map(miss))
+            })
+        };
+        [0, 1, 2].map(spawn).map(|it| it.join().unwrap()).concat()
+    });
+    assert_none("checks do not find their faults", &misses);
+}
