@@ -136,7 +136,7 @@ impl Generator {
         it.verify_timeout = it.interval * pick!(it; 1, 2);
         it.peers = pick!(it; 1, 1, 2, 2, 2, 3, 3, 4, 7);
         it.ids = match it.peers {
-            7 => vec!["a", "b", "p", "q", "Z", "9"],
+            7 => vec!["Z", "b", "p", "q", "9", "10"],
             _ => {
                 pick!(it; vec!["p"], vec!["p", "q"], vec!["p", "q", "a", "Z"], vec!["p", "p", "q", NODE_ID],
                 vec!["p", "constructor", "__proto__"])
@@ -266,7 +266,7 @@ impl Generator {
         };
         let config = json!({
             "nodeId": NODE_ID, "host": host, "port": 9_000, "randomSeed": seed % (1 << 53), "seeds": seeds,
-            "cluster": pick!(self; "", "", "c"),
+            "cluster": pick!(self; "", "", "0"),
             "metadata": metadata,
             "lease": interval * pick!(self; 0, 0, 3, 10),
             "gossipInterval": interval,
