@@ -11,7 +11,7 @@ from .errors import GossipError, NodeStopped, Refused, StartError
 from .events import EntryChanged, Event, MemberChanged, Missed
 from .parameters import ConfigError, Parameters
 
-__version__ = "0.1.0"
+__version__ = "0.1.9"
 __all__ = [
     "ConfigError",
     "EntryChanged",

@@ -13,6 +13,8 @@ from pathlib import Path
 
 from support import NODE
 
+from mumbai_gossip import __version__
+
 PROGRAM = """
 import asyncio
 import importlib.metadata
@@ -66,7 +68,7 @@ class Package(unittest.TestCase):
                 [
                     "EntryChanged(key='worker/7', before=None, after={'model': 'llama'}, deleted=False) ['w']",
                     # The adapter of the conformance suite is not part of it.
-                    ".. mumbai_gossip mumbai_gossip-0.1.0.dist-info",
+                    f".. mumbai_gossip mumbai_gossip-{__version__}.dist-info",
                 ],
             )
             self.assertIn("(Python)", run(python.with_name("mumbai-gossip-python"), "--version"))

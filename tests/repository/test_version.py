@@ -1,0 +1,38 @@
+"""All packages have one version, and the instructions that install them name that version."""
+
+import re
+import tomllib
+
+import pytest
+
+from support import ROOT
+from support.case_history import revision_of
+from support.releases import CHECKOUT
+
+VERSION = tomllib.loads((ROOT / "Cargo.toml").read_text("utf-8"))["workspace"]["package"]["version"]
+
+# The suite's wheel takes its version from Cargo, and the Python node's wheel from `__version__`.
+PLACES = {
+    "rust-node/Cargo.toml": r'^mumbai-gossip-proto = .*version = "=(.+?)"',
+    "java-node/pom.xml": r"^  <version>(.+)</version>",
+    "java-node/README.md": r"^  <version>(.+)</version>",
+    "java-node/src/main/java/mumbai/gossip/Version.java": r'NUMBER = "(.+)"',
+    "python-node/mumbai_gossip/__init__.py": r'^__version__ = "(.+)"',
+    "deploy/kubernetes/mumbai-gossip.yaml": r"example\.org/mumbai-gossip:(\S+)",
+    "docs/deploy.md": r"example\.org/mumbai-gossip:(\S+)",
+}
+
+
+@pytest.mark.parametrize("file", PLACES)
+def test_the_file_names_the_version_of_the_workspace(file):
+    assert re.findall(PLACES[file], (ROOT / file).read_text("utf-8"), re.MULTILINE) == [VERSION]
+
+
+def test_every_crate_has_the_version_of_the_workspace():
+    crates = tomllib.loads((ROOT / "Cargo.lock").read_text("utf-8"))["package"]
+    assert {crate["version"] for crate in crates if "source" not in crate} == {VERSION}
+
+
+def test_the_last_number_is_the_revision_of_the_test_cases():
+    """Each release starts a revision, so no two releases can have the same version."""
+    assert int(VERSION.rpartition(".")[2]) == revision_of(CHECKOUT)
