@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::implementation::jdk::Jdk;
 
+/// The version that every report names, because a later suite can reach another verdict.
+pub(crate) const SUITE_VERSION: &str = env!("CARGO_PKG_VERSION");
+
 /// The circumstances of a run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -31,7 +34,7 @@ impl About {
     /// Describes the run of the current process.
     pub fn this_process(seed: u64, started: SystemTime, arguments: Vec<String>) -> Self {
         About {
-            suite_version: env!("CARGO_PKG_VERSION").to_owned(),
+            suite_version: SUITE_VERSION.to_owned(),
             started: DateTime::<Utc>::from(started).to_rfc3339_opts(SecondsFormat::Secs, true),
             seed,
             arguments,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use super::about::SUITE_VERSION;
 use super::printable;
 use crate::run::{Conformance, ProfileVerdict, Results};
 
@@ -83,6 +84,9 @@ fn rows(results: &Results) -> Vec<Vec<Segment>> {
             let label = format!("{LABEL} ({})", printable(&profiles[0].implementation));
             rows.push([(label, DARK)].into_iter().chain(segments(profiles)).collect());
         }
+    }
+    for row in &mut rows {
+        row.push((format!("suite {SUITE_VERSION}"), DARK));
     }
     rows
 }

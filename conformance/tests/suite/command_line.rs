@@ -135,6 +135,7 @@ fn a_run_in_which_nothing_ran_does_not_end_in_green() {
     let job = Job::new();
     let mut command = job.suite(&["--", "./missing", "{id}", "{port}"]);
     let text = expect(command.env("CLICOLOR_FORCE", "1"), 3);
+    assert!(text.contains(concat!("mumbai-conformance ", env!("CARGO_PKG_VERSION"))), "{text}");
     let totals = text.lines().find(|line| line.contains("0 passed")).unwrap();
     assert!(totals.starts_with("\x1b[31m") && totals.contains("not tested"), "{totals}");
 }

@@ -123,6 +123,10 @@ fn about() -> About {
     }
 }
 
+fn without_version(report: &str) -> String {
+    report.replace(env!("CARGO_PKG_VERSION"), "VERSION")
+}
+
 fn folder() -> PathBuf {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("report");
     std::fs::create_dir_all(&folder).unwrap();
@@ -143,12 +147,12 @@ fn junit_has_every_verdict_in_its_place() {
 
 #[test]
 fn a_summary_names_the_failures_and_their_requirements() {
-    insta::assert_snapshot!(summary::markdown(&results()));
+    insta::assert_snapshot!(without_version(&summary::markdown(&results())));
 }
 
 #[test]
 fn a_badge_shows_the_verdict_of_each_claimed_profile() {
-    insta::assert_snapshot!(summary::badge(&results()));
+    insta::assert_snapshot!(without_version(&summary::badge(&results())));
 }
 
 #[test]
