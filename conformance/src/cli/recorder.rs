@@ -31,6 +31,10 @@ impl Progress for Recorder {
         self.ticker.cannot_run(cases);
     }
 
+    fn finish(&self, implementation: &str, results: &Results) {
+        self.ticker.finish(implementation, results);
+    }
+
     fn needs_replay_commands(&self) -> bool {
         true
     }

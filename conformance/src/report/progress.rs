@@ -12,7 +12,7 @@ use super::console::{describe_on, heading};
 use super::crash::Crash;
 use super::facts::Depth;
 use crate::lock;
-use crate::run::{NotRun, Outcome, OutcomeStatus, Progress};
+use crate::run::{NotRun, Outcome, OutcomeStatus, Progress, Results};
 use crate::text::{counted, shorten};
 
 /// Pause between two status lines in a log file. A terminal shows the status all the time.
@@ -116,6 +116,14 @@ impl Progress for Ticker {
         self.print(&format!("  NOT RUN {implementation} {what}: {}", shorten(why, 8_000)));
     }
 
+    fn finish(&self, implementation: &str, results: &Results) {
+        let mut running = lock(&self.running);
+        running.groups.remove(implementation);
+        if !results.outcomes.is_empty() {
+            self.print(&format!("{implementation} finished: {}", tally(results)));
+        }
+    }
+
     fn end(&self, outcome: &Outcome) {
         let mut running = lock(&self.running);
         if let Some(group) = running.groups.get_mut(&outcome.implementation) {
@@ -136,6 +144,19 @@ impl Progress for Ticker {
     }
 }
 
+/// `fail 2, pass 120`. The wording differs from the final totals, for which scripts search.
+fn tally(results: &Results) -> String {
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    for outcome in &results.outcomes {
+        *counts.entry(outcome.status().name()).or_default() += 1;
+    }
+    let mut parts = Vec::from_iter(counts.iter().map(|(name, count)| format!("{name} {count}")));
+    if results.not_run.iter().any(|part| !part.asked) {
+        parts.push("but some cases could not run".to_owned());
+    }
+    parts.join(", ")
+}
+
 impl RunningGroups {
     /// `  java 31/158, python 1200/3089`; finished groups are omitted.
     fn status(&self, elapsed: Duration) -> Option<String> {
@@ -153,6 +174,18 @@ impl RunningGroups {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::run::Part;
+    use crate::verdict::Verdict;
+
+    #[test]
+    fn an_early_result_does_not_hide_the_cases_that_did_not_run() {
+        let verdicts = [Verdict::Pass, Verdict::Skipped("no IPv6".to_owned()), Verdict::Pass];
+        let outcomes = verdicts.map(Outcome::from).to_vec();
+        let mut results = Results { outcomes, ..Results::default() };
+        assert_eq!(tally(&results), "pass 2, skipped 1");
+        results.not_run.push(NotRun::failed("java", Part::Udp, "no JDK".to_owned()));
+        assert_eq!(tally(&results), "pass 2, skipped 1, but some cases could not run");
+    }
 
     #[test]
     fn the_status_line_has_the_running_groups_only() {
