@@ -9,6 +9,10 @@ SEVENTH, EIGHTH = "7e7b3e0", "2cb5196"
 # Removing these overloads would break the programs of a638fad. docs/upgrading.md has the workaround.
 OVERLOADED_JAVA_METHODS = {"MumbaiGossipProtocol.stop", "MumbaiGossipProtocol.getAll", "MumbaiGossipProtocol.watchKeys"}
 
+# A released suite does not play its timelines over UDP on today's nodes, because it skips them on a busy machine.
+# The checkout's suite plays their current versions, and conformance/case-history.toml lists the changed ones.
+UNPLAYED_SUITE_CASES = "*/over-udp"
+
 # The message ends with the age of the deletion, which depends on timing.
 KEY_WAS_DELETED = 'assert!(line(&missing).starts_with("mumbai-gossip: no such key; a deleted it"));'
 

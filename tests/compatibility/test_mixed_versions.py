@@ -3,9 +3,11 @@
 import json
 import shlex
 import tomllib
+from fnmatch import fnmatchcase
 
 import pytest
 
+from differences import UNPLAYED_SUITE_CASES
 from support import LANGUAGES, run, wait_until
 from support.peers import Settings
 from support.releases import CHECKOUT
@@ -80,9 +82,8 @@ def test_the_node_passes_every_written_udp_case_of_the_released_suite(release, l
 
     rows = map(str.split, run(release.suite, "list").stdout.splitlines())
     cases = [row[0] for row in rows if row[1:2] == ["wire"]]
-    # The released suite skips timelines on a busy machine. The checkout's suite plays the same vectors.
-    written = [case for case in cases if not case.endswith("/over-udp")]
+    written = [case for case in cases if not fnmatchcase(case, UNPLAYED_SUITE_CASES)]
     assert written
     # Many cases run at once, so other work on the machine can disturb a case. On its own, the case must pass.
-    if disturbed := not_passed(written, *(["--skip=*/over-udp"] if written != cases else [])):
+    if disturbed := not_passed(written, *([f"--skip={UNPLAYED_SUITE_CASES}"] if written != cases else [])):
         assert not_passed(disturbed, *(f"--case={case}" for case in disturbed)) == {}
