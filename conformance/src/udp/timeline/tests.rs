@@ -219,10 +219,14 @@ fn play(
 /// A timeline that fails here needs `udp=not_over_udp(…)` in its script, or wider margins.
 #[test]
 fn a_correct_node_passes_every_playable_timeline_in_spite_of_delays() {
-    let mut problems = Vec::new();
-    for vector in playable() {
+    let (mut problems, mut measured) = (Vec::new(), BTreeSet::new());
+    let vectors = playable();
+    for vector in &vectors {
         let problem = [(0, 0), (8, 1), (2, 3)].into_iter().find_map(|(max_delay, seed)| {
-            let play = play(&vector, max_delay, seed, Loss::None, Approach::default());
+            let play = play(vector, max_delay, seed, Loss::None, Approach::default());
+            if max_delay > 0 && play.punctuality == Punctuality::OnTime {
+                measured.insert(&vector.id);
+            }
             match play.result {
                 Err(error) if play.punctuality == Punctuality::OnTime || max_delay == 0 => {
                     Some(format!("with delays of {max_delay} ms: {error}"))
@@ -237,6 +241,9 @@ fn a_correct_node_passes_every_playable_timeline_in_spite_of_delays() {
         problems.extend(problem.map(|problem| format!("{}: {problem}", vector.id)));
     }
     assert!(problems.is_empty(), "{}", problems.join("\n"));
+    // A late attempt cannot fail, so this test would prove nothing if all delays made it late.
+    let (measured, all) = (measured.len(), vectors.len());
+    assert!(2 * measured > all, "only {measured} of {all} timelines were on time with delays");
 }
 
 #[test]
