@@ -32,7 +32,7 @@ OLD_ID, NEW_ID = "6620b31f", "d93409d9"
 
 
 class WithoutTheLibrary(unittest.TestCase):
-    def test_keys_are_refused_in_one_line_that_names_the_package(self) -> None:
+    def test_commands_that_need_cryptography_say_how_to_install_it(self) -> None:
         code = "import sys; sys.modules['cryptography'] = None; from mumbai_gossip.cli import main; sys.exit(main())"
         for arguments in (["keygen"], ["run", "--id", "a", "--key-file", "/none"]):
             got = run(*arguments, command=[sys.executable, "-c", code])

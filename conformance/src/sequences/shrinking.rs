@@ -94,7 +94,8 @@ impl Shrinker<'_, '_> {
         let Some(mut found) = self.subject.find(&candidate, self.best.finding.check)? else {
             return Ok(false);
         };
-        // A known failure can name the symptom, which a simpler sequence need not have.
+        // Keep the check that failed first in the original sequence. A known failure may name that
+        // check's requirement, and must still match if the shorter sequence passes the check.
         found.finding.symptom = self.best.finding.symptom;
         *self.best = found;
         Ok(true)

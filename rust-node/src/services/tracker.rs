@@ -44,11 +44,11 @@ pub(crate) struct Condition {
     pub(crate) failed_saves: u64,
 }
 
-/// What the tracker must ask the node for, because events do not tell.
+/// What the tracker must ask the node for, because the node's events do not carry it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Need {
     Nothing,
-    /// The peers, and what the store has about keys that are not visible.
+    /// The member list, and the store's tombstones and hidden registrations.
     Survey,
     /// The visible entries as well.
     Reload,
