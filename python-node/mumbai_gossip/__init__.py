@@ -1,4 +1,16 @@
-"""A gossip node: membership, failure detection and a key/value store over UDP."""
+"""A gossip node: membership, failure detection and a key/value store over UDP.
+
+`ProductionGossipProtocol` is the node, and `mumbai_gossip.aio` wraps it for asyncio. This example
+starts two nodes on free ports, and replicates a write:
+
+>>> from mumbai_gossip import ProductionGossipProtocol
+>>> with ProductionGossipProtocol("a", "127.0.0.1", 0) as a:
+...     changes = a.watch_keys("color")
+...     with ProductionGossipProtocol("b", "127.0.0.1", 0, [a.address]) as b:
+...         b.set_local_data("color", "blue")
+...         print(changes.get(timeout=30).after)
+blue
+"""
 
 from typing import TYPE_CHECKING
 

@@ -14,7 +14,7 @@
 //! # #[tokio::main]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! let a = Node::start(Config::new("a", "127.0.0.1:0".parse()?)).await?;
-//! a.set("load", json!(0.5)).await?;
+//! a.try_set("load", json!(0.5)).await?;
 //!
 //! let b = Node::builder(Config::new("b", "127.0.0.1:0".parse()?));
 //! let b = b.seed(a.local_addr().to_string()).start().await?;
@@ -40,7 +40,7 @@
 //! # let worker = Node::builder(Config::new("worker-7", "127.0.0.1:0".parse()?));
 //! # let worker = worker.seed(router.local_addr().to_string()).start().await?;
 //! let mut changes = router.watch_keys("worker/");
-//! worker.register("worker/7", json!({"model": "llama", "port": 8000})).await?;
+//! worker.try_register("worker/7", json!({"model": "llama", "port": 8000})).await?;
 //! let change = changes.next().await.expect("the node runs")?;
 //! assert!(change.before.is_none() && change.after.is_some());
 //!
@@ -89,7 +89,7 @@
 //! # let directory = tempfile::tempdir()?;
 //! let config = Config::new("a", "127.0.0.1:0".parse()?);
 //! let node = Node::builder(config.clone()).state_dir(directory.path()).start().await?;
-//! node.set("k", json!(1)).await?;
+//! node.try_set("k", json!(1)).await?;
 //! node.stop().await;
 //!
 //! let node = Node::builder(config).state_dir(directory.path()).start().await?;

@@ -46,6 +46,11 @@ class ProductionGossipProtocol(Startup):
 
     While the node is not running, writes are queued for the next `start`, and reads show the last
     known state together with the queued writes.
+
+    >>> with ProductionGossipProtocol("web-1", "127.0.0.1", 0) as node:
+    ...     node.register("api/web-1", {"port": 8080})
+    ...     print(node.get_cluster_data("api/web-1"))
+    {'port': 8080}
     """
 
     def __init__(

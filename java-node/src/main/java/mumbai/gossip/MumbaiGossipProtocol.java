@@ -140,6 +140,7 @@ public class MumbaiGossipProtocol implements AutoCloseable {
      *
      * @return true if the node has left the cluster without warning that writes may be lost, and no write
      *     is queued for the next start. False until a stop has finished, and after {@link #kill} or a failure
+     * @since 0.1.9
      */
     public boolean isStopConfirmed() {
         return lifecycle.isStopConfirmed();
@@ -524,7 +525,7 @@ public class MumbaiGossipProtocol implements AutoCloseable {
         public final long suspectTimeoutMs;
         /** The value of {@link Parameter#FANOUT}. */
         public final int fanout;
-        /** Has no effect, because the protocol keeps no message history. */
+        /** <b>Obsolete:</b> has no effect, because the protocol keeps no message history. */
         public final int maxMessageHistory;
 
         /** The value of {@link Parameter#MAX_PACKET_SIZE}. */
@@ -646,7 +647,8 @@ public class MumbaiGossipProtocol implements AutoCloseable {
             }
 
             /**
-             * Has no effect, because the protocol keeps no message history.
+             * <b>Obsolete:</b> has no effect, because the protocol keeps no message history. Remove the call.
+             * The method is not marked as deprecated, so that builds with {@code -Werror} keep working.
              *
              * @param messages ignored
              * @return this builder

@@ -1,2 +1,6 @@
-/** The settings of a node. */
+/**
+ * The settings of a node.
+ *
+ * @since 0.1.0
+ */
 package mumbai.gossip.config;
