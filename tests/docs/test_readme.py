@@ -22,7 +22,7 @@ def suite(*arguments, **options):
     return run(SUITE.name, *arguments, PATH=path, NO_COLOR="1", **options).stdout
 
 
-def test_the_first_command_prints_the_verdict():
+def test_the_run_of_the_rust_node_prints_the_verdict():
     arguments, shown = re.search(r"```console\n\$ cargo conformance (.*?)\n(.*?)```", README, re.DOTALL).groups()
     # A busy machine can make a retry necessary.
     printed = re.sub(r"; \d+ (test cases )?passed (only )?after a retry[^.\n]*", "", suite(*shlex.split(arguments)))
@@ -42,6 +42,10 @@ def test_a_node_that_accepts_duplicate_names_prints_the_failure(tmp_path):
 
 
 def test_the_counts_are_those_of_the_list():
-    cases = len(re.findall(r"^MGP1-", suite("list"), re.MULTILINE))
+    listed = re.findall(r"^(MGP1-\S+) +(\w+)", suite("list"), re.MULTILINE)
+    # The list has a timeline twice if it also runs over UDP.
+    cases = len({case.removesuffix("/over-udp") for case, _ in listed})
+    over_udp = sum(kind == "wire" for _, kind in listed)
     requirements = len(re.findall(r"^MGP1-", suite("list", "--requirements"), re.MULTILINE))
     assert f"about {round(cases, -2):,} test cases for {requirements} requirements" in " ".join(README.split())
+    assert f"about {round(over_udp, -2):,} of those cases can run without an adapter" in " ".join(README.split())
