@@ -1,3 +1,13 @@
+# The first upload needs these steps:
+#
+# 1. Reserve the names. On PyPI: mumbai-gossip, and mumbai-conformance with this workflow and its `pypi` environment as
+#    trusted publisher. On crates.io: mumbai-gossip and mumbai-gossip-proto. On Maven Central: the group of pom.xml,
+#    which needs a domain or an account as proof. On the repository's host: an organization and the container image.
+# 2. Check `repository` in Cargo.toml. Add it to pom.xml (`url`, `scm`) and both pyproject.toml files (`project.urls`).
+# 3. Make the links in python-node/README.md absolute, because PyPI does not resolve relative links.
+# 4. Replace the placeholder URL in the pages, and let docs/test-your-node.md use the action without a copy.
+# 5. Add the names to tests/repository/test_names.py, which rejects commands that install an unpublished name.
+
 name: release
 
 on:

@@ -2,7 +2,16 @@
 
     python3 mutants.py PACKAGE COUNT SEED
 
-Prints the size of the population and the sample as JSON. README.md lists the operators and the exclusions.
+Prints the size of the population and the sample as JSON. Each of these operators applies wherever it fits:
+
+- Move a boundary: `<` becomes `<=`.
+- Negate a comparison or a condition.
+- Swap `and` and `or`, `+` and `-`, `min` and `max`, or `any` and `all`.
+- Change a constant: `3` becomes `4`, and `True` becomes `False`.
+- Drop a call, `del`, `raise`, `break`, `continue`, a bare `return`, `+=`, or an assignment to a field or item.
+
+Annotations, decorators, assertions, strings and the code for log warnings are left out. No assignment in `__init__` is
+dropped, because a missing field only crashes the node.
 """
 
 from __future__ import annotations

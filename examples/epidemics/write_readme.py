@@ -4,8 +4,8 @@
     python3 examples/epidemics/write_readme.py            rewrite them in place
     python3 examples/epidemics/write_readme.py --check    change nothing; status 1 if something is out of date
 
-Every block of the page that starts with `$ cargo run -p models --` is run. A picture that follows
-it is written to charts/. Python 3.11, standard library only.
+Every block of the page that starts with `cargo run -p models --` is run, and a `console` block gets the output. A
+picture that follows a block is written to charts/. Python 3.11, standard library only.
 """
 
 import pathlib
@@ -16,7 +16,7 @@ import tempfile
 
 PAGE = pathlib.Path(__file__).resolve().with_name("README.md")
 BLOCK = re.compile(
-    r"(```console\n\$ cargo run -p models -- (.+)\n)[^`]*"
+    r"(```(?:console\n\$ |sh\n)cargo run -p models -- (.+)\n)[^`]*"
     r"(```\n(?:\n!\[.*\]\((charts/.+\.svg)\)\n)?)"
 )
 
@@ -42,7 +42,7 @@ def main():
         output, svg = run(arguments)
         if picture:
             files[PAGE.parent / picture] = svg
-        return begin + output + end
+        return begin + (output if begin.startswith("```console") else "") + end
 
     files[PAGE] = BLOCK.sub(block, PAGE.read_text())
     old = {file: file.read_text() for file in [PAGE, *PAGE.parent.glob("charts/*.svg")]}

@@ -24,14 +24,6 @@ fn the_command_reference_is_current() {
 }
 
 #[test]
-fn the_options_of_the_audit_are_current() {
-    let mut suite = Cli::command();
-    suite.build();
-    let rows = option_rows(suite.find_subcommand("audit").unwrap());
-    check_page("conformance/audit/README.md", &[("options", table(&["Option", "Effect"], rows))]);
-}
-
-#[test]
 fn the_placeholder_reference_is_current() {
     check_page(
         "docs/implementation-file.md",

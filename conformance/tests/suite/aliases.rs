@@ -1,4 +1,22 @@
 //! Imports every name of an earlier release that is now an alias, so that none is dropped unnoticed.
+//!
+//! These names have no alias, and are listed with their replacements:
+//!
+//! - `interop::Runner`, `interop::Unavailable`: `interop::Lineup` with `run::Scheduler`;
+//!   `run::NotRun`.
+//! - `interop::report` and its modules: `report`, which renders the results of both commands.
+//! - `report::console::replay`: `run::Outcome::replay_arguments`.
+//! - `report::json::SCHEMA`: the file `report.schema.json`, which `export` writes.
+//! - `run::exit_status`, `run::repeated`: `run::Results::exit_status`, `run::Results::retried`.
+//! - `cases::is_basic`, and `set`, `number` and `rng` in `cases::seed`: `cases::Case::level`,
+//!   `cases::seed::Seed`.
+//! - `StaleFailure` and the functions for known failures in `implementation`: the same names in
+//!   `run`.
+//! - `implementation::node::smoke`: `udp::smoke` and `implementation::steps`.
+//! - `java_jar` and `rust_binary` in `implementation::build`:
+//!   `implementation::Implementation::prepare`.
+//! - `search::Fault`: `search::FailingSchedule`, whose scenario has the faults.
+//! - `audit::Audit`, `audit::give_way`, `observe::trial`: no replacement.
 
 #[allow(unused_imports, reason = "the test is that these imports compile")]
 use conformance::{

@@ -3,40 +3,54 @@
 /// Why one check was left undecided. An exemption never covers a whole schedule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Exemption {
-    /// The write's only holder crashed.
+    /// The write's only holder crashed. Older writes of the key that other nodes held must survive.
     Crash,
-    /// The write's only holder stopped while it could not count on a peer.
+    /// The only holder stopped while a peer was down, stopping or syncing, or within two seconds of
+    /// a partition or pause.
     StoppedWhilePeersAway,
-    /// The tombstone or registration may have expired (MGP1-STO-010).
+    /// A tombstone or registration of the key was within ten seconds of `tombstoneRetention` on
+    /// some clock, or past it (MGP1-STO-010).
     Expired,
-    /// A full store may drop the key (MGP1-STO-012).
+    /// A full store may drop the key (MGP1-STO-012). Applies if at least twice `maxEntries` other
+    /// keys have a lesser path. For *quiet*, this holds for any written key.
     StoreFull,
-    /// A full list may drop the key's tombstone (MGP1-STO-013).
+    /// A full list may drop the key's tombstone (MGP1-STO-013). Applies if at least `maxTombstones`
+    /// other keys can have a tombstone that is as new or newer.
     TombstonesFull,
-    /// A node saw a write of the key as future-dated (MGP1-STO-007, MGP1-STO-018).
+    /// A write of the key was more than `maxFutureSkew` ahead of some clock. Any requested value
+    /// may then win (MGP1-STO-007, MGP1-STO-018).
     FutureDated,
-    /// A registration was rewritten before its writer had received the write (MGP1-STO-017).
+    /// Another node could rewrite its older registration of the key, and had not received the write
+    /// (MGP1-STO-017).
     RenewalCrossedWrite,
-    /// Two processes have the writer's id (MGP1-LIV-022).
+    /// The registration's writer shares its id with another process (MGP1-LIV-022).
     SharedId,
-    /// Another node started during the initial sync, or was still in its own.
+    /// Another node started, or was still syncing, during the initial sync.
     ConcurrentStart,
-    /// A response to the node's previous run can complete the initial sync.
+    /// A response to the node's previous run can complete the initial sync. Applies if datagrams
+    /// can be reordered, and a peer was disturbed less than a second before the initial sync ended.
     StaleResponse,
     /// A peer may have lost track of the writer, and then ends its lease early (MGP1-LEA-005).
+    /// Applies if the writer has restarted, and a peer did not list it as ALIVE when it exited.
     LeaseUnknownToPeer,
     /// A peer that starts together with the writer has never seen the writer's lease, and makes the
-    /// writer delete its earlier registrations (chapter 18, "Announcing a lease").
+    /// writer delete its earlier registrations (chapter 18, "Announcing a lease"). Applies if the
+    /// writer has deleted the registration, and a peer was starting or syncing at the same time as
+    /// the writer.
     RestartedWithPeer,
-    /// The nodes have no address at which to find each other.
+    /// All seeds have exited for good or moved, and a node may know no other address. Nodes that
+    /// list each other must still agree.
     SeedsGone,
-    /// A partition or a wrong clock is never corrected.
+    /// A partition, pause or wrong clock lasts beyond the end of the scenario. Nodes on the same
+    /// side must still agree.
     PermanentFault,
-    /// The member or the observer was paused, partitioned or restarted shortly before.
+    /// The node or its member was paused, partitioned or restarted within `failureTimeout` plus two
+    /// rounds.
     RecentFault,
-    /// The network or the parameters do not allow a time limit.
+    /// For detour and spread: datagrams are lost, latency exceeds 30 ms, or a parameter other than
+    /// `fanout` is set.
     SlowNetwork,
-    /// The nodes do not claim a profile that the check needs.
+    /// The invariant or the violated requirement belongs to a profile that the nodes do not claim.
     ProfileNotClaimed,
 }
 
