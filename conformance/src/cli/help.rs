@@ -1,4 +1,5 @@
-//! Arranges the help: `-h` fits one screen and has what an author needs, and `--help` has everything.
+//! Arranges the help: `-h` fits one screen and has what an author needs, and `--help` has
+//! everything.
 
 use clap::{Arg, Command, CommandFactory};
 

@@ -72,8 +72,8 @@ impl Recorder {
     }
 }
 
-/// Prints the report of an interrupted `run` if it has found a problem. It writes no file, because a
-/// script could take a report or a list of known failures for complete.
+/// Prints the report of an interrupted `run` if it has found a problem. It writes no file, because
+/// a script could take a report or a list of known failures for complete.
 pub(super) fn print_interrupted(results: &Results) {
     if results.outcomes.iter().any(Outcome::is_problem) {
         let layout = Layout {

@@ -73,7 +73,8 @@ impl CaseOptions {
     /// Returns all test cases, after checking that every pattern matches at least one.
     pub(super) fn suite(&self) -> Result<Vec<Case>, String> {
         let mut suite = cases::all(self.seed());
-        // Other cases send the same vectors, so a single vector joins the suite only by its full id.
+        // Other cases send the same vectors, so a single vector joins the suite only by its full
+        // id.
         let named = self.cases.iter().chain(&self.failures);
         let named = Vec::from_iter(named.filter(|id| id.ends_with(OVER_UDP)));
         if !named.is_empty() {

@@ -13,10 +13,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 const ASSUMED_NODE_SIZE: u64 = 64 << 20;
 /// The most memory that is left to the suite itself and to other processes.
 const MAX_MARGIN: u64 = 256 << 20;
-/// Version 1 of cgroups shows the lack of a limit as a larger number. Its statistics are slow to read.
+/// Version 1 of cgroups shows the lack of a limit as a larger number. Its statistics are slow to
+/// read.
 const UNLIMITED: u64 = 1 << 60;
 
-/// The size of the largest node at the end of its start, or 0. All runs of a process share the memory.
+/// The size of the largest node at the end of its start, or 0. All runs of a process share the
+/// memory.
 static NODE_SIZE: AtomicU64 = AtomicU64::new(0);
 
 static CGROUPS: LazyLock<Vec<Cgroup>> = LazyLock::new(|| {
@@ -63,8 +65,8 @@ impl Cgroup {
     }
 }
 
-/// Returns the cgroup of a process and its visible ancestors, because each of them can have a limit.
-/// proc(5) describes both texts.
+/// Returns the cgroup of a process and its visible ancestors, because each of them can have a
+/// limit. proc(5) describes both texts.
 fn cgroups(memberships: &str, mountinfo: &str) -> Vec<Cgroup> {
     let lists = |list: &str, item: &str| list.split(',').any(|it| it == item);
     let in_mount = |line: &str| {

@@ -17,7 +17,8 @@ use crate::lock;
 /// How many more threads a machine must allow to count as having room. A JVM starts about 20.
 const SPARE_THREADS: usize = 32;
 
-/// The latest shortage of each kind, oldest first. They are process-wide, because the limits are too.
+/// The latest shortage of each kind, oldest first. They are process-wide, because the limits are
+/// too.
 static LATEST: Mutex<Vec<(Instant, Shortage)>> = Mutex::new(Vec::new());
 
 /// What the machine lacked.

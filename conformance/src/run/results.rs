@@ -180,7 +180,8 @@ impl Results {
         self.outcomes.iter().filter_map(|outcome| Some((outcome, outcome.retry.as_ref()?)))
     }
 
-    /// Returns each [unconfirmed](Outcome::unconfirmed) violation after the outcome of its test case.
+    /// Returns each [unconfirmed](Outcome::unconfirmed) violation after the outcome of its test
+    /// case.
     pub fn unconfirmed(&self) -> impl Iterator<Item = (&Outcome, &Outcome)> {
         self.outcomes
             .iter()

@@ -1,10 +1,10 @@
 //! Datagrams that have been read from the socket and wait to be handled.
 //!
-//! A sign of life is dated by its sender's clock. A node that worked through a long backlog in order
-//! would see only old signs of life, and mark healthy members DEAD. So once a datagram has waited too
-//! long, the node is behind until its inbox is empty. It then handles probes and answers first, and
-//! the other datagrams newest first. To the protocol, that is a network that reorders and
-//! loses datagrams, and anti-entropy repairs the loss.
+//! A sign of life is dated by its sender's clock. A node that worked through a long backlog in
+//! order would see only old signs of life, and mark healthy members DEAD. So once a datagram has
+//! waited too long, the node is behind until its inbox is empty. It then handles probes and answers
+//! first, and the other datagrams newest first. To the protocol, that is a network that reorders
+//! and loses datagrams, and anti-entropy repairs the loss.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;

@@ -48,7 +48,7 @@ pub(crate) struct Condition {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Need {
     Nothing,
-    /// The member list, and the store's tombstones and hidden registrations.
+    /// The member list, and changes to tombstones and hidden registrations.
     Survey,
     /// The visible entries as well.
     Reload,

@@ -94,8 +94,8 @@ impl Token {
     }
 }
 
-/// The secret that a client with this file would send. A text that a reload would refuse is an error,
-/// because a rotation would turn its first word into a valid token.
+/// The secret that a client with this file would send. A text that a reload would refuse is an
+/// error, because a rotation would turn its first word into a valid token.
 pub(crate) fn first_in(path: &str) -> Result<String, String> {
     let text = read_file(path)?;
     let loaded =

@@ -134,7 +134,8 @@ impl Tail {
         self.kept().lines(LINES, moment).join("\n")
     }
 
-    /// Returns the first and the last lines, and forgets all lines. Returns `None` if there are none.
+    /// Returns the first and the last lines, and forgets all lines. Returns `None` if there are
+    /// none.
     pub fn take(&self) -> Option<String> {
         let mut kept = self.kept();
         let lines = kept.lines(LINES, None);

@@ -31,7 +31,8 @@ const PAUSE_TIMEOUT: Duration = Duration::from_secs(5);
 #[cfg(unix)]
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A start that takes less is measured only at its end, because hundreds of starts wait for each other.
+/// A start that takes less is measured only at its end, because hundreds of starts wait for each
+/// other.
 const QUICK_START: Duration = Duration::from_millis(20);
 
 /// Java nodes run for only seconds, so thorough compilation takes more time than it saves. Only
