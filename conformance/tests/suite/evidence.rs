@@ -77,12 +77,14 @@ fn a_shortage_of_files_does_not_excuse_the_crash_of_a_shared_python_node() {
 
 #[test]
 #[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
-fn a_warning_about_a_default_does_not_erase_the_crash_of_a_python_node() {
+fn another_default_of_a_python_node_excuses_a_failed_timeline_but_not_a_crash() {
     let bug = "sys.argv += ['--sync-interval-ms', '5000']\n\
-               def got(it): return crash() if b'older' in it else it";
-    let cases = ["MGP1-SYN-001/default-interval", TIMELINE];
-    let [default, timeline] = fails(bug, "", "--profile core,anti-entropy", cases);
-    assert_eq!([&default["verdict"], &timeline["broken"]], ["warning", "MGP1-ERR-004"]);
+               def got(it): return crash() if b'older' in it else it\n\
+               def sent(it): it['type'] == 'MEMBERSHIP' and os._exit(0)";
+    let cases = ["MGP1-SYN-001/default-interval", TIMELINE, "MGP1-LIV-019/leave/over-udp"];
+    let [default, crash, leave] = fails(bug, "", "--profile core,membership,anti-entropy", cases);
+    assert_eq!([&default["verdict"], &crash["broken"]], ["warning", "MGP1-ERR-004"]);
+    assert_eq!(leave["verdict"], "skipped");
 }
 
 #[test]
