@@ -1,6 +1,5 @@
 package mumbai.gossip.wire;
 
-import java.nio.ByteBuffer;
 import java.util.Arrays;
 import java.util.Queue;
 import java.util.concurrent.ArrayBlockingQueue;
@@ -36,12 +35,12 @@ final class Frame {
     }
 
     /** Returns the JSON text in a datagram. */
-    static ByteBuffer text(byte[] datagram) throws RefusedException {
+    static byte[] text(byte[] datagram) throws RefusedException {
         if (datagram.length == 0) {
             throw new RefusedException(Reason.SIZE_EMPTY);
         }
         if (datagram[0] == '{') {
-            return ByteBuffer.wrap(datagram);
+            return datagram;
         }
         if (!isZlib(datagram)) {
             throw new RefusedException(Reason.FRAME_UNKNOWN);
@@ -87,7 +86,7 @@ final class Frame {
         return (b0 & 0x0F) == 8 && b0 >> 4 <= 7 && (256 * b0 + b1) % 31 == 0 && (b1 & 0x20) == 0;
     }
 
-    private ByteBuffer inflate(byte[] datagram) throws RefusedException {
+    private byte[] inflate(byte[] datagram) throws RefusedException {
         inflater.reset();
         inflater.setInput(datagram);
         int length = 0;
@@ -108,6 +107,6 @@ final class Frame {
         if (inflater.getRemaining() != 0) {
             throw new RefusedException(Reason.INFLATE_INVALID);
         }
-        return ByteBuffer.wrap(Arrays.copyOf(buffer, length));
+        return Arrays.copyOf(buffer, length);
     }
 }
