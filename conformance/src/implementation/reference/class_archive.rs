@@ -1,8 +1,11 @@
-//! A class-data archive of the Java node. It halves the processor time of each start, and a run
-//! starts dozens of nodes.
+//! A class-data archive of the Java node. It halves the CPU time of each start, and a run starts
+//! hundreds of nodes.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
+
+use serde_json::json;
 
 use crate::implementation::command::CommandLine;
 use crate::implementation::jdk::Jdk;
@@ -10,13 +13,15 @@ use crate::implementation::node::key_file::KeyFile;
 use crate::implementation::node::process::ProcessLauncher;
 use crate::implementation::{Launcher, Limits, NodeSettings, SetupClock, build};
 
-/// Time limit for the node to leave and write the archive.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long the recorded node gossips. A class that is not used by then only loads more slowly.
+const TRAFFIC_TIME: Duration = Duration::from_millis(700);
+/// Time limit for the recorded node to leave.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Returns the archive for that jar and JDK. If there is none, a node runs once to write it. `None`
-/// if that fails; nodes also start without it.
+/// Returns the archive for that jar and JDK, and creates it if necessary. Returns `None` if that
+/// fails, because nodes can start without an archive.
 pub(super) fn of(jdk: &Jdk, jar: &Path, node: &CommandLine) -> Option<PathBuf> {
-    // The node writes the archive when it exits, and only a Unix signal can make it exit cleanly.
+    // Only a Unix signal can make the recorded node exit cleanly.
     if !cfg!(unix) {
         return None;
     }
@@ -28,20 +33,44 @@ pub(super) fn of(jdk: &Jdk, jar: &Path, node: &CommandLine) -> Option<PathBuf> {
     if modified(&archive) > modified(jar).max(modified(&jar.with_file_name("mumbai-gossip.jar"))) {
         return Some(archive);
     }
-    eprintln!("starting the Java node once to record its classes, which speeds up later starts");
-    let unfinished = archive.with_extension("unfinished");
-    let mut program = jdk.program(jar, None);
-    program.insert(1, format!("-XX:ArchiveClassesAtExit={}", unfinished.display()));
-    let launcher = ProcessLauncher::new(
-        node.clone().with_program(&program),
-        Limits::default().start,
-        SetupClock::default(),
-    )
-    .ok()?;
-    // With keys, it also loads the ciphers, which take as long as the rest.
-    let settings = NodeSettings { key_file: Some(KeyFile::new(&[0])), ..NodeSettings::default() };
-    let mut node = launcher.launch(&settings).ok()?;
-    node.terminate(WRITE_TIMEOUT)?;
+    eprintln!("running two Java nodes to record their classes, which speeds up later starts");
+    let scratch = tempfile::tempdir_in(jar.parent()?).ok()?;
+    let (list, unfinished) = (scratch.path().join("classes"), scratch.path().join("archive"));
+    record_classes(jdk, jar, node, &list)?;
+    // Nodes start faster from this static archive than from one of `-XX:ArchiveClassesAtExit`.
+    let mut dump = Command::new(jdk.java());
+    dump.arg("-Xshare:dump")
+        .arg(format!("-XX:SharedClassListFile={}", list.display()))
+        .arg(format!("-XX:SharedArchiveFile={}", unfinished.display()))
+        .arg("-cp")
+        .arg(jar);
+    build::run(&mut dump, "`java -Xshare:dump`").ok()?;
     std::fs::rename(unfinished, &archive).ok()?;
     Some(archive)
+}
+
+/// Lists the classes that a node loads while it joins a peer, exchanges entries and leaves.
+fn record_classes(jdk: &Jdk, jar: &Path, node: &CommandLine, list: &Path) -> Option<()> {
+    let launch = |id: &str, program: &[String], seeds| {
+        let settings = NodeSettings {
+            id: id.to_owned(),
+            seeds,
+            set: vec![(format!("entry/{id}"), json!({"list": [1, 0.5, true, null]}))],
+            register: vec![(format!("service/{id}"), json!("address"))],
+            sync_intervals: Some(2),
+            // The ciphers take as long to load as all other classes.
+            key_file: Some(KeyFile::new(&[0])),
+            ..NodeSettings::patient()
+        };
+        let command = node.clone().with_program(program);
+        let launcher =
+            ProcessLauncher::new(command, Limits::default().start, SetupClock::default());
+        launcher.ok()?.launch(&settings).ok()
+    };
+    let mut program = jdk.program(jar, None);
+    let peer = launch("peer", &program, Vec::new())?;
+    program.push(format!("-XX:DumpLoadedClassList={}", list.display()));
+    let mut recorded = launch("recorded", &program, vec![peer.address()])?;
+    std::thread::sleep(TRAFFIC_TIME);
+    recorded.terminate(LEAVE_TIMEOUT).map(drop)
 }
