@@ -35,8 +35,9 @@ pub struct TrafficChecker {
     /// Whether it knows every datagram since the start of the node. Otherwise it reports only what
     /// no unknown datagram can explain.
     is_complete: bool,
-    /// Whether the node got a datagram that was wrong only in the time of its seal. The node may have
-    /// handled that datagram when the time was right, so the conversation proves nothing anymore.
+    /// Whether the node got a datagram that was wrong only in the time of its seal. The node may
+    /// have handled that datagram when the time was right, so the conversation proves nothing
+    /// anymore.
     has_untimely_input: bool,
     received_probes: ReceivedProbes,
     /// The PINGs of version 0 that the node has not answered, each after its source.
@@ -116,8 +117,10 @@ impl TrafficChecker {
 
     /// Notes a datagram that the node received when its wall clock showed `wall`.
     pub fn received(&mut self, from: SocketAddr, datagram: &[u8], wall: u64) {
-        if let Some(history) = &mut self.history {
-            history.received(from, datagram, &frame_of(datagram, &self.sender), wall);
+        if let Some(history) = &mut self.history
+            && let Some(frame) = frame_of(datagram, &self.sender)
+        {
+            history.received(from, datagram, &frame, wall);
         }
         let frame = match &self.sender.keyring {
             Some(keyring) => keyring.open(datagram, wall),
@@ -220,7 +223,8 @@ impl TrafficChecker {
         wall: u64,
     ) -> Result<(), Violation> {
         let Some(history) = &mut self.history else { return Ok(()) };
-        history.sent(to, datagram, &frame_of(datagram, &self.sender), wall)
+        frame_of(datagram, &self.sender)
+            .map_or(Ok(()), |frame| history.sent(to, datagram, &frame, wall))
     }
 
     /// Checks a valid message against what the node has received and sent before.
@@ -441,10 +445,11 @@ impl TrafficChecker {
 }
 
 /// Removes a seal whatever its time, because the node can handle the datagram at any later time.
-fn frame_of<'a>(datagram: &'a [u8], node: &Sender) -> Cow<'a, [u8]> {
-    let opened =
-        node.keyring.as_ref().and_then(|it| it.open(datagram, sealed::time(datagram)).ok());
-    opened.unwrap_or_else(|| sealed::readable(datagram))
+fn frame_of<'a>(datagram: &'a [u8], node: &Sender) -> Option<Cow<'a, [u8]>> {
+    match &node.keyring {
+        Some(keyring) => keyring.open(datagram, sealed::time(datagram)).ok(),
+        None => Some(Cow::Borrowed(datagram)),
+    }
 }
 
 /// The entries of a message, by key and `timestamp`.

@@ -139,8 +139,8 @@ impl Author {
         self.message("SYNC", json!({"prefix": mark, "localData": {}, "more": ""}))
     }
 
-    /// Returns the whole grid. Each cell has a `pingId`, `prefix` and key of its own, unless that is
-    /// the place of its awkward value.
+    /// Returns the whole grid. Each cell has a `pingId`, `prefix` and key of its own, unless that
+    /// is the place of its awkward value.
     pub(super) fn cells(&self) -> Vec<Cell> {
         let (values, strings, mut cells) = (values(), strings(), Vec::new());
         for (template, part) in Self::TEMPLATES {

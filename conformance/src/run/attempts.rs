@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pass_after_a_disturbed_attempt_does_not_advise_another_attempt() {
+    fn a_pass_after_a_late_attempt_reports_the_delay_as_its_first_failure() {
         let list = [(Leniency::Slowdown(1), Void(Cause::Late)), (Leniency::Slowdown(2), Pass)];
         let retry = finish(list[0].0, &list, None).retry.unwrap();
         assert_eq!((retry.slowdown, &*retry.first_failure), (2, "did not get an answer in time"));

@@ -185,7 +185,8 @@ pub(super) mod tests {
         Void(Cause::SharedCrash),
     ];
 
-    /// Visits every list of up to `length` attempts in both modes, even if it continues after a decision.
+    /// Visits every list of up to `length` attempts in both modes, even if it continues after a
+    /// decision.
     pub(in crate::run) fn for_all_lists(
         length: usize,
         mut visit: impl FnMut(Leniency, &[Summary]),
@@ -202,7 +203,8 @@ pub(super) mod tests {
         }
     }
 
-    /// Makes these attempts, all of which must be asked for. Returns their leniencies and the decision.
+    /// Makes these attempts, all of which must be asked for. Returns their leniencies and the
+    /// decision.
     fn play(first: Leniency, results: &[AttemptResult]) -> (Vec<Leniency>, Decision) {
         let mut attempts = Vec::new();
         for result in results {

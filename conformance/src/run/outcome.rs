@@ -410,7 +410,7 @@ pub fn attempt_verdict(attempt: Attempt) -> Verdict {
             Verdict::Fail(Box::new(Violation { basis: traffic.basis, ..*own }))
         }
         Err(CaseError::Violated(mut own)) if is_detail && !own.is_warning() => {
-            if traffic.is_certain() {
+            if traffic.is_certain() && !own.is_certain() {
                 own.basis = Basis::Proof;
                 own.steps.push(format!(
                     "this needs no retry, because the traffic shows {}",

@@ -70,7 +70,8 @@ impl<'a> UdpRunner<'a> {
         outcome
     }
 
-    /// Makes one attempt at a timeline, and adds what it has learned about the node's clock to `approach`.
+    /// Makes one attempt at a timeline, and adds what it has learned about the node's clock to
+    /// `approach`.
     pub(super) fn play(
         &self,
         case: &Case,

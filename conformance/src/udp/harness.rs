@@ -1,6 +1,5 @@
 //! What one case works with: nodes, peers, and a log of the datagrams between them.
 
-use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
@@ -208,9 +207,14 @@ impl<'a> UdpHarness<'a> {
         self.blocker().map(CaseError::Skipped).map_or(Ok(()), Err)
     }
 
-    /// Returns the checks of the [history](crate::oracle::model::history) that have failed so far.
-    pub fn failed_history_checks(&self) -> BTreeSet<&'static str> {
-        self.log.failed_history_checks()
+    /// Returns what the [history](crate::oracle::model::history) has found so far.
+    pub fn history_violations(&self) -> Vec<Violation> {
+        self.log.history_violations()
+    }
+
+    /// The factor by which the nodes' timers are longer than usual.
+    pub(crate) fn slowdown(&self) -> u64 {
+        self.nodes.slowdown()
     }
 
     pub(super) fn log(&self) -> DatagramLog {

@@ -1,5 +1,6 @@
 //! Each check of a node's history finds a planted fault in the traffic of a busy node.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use conformance::audit::{self, Copy};
@@ -56,9 +57,11 @@ fn every_check_finds_its_fault() {
             let Procedure::Wire(body) = case.procedure else { unreachable!() };
             let nodes = Nodes::with_slowdown(copy.implementation.launcher().unwrap().into(), 1);
             let harness = UdpHarness::new(CASE, &nodes);
-            let failed = harness.run(body).result.is_err();
-            let checks = harness.failed_history_checks();
-            println!("{check}, seed {seed}: {checks:?}; a step failed: {failed}");
+            harness.run(body);
+            let checks = BTreeSet::from_iter(
+                harness.history_violations().iter().filter_map(|it| it.history_check),
+            );
+            println!("{check}, seed {seed}: {checks:?}");
             checks.contains(check)
         };
         (!(1..=3).any(finds)).then(|| format!("{check}: {name}"))

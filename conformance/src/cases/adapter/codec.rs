@@ -1,4 +1,5 @@
-//! Decode and encode as functions, put to an adapter: one case for each vector, and one for the grid.
+//! Decode and encode as functions, put to an adapter: one case for each vector, and one for the
+//! grid.
 
 use serde_json::{Value, json};
 

@@ -28,7 +28,8 @@ pub(super) fn single_vectors() -> impl Iterator<Item = Case> {
         .map(|(index, it)| canonical_form(&format!("{}{OVER_UDP}", it.id), &it.fault, Some(index)))
 }
 
-/// Sends the entries of the golden vectors, or `only` of one, and compares the node's digest of each.
+/// Sends the entries of the golden vectors, or `only` of one, and compares the node's digest of
+/// each.
 fn canonical_form(id: &str, fault: &str, only: Option<usize>) -> Case {
     declare(id, fault).at_level(Level::Entries).over_udp(move |harness| {
         let peer = harness.member("digests", &*harness.shared_node()?)?;

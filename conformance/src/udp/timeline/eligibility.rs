@@ -10,8 +10,8 @@ use crate::spec::fixtures::Expect;
 
 /// The time of the last step of the longest timeline that is worth the wait, in milliseconds.
 const MAX_DURATION: u64 = 30_000;
-/// An entry that is dated this many milliseconds from now is near the default `tombstoneRetention` or
-/// `maxFutureSkew`, so a delay can change what becomes of it.
+/// An entry that is dated this many milliseconds from now is near the default `tombstoneRetention`
+/// or `maxFutureSkew`, so a delay can change what becomes of it.
 const NEAR_A_LIMIT: std::ops::Range<u64> = 85_800_000..87_000_000;
 
 impl Script {

@@ -31,7 +31,8 @@ const WARM_UP: u64 = 400;
 const LEAVE_TIMEOUT: u64 = 1_000;
 /// Until when a node may make the writes of its command line. Timelines with writes allow for that.
 const WRITE_TIMEOUT: u64 = 500;
-/// After a longer stall, in milliseconds, an ALIVE sender can be DEAD before the node reads its input.
+/// After a longer stall, in milliseconds, an ALIVE sender can be DEAD before the node reads its
+/// input.
 const MAX_STALL: u64 = 2_400;
 /// How many of the steps before a failure the report shows.
 const SHOWN_STEPS: usize = 8;
@@ -327,7 +328,8 @@ impl Player<'_> {
             && !self.is_on_time()
             && self.stage.peers.get(sender).is_some()
         {
-            // A late node may not have the sender as a member, and would rightly ignore its entries.
+            // A late node may not have the sender as a member, and would rightly ignore its
+            // entries.
             let member = [(Subject::Member(sender), json!({"state": "ALIVE"}))];
             if self.read_once_caught_up(&member)? != [Observation::Holds] {
                 self.untimed_steps = 0;

@@ -51,7 +51,8 @@ pub(super) struct Stage<'a> {
     clock: Clock,
     /// How far the node's clock is behind the link's, according to earlier attempts.
     assumed_lag: u64,
-    /// The least by which a barrier's answer was dated before that barrier. No delay can cause that.
+    /// The least by which a barrier's answer was dated before that barrier. No delay can cause
+    /// that.
     pub(super) further_lag: Option<u64>,
     life: Life,
     pub(super) seen: Vec<Seen>,

@@ -14,6 +14,9 @@ use crate::verdict::Basis;
 
 /// How far the node's wall clock can be from the suite's without failing MGP1-ENV-001.
 const CLOCK_ERROR: Time = 10_000;
+/// Only an entry that has changed the store is relayed (chapter 7). Even so, a rival that arrives
+/// within this time of the broadcast counts as concurrent.
+const OVERLAP: Time = 20;
 
 #[derive(Debug, Clone)]
 pub(super) struct Version {
@@ -40,8 +43,8 @@ impl Version {
         was_expired.then_some(("STO-010/skips", "had expired"))
     }
 
-    /// Returns what shows that the store had this version before a moment. Only a response is read
-    /// from the store, whereas a node may relay an entry while it is still storing it.
+    /// Returns what shows that the store had this version before a moment. Only a response proves
+    /// that, because a node may relay an entry before its other threads can read it.
     fn stored_before(&self, moment: Moment) -> Option<Floor<'_>> {
         let floor = |seen, basis| Floor { entry: &self.entry, seen, basis };
         let read = self.read.as_ref().filter(|it| it.at < moment);
@@ -126,17 +129,20 @@ impl Entries {
             || config.is_future(entry.time(), version.arrival.at.wall - CLOCK_ERROR)
     }
 
+    /// Returns the versions, the greatest first, that only a greater version can replace.
+    fn lasting<'a>(&self, output: &Event<'_>, key: &'a Key) -> impl Iterator<Item = &'a Version> {
+        let versions = key.versions.values().rev().filter(|it| it.skipped(output).is_none());
+        versions.take_while(|it| !key.is_open && !self.may_drop(output, it))
+    }
+
     /// Returns the greatest version of a key that the store had before a moment.
     pub fn floor<'a>(&self, output: &Event<'_>, key: &'a Key, moment: Moment) -> Option<Floor<'a>> {
-        let versions = key.versions.values().rev().filter(|it| it.skipped(output).is_none());
-        let mut lasting = versions.take_while(|it| !key.is_open && !self.may_drop(output, it));
-        lasting.find_map(|it| it.stored_before(moment))
+        self.lasting(output, key).find_map(|it| it.stored_before(moment))
     }
 
     /// Whether a version can have been new only once.
     fn is_lasting(&self, output: &Event<'_>, key: &Key, entry: &Stored) -> bool {
-        let mut rivals = key.versions.range(entry.rank()..).map(|(_, it)| it);
-        !key.is_open && rivals.all(|it| it.skipped(output).is_some() || !self.may_drop(output, it))
+        self.lasting(output, key).any(|it| it.entry == *entry)
     }
 
     pub fn received(&mut self, input: &Event<'_>, origin: &Origin) {
@@ -231,9 +237,9 @@ impl Entries {
     pub fn check_winners(&self, output: &Event<'_>, request: &Seen) -> Checked {
         for (key, version) in output.message.entries.values().filter_map(|it| self.find(it)) {
             let entry = &version.entry;
-            if let Some(floor) =
-                self.floor(output, key, request.at).filter(|it| it.entry.rank() > entry.rank())
-            {
+            let floor =
+                self.floor(output, key, request.at).filter(|it| it.entry.rank() > entry.rank());
+            if let Some(floor) = self.beaten_by(output, key, version).or(floor) {
                 let expected =
                     format!("{:?} to keep {}, which the node has shown", entry.key, floor.entry);
                 let evidence = [floor.seen, &version.arrival, request];
@@ -248,21 +254,27 @@ impl Entries {
         Ok(())
     }
 
-    /// Returns the version that beat this one on its arrival.
+    /// Returns a greater version that the node had passed on before this version arrived.
     fn beaten_by<'a>(
         &self,
         output: &Event<'_>,
         key: &'a Key,
         version: &Version,
     ) -> Option<Floor<'a>> {
-        self.floor(output, key, version.arrival.at)
-            .filter(|it| it.entry.rank() > version.entry.rank())
+        let mut greater =
+            self.lasting(output, key).take_while(|it| it.entry.rank() > version.entry.rank());
+        greater.find_map(|it| {
+            let seen = it
+                .shown
+                .as_ref()
+                .filter(|seen| seen.at.wall + OVERLAP < version.arrival.at.wall)?;
+            Some(Floor { entry: &it.entry, seen, basis: Basis::Proof })
+        })
     }
 
-    /// Checks that a probe or an answer has only entries that were new a short while ago.
+    /// Checks that a message has only entries that were new a short while ago.
     pub fn check_recent(&self, output: &Event<'_>) -> Checked {
-        let entries =
-            output.message.entries.values().filter(|_| !output.message.ping_id.is_empty());
+        let entries = output.message.entries.values();
         for (key, version) in entries.filter_map(|it| self.find(it)) {
             let entry = &version.entry;
             let old = version.shown.as_ref().filter(|it| {
@@ -286,7 +298,7 @@ impl Entries {
     /// Checks that each entry of a broadcast stands for a new entry that the recipient has not got.
     /// That can be an older version, which was replaced while it waited for its broadcast.
     pub fn check_broadcast(&mut self, output: &Event<'_>) -> Checked {
-        for entry in output.message.entries.values().filter(|_| output.message.is_broadcast()) {
+        for entry in output.message.entries.values() {
             let Some((key, version)) = self.find(entry) else { continue };
             let mut causes = key.versions.range(..=entry.rank()).rev().filter(|(_, it)| {
                 let may_be_new =

@@ -199,7 +199,7 @@ impl Members {
         let pinged = self.peers.get_mut(&output.peer).filter(|_| message.kind == MessageType::Ping);
         let Some(peer) = pinged else { return };
         peer.alive_since = None;
-        if peer.has_answered_before(now) {
+        if peer.answer.as_ref().is_some_and(|(answer, _)| output.is_after(answer, 0)) {
             peer.death.get_or_insert_with(|| output.seen.clone());
             peer.search.get_or_insert_with(|| output.seen.clone());
         }

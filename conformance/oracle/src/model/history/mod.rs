@@ -26,7 +26,7 @@ use self::event::{Event, Seen};
 use self::members::Members;
 use self::sync::Requests;
 use super::config::Config;
-use super::observation::Message;
+use super::observation::{Message, MessageType};
 use super::time::to_time;
 use crate::verdict::{Direction, LoggedDatagram, Violation};
 
@@ -101,10 +101,12 @@ impl History {
         ];
         // A leaving node repeats entries (MGP1-REC-010), and need not maintain its members.
         if !self.process.is_stopping.load(Ordering::SeqCst) {
-            results.extend([self.entries.check_recent(&output), self.members.check(&output)]);
+            results.push(self.members.check(&output));
             // With keys, recent entries travel in a GOSSIP that looks like a broadcast.
-            if !self.process.has_keys {
+            if output.message.is_broadcast() && !self.process.has_keys {
                 results.push(self.entries.check_broadcast(&output));
+            } else if output.message.kind != MessageType::Response {
+                results.push(self.entries.check_recent(&output));
             }
         }
         self.entries.sent(&output);

@@ -72,7 +72,8 @@ fn check_request(output: &Event<'_>, entries: &Entries, is_repeated: bool) -> Ch
     let message = &output.message;
     // A repeated request may keep its digests for as long as the exchange lasts (MGP1-SYN-006).
     let since = match (is_repeated, output.clock.knows_timing()) {
-        (false, _) => message.timestamp - HANDLING,
+        // The first copies may have been lost.
+        (false, _) => message.timestamp - HANDLING - 2 * output.config.gossip_interval,
         (true, true) => message.timestamp - HANDLING - 11 * output.config.sync_interval,
         (true, false) => 0,
     };
@@ -142,7 +143,8 @@ fn check_response(
 /// Whether the entries below a prefix can have had this digest at any time since a moment.
 ///
 /// Trying every combination of versions would take exponential time. Each uncertain version changes
-/// the digest by XOR, so Gaussian elimination decides whether some set of these changes explains it.
+/// the digest by XOR, so Gaussian elimination decides whether some set of these changes explains
+/// it.
 fn is_possible(
     output: &Event<'_>,
     entries: &Entries,

@@ -95,6 +95,17 @@ fn a_key_that_goes_back_or_vanishes_after_a_response_is_a_proof() {
 }
 
 #[test]
+fn an_entry_cannot_win_if_it_arrives_after_the_broadcast_of_a_greater_one() {
+    let (mut talk, old, new) = rivals(json!({}));
+    let late = entry(json!(2), START - 1, "w");
+    talk.broadcasts(&new);
+    talk.now += 100;
+    talk.write(&late);
+    assert_eq!(talk.read(json!({"k": late})), Some(("STO-006/winner", Proof)));
+    assert_eq!(talk.read(json!({"k": old})), None);
+}
+
+#[test]
 fn an_input_may_be_lost_and_an_old_response_or_broadcast_may_follow_a_newer_response() {
     let (mut talk, old, new) = rivals(json!({}));
     assert_eq!(talk.read(json!({})), None);
@@ -146,7 +157,7 @@ fn a_digest_must_belong_to_a_possible_store_unless_the_node_writes_keys_of_its_o
     };
     talk.read(json!({"k": new}));
     assert_eq!(request(&mut talk, &old), None);
-    talk.now += 1_000;
+    talk.now += 3_000;
     assert_eq!(
         [&old, &new].map(|it| request(&mut talk, it)),
         [None, None],

@@ -26,11 +26,13 @@ use crate::oracle::store::{Entry, path};
 use crate::spec::message::{entry, wall_ms};
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::{CaseError, LoggedDatagram};
+use crate::warnings::warn;
 
 /// The average time for a step of a fast node, so that its timers get their turn.
 const PACE: Duration = Duration::from_millis(12);
 /// A slow node has this many times as long, and does not get the remaining steps.
 const TIME_FACTOR: u32 = 2;
+const MIN_TIME: Duration = Duration::from_secs(8);
 /// How often a datagram is sent before its loss no longer explains a missing effect.
 const COPIES: usize = 4;
 /// How many of the last steps a failure shows.
@@ -130,16 +132,24 @@ impl<'a> BusyNode<'a> {
 
     fn play(&mut self, steps: u32) -> Result<(), CaseError> {
         let (harness, began) = (self.run.harness, Instant::now());
-        // A retry must get as far as the first attempt, although its timers are slower.
-        let limit = PACE * steps * TIME_FACTOR * if harness.is_retry() { 3 } else { 1 };
+        // A retry must see the same timeouts expire, although its timers are slower.
+        let pace = PACE * if harness.is_retry() { harness.slowdown().min(4) as u32 } else { 1 };
+        let limit = MIN_TIME.max(pace * steps * TIME_FACTOR);
         if self.run.limits.is_none() {
             self.crowd.lose_members(&self.run)?;
         }
         self.write()?;
-        for step in (1..steps).take_while(|_| began.elapsed() < limit) {
+        for step in 1..steps {
             harness.ensure_unblocked()?;
-            if !harness.failed_history_checks().is_empty() {
-                return self.check_inboxes();
+            if let Some(violation) =
+                harness.history_violations().into_iter().min_by_key(|it| !it.is_certain())
+            {
+                return self.check_rejections().and(Err(violation.into()));
+            } else if began.elapsed() > limit {
+                warn(
+                    "a `busy-node` case reached its time limit before its last step, because the node or the machine is slow",
+                );
+                break;
             }
             match self.random.random_range(0..100) {
                 0..30 => self.write()?,
@@ -149,7 +159,7 @@ impl<'a> BusyNode<'a> {
                 88..96 => self.steps.extend(self.crowd.send_stale(&self.run, &mut self.random)),
                 _ => self.change_members()?,
             }
-            std::thread::sleep((PACE * step).saturating_sub(began.elapsed()));
+            std::thread::sleep((pace * step).saturating_sub(began.elapsed()));
         }
         self.check_inboxes()?;
         self.check_exchanges()
@@ -199,8 +209,8 @@ impl<'a> BusyNode<'a> {
         })
     }
 
-    /// In a full store, the result depends on the order of the entries. So each entry must have a
-    /// visible effect, for which the step waits.
+    /// In a full store, the result depends on the order of the entries. So the step waits for
+    /// the entry's effect, or lets an entry without an effect settle.
     fn write_to_full_store(&mut self, limits: Limits) -> Result<(), CaseError> {
         const KEYS: usize = 20;
         let mut operation = self.generator.single_entry(KEYS, self.run.harness.claims("recovery"));
@@ -209,11 +219,11 @@ impl<'a> BusyNode<'a> {
             let before = self.run.store.get(key).cloned();
             self.run.store.merge(key, sent);
             let evicted = self.run.store.evict(limits);
-            if self.run.store.get(key) == before.as_ref() {
-                continue;
-            }
             self.steps.push(format!("{sent} for {key:?} in {}", operation.carrier.description()));
             let datagram = self.run.senders.deliver(self.run.harness, &operation)?;
+            if self.run.store.get(key) == before.as_ref() {
+                self.run.senders.member.settle();
+            }
             self.run.origins.insert(key.clone(), datagram.clone());
             self.wait_for_entry(
                 key,
@@ -254,11 +264,16 @@ impl<'a> BusyNode<'a> {
 
     /// Requests a prefix as a peer would that lacks some digits, or that has an older store.
     fn compare(&mut self) -> Result<(), CaseError> {
-        let key = self.run.store.entries().keys().choose(&mut self.random);
+        // The number of draws must not depend on the store, whose ties depend on the date.
+        let [place, mask] = self.random.random::<[u32; 2]>();
+        let entries = self.run.store.entries();
+        let key = entries.keys().nth(place as usize % entries.len().max(1));
         let prefix =
             path(key.map_or("", String::as_str))[..self.random.random_range(0..5)].to_owned();
         let mut digests = self.run.store.digests(&prefix);
-        digests.retain(|_, _| self.random.random_bool(0.8));
+        digests.retain(|digit, _| {
+            u32::from_str_radix(digit, 16).is_ok_and(|it| mask >> (2 * it) & 3 != 0)
+        });
         self.requests.push((prefix, json!(digests)));
         let age = if self.random.random_bool(0.5) { 1 } else { self.random.random_range(2..30) };
         let (prefix, digests) = &self.requests[self.requests.len().saturating_sub(age)];
@@ -327,6 +342,11 @@ impl<'a> BusyNode<'a> {
 
     /// Checks the datagrams since the last change of the members.
     fn check_inboxes(&mut self) -> Result<(), CaseError> {
+        self.check_rejections()?;
+        std::mem::take(&mut self.unrelayed).iter().try_for_each(|key| self.check_broadcast(key))
+    }
+
+    fn check_rejections(&self) -> Result<(), CaseError> {
         for answer in self.run.senders.member.received_since(0) {
             if let Some((requirement, probe)) =
                 answer.get("data/pingId").as_str().and_then(|it| self.invalid.get(it))
@@ -337,7 +357,7 @@ impl<'a> BusyNode<'a> {
                     .that(false, "a PONG")?;
             }
         }
-        std::mem::take(&mut self.unrelayed).iter().try_for_each(|key| self.check_broadcast(key))
+        Ok(())
     }
 
     fn peers(&self) -> impl Iterator<Item = &UdpPeer> {

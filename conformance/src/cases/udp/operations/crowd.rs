@@ -44,7 +44,7 @@ impl Crowd {
         for (id, last_message) in [("5", "GOSSIP"), ("6", "MEMBERSHIP")] {
             let peer = new_member(run, id)?;
             peer.stop_answering();
-            peer.send(last_message, json!({}));
+            send_copies(&peer, last_message);
             self.abandoned.push(peer);
         }
         Ok(())
@@ -90,7 +90,7 @@ impl Crowd {
             if choice < 3 {
                 return Ok(format!("{name} crashes"));
             }
-            peer.send("MEMBERSHIP", json!({}));
+            send_copies(peer, "MEMBERSHIP");
             return Ok(format!("{name} leaves"));
         }
         let what = match choice {
@@ -98,7 +98,7 @@ impl Crowd {
             3 | 7 => {
                 peer.stop_answering();
                 peer.settle();
-                peer.send("MEMBERSHIP", json!({}));
+                send_copies(peer, "MEMBERSHIP");
                 let moved = new_member(run, &peer.behaviour().id)?;
                 self.abandoned.push(std::mem::replace(peer, moved));
                 format!("moves to {}", peer.address())
@@ -133,7 +133,7 @@ impl Crowd {
         match random.random_range(0..4) {
             0 => peer.send("PONG", json!({"pingId": answered})),
             1 => peer.send("GOSSIP", json!({"pingId": "stale", "localData": entries})),
-            2 => peer.send("SYNC", json!({"prefix": "", "digests": {}})),
+            2 => peer.send("SYNC", json!({"prefix": "dead00", "digests": {}})),
             _ => run
                 .senders
                 .member
@@ -141,6 +141,11 @@ impl Crowd {
         }
         Some(format!("a late datagram from or about {}", peer.address()))
     }
+}
+
+/// The history expects a leave message to arrive.
+fn send_copies(peer: &UdpPeer, kind: &str) {
+    (0..3).for_each(|_| peer.send(kind, json!({})));
 }
 
 fn new_member(run: &Run<'_>, id: &str) -> Result<UdpPeer, CaseError> {
