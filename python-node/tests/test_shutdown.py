@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import unittest
+from functools import partial
 from unittest import mock
 
 from virtual import Cluster, address
 
 from mumbai_gossip._protocol.store import path
+from mumbai_gossip._time import Wall
 from mumbai_gossip._wire.message import inflate
-from mumbai_gossip.parameters import Parameters
 
 
 def joined(size: int) -> Cluster:
@@ -28,10 +29,18 @@ def stop(cluster: Cluster, number: int) -> int:
     return cluster.run(6_000, until=lambda: cluster[number].has_left)
 
 
-def write(cluster: Cluster, prefix: str, count: int, size: int = 10) -> None:
-    """Writes keys at node 0 whose values have `size` random bytes in hex."""
+def write(cluster: Cluster, prefix: str, count: int, size: int = 10, node: int = 0) -> None:
+    """Writes keys whose values have `size` random bytes in hex."""
     for number in range(count):
-        cluster.write(0, f"{prefix}{number}", cluster.random.randbytes(size).hex())
+        cluster.write(node, f"{prefix}{number}", cluster.random.randbytes(size).hex())
+
+
+def has_warned(cluster: Cluster, number: int) -> bool:
+    return any(text.startswith("recent writes may be lost") for text in cluster[number].take_warnings())
+
+
+def knows_departures(cluster: Cluster, number: int, peers: list[int]) -> bool:
+    return not any(cluster[number].members.is_staying(address(it), Wall(cluster[it].updated)) for it in peers)
 
 
 def outcome(cluster: Cluster) -> tuple[bool, int]:
@@ -39,8 +48,92 @@ def outcome(cluster: Cluster) -> tuple[bool, int]:
     stop(cluster, 0)
     cluster.run(20)
     held = {key for number in range(1, len(cluster.nodes)) for key in cluster.contents(number)}
-    warns = any(text.startswith("recent writes may be lost") for text in cluster[0].take_warnings())
-    return warns, len(cluster.contents(0).keys() - held)
+    return has_warned(cluster, 0), len(cluster.contents(0).keys() - held)
+
+
+class Witnesses(unittest.TestCase):
+    def test_a_scale_down_in_any_order_loses_no_write_and_does_not_warn(self) -> None:
+        for seed in range(18):
+            self.check_scale_down(seed)
+
+    def check_scale_down(self, seed: int) -> None:
+        size = 2 + seed % 3
+        cluster = Cluster(size, seed)
+        cluster.run(4_000)
+        survivor, *order = cluster.random.sample(range(size), size)
+        writes = cluster.random.choice((1, 3, 10, 11, 40))
+        gap = cluster.random.choice((0, 20, 200))
+        cluster.loss = cluster.random.choice((0, 0.05, 0.3))
+        case = f"seed {seed}: {writes} writes, loss {cluster.loss}, gap {gap}"
+
+        write(cluster, "k", writes, 250, cluster.random.choice(order))
+        for place, number in enumerate(order):
+            # During packet loss, the next stop waits until its node knows of the departures so far.
+            if cluster.loss:
+                cluster.run(20_000, until=partial(knows_departures, cluster, number, order[:place]))
+            begin_stop(cluster, number)
+            cluster.run(gap)
+        for number in order:
+            stop(cluster, number)
+            self.assertFalse(has_warned(cluster, number), case)
+        self.assertEqual(len(cluster.contents(survivor)), writes, case)
+
+    def test_a_node_hands_off_the_writes_of_a_peer_that_has_left(self) -> None:
+        cluster = joined(3)
+        cluster.is_cut = lambda _source, to: to == address(2)
+        write(cluster, "k", 40, 250)
+        stop(cluster, 0)
+        cluster.run(20)
+        cluster.is_cut = lambda _source, _to: False
+        stop(cluster, 1)
+        self.assertEqual((has_warned(cluster, 1), len(cluster.contents(2))), (False, 40))
+
+    def test_a_peer_that_never_starts_an_exchange_confirms_a_write_that_it_did_not_send_back(self) -> None:
+        with mock.patch("mumbai_gossip._protocol.machine.exchange.tick"):
+            cluster = joined(2)
+            cluster.is_cut = lambda source, _to: source == address(1)
+            cluster.write(0, "k")
+            cluster.run(3_500)
+            cluster.is_cut = lambda _source, _to: False
+            self.assertLess(stop(cluster, 0), 1_600)
+            self.assertFalse(has_warned(cluster, 0))
+
+    def test_a_restored_store_is_confirmed_without_being_sent(self) -> None:
+        cluster = Cluster(2, sync_interval=600_000)
+        cluster.run(4_000)
+        write(cluster, "k", 1_000)
+        cluster.run(5_000)
+        cluster.add(0, earlier=cluster[0].snapshot())
+        cluster.run(3_000)
+        cluster.sent.clear()
+        self.assertIn(stop(cluster, 0), range(1, 1_200))
+        self.assertLess(sum(len(datagram) for _, _, datagram in cluster.sent), 10_000)
+        self.assertFalse(has_warned(cluster, 0))
+
+    def test_a_peer_that_has_just_joined_gets_the_whole_store(self) -> None:
+        cluster = joined(2)
+        write(cluster, "k", 300, 50, node=1)
+        stop(cluster, 1)
+        cluster.add(2)
+        cluster.run(50)
+        stop(cluster, 0)
+        self.assertEqual((has_warned(cluster, 0), len(cluster.contents(2))), (False, 300))
+
+    def test_the_answer_of_a_peer_that_skips_a_write_as_future_dated_does_not_confirm_it(self) -> None:
+        cluster = Cluster(1)
+        cluster.add(1, clock=-48 * 3_600_000)
+        cluster.run(4_000)
+        cluster.write(0, "k")
+        self.assertEqual(outcome(cluster), (True, 1))
+
+    def test_a_whole_cluster_stops_quickly_and_quietly(self) -> None:
+        cluster = joined(5)
+        write(cluster, "k", 30, 100)
+        cluster.run(200)
+        for number in range(5):
+            begin_stop(cluster, number)
+        cluster.run(1_000)
+        self.assertTrue(all(cluster[number].has_left and not has_warned(cluster, number) for number in range(5)))
 
 
 class DepartedPeers(unittest.TestCase):
@@ -131,10 +224,10 @@ class PacketLoss(unittest.TestCase):
 
     def test_a_stop_that_loses_a_write_always_warns(self) -> None:
         losses = 0
-        for seed in range(36):
+        for seed in range(24):
             cluster = Cluster(2, seed)
             cluster.run(4_000)
-            cluster.loss = (0.3, 0.5, 0.7)[seed % 3]
+            cluster.loss = (0.5, 0.7, 0.9)[seed % 3]
             write(cluster, "k", (1, 8, 20, 40)[seed % 4], 250)
             warns, lost = outcome(cluster)
             self.assertTrue(warns or lost == 0, f"seed {seed}: {lost} writes were lost silently")
@@ -265,16 +358,12 @@ class LongTimeout(unittest.TestCase):
         self.assertTrue(cluster[0].has_left)
         self.assertTrue(outcome(cluster)[0])
 
-    def test_a_write_that_a_full_peer_never_stores_keeps_the_node_for_five_seconds(self) -> None:
-        cluster = Cluster(1)
-        cluster.parameters = Parameters(max_entries=40)
-        cluster.add(1)
-        cluster.run(4_000)
-        # A full store keeps the keys with the lowest paths.
-        for key in sorted(map(str, range(200)), key=path):
-            cluster.write(0, key)
-            cluster.run(20)
-        cluster.run(4_000)
+    def test_an_entry_that_no_peer_confirms_keeps_the_node_for_five_seconds(self) -> None:
+        cluster = joined(3)
+        cluster.is_cut = lambda _source, to: to == address(2)
+        cluster.write(1, "k")
+        stop(cluster, 1)
+        cluster.run(20)
         begin_stop(cluster, 0, 3_600_000)
         self.assertIn(cluster.run(10_000, until=lambda: cluster[0].has_left), range(5_000, 5_500))
         self.assertTrue(outcome(cluster)[0])

@@ -333,6 +333,11 @@ class Members:
         """Returns whether a member became DEAD after `mono`."""
         return any(member.state == DEAD and member.since > mono for member in self._members.values())
 
+    def is_staying(self, address: str, updated: Wall) -> bool:
+        """Returns whether this run of a peer is live, and has shown no sign of leaving or restarting."""
+        peer = self._members.get(address)
+        return peer is not None and peer.state != DEAD and peer.unverified_since is None and peer.updated == updated
+
     def has_staying_live_member(self) -> bool:
         """Returns whether a live member has not announced its departure."""
         return any(not self._members[address].has_departed for address in self.live())

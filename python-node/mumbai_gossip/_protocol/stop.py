@@ -13,7 +13,7 @@ from .._time import NEVER, Mono
 # It stays for this long after the stop began, and until the writer has paused for `_PAUSE_MS`.
 _WINDOW_MS = 1_000
 _PAUSE_MS = 250
-# The wait for confirmations that are still in flight when the handoff ends.
+# The wait for confirmations that are still in flight when the handoff ends in overtime.
 _GRACE_MS = 250
 # The five seconds of MGP1-REC-002. With a longer timeout, the node only finishes what it began before then.
 _OVERTIME_AFTER_MS = 5_000
@@ -60,7 +60,7 @@ class Stop:
         self._deadline = min(self._deadline, deadline)
 
     def is_in_overtime(self, mono: Mono) -> bool:
-        """Returns whether neither new nor missing writes keep the node any longer."""
+        """Returns whether neither new writes nor unconfirmed entries keep the node any longer."""
         return mono >= self._overtime
 
     def on_write(self, mono: Mono) -> Delivery:

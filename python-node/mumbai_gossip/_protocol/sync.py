@@ -99,8 +99,10 @@ class Sync:
         self._exchange = None
         self._next_exchange = mono
 
-    def restart_with(self, member: str, mono: Mono) -> None:
-        """Like `restart`, but the new exchange is with this member."""
+    def switch_to(self, member: str, mono: Mono) -> None:
+        """Makes this member the partner at the next tick. An exchange that already has this partner continues."""
+        if self.partner == member:
+            return
         self.restart(mono)
         self._avoided = None
         self._preferred = [member]

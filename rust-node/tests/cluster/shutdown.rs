@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use mumbai_gossip::protocol::{Config, Machine};
+use mumbai_gossip::protocol::{Config, Machine, State};
 use rand::RngExt;
+use rand::seq::{IndexedRandom, SliceRandom};
 use serde_json::json;
 
 use crate::network::{Network, host};
@@ -31,12 +32,16 @@ fn warns_at_shutdown(net: &mut Network, node: usize) -> bool {
     warns_when_leaving(net, node)
 }
 
-/// Writes keys at node 0 whose values have `digits` random hex digits.
 fn write(net: &mut Network, prefix: &str, count: usize, digits: usize) {
+    write_at(net, 0, prefix, count, digits);
+}
+
+/// Writes keys whose values have `digits` random hex digits.
+fn write_at(net: &mut Network, node: usize, prefix: &str, count: usize, digits: usize) {
     for number in 0..count {
         let digit = |_| char::from_digit(net.random.random_range(0..16), 16).unwrap();
         let value: String = (0..digits).map(digit).collect();
-        net.set(host(0), &format!("{prefix}{number}"), value);
+        net.set(host(node), &format!("{prefix}{number}"), value);
     }
 }
 
@@ -48,8 +53,191 @@ fn lost(net: &mut Network) -> usize {
     net.machine(host(0)).entries("").filter(|entry| !is_held(&entry.key)).count()
 }
 
+fn without_exchanges(config: &mut Config) {
+    config.parameters.sync_interval = 600_000;
+}
+
+fn plaintext(_: &mut Config) {}
+
 fn encrypted(config: &mut Config) {
     config.keyring = Some("1".repeat(64).parse().unwrap());
+}
+
+#[test]
+fn a_scale_down_in_any_order_loses_no_write_and_does_not_warn() {
+    for seed in 0..36 {
+        let size = 2 + seed as usize % 3;
+        let mut net =
+            Network::cluster(size, seed, if seed % 2 == 0 { encrypted } else { plaintext });
+        let mut order = Vec::from_iter(0..size);
+        order.shuffle(&mut net.random);
+        let survivor = order.pop().unwrap();
+        let writer = *order.choose(&mut net.random).unwrap();
+        let writes = *[1, 3, 10, 11, 40, 150].choose(&mut net.random).unwrap();
+        let gap = *[0, 20, 200].choose(&mut net.random).unwrap();
+        net.loss = *[0.0, 0.05, 0.3].choose(&mut net.random).unwrap();
+        let case = format!("seed {seed}: {writes} writes, loss {}, gap {gap}", net.loss);
+
+        write_at(&mut net, writer, "k", writes, 500);
+        for (place, &node) in order.iter().enumerate() {
+            // During packet loss, the next stop waits until its node knows of the departures so far.
+            net.until(20_000, |net| {
+                let machine = net.machine(host(node));
+                let is_gone = |peer| {
+                    machine.has_departed(peer) || machine.member_state(peer) == Some(State::Dead)
+                };
+                net.loss == 0.0 || order[..place].iter().copied().map(host).all(is_gone)
+            });
+            begin_stop(&mut net, node);
+            net.run(gap);
+        }
+        let warnings = order.iter().filter(|node| warns_when_leaving(&mut net, **node)).count();
+        let held = net.machine(host(survivor)).entries("k").count();
+        assert_eq!((held, warnings), (writes, 0), "{case}");
+    }
+}
+
+#[test]
+fn a_node_hands_off_the_writes_of_a_peer_that_has_left() {
+    let mut net = Network::cluster(3, 1, |_| {});
+    net.cut = |_, to| to == host(2);
+    write(&mut net, "k", 100, 500);
+    assert!(!warns_at_shutdown(&mut net, 0));
+    net.run(20);
+    net.cut = |_, _| false;
+    assert!(!warns_at_shutdown(&mut net, 1));
+    assert_eq!(net.machine(host(2)).entries("k").count(), 100);
+}
+
+#[test]
+fn a_writer_hands_off_the_writes_that_only_a_departed_peer_has_confirmed() {
+    let mut net = Network::cluster(3, 1, without_exchanges);
+    net.cut = |_, to| to == host(2);
+    write(&mut net, "k", 1_500, 20);
+    net.run(500);
+    assert!(!warns_at_shutdown(&mut net, 1));
+    net.cut = |_, _| false;
+    assert!(!warns_at_shutdown(&mut net, 0));
+    assert_eq!(net.machine(host(2)).entries("k").count(), 1_500);
+}
+
+#[test]
+fn a_node_warns_if_it_cannot_hand_off_the_writes_of_a_peer_that_has_left() {
+    let mut net = Network::cluster(3, 1, |_| {});
+    net.cut = |_, to| to == host(2);
+    net.set(host(0), "k", 1);
+    assert!(!warns_at_shutdown(&mut net, 0));
+    net.run(20);
+    assert!(warns_at_shutdown(&mut net, 1));
+}
+
+#[test]
+fn a_write_that_the_peer_holds_but_never_sent_back_does_not_delay_the_stop() {
+    for keys in [plaintext, encrypted] {
+        let mut net = Network::cluster(2, 1, |config| {
+            without_exchanges(config);
+            keys(config);
+        });
+        net.cut = |from, _| from == host(1);
+        net.set(host(0), "k", 1);
+        net.run(3_500);
+        net.cut = |_, _| false;
+        let began = net.now;
+        assert!(!warns_at_shutdown(&mut net, 0) && net.now - began < 1_200);
+    }
+}
+
+#[test]
+fn a_restored_store_is_confirmed_without_being_sent() {
+    for keys in [plaintext, encrypted] {
+        let mut net = Network::cluster(2, 1, |config| {
+            without_exchanges(config);
+            keys(config);
+        });
+        write(&mut net, "k", 3_000, 20);
+        net.run(5_000);
+        let (snapshot, mut config) = (net.machine(host(0)).snapshot(), Config::new("new", host(0)));
+        keys(&mut config);
+        net.kill(host(0));
+        net.restart(config, 0, Some(snapshot));
+        net.run(3_000);
+        let (began, bytes) = (net.now, net.bytes);
+        assert!(must_wait(&mut net, 0) && !warns_at_shutdown(&mut net, 0));
+        assert!(net.now - began < 1_200 && net.bytes - bytes < 20_000);
+    }
+}
+
+#[test]
+fn a_peer_that_has_just_joined_gets_the_whole_store() {
+    for seed in 0..10 {
+        let mut net = Network::cluster(2, seed, |_| {});
+        write_at(&mut net, 1, "k", 500, 100);
+        assert!(!warns_at_shutdown(&mut net, 1));
+        net.join(2, "newcomer");
+        net.run(50);
+        net.loss = 0.05;
+        assert!(!warns_at_shutdown(&mut net, 0), "seed {seed}");
+        assert_eq!(net.machine(host(2)).entries("k").count(), 500, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_rolling_restart_is_quick_and_quiet_while_peers_keep_writing() {
+    let mut net = Network::cluster(4, 1, |_| {});
+    write(&mut net, "k", 2_000, 20);
+    net.run(500);
+    for node in [0, 1, 2, 3, 2, 1] {
+        let writer = host((node + 1) % 4);
+        begin_stop(&mut net, node);
+        net.until(2_000, |net| {
+            net.set(writer, "counter", net.now);
+            net.machine(host(node)).has_left()
+        });
+        assert!(!warns_when_leaving(&mut net, node));
+        let mut config = Config::new(format!("node-{node}"), host(node));
+        config.seeds = vec![writer];
+        net.kill(host(node));
+        net.start(config, 0);
+        net.run(3_000);
+    }
+}
+
+#[test]
+fn the_answer_of_a_peer_that_skips_a_write_as_future_dated_does_not_confirm_it() {
+    let mut net = Network::cluster(1, 1, |_| {});
+    let mut config = Config::new("fast", host(1));
+    config.seeds = vec![host(0)];
+    net.start(config, 48 * 3_600_000);
+    net.run(4_000);
+    net.set(host(1), "k", 1);
+    assert!(warns_at_shutdown(&mut net, 1));
+}
+
+#[test]
+fn a_stop_is_quick_and_quiet_while_peers_keep_writing() {
+    let mut net = Network::cluster(3, 1, |_| {});
+    write_at(&mut net, 1, "k", 2_000, 20);
+    net.run(500);
+    begin_stop(&mut net, 0);
+    net.until(500, |net| {
+        net.set(host(2), "counter", net.now);
+        write_at(net, 2, &format!("{}-", net.now), 20, 20);
+        net.machine(host(0)).has_left()
+    });
+    assert!(!warns_when_leaving(&mut net, 0));
+}
+
+#[test]
+fn a_whole_cluster_stops_quickly_and_quietly() {
+    for size in [2, 3, 20] {
+        let mut net = Network::cluster(size, 1, |_| {});
+        write(&mut net, "k", 30, 200);
+        net.run(200);
+        let began = net.now;
+        (0..size).for_each(|node| begin_stop(&mut net, node));
+        assert!((0..size).all(|node| !warns_when_leaving(&mut net, node)), "{size} nodes");
+        assert!(net.now - began < 1_000, "{size} nodes");
+    }
 }
 
 #[test]

@@ -18,6 +18,7 @@ from ...errors import Rejected
 from ...events import Event
 from ..config import Config
 from ..lifecycle import Left, Ready
+from ..witnesses import Doubt
 from . import receive, send, shutdown, tick, write
 from .state import State
 
@@ -57,6 +58,7 @@ class Machine:
 
         for entry in earlier.entries if earlier else ():
             node.store.put(entry)
+            node.witnesses.doubt(entry, Doubt.ORPHANED, node.now.mono)
         node.members.remember(remembered, node.now.mono)
         node.candidates.add(remembered, node.now.mono)
         if config.seeds is not None:
@@ -124,7 +126,7 @@ class Machine:
         send.probe(self._begin_step(now), address)
 
     def stop(self, now: Now, timeout: Millis) -> None:
-        """Begins a clean stop. The node leaves once peers have its writes, and at the latest after `timeout`.
+        """Begins a clean stop. The node leaves once peers have its entries, and at the latest after `timeout`.
 
         Keep running the node until it `has_left`. Another call can only shorten the wait.
         """

@@ -61,10 +61,8 @@ def on_sync(node: State, m: Message, skipped: list[Skip], *, has_changes: bool) 
     """Handles a SYNC message from a verified sender, after its entries have been merged."""
     assert m.prefix is not None
     if m.digests is not None:
-        node.unconfirmed.on_request(m, node.now.mono)
         _on_sync_request(node, m.address, m.prefix, m.digests)
         return
-    node.unconfirmed.on_response(m)
     if has_changes:
         node.reachability.progressed(node.now.mono)
     skipped_future = any(skip.reason == "entry.future" for skip in skipped)
@@ -94,6 +92,8 @@ def _encode_response(node: State, prefix: str, entries: list[Entry], more: str) 
 
 
 def _on_exchange_done(node: State, response: Message, done: Done) -> None:
+    # Regular reviews let the requests of peers confirm orphaned entries long before a stop.
+    node.witnesses.review(node.members, node.now.mono)
     latest_member_clock = node.members.latest_clock(node.now.mono)
     if is_clock_slow(response, node.horizon, latest_member_clock, skipped_future=done.skipped_future):
         # Either this node's clock is slow or the partner's is fast, so try another (MGP1-REC-013).

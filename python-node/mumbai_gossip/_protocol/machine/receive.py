@@ -58,6 +58,7 @@ def _accept(node: State, m: Message, udp_source: str, skipped: list[Skip]) -> No
         return
     _apply_heartbeats(node, m, sender, origin)
     has_changes = _merge(node, m, skipped)
+    node.witnesses.on_message(m)
     if m.type == "SYNC":
         exchange.on_sync(node, m, skipped, has_changes=has_changes)
 
@@ -132,8 +133,6 @@ def _merge(node: State, m: Message, skipped: list[Skip]) -> bool:
         node.leases.adopt(m.leases, node.now.mono)
     has_changes = False
     for entry in m.entries or ():
-        if entry.source_node == node.config.node_id:
-            node.unconfirmed.received(entry, m)
         result = node.store.merge(entry, node.now.wall, skipped)
         if result is not Merge.LOST:
             node.registrations.received(entry, node.now.mono)

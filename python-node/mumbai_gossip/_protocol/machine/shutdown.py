@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from ..._time import NEVER, Millis, Mono
 from ..._wire.entry import Entry
 from ..._wire.message import Message
@@ -13,8 +15,12 @@ from ..handoff import Handoff
 from ..lifecycle import Accepted, HandingOff, Left, Running
 from ..stop import Awaiting, Stop
 from ..warnings import WarningKind
+from ..witnesses import Doubt
 from . import exchange, send, write
 from .state import State
+
+# So few heartbeats take little room from the entries of a probe.
+_FEW_HEARTBEATS = 32
 
 
 def stop(node: State, timeout: Millis) -> None:
@@ -59,37 +65,38 @@ def confirm_entries(node: State) -> None:
 
 
 def _needs_round(node: State) -> bool:
-    return node.handoff is not None and (node.handoff.is_running or _has_missing_writes(node))
+    return node.handoff is not None and (node.handoff.is_running or _awaits_witness(node))
 
 
-def _has_missing_writes(node: State) -> bool:
-    """Returns whether there is evidence of packet loss: peers send writes back, but have not sent back all.
-
-    A peer whose store is full never sends a write back, so the evidence does not count in overtime.
-    """
+def _awaits_witness(node: State) -> bool:
+    """Returns whether a staying member has yet to confirm an entry. It may never do so, so overtime ends the wait."""
     if node.stop is not None and node.stop.is_in_overtime(node.now.mono):
         return False
-    return node.unconfirmed.are_relayed and _may_lose_writes(node)
+    return any(node.witnesses.awaited()) and node.members.has_staying_live_member()
 
 
 def begin_handoff_round(node: State) -> None:
     """Queues the pending writes for a broadcast, if a round is due."""
+    if node.handoff is not None:
+        node.witnesses.review(node.members, node.now.mono)
     if node.handoff is None or not _needs_round(node) or node.members.is_alone():
         return
     if node.handoff.begin_round(node.now.mono):
-        for entry in _writes_to_repeat(node, node.handoff):
+        for entry in _entries_to_repeat(node, node.handoff):
             if node.store.get(entry.key) is entry and not node.broadcast.is_waiting(entry.key):
                 node.broadcast.add(entry, node.now.mono, Source.GOSSIP)
 
 
-def _writes_to_repeat(node: State, handoff: Handoff) -> list[Entry]:
-    """Returns all unconfirmed writes, and the last writes while MGP1-REC-010 asks for them.
+def _entries_to_repeat(node: State, handoff: Handoff) -> list[Entry]:
+    """Returns the unconfirmed entries, and the last writes while MGP1-REC-010 asks for them.
 
-    Confirmed writes come last, because time can run out during the round.
+    Confirmed writes come last, because time can run out during the round. A whole store can be orphaned,
+    so only a sample of the orphaned entries is sent until a comparison finds a difference.
     """
     last = list(node.pending_writes.entries) if handoff.is_running else []
-    unconfirmed = [entry for entry, _, _ in node.unconfirmed.held()]
-    return [entry for entry in last if entry in node.unconfirmed] + unconfirmed + last
+    first = [entry for entry in last if node.witnesses.is_unconfirmed(entry.key)]
+    lacking = node.witnesses.unconfirmed(Doubt.WRITTEN, Doubt.MISSING, Doubt.SKIPPED)
+    return [*first, *lacking, *node.witnesses.sample(), *last]
 
 
 def end_handoff_round(node: State) -> None:
@@ -97,14 +104,37 @@ def end_handoff_round(node: State) -> None:
     if node.handoff is None or node.broadcast.due != NEVER:
         return
     if node.handoff.end_round(node.now.mono) and not node.members.is_alone():
-        send.probe_all(node, node.members.broadcast_targets())
+        sample = node.witnesses.sample()
+        for member in node.members.broadcast_targets():
+            _probe_with(node, member, sample)
+
+
+def _probe_with(node: State, member: str, entries: list[Entry]) -> bool:
+    """Like `send.probe`, but with these entries instead of the recent ones, so that the answer confirms them."""
+    if not entries:
+        return send.probe(node, member)
+    if not node.probes.allow(member, True, node.now.mono):
+        return False
+    ping_id = node.probes.open(member, node.now.mono)
+    # With encryption, the entries take the place of the heartbeats (MGP1-SEA-002).
+    ages = list(node.members.heartbeats(node.now.mono).items()) if node.config.keyring is None else []
+    encode = partial(send.encode, node, "GOSSIP", ping_id=ping_id)
+    while not (datagram := encode(heartbeats=dict(ages) or None, entries=entries, leases=node.leases_for(entries))):
+        if ages and (len(entries) == 1 or len(ages) > _FEW_HEARTBEATS):
+            ages = ages[: len(ages) * 3 // 4]
+        else:
+            entries = entries[: len(entries) * 7 // 8]
+    node.witnesses.carried[ping_id] = entries
+    send.push(node, member, datagram)
+    return True
 
 
 def on_answer(node: State, handoff: Handoff, answer: Message, probe_sent: Mono) -> None:
-    """Counts an answer. If writes are missing after a round, an exchange finds out whether the member holds them."""
-    if handoff.answered(probe_sent) and _has_missing_writes(node):
-        node.unconfirmed.begin_comparison(answer, probe_sent)
-        node.sync.restart_with(answer.address, node.now.mono)
+    """Counts an answer. If entries remain unconfirmed, an exchange finds out whether the member holds them."""
+    node.witnesses.on_answer(answer, node.now.mono)
+    if handoff.answered(probe_sent) and _awaits_witness(node) and node.members.is_live(answer.address):
+        node.witnesses.begin_comparison(answer, probe_sent)
+        node.sync.switch_to(answer.address, node.now.mono)
         exchange.tick(node)
 
 
@@ -130,7 +160,12 @@ def _is_joining(node: State) -> bool:
 
 
 def _may_lose_writes(node: State) -> bool:
-    return any(node.unconfirmed.held())
+    """Returns whether an entry is unconfirmed.
+
+    The last node of a cluster outlives all its witnesses, so it counts only the writes that never had one.
+    """
+    doubts = tuple(Doubt) if node.members.has_staying_live_member() else (Doubt.WRITTEN, Doubt.SKIPPED)
+    return any(node.witnesses.unconfirmed(*doubts))
 
 
 def leave(node: State) -> None:

@@ -24,9 +24,9 @@ from ..registrations import Registrations
 from ..stop import Stop
 from ..store import Store
 from ..sync import Sync
-from ..unconfirmed import UnconfirmedWrites
 from ..visible import VisibleEntries
 from ..warnings import Warnings
+from ..witnesses import Witnesses
 
 
 @dataclass(slots=True)
@@ -83,12 +83,20 @@ class State:
         self.reachability = Reachability(limits, now.mono)
 
         self.visible = VisibleEntries(self.leases.visible_from(), self.events.append)
-        self.store = Store(limits, self.visible.entry_replaced)
+        self.store = Store(limits, self._entry_replaced)
         self.registrations = Registrations(config.node_id, limits.tombstone_retention // 2)
         self.broadcast = Broadcast(limits.broadcast_interval, 3 * limits.gossip_interval)
         self.pending_writes = PendingWrites()
-        self.unconfirmed = UnconfirmedWrites(self.store)
+        self.witnesses = Witnesses(self.store)
         self.sync = Sync(limits, random)
+
+    def _entry_replaced(self, old: Entry | None, new: Entry | None) -> None:
+        if old is not None:
+            self.witnesses.forget(old.key)
+            if new is None and self.handoff is not None and old.source_node != self.config.node_id:
+                # A round must not bring back another writer's evicted tombstone (MGP1-REC-003).
+                self.broadcast.discard(old.key)
+        self.visible.entry_replaced(old, new)
 
     def random_token(self) -> str:
         """Returns 64 random bits as a string."""

@@ -12,6 +12,7 @@ from ..leases import registration_time
 from ..lifecycle import Left
 from ..stop import Delivery
 from ..warnings import WarningKind
+from ..witnesses import Doubt
 from .state import State
 
 
@@ -62,7 +63,7 @@ def write_at(
         node.warnings.warn(WarningKind.WRITE_AFTER_LEAVE, node.now.mono)
     node.registrations.wrote(entry)
     if not is_retraction:
-        node.unconfirmed.record(entry, node.now.mono)
+        node.witnesses.doubt(entry, Doubt.WRITTEN, node.now.mono)
     delivery = Delivery.HANDOFF if node.stop is None else node.stop.on_write(node.now.mono)
     if delivery is Delivery.NONE:
         return

@@ -291,6 +291,13 @@ impl Members {
         self.members.get(&address).is_some_and(|x| x.has_departed)
     }
 
+    /// Whether this run of a peer is live, and has shown no sign of leaving or restarting.
+    pub(super) fn is_staying(&self, address: SocketAddr, updated: Wall) -> bool {
+        let is_current =
+            |x: &Member| x.is_live() && x.is_verified() && x.identity.updated == updated;
+        self.members.get(&address).is_some_and(is_current)
+    }
+
     /// Whether any live member is staying in the cluster.
     pub(super) fn has_staying_live_member(&self) -> bool {
         self.members.values().any(|x| x.is_live() && !x.has_departed)
@@ -342,9 +349,7 @@ impl Members {
     /// Whether an authentic message comes from a verified sender. Only the heartbeats and entries
     /// of verified senders are used.
     pub(super) fn is_verified_sender(&self, m: &Message) -> bool {
-        let is_current =
-            |x: &Member| x.is_live() && x.is_verified() && x.identity.updated.0 == m.updated;
-        m.kind != Type::Membership && self.members.get(&m.address).is_some_and(is_current)
+        m.kind != Type::Membership && self.is_staying(m.address, Wall(m.updated))
     }
 
     /// Whether `run` belongs to the live member at an address.

@@ -7,6 +7,7 @@
 mod broadcast;
 mod candidates;
 mod clock_repair;
+mod confirmation;
 mod handoff;
 mod key_cache;
 mod leases;
@@ -26,9 +27,9 @@ mod sync;
 #[cfg(test)]
 mod testing;
 mod time;
-mod unconfirmed;
 mod visible;
 mod warnings;
+mod witnesses;
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;

@@ -80,7 +80,7 @@ impl Outbox {
         }
     }
 
-    /// Sends a message with as many heartbeats and entries as fit. Returns the number of entries.
+    /// Sends a message with as many heartbeats and entries as fit. Returns those entries.
     pub(super) fn send(
         &mut self,
         config: &Config,
@@ -89,7 +89,7 @@ impl Outbox {
         kind: Type,
         mut data: Data,
         leases: LeaseFields,
-    ) -> usize {
+    ) -> Vec<Arc<Entry>> {
         let is_separate = config.keyring.is_some() && data.heartbeats.is_some();
         if let Some(entries) = data.local_data.take_if(|_| is_separate) {
             // With keys, entries follow in a message of their own (MGP1-SEA-002).
@@ -112,7 +112,7 @@ impl Outbox {
                         self.room += 1 + self.room / 32;
                     }
                     to.iter().for_each(|to| self.push(*to, datagram.clone()));
-                    return message.data.local_data.map_or(0, |entries| entries.len());
+                    return message.data.local_data.unwrap_or_default();
                 }
                 Err(too_large) => {
                     let (fallbacks, leases) = fallbacks.get_or_insert_with(|| {
@@ -120,7 +120,7 @@ impl Outbox {
                     });
                     if !shrink(&mut message.data, too_large) {
                         // Without heartbeats and entries, every message fits.
-                        return 0;
+                        return Vec::new();
                     }
                     let is_empty = message.data.local_data.as_ref().is_some_and(Vec::is_empty);
                     if is_empty && let Some(data) = fallbacks.next() {

@@ -7,7 +7,7 @@ use super::time::{Millis, Mono};
 pub(super) const MAX_WAIT: Millis = Millis::from_secs(5);
 /// For how long new writes restart the handoff. After that, a steady writer cannot prolong it.
 pub(super) const WINDOW: Millis = Millis::from_secs(1);
-/// The wait for confirmations that are still in flight when the handoff ends.
+/// The wait for the confirmation of late writes that are still in flight when the handoff ends.
 const GRACE: Millis = Millis(250);
 /// The most extra time that an agent takes for its queued broadcasts.
 const MAX_BACKLOG: Millis = Millis::from_secs(15);
@@ -19,7 +19,7 @@ const RESERVE: Millis = Millis::from_secs(1);
 pub(super) enum Awaiting {
     /// Entries have yet to be sent or acknowledged.
     Handoff,
-    /// The handoff is over, but a live member may be about to confirm a write.
+    /// The handoff is over, but a live member may be about to confirm a late write.
     Confirmation,
     Nothing,
 }

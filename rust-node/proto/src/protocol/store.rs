@@ -3,12 +3,14 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use core::cmp::Ordering;
+use core::ops::RangeInclusive;
 
 use sha2::{Digest, Sha256};
 
+use super::confirmation::{Doubt, Holders, Unconfirmed, WitnessId};
 use super::key_cache::{KeyCache, Path};
 use super::parameters::{Parameters, count};
-use super::time::{Millis, Wall};
+use super::time::{Millis, Mono, Wall};
 use super::visible::VisibleEntries;
 use super::{Counters, Event};
 use crate::prelude::*;
@@ -20,6 +22,7 @@ struct Held {
     digest: u64,
     /// The length of the entry's canonical form.
     size: usize,
+    holders: Holders,
 }
 
 /// Number and digest of the entries whose paths have the same first byte.
@@ -47,6 +50,8 @@ pub(super) struct Store {
     held: BTreeMap<Path, Held>,
     cache: KeyCache,
     pub(super) visible: VisibleEntries,
+    /// The held entries that no staying peer is known to hold.
+    pub(super) unconfirmed: BTreeMap<Path, Unconfirmed>,
     /// Grows whenever an entry other than a registration changes.
     pub(super) revision: u64,
     /// An upper bound on the timestamps of all entries.
@@ -69,6 +74,7 @@ impl Store {
             held: BTreeMap::new(),
             cache: KeyCache::new(),
             visible: VisibleEntries::new(own_id),
+            unconfirmed: BTreeMap::new(),
             revision: 0,
             latest: Wall::MIN,
             blocks: vec![Block::default(); 256],
@@ -100,7 +106,11 @@ impl Store {
     pub(super) fn get(&self, key: &str) -> Option<&Arc<Entry>> {
         // Most keys are visible, and finding them by name is faster than hashing them.
         let by_name = self.get_recent(key).or_else(|| self.visible.get(key));
-        by_name.or_else(|| self.held.get(&self.path(key)).map(|held| &held.entry))
+        by_name.or_else(|| self.at(&self.path(key)))
+    }
+
+    pub(super) fn at(&self, path: &Path) -> Option<&Arc<Entry>> {
+        self.held.get(path).map(|held| &held.entry)
     }
 
     /// Like [`get`](Self::get), but faster, and can miss an entry that was not stored recently.
@@ -210,6 +220,47 @@ impl Store {
         self.insert(self.path(&entry.key), Arc::clone(entry), events);
     }
 
+    /// Marks the entry of a key as unconfirmed, unless a limit has dropped it.
+    pub(super) fn doubt(&mut self, key: &str, doubt: Doubt, since: Mono) {
+        if self.get(key).is_some() {
+            self.unconfirmed.insert(self.path(key), Unconfirmed { doubt, since });
+        }
+    }
+
+    /// Marks the entries as unconfirmed whose witnesses are all gone.
+    pub(super) fn find_orphans(&mut self, stays: impl Fn(WitnessId) -> bool, since: Mono) {
+        for (path, _) in self.held.iter().filter(|(_, held)| held.holders.are_gone(&stays)) {
+            self.unconfirmed.entry(*path).or_insert(Unconfirmed { doubt: Doubt::Orphaned, since });
+        }
+    }
+
+    /// Records a witness of an entry, if the store holds that version.
+    pub(super) fn confirm(&mut self, entry: &Arc<Entry>, witness: WitnessId) {
+        let path = self.path(&entry.key);
+        if let Some(held) = self.held.get_mut(&path).filter(|held| held.entry == *entry) {
+            held.holders.add(witness);
+            self.unconfirmed.remove(&path);
+        }
+    }
+
+    /// Records a witness of the entries in a range that were already unconfirmed at `time`.
+    pub(super) fn confirm_below(
+        &mut self,
+        paths: RangeInclusive<Path>,
+        witness: WitnessId,
+        time: Mono,
+    ) {
+        let due = self.unconfirmed.range(paths).filter(|(_, it)| it.since <= time);
+        for path in Vec::from_iter(due.map(|(path, _)| *path)) {
+            self.held.entry(path).and_modify(|held| held.holders.add(witness));
+            self.unconfirmed.remove(&path);
+        }
+    }
+
+    pub(super) fn shown_by(&self, witness: WitnessId) -> impl Iterator<Item = Path> {
+        self.held.iter().filter_map(move |(path, it)| it.holders.contains(witness).then_some(*path))
+    }
+
     /// Drops an entry without a tombstone.
     pub(super) fn forget(&mut self, key: &str, events: &mut Vec<Event>) {
         self.remove(self.path(key), events);
@@ -257,7 +308,8 @@ impl Store {
 
     fn insert(&mut self, path: Path, entry: Arc<Entry>, events: &mut Vec<Event>) {
         let (digest, size) = entry.digest_and_size();
-        let replaced = self.held.insert(path, Held { entry: Arc::clone(&entry), digest, size });
+        let held = Held { entry: Arc::clone(&entry), digest, size, holders: Holders::default() };
+        let replaced = self.held.insert(path, held);
         let before = replaced.map(|replaced| self.uncount(path, replaced));
         self.visible.replace(before.as_deref(), Some(&entry), events);
         self.revision += u64::from(!entry.registered);
@@ -287,6 +339,7 @@ impl Store {
 
     /// Takes an entry that is no longer held out of the digests and the lists by age.
     fn uncount(&mut self, path: Path, Held { entry, digest, .. }: Held) -> Arc<Entry> {
+        self.unconfirmed.remove(&path);
         if entry.deleted || entry.registered {
             self.by_age(entry.deleted).remove(&(Wall(entry.timestamp), path));
             self.journal.iter_mut().for_each(|journal| journal.push((Arc::clone(&entry), false)));
@@ -298,18 +351,8 @@ impl Store {
         entry
     }
 
-    /// The entries below a prefix of up to 64 hex digits.
     fn below(&self, prefix: &str) -> impl Iterator<Item = (&Path, &Held)> + use<'_> {
-        let bound = |filler: u8| {
-            let mut bound = [filler; 32];
-            for (at, digit) in prefix.bytes().enumerate() {
-                let digit = char::from(digit).to_digit(16).unwrap_or(0).to_le_bytes()[0];
-                let byte = &mut bound[at / 2];
-                *byte = if at % 2 == 0 { digit << 4 | *byte & 15 } else { *byte & 0xF0 | digit };
-            }
-            bound
-        };
-        self.held.range(bound(0)..=bound(0xFF))
+        self.held.range(paths_below(prefix))
     }
 
     /// The digest of the entries below a prefix; `None` if there are none.
@@ -349,6 +392,20 @@ impl Store {
     pub(super) fn entries_below(&self, prefix: &str) -> impl Iterator<Item = Arc<Entry>> + use<'_> {
         self.below(prefix).map(|(_, held)| Arc::clone(&held.entry))
     }
+}
+
+/// The paths below a prefix of up to 64 hex digits.
+pub(super) fn paths_below(prefix: &str) -> RangeInclusive<Path> {
+    let bound = |filler: u8| {
+        let mut bound = [filler; 32];
+        for (at, digit) in prefix.bytes().enumerate() {
+            let digit = char::from(digit).to_digit(16).unwrap_or(0).to_le_bytes()[0];
+            let byte = &mut bound[at / 2];
+            *byte = if at % 2 == 0 { digit << 4 | *byte & 15 } else { *byte & 0xF0 | digit };
+        }
+        bound
+    };
+    bound(0)..=bound(0xFF)
 }
 
 #[cfg(test)]

@@ -134,8 +134,11 @@ impl Sync {
         self.due = now;
     }
 
-    /// Like [`restart`](Self::restart), but the new exchange is with this member.
-    pub(super) fn restart_with(&mut self, member: SocketAddr, now: Mono) {
+    /// Makes this member the partner at once. An exchange that already has this partner continues.
+    pub(super) fn switch_to(&mut self, member: SocketAddr, now: Mono) {
+        if self.exchange.as_ref().is_some_and(|exchange| exchange.partner == member) {
+            return;
+        }
         self.restart(now);
         self.avoided = None;
         self.preferred = VecDeque::from([member]);

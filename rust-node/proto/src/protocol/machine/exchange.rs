@@ -17,11 +17,9 @@ impl Machine {
     pub(super) fn on_sync(&mut self, m: &Message, found_new: bool, skipped: &[Skipped]) {
         let prefix = m.data.prefix.as_deref().unwrap_or_default();
         if let Some(digests) = &m.data.digests {
-            self.unconfirmed.on_request(&self.store, m, digests);
             self.on_sync_request(m.address, prefix, digests);
             return;
         }
-        self.unconfirmed.on_response(&self.store, m);
         if found_new {
             self.reachability.progressed(self.now.mono);
         }
@@ -55,6 +53,8 @@ impl Machine {
     }
 
     fn on_exchange_done(&mut self, last_response: &Message, skipped_future: bool) {
+        // Regular reviews let the requests of peers confirm orphaned entries long before a stop.
+        self.review_witnesses();
         let evidence = Evidence {
             horizon: self.store.horizon(self.now.wall),
             latest_member_clock: self.members.latest_clock(self.now.mono),

@@ -9,6 +9,7 @@ use super::Machine;
 use crate::prelude::*;
 use crate::protocol::Now;
 use crate::protocol::broadcast::Source;
+use crate::protocol::confirmation::Doubt;
 use crate::wire::{CanonicalJson, Entry, Reason};
 
 #[doc(hidden)]
@@ -20,7 +21,7 @@ impl Machine {
         }
         self.step(now, |machine| {
             let tombstone = machine.write_and_delete(key)?;
-            machine.unconfirmed.record(Arc::clone(&tombstone), &machine.store, machine.now.mono);
+            machine.store.doubt(key, Doubt::Written, machine.now.mono);
             machine.add_to_handoff(tombstone);
             Ok(())
         })

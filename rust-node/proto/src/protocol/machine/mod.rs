@@ -31,6 +31,7 @@ use self::tick::Timers;
 use super::broadcast::Broadcasts;
 use super::candidates::Candidates;
 use super::clock_repair::ClockRepair;
+use super::confirmation::Doubt;
 use super::handoff::PendingWrites;
 use super::leases::Leases;
 use super::lifecycle::{Bootstrap, Join, Run, Shutdown};
@@ -44,8 +45,8 @@ use super::stop::Stop;
 use super::store::Store;
 use super::sync::Sync;
 use super::time::{Clocks, Wall};
-use super::unconfirmed::UnconfirmedWrites;
 use super::warnings::Warnings;
+use super::witnesses::Witnesses;
 use super::{Config, ConfigError, Counters, Effects, Event, Now, Snapshot, Status};
 use crate::prelude::*;
 use crate::sealed::Keyring;
@@ -155,7 +156,7 @@ pub struct Machine {
     leases: Leases,
     registrations: Registrations,
     pending_writes: PendingWrites,
-    unconfirmed: UnconfirmedWrites,
+    witnesses: Witnesses,
     broadcasts: Broadcasts,
     sync: Sync,
     clock_repair: ClockRepair,
@@ -222,7 +223,7 @@ impl Machine {
             leases: Leases::new(&config, run.updated),
             registrations: Registrations::default(),
             pending_writes: PendingWrites::default(),
-            unconfirmed: UnconfirmedWrites::default(),
+            witnesses: Witnesses::default(),
             broadcasts: Broadcasts::new(p),
             sync: Sync::new(p),
             clock_repair: ClockRepair::Idle,
@@ -246,6 +247,7 @@ impl Machine {
         for entry in &snapshot.entries {
             // Discard the change events, because no subscriber has read the store yet.
             self.store.restore(entry, &mut Vec::new());
+            self.store.doubt(&entry.key, Doubt::Orphaned, self.now.mono);
         }
         self.members.remember(&snapshot.members, self.now.mono);
         for member in snapshot.members {

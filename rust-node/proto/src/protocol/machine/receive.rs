@@ -116,6 +116,7 @@ impl Machine {
         self.apply_heartbeats(m, sent);
         self.adopt_leases(extensions.leases);
         let found_new = self.merge(m, skipped);
+        self.witnesses.on_message(&mut self.store, m);
         if m.kind == Type::Sync {
             self.on_sync(m, found_new, skipped);
         }
@@ -261,9 +262,6 @@ impl Machine {
         let source = if m.kind == Type::Sync { Source::Sync } else { Source::Gossip };
         let mut found_new = false;
         for entry in m.data.local_data.iter().flatten() {
-            if entry.source_node == self.config.node_id {
-                self.unconfirmed.received(entry, m, &self.store);
-            }
             match self.store.merge(entry, self.now.wall, &mut self.counters, &mut self.events) {
                 Ok(Merged::Old) => {}
                 Ok(Merged::Evicted) => self.registrations.received(entry, &self.config.node_id),

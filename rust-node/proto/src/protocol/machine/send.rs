@@ -4,6 +4,7 @@ use alloc::sync::Arc;
 use core::net::SocketAddr;
 
 use super::Machine;
+use crate::prelude::*;
 use crate::protocol::broadcast::Source;
 use crate::protocol::outbox::LeaseFields;
 use crate::wire::{Data, Entry, Type};
@@ -41,6 +42,25 @@ impl Machine {
         self.send(&[address], kind, data);
     }
 
+    /// Probes a live member with these entries instead of the recent ones, so that its answer
+    /// confirms them. With keys, they take the place of the heartbeats (MGP1-SEA-002).
+    pub(super) fn probe_with(&mut self, member: SocketAddr, entries: &[Arc<Entry>]) {
+        let now = self.now.mono;
+        if entries.is_empty() {
+            self.probe(member);
+        } else if self.probes.admit(member, true, now) {
+            let ping_id = self.probes.start(member, self.now, &mut self.random);
+            let data = Data {
+                ping_id: Some(ping_id.clone()),
+                heartbeats: self.keyring().is_none().then(|| self.members.heartbeats(now, None)),
+                local_data: Some(entries.to_vec()),
+                ..Data::default()
+            };
+            let carried = self.send(&[member], Type::Gossip, data);
+            self.witnesses.probed(ping_id, carried);
+        }
+    }
+
     /// Probes the candidates whose turn it is (MGP1-LIV-015).
     pub(super) fn probe_candidates(&mut self) {
         for address in self.candidates.take_due() {
@@ -57,10 +77,10 @@ impl Machine {
         }
     }
 
-    /// Sends a message to each address. Returns how many of its entries fit.
-    pub(super) fn send(&mut self, to: &[SocketAddr], kind: Type, data: Data) -> usize {
+    /// Sends a message to each address. Returns the entries that fit.
+    pub(super) fn send(&mut self, to: &[SocketAddr], kind: Type, data: Data) -> Vec<Arc<Entry>> {
         // A broadcast needs no `leases`, because its writers were alive a moment ago.
-        let entries = data.local_data.as_deref().filter(|_| data.heartbeats.is_some());
+        let entries = data.local_data.as_deref().filter(|_| data.ping_id.is_some());
         let leases = self.lease_fields(entries.unwrap_or_default());
         self.outbox.send(&self.config, self.now.wall, to, kind, data, leases)
     }

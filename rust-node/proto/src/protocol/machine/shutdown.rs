@@ -9,16 +9,18 @@ use super::tick::MAX_BURST;
 use crate::prelude::*;
 use crate::protocol::Now;
 use crate::protocol::broadcast::Source;
+use crate::protocol::confirmation::{Doubt, Unconfirmed};
 use crate::protocol::handoff::Handoff;
 use crate::protocol::lifecycle::Shutdown;
 use crate::protocol::stop::{Awaiting, MAX_WAIT, Stop};
 use crate::protocol::time::{Millis, Mono};
 use crate::protocol::warnings::Warning;
+use crate::protocol::witnesses;
 use crate::wire::{Data, Entry, Message, Type};
 
 impl Machine {
     /// Begins a [clean shutdown](Self#example). Keep running the node until it
-    /// [has left](Self::has_left), which it does once peers have its writes, and at the latest
+    /// [has left](Self::has_left), which it does once peers have its entries, and at the latest
     /// after `timeout` or five seconds. Another call can only shorten the wait.
     ///
     /// Writes keep working, and are sent for as long as there is time. Only a write in the first
@@ -172,19 +174,26 @@ impl Machine {
 
     /// Whether the handoff needs more rounds, and a member may still answer them (MGP1-REC-010).
     fn awaits_handoff(&self) -> bool {
-        (self.shutdown.has_unfinished_handoff() || self.has_missing_writes())
-            && self.members.may_hear_from_any()
+        self.shutdown.has_unfinished_handoff() && self.members.may_hear_from_any()
+            || self.awaits_witness()
     }
 
-    /// Whether the handoff has evidence of packet loss: peers send this node's writes back, but
-    /// have not sent back all of them. A late write gets some time first, because a steady writer
-    /// always has a write in flight.
-    fn has_missing_writes(&self) -> bool {
+    /// Whether a staying member has yet to confirm an entry. A late write gets some time first,
+    /// because a steady writer always has a write in flight.
+    fn awaits_witness(&self) -> bool {
         let overdue = self.now.mono - self.config.parameters.half_interval();
-        let is_missing = |(_, written)| written <= overdue || !self.is_late(written);
+        let is_awaited = |it: &Unconfirmed| match it.doubt {
+            Doubt::Written => it.since <= overdue || !self.is_late(it.since),
+            Doubt::Orphaned | Doubt::Missing => true,
+            Doubt::Skipped => false,
+        };
         matches!(self.shutdown, Shutdown::HandingOff(_))
-            && self.unconfirmed.are_relayed()
-            && self.unconfirmed.held(&self.store).any(is_missing)
+            && self.store.unconfirmed.values().any(is_awaited)
+            && self.members.has_staying_live_member()
+    }
+
+    pub(super) fn review_witnesses(&mut self) {
+        self.witnesses.review(&mut self.store, &self.members, self.now.mono);
     }
 
     /// Whether a joining node has entries that peers may have ignored. Peers ignore its entries
@@ -197,8 +206,13 @@ impl Machine {
         is_joining && has_entries && !self.members.have_all_departed()
     }
 
+    /// Whether an entry is unconfirmed. The last node of a cluster outlives all its witnesses, so it
+    /// counts only the writes that never had one.
     fn may_lose_writes(&self) -> bool {
-        self.unconfirmed.held(&self.store).next().is_some()
+        let is_last = !self.members.has_staying_live_member();
+        let counts =
+            |it: &Unconfirmed| !is_last || matches!(it.doubt, Doubt::Written | Doubt::Skipped);
+        self.store.unconfirmed.values().any(counts)
     }
 
     /// Tells all live members that this node is leaving. This is the last step of
@@ -226,17 +240,18 @@ impl Machine {
         self.shutdown.has_left()
     }
 
-    /// Records that a member has merged the entries of the GOSSIP that was `sent` then. If writes
-    /// are still missing after a round, an exchange finds out whether the member holds them.
+    /// Records that a member has merged the entries of the GOSSIP that was `sent` then. If entries
+    /// are unconfirmed after a round, an exchange finds out whether the member holds them.
     pub(super) fn on_writes_acknowledged(&mut self, answer: &Message, sent: Mono) {
         self.pending_writes.acknowledge(sent);
-        let has_missing_writes = self.has_missing_writes();
+        self.witnesses.on_answer(&mut self.store, answer);
         if let Some(handoff) = self.shutdown.handoff()
             && handoff.answered(sent)
-            && has_missing_writes
+            && self.awaits_witness()
+            && self.members.is_live(answer.address)
         {
-            self.unconfirmed.begin_comparison(answer, sent);
-            self.sync.restart_with(answer.address, self.now.mono);
+            self.witnesses.begin_comparison(&self.store, answer, sent);
+            self.sync.switch_to(answer.address, self.now.mono);
             self.send_sync_requests();
         }
     }
@@ -250,29 +265,36 @@ impl Machine {
     }
 
     fn needs_round(&self) -> bool {
-        (self.shutdown.has_unfinished_handoff() || self.has_missing_writes())
+        (self.shutdown.has_unfinished_handoff() || self.awaits_witness())
             && !self.members.live().is_empty()
     }
 
     /// When a round is due, queues its writes.
     pub(super) fn begin_handoff_round(&mut self) {
         let now = self.now.mono;
+        if self.shutdown.handoff().is_some() {
+            self.review_witnesses();
+        }
         if self.needs_round() && self.shutdown.handoff().is_some_and(|it| it.begin_round(now)) {
-            for entry in self.writes_to_repeat() {
+            for entry in self.entries_to_repeat() {
                 self.spread(entry, Source::Gossip);
             }
         }
     }
 
-    /// All unconfirmed writes, and the last writes while MGP1-REC-010 asks for them. Confirmed
-    /// writes come last, because time can run out during the round.
-    fn writes_to_repeat(&self) -> Vec<Arc<Entry>> {
+    /// The unconfirmed entries, and the last writes while MGP1-REC-010 asks for them. Confirmed
+    /// writes come last, because time can run out during the round. A whole store can be orphaned,
+    /// so only a sample of the orphaned entries is sent until a comparison finds a difference.
+    fn entries_to_repeat(&self) -> Vec<Arc<Entry>> {
+        let store = &self.store;
         let is_due = self.shutdown.has_unfinished_handoff();
-        let last = self.pending_writes.entries().filter(|entry| is_due && self.store.holds(entry));
+        let last = self.pending_writes.entries().filter(|entry| is_due && store.holds(entry));
         let (open, confirmed): (Vec<_>, Vec<_>) =
-            last.partition(|it| self.unconfirmed.contains(it, &self.store));
-        let older = self.unconfirmed.held(&self.store).map(|(entry, _)| entry);
-        self.broadcasts.not_waiting(open.into_iter().chain(older).chain(confirmed))
+            last.partition(|it| store.unconfirmed.contains_key(&store.path(&it.key)));
+        let lacking = store.unconfirmed.iter().filter(|(_, it)| it.doubt != Doubt::Orphaned);
+        let lacking = lacking.filter_map(|(path, _)| store.at(path));
+        let sample = witnesses::sample(store);
+        self.broadcasts.not_waiting(open.into_iter().chain(lacking).chain(&sample).chain(confirmed))
     }
 
     /// Once a round's broadcast has been sent, probes members to learn whether it arrived.
@@ -281,8 +303,9 @@ impl Machine {
         if self.broadcasts.is_empty()
             && self.shutdown.handoff().is_some_and(|handoff| handoff.end_round(now))
         {
+            let sample = witnesses::sample(&self.store);
             for member in self.members.broadcast_targets(&mut self.random) {
-                self.probe(member);
+                self.probe_with(member, &sample);
             }
         }
     }

@@ -211,6 +211,10 @@ impl Machine {
             pause = Some(self.config.parameters.broadcast_interval());
             let mut entries = self.broadcasts.take();
             entries.retain(|entry| !self.store.has_newer(entry, self.now.wall));
+            if self.shutdown.handoff().is_some() {
+                // A round must not bring back another writer's evicted tombstone (MGP1-REC-003).
+                entries.retain(|it| it.source_node == self.config.node_id || self.store.holds(it));
+            }
             if entries.is_empty() {
                 continue;
             }
@@ -218,7 +222,7 @@ impl Machine {
             let to = self.members.broadcast_targets(&mut self.random);
             let data = Data { local_data: Some(entries.clone()), ..Data::default() };
             let sent = self.send(&to, Type::Gossip, data);
-            self.broadcasts.put_back(entries.into_iter().skip(sent));
+            self.broadcasts.put_back(entries.into_iter().skip(sent.len()));
         }
         pause
     }

@@ -8,6 +8,7 @@ use super::Machine;
 use crate::prelude::*;
 use crate::protocol::Now;
 use crate::protocol::broadcast::Source;
+use crate::protocol::confirmation::Doubt;
 use crate::protocol::registrations::Repair;
 use crate::protocol::time::{Millis, Wall};
 use crate::protocol::warnings::Warning;
@@ -143,7 +144,7 @@ impl Machine {
         // Losing a retraction costs nothing, because peers hide the registration anyway once this
         // node is gone.
         if kind != EntryKind::Retracted {
-            self.unconfirmed.record(Arc::clone(&entry), &self.store, self.now.mono);
+            self.store.doubt(key, Doubt::Written, self.now.mono);
         }
         self.add_to_handoff(Arc::clone(&entry));
         // A stopping node has no later exchange to make up for a displaced entry.

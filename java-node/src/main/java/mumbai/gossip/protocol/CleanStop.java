@@ -7,6 +7,7 @@ import java.util.List;
 import java.util.Set;
 import mumbai.gossip.protocol.Broadcast.Source;
 import mumbai.gossip.protocol.Stop.Awaiting;
+import mumbai.gossip.protocol.Witnesses.Doubt;
 import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.Message;
 import mumbai.gossip.wire.Message.Body;
@@ -65,25 +66,25 @@ final class CleanStop {
 
     private boolean needsRound() {
         return node.shutdown instanceof Shutdown.HandingOff state
-                && (state.handoff().isRunning() || hasMissingWrites());
+                && (state.handoff().isRunning() || awaitsWitness());
     }
 
-    /**
-     * Returns whether there is evidence of packet loss: peers send writes back, but have not sent back
-     * all. A peer whose store is full never sends a write back, so the evidence does not count in overtime.
-     */
-    private boolean hasMissingWrites() {
+    /** Returns whether a staying member has yet to confirm an entry. It may never do so, so overtime ends the wait. */
+    private boolean awaitsWitness() {
         boolean isInOvertime = stop != null && stop.isInOvertime(node.mono());
-        return !isInOvertime && node.unconfirmed.areRelayed() && mayLoseWrites();
+        return !isInOvertime && node.witnesses.awaited().findAny().isPresent() && node.members.hasStayingLiveMember();
     }
 
     /** Queues the pending writes for a broadcast, if a round is due. */
     void beginHandoffRound() {
+        if (node.shutdown instanceof Shutdown.HandingOff) {
+            node.witnesses.review(node.members, node.mono());
+        }
         if (node.shutdown instanceof Shutdown.HandingOff state
                 && needsRound()
                 && !node.members.isAlone()
                 && state.handoff().beginRound(node.mono())) {
-            for (Entry entry : writesToRepeat(state.handoff())) {
+            for (Entry entry : entriesToRepeat(state.handoff())) {
                 if (entry.equals(node.store.get(entry.key()))) {
                     node.broadcast.add(entry, Source.GOSSIP, node.mono());
                 }
@@ -92,16 +93,18 @@ final class CleanStop {
     }
 
     /**
-     * Returns all unconfirmed writes, and the last writes while MGP1-REC-010 asks for them. Confirmed
-     * writes come last, because time can run out during the round.
+     * Returns the unconfirmed entries, and the last writes while MGP1-REC-010 asks for them. Confirmed
+     * writes come last, because time can run out during the round. A whole store can be orphaned, so
+     * only a sample of the orphaned entries is sent until a comparison finds a difference.
      */
-    private Set<Entry> writesToRepeat(Handoff handoff) {
+    private Set<Entry> entriesToRepeat(Handoff handoff) {
         List<Entry> last = handoff.isRunning() ? node.pendingWrites.entries() : List.of();
-        Set<Entry> writes = new LinkedHashSet<>();
-        last.stream().filter(node.unconfirmed::contains).forEach(writes::add);
-        node.unconfirmed.held().forEach(writes::add);
-        writes.addAll(last);
-        return writes;
+        Set<Entry> entries = new LinkedHashSet<>();
+        last.stream().filter(node.witnesses::isUnconfirmed).forEach(entries::add);
+        node.witnesses.unconfirmed(Doubt.WRITTEN, Doubt.MISSING, Doubt.SKIPPED).forEach(entries::add);
+        entries.addAll(node.witnesses.sample());
+        entries.addAll(last);
+        return entries;
     }
 
     /** Probes members once a round's broadcast is out. Their answers acknowledge the round. */
@@ -110,19 +113,21 @@ final class CleanStop {
                 && !ticker.isBroadcastScheduled()
                 && !node.members.isAlone()
                 && state.handoff().endRound(node.mono())) {
-            node.members.broadcastTargets().forEach(address -> node.probes.probe(address, node.now()));
+            List<Entry> sample = node.witnesses.sample();
+            node.members.broadcastTargets().forEach(member -> node.sender.probeWith(member, sample));
         }
     }
 
-    /** Counts an answer. If writes are missing after a round, an exchange finds out whether the member holds them. */
+    /** Counts an answer. If entries remain unconfirmed, an exchange finds out whether the member holds them. */
     void onAnswer(Message answer, Mono probeSent) {
         node.pendingWrites.acknowledge(probeSent);
+        node.witnesses.onAnswer(answer, node.mono());
         if (node.shutdown instanceof Shutdown.HandingOff state
                 && state.handoff().answered(probeSent)
-                && hasMissingWrites()
+                && awaitsWitness()
                 && node.members.isLive(answer.address())) {
-            node.unconfirmed.beginComparison(answer, probeSent);
-            node.sync.restartWith(answer.address(), node.mono());
+            node.witnesses.beginComparison(answer, probeSent);
+            node.sync.switchTo(answer.address(), node.mono());
         }
     }
 
@@ -144,8 +149,14 @@ final class CleanStop {
                 && !node.members.haveAllDeparted();
     }
 
+    /**
+     * Returns whether an entry is unconfirmed. The last node of a cluster outlives all its witnesses, so
+     * it counts only the writes that never had one.
+     */
     private boolean mayLoseWrites() {
-        return node.unconfirmed.held().findAny().isPresent();
+        Doubt[] doubts =
+                node.members.hasStayingLiveMember() ? Doubt.values() : new Doubt[] {Doubt.WRITTEN, Doubt.SKIPPED};
+        return node.witnesses.unconfirmed(doubts).findAny().isPresent();
     }
 
     /** Sends the leave message to all live members (MGP1-LIV-019), and warns if writes may be lost. */

@@ -55,11 +55,9 @@ final class Exchanges {
     /** Handles a SYNC message from a verified sender, after its entries have been merged. */
     void onSync(Message message, List<Skip> skipped, boolean hasChanges) {
         if (message.body().digests() != null) {
-            node.unconfirmed.onRequest(message, node.mono());
             onSyncRequest(message.address(), message.body());
             return;
         }
-        node.unconfirmed.onResponse(message);
         if (hasChanges) {
             node.reachability.progressed(node.mono());
         }
@@ -83,6 +81,8 @@ final class Exchanges {
     }
 
     private void onExchangeDone(Message response, Progress.Done done) {
+        // Regular reviews let the requests of peers confirm orphaned entries long before a stop.
+        node.witnesses.review(node.members, node.mono());
         Wall latestMemberClock = node.members.latestClock(node.mono());
         if (ClockRepair.isClockSlow(response, node.horizon(), latestMemberClock, done.skippedFuture())) {
             // Either this node's clock is slow or the partner's is fast, so try another (MGP1-REC-013).

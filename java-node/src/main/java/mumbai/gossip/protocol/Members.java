@@ -115,6 +115,15 @@ final class Members {
         return live().stream().anyMatch(member -> !member.hasDeparted());
     }
 
+    /** Returns whether this run of a peer is live, and has shown no sign of leaving or restarting. */
+    boolean isStaying(String address, long updated) {
+        Member member = members.get(address);
+        return member != null
+                && member.isLive()
+                && !member.isUnverified()
+                && member.updated().millis() == updated;
+    }
+
     /** Returns whether any member may answer again. A DEAD member may only be partitioned. */
     boolean mayHearFromAny() {
         return members.values().stream().anyMatch(member -> !member.legacy && !member.hasDeparted());

@@ -25,7 +25,7 @@ final class NodeState {
     final Registrations registrations = new Registrations();
     final Broadcast broadcast;
     final PendingWrites pendingWrites = new PendingWrites();
-    final UnconfirmedWrites unconfirmed;
+    final Witnesses witnesses;
     final Sync sync;
     final Sender sender;
 
@@ -54,14 +54,18 @@ final class NodeState {
         this.probes = new Probes(config, members, random, sender::sendProbe, events::add);
         this.reachability = new Reachability(config, start.mono());
         this.visible = new VisibleEntries(leases.visibleFrom(), events::add, seen);
-        this.store = new Store(config, counters, visible);
-        this.unconfirmed = new UnconfirmedWrites(store);
+        this.store = new Store(config, counters, visible, this::entryRemoved);
+        this.witnesses = new Witnesses(store);
         this.broadcast = new Broadcast(config);
         this.sync = new Sync(config, store, members, outbox);
         this.bootstrap = new Bootstrap.Loading(
                 start.mono().plus(config.halfInterval()),
                 start.mono().plus(remembersMembers ? config.get(Parameter.FAILURE_TIMEOUT) : 0));
         setClocks(start);
+    }
+
+    private void entryRemoved(String key) {
+        witnesses.forget(key);
     }
 
     void setClocks(Clocks time) {

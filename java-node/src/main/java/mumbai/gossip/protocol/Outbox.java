@@ -90,11 +90,15 @@ final class Outbox {
         Body of(Map<String, Long> heartbeats, List<Entry> entries);
     }
 
+    /** A datagram, and the entries for which it had room. */
+    @SuppressWarnings("ArrayRecordComponent") // Results are never compared.
+    record Filled(byte[] datagram, List<Entry> entries) {}
+
     /**
      * The datagram of a message with as many heartbeats and entries as fit: the freshest
      * heartbeats, which leave a third of the room to entries, and the first entries.
      */
-    byte[] encode(Message.Type type, List<Member> heartbeats, List<Entry> entries, Mono now, Full body) {
+    Filled fill(Message.Type type, List<Member> heartbeats, List<Entry> entries, Mono now, Full body) {
         long size = config.packetSize();
         long forHeartbeats = entries.isEmpty() ? size : size * 2 / 3;
         List<Member> freshest = new ArrayList<>(heartbeats);
@@ -110,15 +114,18 @@ final class Outbox {
             return encode(type, body.of(ages, first), leases.apply(first), size);
         });
         byte[] datagram = withEntries.datagram();
+        List<Entry> carried = entries.subList(0, withEntries.count());
         if (withEntries.count() == 0 && entries.size() > 1) {
             // A small entry may fit even though the first entry does not (MGP1-DIS-002).
-            List<Entry> smallest = List.of(Collections.min(entries, Comparator.comparingInt(Entry::size)));
-            datagram = encode(type, body.of(ages, smallest), leases.apply(smallest), size);
+            carried = List.of(Collections.min(entries, Comparator.comparingInt(Entry::size)));
+            datagram = encode(type, body.of(ages, carried), leases.apply(carried), size);
         }
         if (datagram == null) {
             datagram = withHeartbeats.datagram();
+            carried = List.of();
         }
-        return requireNonNull(datagram == null ? encode(type, body.of(Map.of(), List.of())) : datagram);
+        return new Filled(
+                requireNonNull(datagram == null ? encode(type, body.of(Map.of(), List.of())) : datagram), carried);
     }
 
     private static Map<String, Long> ages(List<Member> members, Mono now) {

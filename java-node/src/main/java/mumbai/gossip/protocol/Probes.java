@@ -4,6 +4,7 @@ import java.util.Iterator;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 import java.util.function.Predicate;
@@ -194,11 +195,24 @@ final class Probes {
         return true;
     }
 
+    /** Opens a probe of a live member for the caller to send. Returns its ping id, unless MGP1-DIS-005 forbids it. */
+    Optional<String> tryOpen(String member, Clocks now) {
+        if (isPaused(member, now.mono())) {
+            return Optional.empty();
+        }
+        startPause(member, now.mono());
+        return Optional.of(open(member, now));
+    }
+
     private void send(String address, Clocks now) {
+        sender.accept(address, open(address, now));
+    }
+
+    private String open(String address, Clocks now) {
         String pingId = random.token();
         unanswered.put(pingId, new Probe(address, now));
         forget(unanswered.values().iterator(), unanswered.size(), probe -> isExpired(probe, now.mono()));
-        sender.accept(address, pingId);
+        return pingId;
     }
 
     private boolean isExpired(Probe probe, Mono now) {

@@ -77,6 +77,7 @@ final class Receiver {
         applyHeartbeats(message, requireNonNull(sender), origin);
         adoptLeases(message);
         boolean hasChanges = merge(message, skipped);
+        node.witnesses.onMessage(message);
         if (message.type() == Message.Type.SYNC) {
             exchanges.onSync(message, skipped, hasChanges);
         }
@@ -197,7 +198,6 @@ final class Receiver {
         }
         boolean hasChanges = false;
         for (Entry entry : message.body().localData()) {
-            node.unconfirmed.received(entry, message);
             try {
                 Store.Merge result = node.store.merge(entry, node.wall());
                 if (result != Store.Merge.LOST) {

@@ -30,6 +30,25 @@ final class Sender {
         }
     }
 
+    /**
+     * Probes a live member with these entries instead of the recent ones, so that its answer confirms
+     * them. With encryption, they take the place of the heartbeats (MGP1-SEA-002).
+     */
+    void probeWith(String member, List<Entry> entries) {
+        if (entries.isEmpty()) {
+            node.probes.probe(member, node.now());
+            return;
+        }
+        node.probes.tryOpen(member, node.now()).ifPresent(pingId -> {
+            List<Member> heartbeats =
+                    node.config.keyring() == null ? node.members.fresher(Map.of(), node.mono()) : List.of();
+            Outbox.Full body = (ages, fitting) -> Body.gossip(pingId, ages, fitting);
+            Outbox.Filled probe = node.outbox.fill(Message.Type.GOSSIP, heartbeats, entries, node.mono(), body);
+            node.outbox.send(member, probe.datagram());
+            node.witnesses.probed(pingId, probe.entries());
+        });
+    }
+
     /** Answers a probe with this node's metadata only. */
     void sendShortPong(String to, Message probe) {
         Body body = Body.pong(probe.body().pingId(), node.config.metadata(), null, null);
@@ -53,13 +72,15 @@ final class Sender {
         List<Entry> recent = node.broadcast.recent(node.store, now);
         // With encryption, entries follow in a message of their own (MGP1-SEA-002).
         boolean separate = node.config.keyring() != null && !recent.isEmpty();
-        outbox.send(
-                to, outbox.encode(type, node.members.fresher(received, now), separate ? List.of() : recent, now, body));
+        Outbox.Filled first =
+                outbox.fill(type, node.members.fresher(received, now), separate ? List.of() : recent, now, body);
+        outbox.send(to, first.datagram());
         if (separate
                 && (type == Message.Type.GOSSIP
                         || requireNonNull(node.members.get(to)).admitEntries(now, node.gossipInterval() / 2))) {
             Outbox.Full gossip = (none, entries) -> Body.gossip(null, none, entries);
-            outbox.send(to, outbox.encode(Message.Type.GOSSIP, List.of(), recent, now, gossip));
+            Outbox.Filled second = outbox.fill(Message.Type.GOSSIP, List.of(), recent, now, gossip);
+            outbox.send(to, second.datagram());
         }
     }
 }

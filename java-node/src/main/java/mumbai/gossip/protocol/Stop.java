@@ -5,7 +5,7 @@ package mumbai.gossip.protocol;
  * users. It has no rule for new writes, because the library queues them for the next start.
  */
 final class Stop {
-    /** The wait for confirmations that are still in flight when the handoff ends, in milliseconds. */
+    /** The wait for confirmations that are still in flight when the handoff ends in overtime, in milliseconds. */
     private static final long GRACE = 250;
     /** The five seconds of MGP1-REC-002. With a longer timeout, the node only finishes what it began before then. */
     private static final long OVERTIME_AFTER = 5_000;
@@ -27,7 +27,7 @@ final class Stop {
         overtime = now.plus(OVERTIME_AFTER);
     }
 
-    /** Returns whether missing writes no longer keep the node. */
+    /** Returns whether unconfirmed entries no longer keep the node. */
     boolean isInOvertime(Mono now) {
         return now.hasReached(overtime);
     }

@@ -3,16 +3,16 @@ package mumbai.gossip.protocol;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import java.util.Comparator;
+import java.util.ArrayList;
+import java.util.Collections;
 import java.util.HashSet;
 import java.util.HexFormat;
 import java.util.List;
+import java.util.Random;
 import java.util.Set;
-import java.util.stream.IntStream;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.protocol.Simulation.Node;
 import mumbai.gossip.wire.RefusedException;
-import mumbai.gossip.wire.Sha256;
 import org.junit.jupiter.api.Test;
 
 /** A clean stop (chapter 16), in virtual time. */
@@ -158,6 +158,62 @@ class CleanStopTest {
     }
 
     @Test
+    void aScaleDownInAnyOrderLosesNoWriteAndDoesNotWarn() throws RefusedException {
+        for (int i = 0; i < 36; i++) {
+            List<Node> order = new ArrayList<>(replaced(2 + i % 3));
+            Collections.shuffle(order, new Random(network.random.nextLong()));
+            Node survivor = order.remove(0);
+            int writes = anyOf(List.of(1, 3, 10, 11, 40, 150));
+            int gap = anyOf(List.of(0, 50, 200));
+            network.loss = anyOf(List.of(0.0, 0.05, 0.3));
+            String context = "run " + i + ": " + writes + " writes, loss " + network.loss + ", gap " + gap;
+
+            write(anyOf(order), writes, 250);
+            for (Node node : order) {
+                // During packet loss, the next stop waits until its node knows of the departures so far.
+                List<Node> earlier = order.subList(0, order.indexOf(node));
+                if (network.loss > 0) {
+                    network.until(() -> earlier.stream().allMatch(it -> node.state(it.address) == State.DEAD), 20_000);
+                }
+                node.beginStop(5_000);
+                network.run(gap);
+            }
+            order.forEach(Node::stop);
+            assertEquals(writes, survivor.machine.visibleEntries().size(), context);
+            assertTrue(order.stream().noneMatch(CleanStopTest::hasWarned), context);
+        }
+    }
+
+    private <T> T anyOf(List<T> choices) {
+        return choices.get(network.random.nextInt(choices.size()));
+    }
+
+    private static boolean hasWarned(Node node) {
+        return node.events.stream().anyMatch(Event.NetworkWarning.class::isInstance);
+    }
+
+    @Test
+    void aNodeHandsOffTheWritesOfAPeerThatHasLeft() throws RefusedException {
+        List<Node> nodes = joined(3);
+        network.cut = (from, to) -> to.equals(nodes.get(2).address);
+        write(nodes.get(0), 100, 250);
+        nodes.get(0).stop();
+        network.run(50);
+        network.cut = (from, to) -> false;
+        assertEquals(new Outcome(false, 0), stopFirst(nodes.subList(1, 3)));
+    }
+
+    @Test
+    void aWholeClusterStopsQuicklyAndQuietly() throws RefusedException {
+        List<Node> nodes = joined(5);
+        write(nodes.get(0), 30, 100);
+        network.run(200);
+        nodes.forEach(node -> node.beginStop(5_000));
+        network.run(1_000);
+        assertTrue(nodes.stream().allMatch(node -> node.machine.hasLeft() && !hasWarned(node)));
+    }
+
+    @Test
     void aStopWithPacketLossDeliversEveryWriteAndDoesNotWarn() throws RefusedException {
         for (double loss : List.of(0.05, 0.2)) {
             for (int size : List.of(2, 3)) {
@@ -234,22 +290,58 @@ class CleanStopTest {
     }
 
     @Test
-    void aWriteThatAFullPeerNeverStoresKeepsTheNodeForFiveSeconds() {
-        Node writer = network.start("n0", Simulation.address(0));
-        network.parameters.put(Parameter.MAX_ENTRIES, 40L);
-        network.start("n1", Simulation.address(1), Simulation.address(0));
+    void anEntryThatNoPeerConfirmsKeepsTheNodeForFiveSeconds() {
+        List<Node> nodes = joined(3);
+        network.cut = (from, to) -> to.equals(nodes.get(2).address);
+        nodes.get(1).write("k", 1);
+        nodes.get(1).stop();
+        network.run(50);
+        Runnable stop = () -> assertEquals(5, nodes.get(0).stop(60_000) / 1_000);
+        assertEquals(1, warningsDuring(stop, nodes.get(0)).size());
+    }
+
+    @Test
+    void aWriteThatThePeerHoldsButNeverSentBackDoesNotDelayTheStop() {
+        network.parameters.put(Parameter.SYNC_INTERVAL, 600_000L);
+        List<Node> nodes = joined(2);
+        network.cut = (from, to) -> from.equals(nodes.get(1).address);
+        nodes.get(0).write("k", 1);
+        network.run(3_500);
+        network.cut = (from, to) -> false;
+        assertTrue(nodes.get(0).stop() < 1_600 && !hasWarned(nodes.get(0)));
+    }
+
+    @Test
+    void aRestoredStoreIsConfirmedWithoutBeingSent() throws RefusedException {
+        network.parameters.put(Parameter.SYNC_INTERVAL, 600_000L);
+        Node first = joined(2).get(0);
+        write(first, 1_000, 10);
+        network.run(5_000);
+        first.kill();
+        Node restarted = network.restart("n0", first.address, first.machine.snapshot());
+        network.run(3_000);
+        network.bytes = 0;
+        assertTrue(restarted.stop() < 1_200 && !hasWarned(restarted));
+        assertTrue(network.bytes < 10_000, network.bytes + " bytes");
+    }
+
+    @Test
+    void aPeerThatHasJustJoinedGetsTheWholeStore() throws RefusedException {
+        List<Node> nodes = joined(2);
+        write(nodes.get(1), 300, 50);
+        nodes.get(1).stop();
+        Node newcomer = network.start("n2", Simulation.address(2), Simulation.address(0));
+        network.run(50);
+        assertEquals(new Outcome(false, 0), stopFirst(List.of(nodes.get(0), newcomer)));
+    }
+
+    @Test
+    void theAnswerOfAPeerThatSkipsAWriteAsFutureDatedDoesNotConfirmIt() {
+        Node writer = joined(1).get(0);
+        Node slow = network.start("n1", Simulation.address(1), -48 * 3_600_000L, writer.address);
         network.run(4_000);
-        // A full store keeps the keys with the lowest paths.
-        IntStream.range(0, 200)
-                .mapToObj(Integer::toString)
-                .sorted(Comparator.comparing(key -> HexFormat.of().formatHex(Sha256.of(key))))
-                .forEach(key -> {
-                    writer.write(key, 1);
-                    network.run(50);
-                });
-        network.run(4_000);
-        Runnable stop = () -> assertEquals(5, writer.stop(60_000) / 1_000);
-        assertEquals(1, warningsDuring(stop, writer).size());
+        writer.write("k", 1);
+        assertEquals(new Outcome(true, 1), stopFirst(List.of(writer, slow)));
     }
 
     @Test

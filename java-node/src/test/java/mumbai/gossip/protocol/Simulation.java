@@ -145,11 +145,15 @@ final class Simulation {
 
         long stop(long timeout) {
             long begin = now;
-            machine.stop(time(), timeout);
-            finish();
+            beginStop(timeout);
             until(machine::hasLeft, timeout);
             up = false;
             return now - begin;
+        }
+
+        void beginStop(long timeout) {
+            machine.stop(time(), timeout);
+            finish();
         }
 
         void leave() {
