@@ -126,6 +126,21 @@ class Witnesses(unittest.TestCase):
         cluster.write(0, "k")
         self.assertEqual(outcome(cluster), (True, 1))
 
+    def test_a_round_does_not_send_an_orphaned_tombstone_that_was_evicted_in_the_meantime(self) -> None:
+        cluster = Cluster(3, max_tombstones=1)
+        cluster.run(4_000)
+        cluster.is_cut = lambda _source, to: to == address(2)
+        cluster.write(1, "old")
+        cluster.do(1, lambda machine, now: machine.delete(now, "old"))
+        stop(cluster, 1)
+        cluster.run(50)
+        cluster.write(0, "new")
+        begin_stop(cluster, 0)
+        cluster.do(0, lambda machine, now: machine.delete(now, "new"))
+        cluster.sent.clear()
+        cluster.run(100)
+        self.assertFalse(any(b'"old"' in inflate(datagram) for _, _, datagram in cluster.sent))
+
     def test_a_whole_cluster_stops_quickly_and_quietly(self) -> None:
         cluster = joined(5)
         write(cluster, "k", 30, 100)

@@ -64,8 +64,12 @@ final class NodeState {
         setClocks(start);
     }
 
-    private void entryRemoved(String key) {
-        witnesses.forget(key);
+    private void entryRemoved(Entry entry) {
+        witnesses.forget(entry.key());
+        if (shutdown instanceof Shutdown.HandingOff && !entry.sourceNode().equals(config.nodeId())) {
+            // A round must not bring back another writer's evicted tombstone (MGP1-REC-003).
+            broadcast.discard(entry.key());
+        }
     }
 
     void setClocks(Clocks time) {

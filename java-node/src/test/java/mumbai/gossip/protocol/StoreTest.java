@@ -24,7 +24,8 @@ class StoreTest {
                 null,
                 1,
                 Map.of(Parameter.MAX_ENTRIES, 2L));
-        Store store = new Store(config, new Counters(), new VisibleEntries(Map.of(), event -> {}, Map.of()), key -> {});
+        Store store =
+                new Store(config, new Counters(), new VisibleEntries(Map.of(), event -> {}, Map.of()), entry -> {});
         for (int n = 0; n < 12; n++) {
             store.restore(entry("key-" + n));
         }
