@@ -19,7 +19,7 @@ class Source(Enum):
 
     # A local write, a GOSSIP or a PONG. The entry is broadcast.
     GOSSIP = auto()
-    # A SYNC response. The entry is only recent, because other members probably have it.
+    # A SYNC response. Probes and answers carry the entry, but no broadcast, because peers probably have it.
     SYNC = auto()
 
 

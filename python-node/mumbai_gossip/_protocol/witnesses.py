@@ -179,11 +179,14 @@ class Witnesses:
 
     def _confirm_equal(self, prefix: str, theirs: dict[str, str], peer: int) -> None:
         """Confirms the entries below each digit for which a peer has this node's digest."""
-        if self._unconfirmed:
-            for digit, _ in self._store.digests(prefix).items() & theirs.items():
-                for entry in self._store.below(prefix + digit):
-                    if entry.key in self._unconfirmed:
-                        self._confirm(entry.key, peer)
+        if not self._unconfirmed:
+            return
+        equal = {digit for digit, _ in self._store.digests(prefix).items() & theirs.items()}
+        # A steady writer always has an unconfirmed entry, which must not cause a scan of the whole store.
+        keys = [entry.key for entry in self._store.below(prefix)] if prefix else list(self._unconfirmed)
+        for key in keys:
+            if key in self._unconfirmed and path(key)[len(prefix)] in equal:
+                self._confirm(key, peer)
 
     def _confirm(self, key: str, peer: int) -> None:
         self._holders[key] = _with_holder(self._holders.get(key, ()), peer)

@@ -218,13 +218,18 @@ final class Witnesses {
         if (unconfirmed.isEmpty()) {
             return;
         }
-        store.belowEachDigit(prefix).forEach((digit, ours) -> {
-            if (ours.hexDigest().equals(theirs.get(digit))) {
-                store.entriesBelow(prefix + digit).stream()
-                        .filter(this::isUnconfirmed)
-                        .forEach(entry -> confirm(entry, peer));
+        var ours = store.belowEachDigit(prefix);
+        // A steady writer always has an unconfirmed entry, which must not cause a scan of the whole store.
+        var entries = prefix.isEmpty()
+                ? unconfirmed.values().stream().map(Unconfirmed::entry)
+                : store.entriesBelow(prefix).stream().filter(this::isUnconfirmed);
+        for (Entry entry : entries.toList()) {
+            String digit = path(entry).substring(prefix.length(), prefix.length() + 1);
+            var below = ours.get(digit);
+            if (below != null && below.hexDigest().equals(theirs.get(digit))) {
+                confirm(entry, peer);
             }
-        });
+        }
     }
 
     /** Records a witness of an entry, if the store holds that version. */
