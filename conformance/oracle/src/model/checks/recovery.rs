@@ -78,7 +78,10 @@ pub fn waiting(ledger: &Ledger, node: &Node, response: &Response) -> Checked {
         || [node.exchanges.synchronized_since(), node.members.has_partner_since(me)]
             .iter()
             .all(|since| since.is_some_and(is_long_ago));
-    let may_wait_longer = WAIT_LONGER.allows(!has_settled || !node.gossip.is_queue_empty());
+    // No rule makes a node leave while it holds entries that it may still want to hand off.
+    let has_entries =
+        !node.gossip.is_queue_empty() || leaving.is_stopping() && !node.store.entries().is_empty();
+    let may_wait_longer = WAIT_LONGER.allows(!has_settled || has_entries);
     if leaving.is_acknowledged() && !may_wait_longer {
         require!(ledger, "REC-010/done" => !waits,
             expected "a node whose writes were all answered not to wait", got "`unsent` true");
