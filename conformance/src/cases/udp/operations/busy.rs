@@ -21,8 +21,8 @@ use crate::cases::{Case, declare};
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
 use crate::implementation::node::key_file::KeyFile;
-use crate::oracle::json_equal;
 use crate::oracle::store::{Entry, path};
+use crate::oracle::{json_equal, sealed};
 use crate::spec::message::{entry, wall_ms};
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::{CaseError, LoggedDatagram};
@@ -286,11 +286,12 @@ impl<'a> BusyNode<'a> {
         let (member, id) = (&self.run.senders.member, format!("invalid-{}", self.steps.len()));
         let data =
             json!({"pingId": id, "localData": {"invalid": entry(json!(id), wall_ms(), "w")}});
+        let key = member.has_keys().then(|| sealed::own_key(0));
         if let Some((datagram, requirement)) =
-            invalid::spoil(&mut self.random, &member.message("GOSSIP", data))
+            invalid::spoil(&mut self.random, &member.message("GOSSIP", data), key)
         {
             self.steps.push(format!("a datagram that {requirement} rejects"));
-            member.send_bytes(&datagram);
+            member.send_unsealed(&datagram);
             self.invalid.insert(id, (requirement, member.last_sent()));
         }
     }

@@ -6,8 +6,8 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 use crate::oracle::reasons::requirement_of;
-use crate::oracle::{self, Decoded, frame};
-use crate::spec::message::{with, without};
+use crate::oracle::{self, Decoded, Key, Keyring, Plain, frame};
+use crate::spec::message::{wall_ms, with, without};
 
 /// Values that some JSON parsers accept, and that chapter 3 forbids.
 #[rustfmt::skip]
@@ -27,7 +27,41 @@ const ENVELOPE: [&str; 6] =
     ["protocolVersion", "type", "senderId", "address", "updated", "timestamp"];
 
 /// Returns the datagram, and the requirement under which the oracle rejects it.
-pub(super) fn spoil(random: &mut ChaCha8Rng, message: &Value) -> Option<(Vec<u8>, &'static str)> {
+pub(super) fn spoil(
+    random: &mut ChaCha8Rng,
+    message: &Value,
+    key: Option<Key>,
+) -> Option<(Vec<u8>, &'static str)> {
+    let (datagram, reason) = match key {
+        None => spoil_frame(random, message)?,
+        Some(key) if random.random_bool(0.5) => spoil_seal(random, message, key)?,
+        Some(key) => {
+            spoil_frame(random, message).map(|(it, reason)| (key.seal(&it, wall_ms()), reason))?
+        }
+    };
+    Some((datagram, requirement_of(reason)?))
+}
+
+fn spoil_seal(
+    random: &mut ChaCha8Rng,
+    message: &Value,
+    key: Key,
+) -> Option<(Vec<u8>, &'static str)> {
+    let text = message.to_string().into_bytes();
+    let frame = if random.random_bool(0.5) { frame::deflate(&text, 6) } else { text };
+    let (mut datagram, place) = (key.seal(&frame, wall_ms()), random.random_range(0..40));
+    match random.random_range(0..4) {
+        0 => datagram = frame,
+        1 => datagram.truncate(place + 1),
+        2 => datagram[place] ^= 1,
+        _ => *datagram.iter_mut().nth_back(place)? ^= 1,
+    }
+    let keyring = Keyring { keys: vec![key], plain: Plain::Refuse, window: u64::MAX };
+    let reason = keyring.open(&datagram, 0).err()?;
+    Some((datagram, reason))
+}
+
+fn spoil_frame(random: &mut ChaCha8Rng, message: &Value) -> Option<(Vec<u8>, &'static str)> {
     let bytes = |message: Value| message.to_string().into_bytes();
     let (text, level) = (bytes(message.clone()), random.random_range(0..10));
     let stream = frame::deflate(&text, level);
@@ -45,7 +79,7 @@ pub(super) fn spoil(random: &mut ChaCha8Rng, message: &Value) -> Option<(Vec<u8>
         _ => frame::deflate(&with_invalid_json(random, message)?, level),
     };
     let Decoded::Rejected { reason } = oracle::decode(&datagram) else { return None };
-    Some((datagram, requirement_of(reason)?))
+    Some((datagram, reason))
 }
 
 fn with_invalid_json(random: &mut ChaCha8Rng, message: &Value) -> Option<Vec<u8>> {
