@@ -100,8 +100,8 @@ pub struct Violation {
     pub is_unproven: bool,
     /// The requirement whose check failed first, if that failure was then traced to `requirement`.
     pub symptom: Option<RequirementId>,
-    /// The check of the node's [history](crate::model::history) that found the violation, if any.
-    pub history_check: Option<&'static str>,
+    /// The index in [`CHECKS`](crate::model::history::CHECKS), if the history found the violation.
+    pub history_check: Option<u8>,
 }
 
 impl Violation {

@@ -59,7 +59,10 @@ fn every_check_finds_its_fault() {
             let harness = UdpHarness::new(CASE, &nodes);
             harness.run(body);
             let checks = BTreeSet::from_iter(
-                harness.history_violations().iter().filter_map(|it| it.history_check),
+                harness
+                    .history_violations()
+                    .iter()
+                    .filter_map(|it| CHECKS.get(usize::from(it.history_check?))),
             );
             println!("{check}, seed {seed}: {checks:?}");
             checks.contains(check)

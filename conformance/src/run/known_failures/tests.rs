@@ -128,7 +128,7 @@ fn a_newer_case_may_find_a_listed_bug_again_but_no_other_bug() {
 fn the_history_may_show_a_listed_bug_in_any_case_and_any_bug_to_an_older_file() {
     let check = |revision, requirement| {
         let violation =
-            Violation { history_check: Some("x"), ..Violation::new(requirement, "x", "y") };
+            Violation { history_check: Some(0), ..Violation::new(requirement, "x", "y") };
         let entry = KnownFailure { revision: Some(revision), ..known(IDS[0]).remove(0) };
         status(&entry, outcome("MGP1-LIV-001/other", Verdict::Fail(violation.into())))
     };

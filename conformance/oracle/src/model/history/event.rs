@@ -65,11 +65,11 @@ impl<'a> Event<'a> {
         (expected, actual): (String, String),
         earlier: impl IntoIterator<Item = &'s Seen>,
     ) -> Checked {
-        debug_assert!(CHECKS.contains(&check), "{check}");
+        let (index, _) = (0..).zip(CHECKS).find(|(_, it)| **it == check).expect("a listed check");
         let requirement = format!("MGP1-{}", check.split('/').next().unwrap_or_default());
         let mut evidence = vec![(*self.seen.datagram).clone()];
         evidence.extend(earlier.into_iter().map(|it| (*it.datagram).clone()));
         let violation = Violation::new(&requirement, expected, actual);
-        Err(Violation { basis, evidence, history_check: Some(check), ..violation })
+        Err(Violation { basis, evidence, history_check: Some(index), ..violation })
     }
 }

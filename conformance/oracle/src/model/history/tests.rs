@@ -38,7 +38,7 @@ impl Talk {
     fn sends(&mut self, port: u16, kind: &str, data: Value) -> Found {
         let (peer, bytes) = self.datagram(port, kind, data);
         let violation = self.history.sent(peer, &bytes, &bytes, self.now).err()?;
-        Some((violation.history_check.unwrap(), violation.basis))
+        Some((CHECKS[usize::from(violation.history_check.unwrap())], violation.basis))
     }
 
     fn join(&mut self, port: u16) {
