@@ -217,7 +217,7 @@ impl Entries {
         Ok(())
     }
 
-    /// This is no proof, because the entry can come from saved state or from another process.
+    /// An unknown entry proves nothing, because it can come from saved state or another process.
     fn report_unknown(&self, output: &Event<'_>, entry: &Stored) -> Checked {
         let versions =
             self.by_path.get(&entry.path).into_iter().flat_map(|it| it.versions.values());

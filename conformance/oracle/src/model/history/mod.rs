@@ -45,7 +45,7 @@ pub struct Process {
     pub is_stopping: Arc<AtomicBool>,
 }
 
-/// All that one process has received and sent since its start.
+/// Everything that one process has received and sent since its start.
 #[derive(Debug, Clone)]
 pub struct History {
     process: Process,

@@ -1,6 +1,6 @@
 //! Chapter 8: the node's digests and responses must belong to a store that it can have had.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::clock::{HANDLING, Moment};
 use super::entries::Entries;
@@ -31,8 +31,9 @@ struct Open {
 pub(super) struct Requests {
     /// By address and prefix.
     received: BTreeMap<(String, String), Open>,
-    /// The digests of the node's last request, by address and prefix.
-    sent: BTreeMap<(String, String), Digests>,
+    /// The digests of the node's requests, by address and prefix. Exchanges can overlap, so the
+    /// node may repeat any of these requests.
+    sent: BTreeMap<(String, String), BTreeSet<Digests>>,
 }
 
 impl Requests {
@@ -50,8 +51,8 @@ impl Requests {
         let (message, id) = (&output.message, (output.peer.clone(), output.message.prefix.clone()));
         match message.kind {
             MessageType::Request => {
-                let previous = self.sent.insert(id, message.digests.clone());
-                check_request(output, entries, previous.as_ref() == Some(&message.digests))
+                let is_new = self.sent.entry(id).or_default().insert(message.digests.clone());
+                check_request(output, entries, !is_new)
             }
             MessageType::Response => {
                 let mut open = self.received.remove(&id).unwrap_or_default();
@@ -67,7 +68,7 @@ impl Requests {
     }
 }
 
-/// A wrong digest is no proof, because the node may have written a key that no peer has seen yet.
+/// A wrong digest proves nothing, because the node may have written a key that no peer has seen.
 fn check_request(output: &Event<'_>, entries: &Entries, is_repeated: bool) -> Checked {
     let message = &output.message;
     // A repeated request may keep its digests for as long as the exchange lasts (MGP1-SYN-006).

@@ -163,6 +163,8 @@ fn a_digest_must_belong_to_a_possible_store_unless_the_node_writes_keys_of_its_o
         [None, None],
         "a request may be repeated"
     );
+    assert_eq!(request(&mut talk, &old), None, "exchanges may overlap");
+    talk.now += 120_000;
     assert_eq!(request(&mut talk, &old), Some(("SYN-001/digests", Observation)));
     let own = entry(json!(1), START, "own");
     assert_eq!(talk.read(json!({"k": new, "load": own})), None);
