@@ -336,7 +336,6 @@ impl Nodes {
         }
         let exclusive = slot.as_ref().map(|node| Arc::clone(&node.exclusive)).unwrap_or_default();
         let node = slot.insert(self.start_with_lock(settings, exclusive)?);
-        self.checkers.share(node.address);
         lock(&self.ever_shared).push(Arc::clone(node));
         Ok(Arc::clone(node))
     }
