@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -22,6 +23,8 @@ use crate::warnings::warn;
 
 /// How long [`UdpHarness::join`] waits before it checks again.
 const RETRY: Duration = Duration::from_millis(50);
+/// How long a node that is silent at the end of a case gets to exit.
+const EXIT_TIME: Duration = Duration::from_millis(400);
 
 /// Whether datagrams can have this source address. macOS and Wine have only one loopback address.
 pub(crate) fn can_send_from(host: IpAddr) -> io::Result<bool> {
@@ -146,6 +149,7 @@ impl<'a> UdpHarness<'a> {
                 "{error}; this is a limit of the system, not of the node"
             )))
         });
+        self.await_late_crashes();
         let used = lock(&self.used);
         for answer in used.iter().filter_map(|node| node.process().invalid_answer()) {
             violation_of_any_sender(&answer).into_iter().for_each(|it| self.log.add_violation(it));
@@ -180,6 +184,18 @@ impl<'a> UdpHarness<'a> {
             has_written_key,
             was_machine_busy: busy.was_machine_busy(),
             datagrams: self.log.datagrams(),
+        }
+    }
+
+    /// The last input can crash a node that is killed before its exit shows. A shared node outlives
+    /// the case, so its crash shows later.
+    fn await_late_crashes(&self) {
+        let shared = if self.is_retry() { Vec::new() } else { self.nodes.shared_so_far() };
+        for node in self.used_nodes() {
+            let is_stopping = node.settings().is_stopping.load(Ordering::SeqCst);
+            if !is_stopping && !shared.iter().any(|it| Arc::ptr_eq(it, &node)) {
+                node.answers_or_exits(EXIT_TIME);
+            }
         }
     }
 

@@ -68,16 +68,24 @@ impl Node {
             || self.process.try_lock().is_ok_and(|mut process| process.has_exited_on_its_own())
     }
 
-    /// Kills the node unless it answers a PING in time, so that no further case waits for it.
-    pub(crate) fn kill_if_hung(&self, timeout: Duration) {
+    /// Waits until the node answers a PING or exits. Returns false after the timeout.
+    pub(super) fn answers_or_exits(&self, timeout: Duration) -> bool {
         let timeout = Timeout::after(timeout);
         while self.process().is_running() && !answers_now(&self.settings) {
             if timeout.is_over() {
-                self.has_hung.store(true, Ordering::Relaxed);
-                return self.process().kill();
+                return false;
             }
             // A closed port makes the PING fail at once.
             Timeout::after(Duration::from_millis(10)).wait();
+        }
+        true
+    }
+
+    /// Kills the node unless it answers a PING in time, so that no further case waits for it.
+    pub(crate) fn kill_if_hung(&self, timeout: Duration) {
+        if !self.answers_or_exits(timeout) {
+            self.has_hung.store(true, Ordering::Relaxed);
+            self.process().kill();
         }
     }
 

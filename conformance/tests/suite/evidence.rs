@@ -67,6 +67,17 @@ fn one_crash_of_a_python_node_at_the_start_of_a_timeline_fails_the_run() {
 }
 
 #[test]
+fn a_python_node_that_is_dying_as_its_timeline_ends_fails_the_run() {
+    // The timeline ends when it has read the value 2.
+    let bug = "import threading\n\
+               dying = threading.Timer(0.25, crash)\n\
+               def got(it): return b'' if dying.ident else it\n\
+               def sent(it): it['type'] == 'SYNC' and \"'value': 2\" in str(it) and dying.start()";
+    let [timeline] = fails(bug, "", "", [TIMELINE]);
+    assert_eq!(timeline["broken"], "MGP1-ERR-004");
+}
+
+#[test]
 #[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
 fn a_shortage_of_files_does_not_excuse_the_crash_of_a_shared_python_node() {
     let bug = "def got(it): return crash() if it.endswith(b'}x') and once() else it";
