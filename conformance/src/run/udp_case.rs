@@ -186,9 +186,14 @@ impl<'a> UdpRunner<'a> {
             false => attempt.is_disturbed().then_some(Cause::Late),
         };
         let met = Circumstances { void, was_machine_busy: attempt.was_machine_busy };
-        lock(&self.in_traffic)
-            .extend(attempt.violation.iter().map(|it| (case.id.clone(), it.requirement)));
+        let in_traffic = attempt.violation.as_ref().map(|it| it.requirement);
         let verdict = attempt_verdict(attempt);
+        if let Some(requirement) = in_traffic {
+            lock(&self.in_traffic).insert((case.id.clone(), requirement));
+            if !matches!(&verdict, Verdict::Fail(it) if it.requirement == requirement) {
+                nodes.checkers.release(requirement, &case.id);
+            }
+        }
         let mut moment = None;
         if let Verdict::Fail(violation) = &verdict {
             moment = include(&violation.evidence, &mut transcript).map(|it| began + it);
@@ -255,7 +260,13 @@ impl<'a> UdpRunner<'a> {
             let has_user = outcomes.iter().any(|outcome| ids.contains(&outcome.case));
             let is_user = |outcome: &&mut Outcome| !has_user || ids.contains(&outcome.case);
             let users: Vec<&mut Outcome> = outcomes.iter_mut().filter(is_user).collect();
-            if users.iter().any(|outcome| outcome.has_crashed) {
+            // A known crash must not stand for a crash of another kind.
+            let is_same =
+                |it: &Outcome| matches!(&it.verdict, Verdict::Fail(it) if it.actual == exit);
+            let explains = |it: &Outcome| {
+                it.has_crashed && (it.status() == OutcomeStatus::Fail || is_same(it))
+            };
+            if users.iter().any(|outcome| explains(outcome)) {
                 continue;
             }
             let saw_crash = |it: &Outcome| seen_crash(it).is_some();
