@@ -52,7 +52,10 @@ impl AttemptResult {
             (_, OutcomeStatus::Known) => Self::Expected,
             // Longer timers do not reach a node that uses its defaults.
             (Verdict::Fail(it), _) if it.is_about_default => Self::Expected,
-            (_, status) => Self::Suspect { status, step, is_busy },
+            (_, status) => {
+                let requirement = outcome.violated().first().copied();
+                Self::Suspect { status, requirement, step, is_busy }
+            }
         }
     }
 

@@ -22,8 +22,10 @@ pub enum AttemptResult {
     Expected,
     /// A problem that delay or loss may explain.
     Suspect {
-        /// Two attempts confirm each other only if they have the same status and step.
+        /// Two attempts confirm each other only if they have the same status, requirement and step.
         status: OutcomeStatus,
+        /// The requirement that seems to be violated, if there is one.
+        requirement: Option<&'static str>,
         /// The step of a timeline, or 0.
         step: usize,
         /// Whether the machine was busy.
@@ -117,7 +119,9 @@ pub(super) fn decide(first: Leniency, attempts: &[Summary], may_continue: bool) 
 /// Returns whether the problem of the last attempt has occurred often enough.
 fn is_confirmed(attempts: &[Summary]) -> bool {
     let problem = |result| match result {
-        AttemptResult::Suspect { status, step, .. } => Some((status, step)),
+        AttemptResult::Suspect { status, requirement, step, .. } => {
+            Some((status, requirement, step))
+        }
         _ => None,
     };
     let Some(&(leniency, last @ AttemptResult::Suspect { is_busy, .. })) = attempts.last() else {
@@ -162,13 +166,13 @@ pub(super) mod tests {
     use super::*;
 
     pub(in crate::run) const IDLE: AttemptResult =
-        Suspect { status: OutcomeStatus::Fail, step: 0, is_busy: false };
+        Suspect { status: OutcomeStatus::Fail, requirement: None, step: 0, is_busy: false };
     pub(in crate::run) const BUSY: AttemptResult =
-        Suspect { status: OutcomeStatus::Fail, step: 0, is_busy: true };
+        Suspect { status: OutcomeStatus::Fail, requirement: None, step: 0, is_busy: true };
     pub(in crate::run) const WARNING: AttemptResult =
-        Suspect { status: OutcomeStatus::Warning, step: 0, is_busy: false };
+        Suspect { status: OutcomeStatus::Warning, requirement: None, step: 0, is_busy: false };
     const LATER_STEP: AttemptResult =
-        Suspect { status: OutcomeStatus::Fail, step: 1, is_busy: false };
+        Suspect { status: OutcomeStatus::Fail, requirement: None, step: 1, is_busy: false };
     const RESULTS: [AttemptResult; 13] = [
         Pass,
         Proven,
@@ -262,6 +266,14 @@ pub(super) mod tests {
         assert_eq!(play(Slowdown(1), &[IDLE, WARNING, IDLE]).1, Accept(2));
         let expected = ([1, 2, 1].map(Slowdown).into(), Accept(2));
         assert_eq!(play(Slowdown(1), &[IDLE, Unsupported, IDLE]), expected);
+    }
+
+    #[test]
+    fn violations_of_different_requirements_do_not_confirm_each_other() {
+        let requirement = Some("MGP1-DIS-003");
+        let other = Suspect { status: OutcomeStatus::Fail, requirement, step: 0, is_busy: false };
+        assert_eq!(play(Slowdown(1), &[IDLE, other, Pass, Pass]).1, Accept(3));
+        assert_eq!(play(Slowdown(1), &[IDLE, other, other]).1, Accept(2));
     }
 
     #[test]
