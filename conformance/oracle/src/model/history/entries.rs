@@ -254,7 +254,8 @@ impl Entries {
         Ok(())
     }
 
-    /// Returns a greater version that the node had passed on before this version arrived.
+    /// Returns a greater version that the node had passed on before this version arrived. Readers
+    /// may lag behind the store, but no order of handling lets this version win its merge.
     fn beaten_by<'a>(
         &self,
         output: &Event<'_>,
