@@ -22,7 +22,7 @@ use crate::checks::expect;
 use crate::implementation::NodeSettings;
 use crate::implementation::node::key_file::KeyFile;
 use crate::oracle::store::{Entry, path};
-use crate::oracle::{json_equal, sealed};
+use crate::oracle::{self, json_equal, sealed};
 use crate::spec::message::{entry, wall_ms};
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::{CaseError, LoggedDatagram};
@@ -249,6 +249,7 @@ impl<'a> BusyNode<'a> {
             (&self.run.senders.member, self.run.store.get(key).map(Entry::to_value));
         let is_right = |it: &ReceivedDatagram| json_equal(&json!(it.entry(key)), &json!(wanted));
         let mut response = member.read_until(|| self.run.read(key), is_right)?;
+        let copy = copy.filter(|_| !is_right(&response) && !self.has_received(key));
         for copy in std::iter::repeat_n(&copy, COPIES - 1).flatten() {
             if !is_right(&response) {
                 member.probe("GOSSIP", json!({"localData": copy}))?;
@@ -260,6 +261,17 @@ impl<'a> BusyNode<'a> {
             .showing(&response)
             .that(is_right(&response), describe(response.entry(key)))?;
         self.run.check_lease(key, &response)
+    }
+
+    /// Whether the node has answered the probe that had the key's entry, so that it was not lost.
+    fn has_received(&self, key: &str) -> bool {
+        let Some(Some(origin)) = self.run.origins.get(key) else { return false };
+        let probe = oracle::decode(&sealed::readable(&origin.bytes));
+        let id = probe.message().map(|it| &it["data"]["pingId"]).filter(|it| it.is_string());
+        let is_answer = |it: &ReceivedDatagram| {
+            Some(it.get("data/pingId")) == id && it.get("data/heartbeats").is_object()
+        };
+        self.run.senders.member.received_since(0).iter().any(is_answer)
     }
 
     /// Requests a prefix as a peer would that lacks some digits, or that has an older store.
