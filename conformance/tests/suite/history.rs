@@ -22,7 +22,7 @@ const FAULTS: [(&str, &str); 18] = [
     ("LIV-008/late", "never marks a member SUSPECT"),
     ("LIV-009/late", "never marks a silent member DEAD"),
     ("LIV-010/late", "ignores leave messages"),
-    ("LIV-011/early", "marks a member DEAD after suspectTimeout"),
+    ("LIV-012/gossip", "marks a member DEAD after suspectTimeout"),
     ("LIV-016/forgets", "remembers lost addresses for ever"),
     ("STO-006/winner", "keeps the entry that arrived last"),
     ("STO-007/skips", "accepts entries from the far future"),

@@ -15,7 +15,7 @@ use crate::verdict::{Basis, LoggedDatagram, Violation};
 pub const CHECKS: &[&str] = &[
     "DIS-002/only-recent", "DIS-003/once", "DIS-007/stays-dead", "ERR-002/received",
     "JSN-014/relayed", "LIV-003/answered", "LIV-006/ignores", "LIV-008/late", "LIV-009/late",
-    "LIV-010/late", "LIV-011/early", "LIV-016/forgets", "STO-006/winner", "STO-007/skips",
+    "LIV-010/late", "LIV-012/gossip", "LIV-016/forgets", "STO-006/winner", "STO-007/skips",
     "STO-010/skips", "SYN-001/digests", "SYN-002/one-response", "SYN-003/complete",
 ];
 

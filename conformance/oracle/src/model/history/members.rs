@@ -226,11 +226,13 @@ fn check_ping(output: &Event<'_>, peer: &Peer) -> Checked {
             && is_settled
             && output.wall() + config.gossip_interval < earliest
         {
-            let expected =
-                format!("{to} to stay live for at least {} ms more", earliest - output.wall());
-            let actual = "a PING, which a live member never gets".to_owned();
+            // No datagram shows the member's state, so the violation names the type of the probe.
+            let left = earliest - output.wall();
+            let expected = format!("a GOSSIP to {to}, which has to stay live for {left} ms more");
+            let actual =
+                "a PING; if the node has marked it DEAD, that violates MGP1-LIV-011".to_owned();
             return output.fails(
-                "LIV-011/early",
+                "LIV-012/gossip",
                 Basis::Observation,
                 (expected, actual),
                 [heartbeat],

@@ -182,7 +182,8 @@ fn a_silent_member_must_become_dead_but_a_pause_does_not_count() {
 
 #[test]
 fn a_member_with_a_fresh_heartbeat_gets_a_ping_only_if_it_may_have_left() {
-    for (kind, wanted) in [("GOSSIP", Some(("LIV-011/early", Observation))), ("MEMBERSHIP", None)] {
+    for (kind, wanted) in [("GOSSIP", Some(("LIV-012/gossip", Observation))), ("MEMBERSHIP", None)]
+    {
         let mut talk = Talk::new(json!({}));
         talk.sends(MEMBER, "GOSSIP", json!({"heartbeats": {"127.0.0.1:1": 1}}));
         talk.receives(MEMBER, kind, json!({}));
