@@ -2,15 +2,27 @@
 
 from __future__ import annotations
 
+import json
 import unittest
 from functools import partial
+from random import Random
 from unittest import mock
 
 from virtual import Cluster, address
 
 from mumbai_gossip._protocol.store import path
-from mumbai_gossip._time import Wall
+from mumbai_gossip._protocol.sync import Partner, Sync
+from mumbai_gossip._time import Mono, Wall
 from mumbai_gossip._wire.message import inflate
+from mumbai_gossip.parameters import Parameters
+
+
+class CorePeers(Cluster):
+    """Only node 0 sends SYNC requests, as if its peers claimed only `core`."""
+
+    def send(self, source: str, to: str, datagram: bytes, delay: int) -> None:
+        if source == address(0) or "digests" not in json.loads(inflate(datagram))["data"]:
+            super().send(source, to, datagram, delay)
 
 
 def joined(size: int) -> Cluster:
@@ -109,6 +121,29 @@ class Witnesses(unittest.TestCase):
         self.assertIn(stop(cluster, 0), range(1, 1_200))
         self.assertLess(sum(len(datagram) for _, _, datagram in cluster.sent), 10_000)
         self.assertFalse(has_warned(cluster, 0))
+
+    def test_a_peer_with_an_empty_store_does_not_delay_a_stop_if_another_peer_holds_the_entries(self) -> None:
+        cluster = CorePeers(2)
+        cluster.run(4_000)
+        write(cluster, "k", 300)
+        cluster.run(4_000)
+        cluster.add(0, earlier=cluster[0].snapshot())
+        cluster.add(2)
+        cluster.run(4_000)
+        # The empty peer answers first.
+        cluster.paused.add(address(1))
+        begin_stop(cluster, 0)
+        cluster.run(50)
+        cluster.paused.clear()
+        self.assertLess(stop(cluster, 0), 400)
+        self.assertFalse(has_warned(cluster, 0))
+
+    def test_a_node_that_is_still_loading_compares_its_store_with_the_peer_that_answers(self) -> None:
+        sync = Sync(Parameters(), Random(1))
+        sync.tick(["oldest", "answering"], Mono(0), Partner.OLDEST)
+        sync.switch_to("answering", Mono(20))
+        sync.tick(["oldest", "answering"], Mono(20), Partner.OLDEST)
+        self.assertEqual(sync.partner, "answering")
 
     def test_a_peer_that_has_just_joined_gets_the_whole_store(self) -> None:
         cluster = joined(2)

@@ -65,6 +65,8 @@ class Sync:
         self._avoided: str | None = None
         # The next partners, which may have entries that no other member has (MGP1-REC-001).
         self._preferred: list[str] = []
+        # The members that a stopping node asks next if its partner lacks entries.
+        self._following: list[str] = []
         # Until then, a request with different digests does not make its sender a preferred partner.
         self._ignore_differences_until = Mono(0)
 
@@ -100,12 +102,21 @@ class Sync:
         self._next_exchange = mono
 
     def switch_to(self, member: str, mono: Mono) -> None:
-        """Makes this member the partner at the next tick. An exchange that already has this partner continues."""
-        if self.partner == member:
-            return
-        self.restart(mono)
-        self._avoided = None
-        self._preferred = [member]
+        """Makes this member the partner at once, unless it already is."""
+        if self.partner != member:
+            self._preferred.clear()
+            self._start([member], mono, Partner.OLDEST)
+
+    def follow_with(self, member: str) -> None:
+        """Queues a member for `start_following`."""
+        if member not in self._following:
+            self._following.append(member)
+
+    def start_following(self, alive: list[str], mono: Mono) -> None:
+        """Unless an exchange is running, starts one with the next queued member that is ALIVE."""
+        self._following = [member for member in self._following if member in alive]
+        if self._exchange is None and self._following:
+            self.switch_to(self._following.pop(0), mono)
 
     def tick(self, alive: list[str], mono: Mono, choice: Partner) -> None:
         """Abandons a stalled exchange (MGP1-SYN-006), and starts the next exchange when it is due.

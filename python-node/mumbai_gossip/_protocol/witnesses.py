@@ -52,7 +52,6 @@ class _Unconfirmed(NamedTuple):
 class _Comparison(NamedTuple):
     """An exchange that finds out whether a peer holds the entries that were unconfirmed at `asked`."""
 
-    peer: int
     asked: Mono
     # The `timestamp` of the peer's answer. Older responses do not count.
     answered: Wall
@@ -73,7 +72,7 @@ class Witnesses:
         self._unconfirmed: dict[str, _Unconfirmed] = {}
         # The entries in the probes of the handoff, by `pingId`.
         self.carried: dict[str, list[Entry]] = {}
-        self._comparison: _Comparison | None = None
+        self._comparisons: dict[int, _Comparison] = {}
 
     def doubt(self, entry: Entry, doubt: Doubt, mono: Mono) -> None:
         """Marks an entry as unconfirmed, unless the store has dropped it."""
@@ -117,7 +116,9 @@ class Witnesses:
         if not gone:
             return
         for run in gone:
-            self._digests.pop(self._peers.pop(run), None)
+            peer = self._peers.pop(run)
+            self._digests.pop(peer, None)
+            self._comparisons.pop(peer, None)
         staying = set(self._peers.values())
         for entry in self._store:
             if entry.key in self._holders and staying.isdisjoint(self._holders[entry.key]):
@@ -156,7 +157,7 @@ class Witnesses:
         """
         peer = self._peers[answer.address, answer.updated]
         shown = {key for key, holders in self._holders.items() if peer in holders}
-        self._comparison = _Comparison(peer, asked, answer.timestamp, shown)
+        self._comparisons[peer] = _Comparison(asked, answer.timestamp, shown)
 
     def _on_response(self, prefix: str, response: Message, peer: int) -> None:
         """Confirms the entries below each digit that a response of the comparison leaves out.
@@ -164,8 +165,8 @@ class Witnesses:
         A peer leaves a digit out if it has the same entries there, but also if it has none. So the digit
         counts only if the peer has shown an entry there.
         """
-        comparison = self._comparison
-        if comparison is None or comparison.peer != peer or response.timestamp < comparison.answered:
+        comparison = self._comparisons.get(peer)
+        if comparison is None or response.timestamp < comparison.answered:
             return
         differing = {*(response.more or ""), *(path(entry.key)[len(prefix)] for entry in response.entries or ())}
         for digit in HEX:

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use mumbai_gossip::protocol::{Config, Event, Machine, Now, Snapshot, State};
-use mumbai_gossip::wire::{self, Data, Message, SizeLimits, Type};
+use mumbai_gossip::wire::{self, Data, DecodeOptions, Message, SizeLimits, Type};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_json::Value;
@@ -29,6 +29,8 @@ pub struct Network {
     pub loss: f64,
     /// Whether a datagram is cut off.
     pub cut: fn(SocketAddr, SocketAddr) -> bool,
+    /// Whether a plaintext message is dropped, to imitate a node that never sends it.
+    pub omits: Option<fn(&Message) -> bool>,
     /// Bytes sent by all nodes.
     pub bytes: usize,
     pub random: StdRng,
@@ -51,6 +53,7 @@ impl Network {
             now: 0,
             loss: 0.0,
             cut: |_, _| false,
+            omits: None,
             bytes: 0,
             random: StdRng::seed_from_u64(seed),
             nodes: BTreeMap::new(),
@@ -112,6 +115,10 @@ impl Network {
         node.wake = node.machine.wake().max(node.paused);
         self.wakes.insert((node.wake, address));
         for transmit in effects.sent {
+            let decode = || wire::decode(&transmit.datagram, DecodeOptions::default()).unwrap();
+            if self.omits.is_some_and(|omits| omits(&decode().message)) {
+                continue;
+            }
             self.bytes += transmit.datagram.len();
             if self.random.random::<f64>() >= self.loss && !(self.cut)(address, transmit.to) {
                 self.send(address, transmit.to, transmit.datagram);

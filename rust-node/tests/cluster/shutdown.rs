@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use mumbai_gossip::protocol::{Config, Machine, State};
+use mumbai_gossip::wire::{Message, Type};
 use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 use serde_json::json;
@@ -61,6 +62,66 @@ fn plaintext(_: &mut Config) {}
 
 fn encrypted(config: &mut Config) {
     config.keyring = Some("1".repeat(64).parse().unwrap());
+}
+
+/// Whether a message is a SYNC request of a peer of node 0. A `core` node sends none.
+fn is_request_of_peer(m: &Message) -> bool {
+    m.address != host(0) && m.data.digests.is_some()
+}
+
+/// Restarts node 0 from its saved state, so that none of its entries has a witness.
+fn restore(net: &mut Network) {
+    let snapshot = net.machine(host(0)).snapshot();
+    net.kill(host(0));
+    net.restart(Config::new("node-0", host(0)), 0, Some(snapshot));
+    net.run(4_000);
+}
+
+#[test]
+fn a_stop_among_core_peers_is_quick_and_quiet() {
+    for (writes, is_restored) in [(3, false), (600, false), (600, true)] {
+        let mut net = Network::cluster(3, 1, |_| {});
+        net.omits = Some(is_request_of_peer);
+        write(&mut net, "k", writes, 20);
+        if is_restored {
+            net.run(500);
+            restore(&mut net);
+        }
+        let began = net.now;
+        assert!(!warns_at_shutdown(&mut net, 0) && net.now - began < 1_000, "{writes} writes");
+        assert_eq!(lost(&mut net), 0);
+    }
+}
+
+#[test]
+fn a_peer_with_an_empty_store_does_not_delay_a_stop_if_another_peer_holds_the_entries() {
+    for slow in [1, 2] {
+        let mut net = Network::cluster(2, 1, |_| {});
+        net.omits = Some(is_request_of_peer);
+        write(&mut net, "k", 500, 20);
+        net.run(4_000);
+        net.join(2, "empty");
+        restore(&mut net);
+        net.pause(host(slow), 50);
+        let began = net.now;
+        assert!(!warns_at_shutdown(&mut net, 0) && net.now - began < 400, "node {slow} is slow");
+    }
+}
+
+#[test]
+fn a_peer_that_only_answers_probes_confirms_only_the_entries_in_them() {
+    for (writes, warns) in [(20, false), (1_000, true)] {
+        let mut net = Network::cluster(2, 1, |_| {});
+        net.omits = Some(|m| {
+            let is_broadcast = m.kind == Type::Gossip && m.data.ping_id.is_none();
+            m.address != host(0) && (is_broadcast || m.kind == Type::Sync)
+        });
+        write(&mut net, "k", writes, 20);
+        let began = net.now;
+        assert_eq!(warns_at_shutdown(&mut net, 0), warns, "{writes} writes");
+        assert!(warns || net.now - began < 1_000);
+        assert_eq!(lost(&mut net), 0);
+    }
 }
 
 #[test]

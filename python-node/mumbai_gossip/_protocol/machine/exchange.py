@@ -12,6 +12,7 @@ from ..clock_repair import ClockRepair, Repair, is_clock_right, is_clock_slow, r
 from ..lifecycle import Loading
 from ..members import ALIVE
 from ..sync import Done, Partner, fill_response
+from ..witnesses import Doubt
 from . import send, write
 from .state import State
 
@@ -103,6 +104,13 @@ def _on_exchange_done(node: State, response: Message, done: Done) -> None:
         node.sync.resume_queue(node.now.mono)
     if node.clock_repair is ClockRepair.AWAITING_EXCHANGE and response.timestamp <= node.horizon:
         _repair_future_entries(node)
+    compare_with_next(node)
+
+
+def compare_with_next(node: State) -> None:
+    """If a comparison has found that a peer lacks entries, asks the next peer that has answered."""
+    if any(node.witnesses.unconfirmed(Doubt.MISSING)):
+        node.sync.start_following(node.members.alive(), node.now.mono)
 
 
 def _repair_future_entries(node: State) -> None:

@@ -130,11 +130,20 @@ def _probe_with(node: State, member: str, entries: list[Entry]) -> bool:
 
 
 def on_answer(node: State, handoff: Handoff, answer: Message, probe_sent: Mono) -> None:
-    """Counts an answer. If entries remain unconfirmed, an exchange finds out whether the member holds them."""
+    """Counts an answer, and finds out whether the member holds the entries that are unconfirmed.
+
+    Later answers can get a turn too, because the first may lack what the next holds. A member
+    without anti-entropy has no entry from before its start.
+    """
     node.witnesses.on_answer(answer, node.now.mono)
-    if handoff.answered(probe_sent) and _awaits_witness(node) and node.members.is_live(answer.address):
+    is_first = handoff.answered(probe_sent)
+    if _awaits_witness(node) and node.members.is_live(answer.address):
         node.witnesses.begin_comparison(answer, probe_sent)
-        node.sync.switch_to(answer.address, node.now.mono)
+        if is_first:
+            node.sync.switch_to(answer.address, node.now.mono)
+        else:
+            node.sync.follow_with(answer.address)
+            exchange.compare_with_next(node)
         exchange.tick(node)
 
 

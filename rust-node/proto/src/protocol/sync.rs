@@ -79,6 +79,8 @@ pub(super) struct Sync {
     avoided: Option<SocketAddr>,
     /// The next partners. Each may hold entries that no other member has (MGP1-REC-001).
     preferred: VecDeque<SocketAddr>,
+    /// The members that a stopping node asks next if its partner lacks entries.
+    following: VecDeque<SocketAddr>,
     /// When a member was last preferred because its digests differed from ours.
     differed: Option<Mono>,
 }
@@ -91,6 +93,7 @@ impl Sync {
             due: Mono::default(),
             avoided: None,
             preferred: VecDeque::new(),
+            following: VecDeque::new(),
             differed: None,
         }
     }
@@ -136,12 +139,27 @@ impl Sync {
 
     /// Makes this member the partner at once. An exchange that already has this partner continues.
     pub(super) fn switch_to(&mut self, member: SocketAddr, now: Mono) {
-        if self.exchange.as_ref().is_some_and(|exchange| exchange.partner == member) {
-            return;
+        if self.exchange.as_ref().is_none_or(|exchange| exchange.partner != member) {
+            self.preferred.clear();
+            self.start(vec![member], Partner::Oldest, now);
         }
-        self.restart(now);
-        self.avoided = None;
-        self.preferred = VecDeque::from([member]);
+    }
+
+    /// Queues a member for [`start_following`](Self::start_following).
+    pub(super) fn follow_with(&mut self, member: SocketAddr) {
+        if !self.following.contains(&member) {
+            self.following.push_back(member);
+        }
+    }
+
+    /// Unless an exchange is running, starts one with the next queued member that is still ALIVE.
+    pub(super) fn start_following(&mut self, is_alive: impl Fn(SocketAddr) -> bool, now: Mono) {
+        self.following.retain(|member| is_alive(*member));
+        if self.exchange.is_none()
+            && let Some(member) = self.following.pop_front()
+        {
+            self.switch_to(member, now);
+        }
     }
 
     /// Starts an exchange with one of these members.
@@ -436,5 +454,15 @@ mod tests {
         sync.prefer(address(2), Mono(10));
         assert_eq!(requests(&mut sync, 3_510), [request(2, "")], "host 1 has gone silent");
         assert_eq!(sync.receive(reply(2, "", ""), Mono(3_520)), DONE);
+    }
+
+    #[test]
+    fn a_node_that_is_still_loading_compares_its_store_with_the_peer_that_answers() {
+        let [oldest, answering] = [1, 2].map(|port| SocketAddr::from(([10, 0, 0, 1], port)));
+        let mut sync = Sync::new(&Parameters::default());
+        sync.requests(Mono(0), || vec![oldest, answering], Partner::Oldest);
+        sync.switch_to(answering, Mono(20));
+        let requests = sync.requests(Mono(20), || vec![oldest, answering], Partner::Oldest);
+        assert_eq!(requests, [(answering, String::new())]);
     }
 }

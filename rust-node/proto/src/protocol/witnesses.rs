@@ -28,12 +28,12 @@ struct Witness {
     id: WitnessId,
     /// The digests of the peer's last request for the empty prefix.
     digests: Option<Box<Digests>>,
+    comparison: Option<Comparison>,
 }
 
 /// An exchange that finds out whether a peer holds the entries that were unconfirmed at `asked`.
 #[derive(Debug)]
 struct Comparison {
-    peer: WitnessId,
     asked: Mono,
     /// The `timestamp` of the peer's answer. Older responses do not count.
     answered: u64,
@@ -48,14 +48,14 @@ pub(super) struct Witnesses {
     issued_ids: u32,
     /// The entries in the probes of the handoff, by `pingId`.
     carried: BTreeMap<String, Vec<Arc<Entry>>>,
-    comparison: Option<Comparison>,
 }
 
 impl Witnesses {
     fn sender(&mut self, m: &Message) -> &mut Witness {
         self.peers.entry((m.address, Wall(m.updated))).or_insert_with(|| {
             self.issued_ids = self.issued_ids.wrapping_add(1);
-            Witness { id: WitnessId::MIN.saturating_add(self.issued_ids), digests: None }
+            let id = WitnessId::MIN.saturating_add(self.issued_ids);
+            Witness { id, digests: None, comparison: None }
         })
     }
 
@@ -89,7 +89,7 @@ impl Witnesses {
                     self.sender(m).digests = Some(Box::new(*digests));
                 }
             }
-            (Some(prefix), None) => self.on_response(store, prefix, m, id),
+            (Some(prefix), None) => self.sender(m).on_response(store, prefix, m),
             (None, _) => {}
         }
     }
@@ -114,15 +114,17 @@ impl Witnesses {
     /// Lets the SYNC responses of a peer confirm entries. The peer has answered a probe from the
     /// time `asked`, so its responses from now on are to later requests.
     pub(super) fn begin_comparison(&mut self, store: &Store, answer: &Message, asked: Mono) {
-        let peer = self.sender(answer).id;
-        let shown = store.shown_by(peer).collect();
-        self.comparison = Some(Comparison { peer, asked, answered: answer.timestamp, shown });
+        let peer = self.sender(answer);
+        let shown = store.shown_by(peer.id).collect();
+        peer.comparison = Some(Comparison { asked, answered: answer.timestamp, shown });
     }
+}
 
+impl Witness {
     /// A peer leaves a digit out if it has the same entries there, but also if it has none. So the
     /// digit counts only if the peer has shown an entry there.
-    fn on_response(&self, store: &mut Store, prefix: &str, m: &Message, sender: WitnessId) {
-        let is_current = |it: &&Comparison| it.peer == sender && it.answered <= m.timestamp;
+    fn on_response(&self, store: &mut Store, prefix: &str, m: &Message) {
+        let is_current = |it: &&Comparison| it.answered <= m.timestamp;
         let Some(comparison) = self.comparison.as_ref().filter(is_current) else { return };
         let more = m.data.more.as_deref().unwrap_or_default();
         let sent = Vec::from_iter(m.data.local_data.iter().flatten().map(|it| store.path(&it.key)));
@@ -134,7 +136,7 @@ impl Witnesses {
                     .filter(|it| **it == Doubt::Orphaned)
                     .for_each(|it| *it = Doubt::Missing);
             } else if comparison.shown.range(below.clone()).next().is_some() {
-                store.confirm_below(below, sender, comparison.asked);
+                store.confirm_below(below, self.id, comparison.asked);
             }
         }
     }

@@ -8,6 +8,7 @@ use super::write::EntryKind;
 use crate::prelude::*;
 use crate::protocol::State;
 use crate::protocol::clock_repair::{self, ClockRepair, Evidence, Repair};
+use crate::protocol::confirmation::Doubt;
 use crate::protocol::outbox;
 use crate::protocol::sync::{self, Partner, Progress, Response};
 use crate::wire::{Data, Digests, Message, Reason, Skipped, Type};
@@ -28,6 +29,7 @@ impl Machine {
         let response = Response { from: m.address, prefix, more, found_new, skipped_future };
         if let Progress::Done { skipped_future } = self.sync.receive(response, self.now.mono) {
             self.on_exchange_done(m, skipped_future);
+            self.compare_with_next();
         }
         self.send_sync_requests();
     }
@@ -75,6 +77,14 @@ impl Machine {
         }
     }
 
+    /// If a comparison has found that a peer lacks entries, asks the next peer that has answered.
+    pub(super) fn compare_with_next(&mut self) {
+        if self.store.unconfirmed.values().any(|it| it.doubt == Doubt::Missing) {
+            let is_alive = |member| self.members.state(member) == Some(State::Alive);
+            self.sync.start_following(is_alive, self.now.mono);
+        }
+    }
+
     /// Replaces the future-dated entries that a fast clock left behind (MGP1-REC-007,
     /// MGP1-REC-012).
     fn repair_future_entries(&mut self, evidence: Evidence) {
@@ -111,7 +121,7 @@ impl Machine {
     pub(super) fn send_sync_requests(&mut self) {
         let now = self.now.mono;
         let is_seed_missing = || self.config.seeds.iter().any(|seed| !self.members.is_live(*seed));
-        if self.bootstrap.waits_for_seeds(now) && is_seed_missing() {
+        if !self.sync.is_running() && self.bootstrap.waits_for_seeds(now) && is_seed_missing() {
             return;
         }
         let alive = || self.members.alive().collect::<Vec<_>>();

@@ -206,8 +206,8 @@ impl Machine {
         is_joining && has_entries && !self.members.have_all_departed()
     }
 
-    /// Whether an entry is unconfirmed. The last node of a cluster outlives all its witnesses, so it
-    /// counts only the writes that never had one.
+    /// Whether an entry is unconfirmed. The last node of a cluster outlives all its witnesses, so
+    /// it counts only the writes that never had one.
     fn may_lose_writes(&self) -> bool {
         let is_last = !self.members.has_staying_live_member();
         let counts =
@@ -241,17 +241,22 @@ impl Machine {
     }
 
     /// Records that a member has merged the entries of the GOSSIP that was `sent` then. If entries
-    /// are unconfirmed after a round, an exchange finds out whether the member holds them.
+    /// are unconfirmed during the handoff, an exchange finds out whether the member holds them.
+    ///
+    /// Later answers can get a turn too, because the first may lack what the next holds. A
+    /// member without anti-entropy has no entry from before its start.
     pub(super) fn on_writes_acknowledged(&mut self, answer: &Message, sent: Mono) {
         self.pending_writes.acknowledge(sent);
         self.witnesses.on_answer(&mut self.store, answer);
-        if let Some(handoff) = self.shutdown.handoff()
-            && handoff.answered(sent)
-            && self.awaits_witness()
-            && self.members.is_live(answer.address)
-        {
+        let is_first = self.shutdown.handoff().is_some_and(|handoff| handoff.answered(sent));
+        if self.awaits_witness() && self.members.is_live(answer.address) {
             self.witnesses.begin_comparison(&self.store, answer, sent);
-            self.sync.switch_to(answer.address, self.now.mono);
+            if is_first {
+                self.sync.switch_to(answer.address, self.now.mono);
+            } else {
+                self.sync.follow_with(answer.address);
+                self.compare_with_next();
+            }
             self.send_sync_requests();
         }
     }

@@ -118,16 +118,28 @@ final class CleanStop {
         }
     }
 
-    /** Counts an answer. If entries remain unconfirmed, an exchange finds out whether the member holds them. */
+    /**
+     * Counts an answer. If entries remain unconfirmed, an exchange finds out whether the member
+     * holds them.
+     *
+     * <p>Later answers can get a turn too, because the first may lack what the next holds. A
+     * member without anti-entropy has no entry from before its start.
+     */
     void onAnswer(Message answer, Mono probeSent) {
         node.pendingWrites.acknowledge(probeSent);
         node.witnesses.onAnswer(answer, node.mono());
-        if (node.shutdown instanceof Shutdown.HandingOff state
-                && state.handoff().answered(probeSent)
-                && awaitsWitness()
-                && node.members.isLive(answer.address())) {
+        if (!(node.shutdown instanceof Shutdown.HandingOff state)) {
+            return;
+        }
+        boolean isFirst = state.handoff().answered(probeSent);
+        if (awaitsWitness() && node.members.isLive(answer.address())) {
             node.witnesses.beginComparison(answer, probeSent);
-            node.sync.switchTo(answer.address(), node.mono());
+            if (isFirst) {
+                node.sync.switchTo(answer.address(), node.mono());
+            } else {
+                node.sync.followWith(answer.address());
+                node.compareWithNext();
+            }
         }
     }
 

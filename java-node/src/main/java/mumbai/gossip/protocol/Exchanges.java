@@ -64,6 +64,7 @@ final class Exchanges {
         boolean skippedFuture = skipped.stream().anyMatch(skip -> skip.reason() == Reason.ENTRY_FUTURE);
         if (node.sync.receive(message, hasChanges, skippedFuture, node.mono()) instanceof Progress.Done done) {
             onExchangeDone(message, done);
+            node.compareWithNext();
         }
     }
 

@@ -143,4 +143,11 @@ final class NodeState {
     boolean hasLeft() {
         return shutdown instanceof Shutdown.Left;
     }
+
+    /** If a comparison has found that a peer lacks entries, asks the next peer that answered. */
+    void compareWithNext() {
+        if (witnesses.unconfirmed(Witnesses.Doubt.MISSING).findAny().isPresent()) {
+            sync.startFollowing(mono());
+        }
+    }
 }

@@ -42,8 +42,6 @@ final class Witnesses {
     /** The entries in the probes of the handoff, by ping id. */
     private final Map<String, List<Entry>> carried = new HashMap<>();
 
-    private @Nullable Comparison comparison;
-
     /** Why an entry is unconfirmed. */
     enum Doubt {
         /** No peer has shown this local write yet. */
@@ -64,6 +62,9 @@ final class Witnesses {
     private static final class Witness {
         /** The digests of the peer's last request for the empty prefix. */
         Map<String, String> digests = Map.of();
+
+        @Nullable
+        Comparison comparison;
     }
 
     /**
@@ -72,7 +73,7 @@ final class Witnesses {
      * @param answered the timestamp of the peer's answer. Older responses do not count.
      * @param shown the keys that the peer had shown by then. A response may be older than what it shows later.
      */
-    private record Comparison(Witness peer, Mono asked, long answered, Set<String> shown) {}
+    private record Comparison(Mono asked, long answered, Set<String> shown) {}
 
     Witnesses(Store store) {
         this.store = store;
@@ -154,11 +155,8 @@ final class Witnesses {
             if (body.prefix().isEmpty()) {
                 sender(message).digests = body.digests();
             }
-        } else if (message.type() == Message.Type.SYNC
-                && comparison != null
-                && comparison.peer().equals(sender(message))
-                && comparison.answered() <= message.timestamp()) {
-            onResponse(body, comparison);
+        } else if (message.type() == Message.Type.SYNC) {
+            onResponse(message, sender(message));
         }
     }
 
@@ -185,14 +183,19 @@ final class Witnesses {
         Witness peer = sender(answer);
         Set<String> shown = new HashSet<>(holders.keySet());
         shown.removeIf(key -> !Arrays.asList(holders.get(key)).contains(peer));
-        comparison = new Comparison(peer, asked, answer.timestamp(), shown);
+        peer.comparison = new Comparison(asked, answer.timestamp(), shown);
     }
 
     /**
      * A peer leaves a digit out if it has the same entries there, but also if it has none. So the digit
      * counts only if the peer has shown an entry there.
      */
-    private void onResponse(Body response, Comparison current) {
+    private void onResponse(Message message, Witness peer) {
+        Comparison current = peer.comparison;
+        if (current == null || message.timestamp() < current.answered()) {
+            return;
+        }
+        Body response = message.body();
         String prefix = response.prefix();
         StringBuilder differing = new StringBuilder(response.more());
         if (response.localData() != null) {
@@ -205,7 +208,7 @@ final class Witnesses {
             for (Entry entry : below) {
                 Unconfirmed open = unconfirmed.get(entry.key());
                 if (open != null && isEqual && current.asked().hasReached(open.since())) {
-                    confirm(entry, current.peer());
+                    confirm(entry, peer);
                 } else if (open != null && differs && open.doubt() == Doubt.ORPHANED) {
                     doubt(entry, Doubt.MISSING, open.since());
                 }

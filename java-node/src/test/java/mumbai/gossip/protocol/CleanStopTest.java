@@ -326,6 +326,24 @@ class CleanStopTest {
     }
 
     @Test
+    void aPeerWithAnEmptyStoreDoesNotDelayAStopIfAnotherPeerHoldsTheEntries() throws RefusedException {
+        // Only the first node sends SYNC requests, as if its peers claimed only `core`.
+        network.omits = message ->
+                message.body().digests() != null && !message.address().equals(Simulation.address(0));
+        List<Node> nodes = joined(2);
+        Node first = nodes.get(0);
+        write(first, 500, 10);
+        network.run(6_000);
+        first.kill();
+        Node restarted = network.restart("n0", first.address, first.machine.snapshot());
+        network.start("n2", Simulation.address(2), first.address);
+        network.run(4_000);
+        // The empty peer answers first.
+        nodes.get(1).pause(50);
+        assertTrue(restarted.stop() < 400 && !hasWarned(restarted));
+    }
+
+    @Test
     void aPeerThatHasJustJoinedGetsTheWholeStore() throws RefusedException {
         List<Node> nodes = joined(2);
         write(nodes.get(1), 300, 50);

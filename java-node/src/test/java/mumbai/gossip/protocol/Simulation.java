@@ -14,11 +14,14 @@ import java.util.SplittableRandom;
 import java.util.function.BiPredicate;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
+import java.util.function.Predicate;
 import java.util.function.Supplier;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.protocol.Status.MemberStatus;
+import mumbai.gossip.wire.Codec;
 import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.Keyring;
+import mumbai.gossip.wire.Message;
 import mumbai.gossip.wire.RefusedException;
 
 /**
@@ -37,6 +40,8 @@ final class Simulation {
     double loss;
     /** Whether a datagram from one address to another gets lost. */
     BiPredicate<String, String> cut = (from, to) -> false;
+    /** If set, drops plaintext messages, to imitate a node that never sends them. */
+    Predicate<Message> omits;
     /** Gets each datagram when a node sends it. */
     Consumer<Effects.Outbound> observer = outbound -> {};
 
@@ -166,6 +171,9 @@ final class Simulation {
             Effects effects = machine.takeEffects();
             events.addAll(effects.events());
             for (Effects.Outbound outbound : effects.sent()) {
+                if (omits != null && omits.test(decoded(outbound.datagram(), address))) {
+                    continue;
+                }
                 observer.accept(outbound);
                 bytes += outbound.datagram().length;
                 if (random.nextDouble() >= loss && !cut.test(address, outbound.to())) {
@@ -201,6 +209,14 @@ final class Simulation {
                     .map(MemberStatus::state)
                     .findFirst()
                     .orElse(null);
+        }
+    }
+
+    private static Message decoded(byte[] datagram, String source) {
+        try {
+            return new Codec(null, false).decode(datagram, source).message();
+        } catch (RefusedException e) {
+            throw new IllegalStateException(e);
         }
     }
 
