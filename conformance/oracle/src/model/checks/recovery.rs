@@ -78,9 +78,11 @@ pub fn waiting(ledger: &Ledger, node: &Node, response: &Response) -> Checked {
         || [node.exchanges.synchronized_since(), node.members.has_partner_since(me)]
             .iter()
             .all(|since| since.is_some_and(is_long_ago));
-    // No rule makes a node leave while it holds entries that it may still want to hand off.
-    let has_entries =
-        !node.gossip.is_queue_empty() || leaving.is_stopping() && !node.store.entries().is_empty();
+    // An answered round does not prove that a member holds every entry, so a stopping node can
+    // still have entries to broadcast, as long as a member stays that could receive them.
+    let has_target = node.members.live().any(|(_, member)| !member.has_left);
+    let may_hand_off = leaving.is_stopping() && has_target && !node.store.entries().is_empty();
+    let has_entries = !node.gossip.is_queue_empty() || may_hand_off;
     let may_wait_longer = WAIT_LONGER.allows(!has_settled || has_entries);
     if leaving.is_acknowledged() && !may_wait_longer {
         require!(ledger, "REC-010/done" => !waits,
