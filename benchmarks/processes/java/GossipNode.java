@@ -36,6 +36,7 @@ final class GossipNode {
         });
         node.start();
 
+        StringBuilder arrivals = new StringBuilder();
         BufferedReader input = new BufferedReader(new InputStreamReader(System.in));
         for (String line = input.readLine(); line != null; line = input.readLine()) {
             String[] words = line.split(" ");
@@ -48,6 +49,17 @@ final class GossipNode {
                     StringBuilder entries = new StringBuilder("entries");
                     node.getAll("").forEach((key, value) -> entries.append(' ').append(key).append('=').append(value));
                     System.out.println(entries);
+                }
+                case "record" -> node.watchKeys("", change -> {
+                    synchronized (arrivals) {
+                        arrivals.append(' ').append(change.newValue()).append('=').append(micros());
+                    }
+                });
+                case "arrivals" -> {
+                    synchronized (arrivals) {
+                        System.out.println("arrivals" + arrivals);
+                        arrivals.setLength(0);
+                    }
                 }
                 case "collect" -> System.gc();
                 case "load" -> {
@@ -66,6 +78,10 @@ final class GossipNode {
     }
 
     private static void report(String text) {
-        System.out.println(text + " " + ChronoUnit.MICROS.between(Instant.EPOCH, Instant.now()));
+        System.out.println(text + " " + micros());
+    }
+
+    private static long micros() {
+        return ChronoUnit.MICROS.between(Instant.EPOCH, Instant.now());
     }
 }

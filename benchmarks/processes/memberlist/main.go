@@ -36,6 +36,9 @@ type node struct {
 
 	mutex   sync.Mutex
 	entries map[string]entry
+	// After `record`: each new value, and its time of arrival in microseconds.
+	arrivals  []byte
+	recording bool
 }
 
 func (n *node) write(key, value string, deleted bool) {
@@ -50,6 +53,10 @@ func (n *node) merge(e entry) bool {
 		return false
 	}
 	n.entries[e.Key] = e
+	if n.recording {
+		n.arrivals = append(n.arrivals, " "+e.Value+"="...)
+		n.arrivals = strconv.AppendInt(n.arrivals, time.Now().UnixMicro(), 10)
+	}
 	message, err := json.Marshal(e)
 	if err != nil {
 		log.Fatal(err)
@@ -141,6 +148,19 @@ func report(text string) {
 	fmt.Printf("%s %d\n", text, time.Now().UnixMicro())
 }
 
+// setting returns the number in an environment variable, or the default if the variable is not set.
+func setting(name string, defaultValue int) int {
+	text, isSet := os.LookupEnv(name)
+	if !isSet {
+		return defaultValue
+	}
+	value, err := strconv.Atoi(text)
+	if err != nil {
+		log.Fatalf("%s must be a number: %v", name, err)
+	}
+	return value
+}
+
 func main() {
 	if len(os.Args) != 4 {
 		log.Fatal("usage: memberlist ID PORT PORT-OF-SEED")
@@ -150,6 +170,11 @@ func main() {
 		log.Fatal(err)
 	}
 	config := memberlist.DefaultLANConfig()
+	interval := setting("BENCHMARK_BROADCAST_INTERVAL", int(config.GossipInterval.Milliseconds()))
+	config.GossipInterval = time.Duration(interval) * time.Millisecond
+	config.GossipNodes = setting("BENCHMARK_GOSSIP_NODES", config.GossipNodes)
+	config.UDPBufferSize = setting("BENCHMARK_PACKET_SIZE", config.UDPBufferSize)
+	config.EnableCompression = setting("BENCHMARK_COMPRESS", 1) == 1
 	n := &node{id: os.Args[1], entries: map[string]entry{}}
 	n.queue.NumNodes = func() int { return int(n.members.Load()) }
 	n.queue.RetransmitMult = config.RetransmitMult
@@ -192,6 +217,16 @@ func main() {
 				}
 			}
 			fmt.Println("entries" + line.String())
+		case "record":
+			n.mutex.Lock()
+			n.recording = true
+			n.mutex.Unlock()
+		case "arrivals":
+			n.mutex.Lock()
+			arrivals := n.arrivals
+			n.arrivals = nil
+			n.mutex.Unlock()
+			fmt.Printf("arrivals%s\n", arrivals)
 		case "collect":
 			debug.FreeOSMemory()
 		default:

@@ -6,11 +6,13 @@ import os
 import sys
 import threading
 import time
+from collections import deque
 
 from mumbai_gossip import EntryChanged, MemberChanged, Missed, ProductionGossipProtocol
 
 
 OUTPUT = threading.Lock()
+ARRIVALS: deque[str] = deque()
 
 
 def answer(line: str) -> None:
@@ -31,6 +33,11 @@ def member(event: MemberChanged | Missed) -> None:
 def entry(event: EntryChanged | Missed) -> None:
     if isinstance(event, EntryChanged):
         report(f"entry {event.key}")
+
+
+def record(event: EntryChanged | Missed) -> None:
+    if isinstance(event, EntryChanged):
+        ARRIVALS.append(f" {event.after}={time.time_ns() // 1000}")
 
 
 def main() -> None:
@@ -57,6 +64,10 @@ def main() -> None:
             case ["entries"]:
                 found = [f" {key}={held.value}" for key, held in node.entries().items()]
                 answer("entries" + "".join(found))
+            case ["record"]:
+                node.watch_keys().call(record)
+            case ["arrivals"]:
+                answer("arrivals" + "".join(ARRIVALS.popleft() for _ in range(len(ARRIVALS))))
             case ["collect"]:
                 gc.collect()
             case ["load"]:

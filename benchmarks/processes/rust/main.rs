@@ -35,7 +35,9 @@ async fn main() -> Result<(), Box<dyn Error>> {
     }
     let node = builder.start().await?;
     let watching = Arc::new(AtomicBool::new(false));
-    tokio::spawn(follow(node.subscribe(), Arc::clone(&watching)));
+    let recording = Arc::new(AtomicBool::new(false));
+    let (recorder, arrivals) = std::sync::mpsc::channel();
+    tokio::spawn(follow(node.subscribe(), Arc::clone(&watching), Arc::clone(&recording), recorder));
     // It may have found members before it was subscribed to.
     for member in node.members().await?.into_values() {
         report(&format!("member {} {}", member.id, member.state));
@@ -53,6 +55,11 @@ async fn main() -> Result<(), Box<dyn Error>> {
             ["delete", key] => node.delete(key).await?,
             ["watch"] => watching.store(true, Ordering::Relaxed),
             ["entries"] => println!("entries{}", entries(&node).await?),
+            ["record"] => recording.store(true, Ordering::Relaxed),
+            ["arrivals"] => {
+                let arrivals = arrivals.try_iter().map(|(value, at)| format!(" {value}={at}"));
+                println!("arrivals{}", String::from_iter(arrivals));
+            }
             ["collect"] => {}
             ["load"] => {
                 while !node.is_loaded().await? {
@@ -67,8 +74,14 @@ async fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Reports changes of members and, while `watching`, of entries.
-async fn follow(mut events: Subscription<Event>, watching: Arc<AtomicBool>) {
+/// Reports changes of members and, while `watching`, of entries. While `recording`, it sends each
+/// new value and its time of arrival to `recorder`.
+async fn follow(
+    mut events: Subscription<Event>,
+    watching: Arc<AtomicBool>,
+    recording: Arc<AtomicBool>,
+    recorder: std::sync::mpsc::Sender<(u64, u128)>,
+) {
     while let Some(event) = events.next().await {
         match event {
             Ok(Event::Member(MemberChange { id, after: Some(state), .. })) => {
@@ -76,6 +89,11 @@ async fn follow(mut events: Subscription<Event>, watching: Arc<AtomicBool>) {
             }
             Ok(Event::Entry { key, .. }) if watching.load(Ordering::Relaxed) => {
                 report(&format!("entry {key}"));
+            }
+            Ok(Event::Entry { after: Some(entry), .. }) if recording.load(Ordering::Relaxed) => {
+                if let Ok(value) = entry.value.as_str().trim_matches('"').parse() {
+                    recorder.send((value, micros())).ok();
+                }
             }
             Ok(_) | Err(_) => {}
         }
@@ -89,6 +107,9 @@ async fn entries(node: &Node) -> Result<String, Box<dyn Error>> {
 }
 
 fn report(text: &str) {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    println!("{text} {}", now.as_micros());
+    println!("{text} {}", micros());
+}
+
+fn micros() -> u128 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros()
 }
