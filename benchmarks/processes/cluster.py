@@ -3,11 +3,14 @@
     set KEY VALUE, register KEY VALUE, delete KEY     writes
     watch                                             from now on, reports also changes of entries
     entries                                           answers `entries KEY=VALUE ...`
+    record                                            from now on, notes when each new value arrives
+    arrivals                                          answers `arrivals VALUE=TIME ...`, and forgets them
     collect                                           frees unused memory
     load                                              reports `loaded TIME` once the node is ready (not memberlist)
 
 It reports `member ID STATE TIME` and `entry KEY TIME`, in microseconds since 1970, and ends with its input.
 Except for memberlist, it uses the key file in BENCHMARK_KEY_FILE and the state directory in BENCHMARK_STATE_DIR.
+chitchat has only `set`, `entries`, `record` and `arrivals`, and reads neither variable.
 """
 
 from __future__ import annotations
@@ -35,6 +38,20 @@ class Report(NamedTuple):
 
     node: str
     time: float
+
+
+class Usage(NamedTuple):
+    """Per node: CPU seconds per minute, resident MB, and bytes sent per second."""
+
+    cpu: float
+    memory: float
+    traffic: float
+
+
+def loopback_traffic() -> int:
+    """Bytes sent over loopback, with the headers of IP, UDP and TCP."""
+    [line] = [line for line in Path("/proc/net/dev").read_text().splitlines() if line.strip().startswith("lo:")]
+    return int(line.split()[9])
 
 
 class Node:
@@ -68,8 +85,9 @@ class Node:
 
     def processor_time(self) -> float:
         """Seconds since its start."""
-        fields = Path(f"/proc/{self.process.pid}/stat").read_text().rpartition(")")[2].split()
-        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+        # This is the id of the process's CPU clock, as clock_getcpuclockid(3) computes it. /proc
+        # counts in steps of 10 ms, which is too coarse for a run of a few seconds.
+        return time.clock_gettime(~self.process.pid << 3 | 2)
 
     def written(self) -> int:
         """Bytes that it has written to files and pipes since its start. Datagrams do not count."""
@@ -151,15 +169,34 @@ class Cluster:
 
     def entries(self, nodes: Sequence[Node]) -> dict[Node, dict[str, str]]:
         """The entries that these nodes hold. Nodes that do not answer in time are missing."""
+        return self.ask("entries", nodes)
+
+    def ask(self, question: str, nodes: Sequence[Node]) -> dict[Node, dict[str, str]]:
+        """The answers to `entries` or `arrivals`, from the nodes that answer in time."""
         for node in nodes:
             self._answers.pop(node.id, None)
-            node.tell("entries")
+            node.tell(question)
         self._wait(lambda: all(node.id in self._answers for node in nodes), TIME_LIMIT)
         answers = {node: self._answers.get(node.id) for node in nodes}
         return {
             node: dict(entry.split("=", 1) for entry in answer.split())
             for node, answer in answers.items() if answer is not None
         }
+
+    def usage(self, action: Callable[[], None]) -> Usage:
+        """What the nodes use during an action."""
+        began, used, traffic = time.monotonic(), self._processor_time(), loopback_traffic()
+        action()
+        node_seconds = (time.monotonic() - began) * len(self.nodes)
+        used, traffic = self._processor_time() - used, loopback_traffic() - traffic
+        return Usage(used / node_seconds * 60, self.memory(), traffic / node_seconds)
+
+    def memory(self) -> float:
+        """Mean resident memory of a node in MB."""
+        return sum(node.memory() for node in self.nodes) / len(self.nodes)
+
+    def _processor_time(self) -> float:
+        return sum(node.processor_time() for node in self.nodes)
 
     def _wait(self, holds: Callable[[], bool], limit: float) -> bool:
         with self._changed:
@@ -173,8 +210,8 @@ class Cluster:
             if line is None:
                 if node in self.nodes:
                     self._ended = node.id
-            elif line.startswith("entries"):
-                self._answers[node.id] = line.removeprefix("entries")
+            elif line.startswith(("entries", "arrivals")):
+                self._answers[node.id] = line.partition(" ")[2]
             else:
                 text, _, microseconds = line.rpartition(" ")
                 self.reports[text].append(Report(node.id, int(microseconds) / 1e6))

@@ -23,7 +23,7 @@ SIZES = range(77, 641)
 def full_store(clusters: list[Cluster], options: Namespace) -> list[list[str]]:
     """An encrypted initial sync, and then the saves that one small write per second causes"""
     [cluster] = clusters
-    if cluster.kind.name == "memberlist":
+    if cluster.kind.name.startswith("memberlist"):
         return [["not measured, because memberlist has no store of its own"]]
     if options.size not in SIZES:
         raise Failure(f"--size must be from {SIZES[0]} to {SIZES[-1]}")

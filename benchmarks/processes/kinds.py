@@ -17,9 +17,36 @@ PROGRAMS = TARGET / "processes"
 JAR = ROOT / "java-node/target/mumbai-gossip.jar"
 JAVA = Path(os.environ["JAVA_HOME"], "bin") if "JAVA_HOME" in os.environ else Path()
 
-NAMES = ("rust", "rust-200ms", "java", "java-small", "python", "memberlist")
 # The options that java-node/README.md recommends to reduce memory use.
 SMALL_JVM = ["-XX:+UseSerialGC", "-Xms16m", "-Xmn8m", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]
+
+
+class Recipe(NamedTuple):
+    """A kind's program, its name in tables, and its variables without the prefix `BENCHMARK_`."""
+
+    program: str
+    label: str
+    settings: str = ""
+
+
+# Four targets let each round reach every peer, and compression would cost memberlist CPU time.
+TUNED = "GOSSIP_NODES=4 COMPRESS=0"
+# The defaults come first, then the peers at the Rust node's lag, then all three at about 100 ms.
+KINDS = {
+    "rust": Recipe("rust", "Rust"),
+    "java": Recipe("java", "Java"),
+    "java-small": Recipe("java", "Java, small"),
+    "python": Recipe("python", "Python"),
+    "memberlist": Recipe("memberlist", "memberlist"),
+    "chitchat": Recipe("chitchat", "chitchat"),
+    "memberlist-10ms": Recipe("memberlist", "memberlist, 10 ms", f"BROADCAST_INTERVAL=10 {TUNED}"),
+    "chitchat-20ms": Recipe("chitchat", "chitchat, 20 ms", "BROADCAST_INTERVAL=20"),
+    "rust-200ms": Recipe("rust", "Rust, 200 ms", "BROADCAST_INTERVAL=200"),
+    "memberlist-200ms": Recipe("memberlist", "memberlist, 200 ms", f"{TUNED} PACKET_SIZE=60000"),
+    "chitchat-200ms": Recipe("chitchat", "chitchat, 200 ms", "BROADCAST_INTERVAL=200"),
+}
+NAMES = tuple(KINDS)
+CRATES = {"rust": "benchmark-node", "chitchat": "chitchat-node"}
 
 
 class Failure(Exception):
@@ -36,30 +63,30 @@ class Kind(NamedTuple):
 
 def find(name: str, *, optimised: bool) -> Kind:
     """The kind with this name, which `build` has built."""
-    rust = str(TARGET / ("release" if optimised else "debug") / "benchmark-node")
+    recipe = KINDS[name]
+    jvm = SMALL_JVM if name == "java-small" else []
     commands = {
-        "rust": [rust],
-        # memberlist sends new entries at this interval.
-        "rust-200ms": ["env", "BENCHMARK_BROADCAST_INTERVAL=200", rust],
-        "java": [str(JAVA / "java"), "-cp", f"{JAR}:{PROGRAMS}", "GossipNode"],
-        "java-small": [str(JAVA / "java"), *SMALL_JVM, "-cp", f"{JAR}:{PROGRAMS}", "GossipNode"],
+        "java": [str(JAVA / "java"), *jvm, "-cp", f"{JAR}:{PROGRAMS}", "GossipNode"],
         "python": ["env", f"PYTHONPATH={ROOT / 'python-node'}", sys.executable, str(HERE / "python/node.py")],
         "memberlist": [str(PROGRAMS / "memberlist")],
     }
-    return Kind(name, commands[name])
+    for program, crate in CRATES.items():
+        commands[program] = [str(TARGET / ("release" if optimised else "debug") / crate)]
+    settings = [f"BENCHMARK_{setting}" for setting in recipe.settings.split()]
+    return Kind(name, ["env", *settings, *commands[recipe.program]])
 
 
-def build(name: str, *, optimised: bool) -> None:
+def build(program: str, *, optimised: bool) -> None:
     """Builds the program of a kind, as its users would."""
     PROGRAMS.mkdir(parents=True, exist_ok=True)
-    if name in ("rust", "rust-200ms"):
-        run("cargo", "build", "--quiet", "-p", "benchmark-node", *(["--release"] if optimised else []))
-    elif name in ("java", "java-small"):
+    if program in CRATES:
+        run("cargo", "build", "--quiet", "-p", CRATES[program], *(["--release"] if optimised else []))
+    elif program == "java":
         sources = (ROOT / "java-node/src/main").rglob("*.java")
         if not JAR.exists() or JAR.stat().st_mtime < max(source.stat().st_mtime for source in sources):
             run("mvn", "-q", "-B", "-f", "java-node/pom.xml", "package", "-DskipTests")
         run(str(JAVA / "javac"), "-cp", str(JAR), "-d", str(PROGRAMS), str(HERE / "java/GossipNode.java"))
-    elif name == "memberlist":
+    elif program == "memberlist":
         run("go", "-C", str(HERE / "memberlist"), "build", "-o", str(PROGRAMS / "memberlist"))
 
 
@@ -73,13 +100,15 @@ def run(*command: str) -> str:
         raise Failure(f"`{' '.join(command)}` failed") from None
 
 
-def version(name: str) -> str:
+def version(program: str) -> str:
     """What the program of a kind is built with or runs on."""
-    if name in ("rust", "rust-200ms"):
+    if program == "chitchat":
+        return "chitchat " + run("cargo", "pkgid", "chitchat").rpartition("@")[2]
+    if program == "rust":
         return " ".join(run("rustc", "--version").split()[:2])
-    if name in ("java", "java-small"):
+    if program == "java":
         return run(str(JAVA / "java"), "--version").partition("\n")[0]
-    if name == "python":
+    if program == "python":
         return f"Python {platform.python_version()}"
     library = re.search(r"memberlist v\S+", (HERE / "memberlist/go.mod").read_text())
-    return f"{library[0] if library else name} with {run('go', 'env', 'GOVERSION')}"
+    return f"{library[0] if library else program} with {run('go', 'env', 'GOVERSION')}"

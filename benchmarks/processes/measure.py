@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
-"""Measures clusters of real processes: the nodes of this repository and hashicorp/memberlist."""
+"""Measures clusters of real processes: the nodes of this repository, memberlist and chitchat."""
 
 from __future__ import annotations
 
 import argparse
 import fcntl
+import importlib.util
 import math
 import os
 import platform
@@ -24,6 +25,7 @@ from random import Random
 from typing import NamedTuple, NoReturn
 
 import kinds
+import load
 from cluster import TIME_LIMIT, Cluster
 from full_store import full_store
 from kinds import Failure, Kind
@@ -31,17 +33,7 @@ from kinds import Failure, Kind
 INSIDE = "BENCHMARK_INSIDE_NAMESPACE"
 
 
-class Amount(NamedTuple):
-    """A measured number, and the format in which a table shows it."""
-
-    value: float
-    form: str
-
-    def __str__(self) -> str:
-        return self.form.format(self.value)
-
-
-Row = list[str | Amount]
+Row = list[str]
 
 
 class Figure(NamedTuple):
@@ -58,38 +50,21 @@ class Figure(NamedTuple):
     """The kinds that it measures, unless --kinds names others."""
 
 
+class Series(NamedTuple):
+    """A command that starts its own clusters, one after the other."""
+
+    measure: Callable[[list[Kind], Namespace], list[str]]
+    """Prints a table, and returns what went wrong."""
+    options: dict[str, tuple[int, int]]
+    kinds: tuple[str, ...]
+
+
 def idle(clusters: list[Cluster], options: Namespace) -> list[Row]:
     """Processor time, memory and traffic of nodes without writes"""
     [cluster] = clusters
     time.sleep(options.settle)
-    return [usage(cluster, lambda: time.sleep(options.seconds))]
-
-
-def usage(cluster: Cluster, action: Callable[[], None]) -> Row:
-    """What the nodes use during an action."""
-    began, used, traffic = time.monotonic(), processor_time(cluster), loopback_traffic()
-    action()
-    node_seconds = (time.monotonic() - began) * len(cluster.nodes)
-    used, traffic = processor_time(cluster) - used, loopback_traffic() - traffic
-    return [
-        Amount(used / node_seconds * 60, "{:.2f} s"),
-        Amount(mean_memory(cluster), "{:.1f} MB"),
-        Amount(traffic / node_seconds, "{:,.0f}"),
-    ]
-
-
-def processor_time(cluster: Cluster) -> float:
-    return sum(node.processor_time() for node in cluster.nodes)
-
-
-def mean_memory(cluster: Cluster) -> float:
-    return statistics.mean(node.memory() for node in cluster.nodes)
-
-
-def loopback_traffic() -> int:
-    """Bytes sent over loopback, with the headers of IP, UDP and TCP."""
-    [line] = [line for line in Path("/proc/net/dev").read_text().splitlines() if line.strip().startswith("lo:")]
-    return int(line.split()[9])
+    used = cluster.usage(lambda: time.sleep(options.seconds))
+    return [[f"{used.cpu:.2f} s", f"{used.memory:.1f} MB", f"{used.traffic:,.0f}"]]
 
 
 def writes(clusters: list[Cluster], options: Namespace) -> list[Row]:
@@ -197,33 +172,6 @@ def pauses(clusters: list[Cluster], options: Namespace) -> list[Row]:
     return rows
 
 
-def load(clusters: list[Cluster], options: Namespace) -> list[Row]:
-    """Writes from all nodes together: what arrives, and what it costs"""
-    [cluster] = clusters
-    warm_up(cluster)
-    last: dict[str, str] = {}
-    written = 0
-
-    def write() -> None:
-        nonlocal written
-        began = time.monotonic()
-        while (elapsed := time.monotonic() - began) < options.seconds:
-            if written >= elapsed * options.rate:
-                time.sleep(0.005)
-                continue
-            node = cluster.nodes[written % options.nodes]
-            key = f"{node.id}/{written // options.nodes % 100}"
-            last[key] = str(written)
-            node.tell(f"set {key} {written}")
-            written += 1
-
-    used = usage(cluster, write)
-    ended = time.monotonic()
-    arrived = len(last) - len(missing(cluster, last))
-    convergence = Amount(time.monotonic() - ended, "{:.1f} s")
-    return [[Amount(written, "{:,.0f}"), f"{arrived} of {len(last)}", convergence, *used]]
-
-
 def memory(clusters: list[Cluster], options: Namespace) -> list[Row]:
     """Memory after each third of the time, during writes, deletions and registrations"""
     random = Random(1)
@@ -247,13 +195,13 @@ def memory(clusters: list[Cluster], options: Namespace) -> list[Row]:
             for node in cluster.nodes:
                 node.tell("collect")
             cluster.entries(cluster.nodes)  # The answers show that they have done so.
-            row.append(f"{mean_memory(cluster):.1f} MB")
+            row.append(f"{cluster.memory():.1f} MB")
     return rows
 
 
 USAGE = ["processor time per node and minute", "resident memory", "bytes/s per node"]
 SPREAD = ["median", "90 %", "maximum"]
-FIGURES = {
+FIGURES: dict[str, Figure | Series] = {
     "idle": Figure(idle, USAGE, {"nodes": (30, 3), "seconds": (45, 2), "settle": (10, 1)}),
     "writes": Figure(writes, [*SPREAD, "reached all nodes"], {"nodes": (30, 3), "writes": (40, 3)}),
     "failure": Figure(failure, [*SPREAD, "noticed by all"], {"nodes": (30, 3), "kills": (10, 1)}, at_once=True),
@@ -261,9 +209,15 @@ FIGURES = {
         pauses, ["paused nodes marked DEAD", "other nodes marked DEAD"],
         {"nodes": (30, 3), "pauses": (60, 1), "settle": (10, 1)}, at_once=True,
     ),
-    "load": Figure(
-        load, ["writes", "last values on all nodes", "after", *USAGE],
-        {"nodes": (5, 3), "rate": (2000, 100), "seconds": (60, 2), "runs": (1, 1)}, kinds=kinds.NAMES,
+    "load": Series(
+        load.load,
+        {"nodes": (5, 3), "rate": (2000, 100), "keys": (100, 100), "seconds": (5, 2), "runs": (3, 1),
+         "jvm_warm_up": (60, 1)}, kinds.NAMES,
+    ),
+    "rate": Series(
+        load.highest_rate,
+        {"nodes": (3, 3), "rate": (20_000, 100), "step": (5000, 100), "steps": (10, 2), "keys": (10_000, 100),
+         "seconds": (5, 2), "jvm_warm_up": (60, 1)}, ("rust",),
     ),
     "full-store": Figure(
         full_store,
@@ -287,6 +241,10 @@ MEANINGS = {
     "entries": "number of entries in the store",
     "size": "bytes of each entry in canonical form, from 77 to 640",
     "rate": "writes per second, from all nodes of a kind together",
+    "keys": "number of keys that each node writes to",
+    "jvm_warm_up": "seconds of load before the JVMs are measured",
+    "step": "writes per second by which the rate rises from --rate",
+    "steps": "number of rates to try at most",
 }
 
 
@@ -315,19 +273,23 @@ def open_loopback() -> None:
         fcntl.ioctl(any_socket, set_flags, struct.pack("16sH14x", b"lo", is_up))
 
 
+def flag(option: str) -> str:
+    return option.replace("_", "-")
+
+
 def measure(name: str, measured: list[Kind], options: Namespace) -> list[str]:
     """Measures one figure and prints its table. Returns why rows are missing."""
     figure = FIGURES[name]
     for option, defaults in figure.options.items():
         if getattr(options, option, None) is None:
             setattr(options, option, defaults[options.quick])
-    settings = ", ".join(f"{option} {getattr(options, option):,}" for option in figure.options)
+    settings = ", ".join(f"{flag(option)} {getattr(options, option):,}" for option in figure.options)
     print(f"\n{figure.measure.__doc__} ({settings}):\n")
+    if isinstance(figure, Series):
+        return figure.measure(measured, options)
     print("| | " + " | ".join(figure.columns) + " |\n" + "|---" * (len(figure.columns) + 1) + "|", flush=True)
     failures = []
-    runs = options.runs if "runs" in figure.options else 1
-    rows: dict[str, list[Row]] = {}
-    for group in runs * ([measured] if figure.at_once else [[kind] for kind in measured]):
+    for group in [measured] if figure.at_once else [[kind] for kind in measured]:
         with ExitStack() as stack:
             clusters = [stack.enter_context(Cluster(kind, 20_000 + 1000 * at)) for at, kind in enumerate(group)]
             try:
@@ -335,21 +297,9 @@ def measure(name: str, measured: list[Kind], options: Namespace) -> list[str]:
                     cluster.start(options.nodes if "nodes" in figure.options else 0)
                 for kind, row in zip(group, figure.measure(clusters, options), strict=True):
                     print(f"| {kind.name} | " + " | ".join(map(str, row)) + " |", flush=True)
-                    rows.setdefault(kind.name, []).append(row)
             except Failure as why:
                 failures.append(f"{name}: {why}")
-    for kind_name, found in rows.items() if runs > 1 else ():
-        print(f"| {kind_name}, median of {len(found)} | " + " | ".join(map(summary, zip(*found, strict=True))) + " |")
     return failures
-
-
-def summary(cells: tuple[str | Amount, ...]) -> str:
-    """The median and the range of one column's amounts, or its distinct texts."""
-    amounts = sorted(cell for cell in cells if isinstance(cell, Amount))
-    if not amounts:
-        return ", ".join(dict.fromkeys(map(str, cells)))
-    median = Amount(statistics.median(amount.value for amount in amounts), amounts[0].form)
-    return f"{median} ({amounts[0]} to {amounts[-1]})"
 
 
 class Parser(argparse.ArgumentParser):
@@ -368,7 +318,10 @@ def arguments() -> Namespace:
     for name, figure in FIGURES.items():
         command = commands.add_parser(name, parents=[shared], help=figure.measure.__doc__)
         for option, (default, _) in figure.options.items():
-            command.add_argument(f"--{option}", type=int, help=f"{MEANINGS[option]}; default: {default}")
+            command.add_argument(f"--{flag(option)}", type=int, help=f"{MEANINGS[option]}; default: {default}")
+        if name == "load":
+            command.add_argument("--plot", metavar="FILE", help="plot CPU time against lag; needs matplotlib")
+    parser.set_defaults(plot=None)
     commands.add_parser("all", parents=[shared], help="all of these")
     options = parser.parse_args()
     figures = FIGURES if options.figure == "all" else [options.figure]
@@ -377,10 +330,18 @@ def arguments() -> Namespace:
     for kind in options.kinds:
         if kind not in kinds.NAMES:
             parser.error(f"there is no kind {kind!r}: use {', '.join(kinds.NAMES)}")
+        if kinds.KINDS[kind].program == "chitchat" and not all(
+            isinstance(FIGURES[name], Series) for name, chosen in options.figures.items() if kind in chosen
+        ):
+            parser.error(f"only `load` and `rate` can measure {kind}")
+    if options.plot and not importlib.util.find_spec("matplotlib"):
+        parser.error("--plot needs matplotlib; install it for this Python interpreter")
+    if options.plot and not Path(options.plot).parent.is_dir():
+        parser.error(f"cannot write {options.plot}, because its directory does not exist")
     for option in MEANINGS:
         least = 2 if option == "nodes" else 1
         if (value := getattr(options, option, None)) is not None and value < least:
-            parser.error(f"--{option} must be at least {least}")
+            parser.error(f"--{flag(option)} must be at least {least}")
     return options
 
 
@@ -392,10 +353,11 @@ def main() -> None:
         if INSIDE in os.environ:
             open_loopback()
         else:
-            for name in options.kinds:
-                kinds.build(name, optimised=not options.quick)
+            programs = dict.fromkeys(kinds.KINDS[name].program for name in options.kinds)
+            for program in programs:
+                kinds.build(program, optimised=not options.quick)
             machine = f"{os.cpu_count()} cores of {cpu_model()}, load {os.getloadavg()[0]:.2f}, Linux {platform.release()}"
-            print(", ".join([machine, *dict.fromkeys(map(kinds.version, options.kinds))]), flush=True)
+            print(", ".join([machine, *map(kinds.version, programs)]), flush=True)
             enter_namespace()
         failures = []
         for name, chosen in options.figures.items():
