@@ -470,16 +470,20 @@ fn writes_that_a_busy_peer_has_fetched_by_sync_cause_no_warning() {
 
 #[test]
 fn steady_writes_during_a_stop_reach_a_peer_without_using_up_the_wait() {
-    let mut net = Network::cluster(2, 1, |_| {});
-    net.set(host(0), "before", 1);
-    begin_stop(&mut net, 0);
-    let began = net.now;
-    while !net.machine(host(0)).has_left() {
-        net.set(host(0), &format!("k{}", net.now), 1);
-        net.run(10);
+    for seed in 1..=5 {
+        let mut net = Network::cluster(2, seed, |_| {});
+        net.set(host(0), "before", 1);
+        begin_stop(&mut net, 0);
+        let began = net.now;
+        while !net.machine(host(0)).has_left() {
+            net.set(host(0), &format!("k{}", net.now), 1);
+            net.run(10);
+        }
+        assert!(net.now - began < 2_500, "{}", net.now - began);
+        // The last write can still be waiting for its broadcast.
+        let has_warned = warns_when_leaving(&mut net, 0);
+        assert!(lost(&mut net) <= usize::from(has_warned), "seed {seed}");
     }
-    assert!(net.now - began < 2_500, "{}", net.now - began);
-    assert_eq!(lost(&mut net), 0);
 }
 
 #[test]
