@@ -14,7 +14,7 @@ const CASE: &str = "MGP1-STO-006/busy-node";
 const FAULTS: [(&str, &str); 18] = [
     ("DIS-002/only-recent", "never stops repeating a recent entry"),
     ("DIS-003/once", "broadcasts the entries of a SYNC response"),
-    ("DIS-007/stays-dead", "brings a DEAD member back because of a heartbeat"),
+    ("DIS-007/stays-dead", "probes remembered addresses with a GOSSIP"),
     ("ERR-002/received", "accepts bytes after the end of a zlib stream"),
     ("JSN-014/relayed", "rounds numbers to six decimals"),
     ("LIV-003/answered", "adds members that a heartbeat names"),
