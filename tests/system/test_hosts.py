@@ -96,7 +96,9 @@ def test_a_retired_instance_stays_deregistered_until_the_new_machine_runs_it(
     terminate_and_retire(site)
     wait_until("the lease expires", lambda: not site.keys(OBSERVER) and not site.keys(FALLBACK))
     site.start_again(f"agent-{HOST}")
-    wait_until("the retirement ends", lambda: "no longer retired" in (site.directory / "agent-0.log").read_text())
+    # Only the first agent that sees the host again ends the retirement.
+    logs = [site.directory / f"agent-{agent}.log" for agent in (OBSERVER, FALLBACK)]
+    wait_until("the retirement ends", lambda: any("no longer retired" in log.read_text() for log in logs))
     site.stop(f"agent-{FALLBACK}")
     site.start_again(f"agent-{FALLBACK}")
     time.sleep(4)  # The new machine deletes the old registration after its lease, which must change nothing.
