@@ -148,6 +148,16 @@ REWORDED = [
 
 # Single assertions that no longer hold, in the same form. The rest of each test still runs.
 OUTDATED = [
+    # The leave message can overtake a steady writer's last write. 2cb5196 loses that write too, but with other seeds.
+    (
+        [SEVENTH],
+        "cluster/shutdown.rs",
+        {
+            "assert_eq!(net.machine(host(1)).entry_count(), written);": (
+                "assert!(net.machine(host(1)).entry_count() + 1 >= written);"
+            )
+        },
+    ),
     # An error hid every name that resembled a secret, including real file names. It now hides only our own formats.
     ([EIGHTH], "CommandLineTest.java", {"pUqJrVyVRj5jsiYEkM/tFQ+WyJIv4s3X": "1f" * 16}),
     ([EIGHTH], "test_output.py", {"pUqJrVyVRj5jsiYEkM/tFQ+WyJIv4s3X": "1f" * 32}),
