@@ -222,8 +222,8 @@ class ProductionGossipProtocol(Startup):
         Raise SystemExit there instead.
 
         Args:
-            timeout: Seconds to wait for peers to confirm the node's writes. If a write remains
-                unconfirmed, the node logs a warning and leaves anyway.
+            timeout: Seconds to wait for peers to confirm the node's entries, whoever wrote them.
+                If an entry remains unconfirmed, the node logs a warning and leaves anyway.
         """
         seconds = arguments.seconds(timeout)
         # Another thread may be stopping the node with a longer timeout, and hold the lock.

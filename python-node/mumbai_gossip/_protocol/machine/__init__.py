@@ -146,7 +146,7 @@ class Machine:
         self._finish_step()
 
     def confirm_entries(self, now: Now) -> None:
-        """Retransmits this node's writes until a peer has them."""
+        """Retransmits this node's entries until a peer has them."""
         shutdown.confirm_entries(self._begin_step(now))
         self._finish_step()
 

@@ -129,7 +129,7 @@ impl Machine {
         }
     }
 
-    /// Starts retransmitting this node's writes until a peer has them. This is the second step of
+    /// Starts retransmitting this node's entries until a peer has them. This is the second step of
     /// [`stop`](Self::stop). Keep running the node afterwards while it
     /// [has unsent entries](Self::has_unsent_entries), for at most five seconds.
     pub fn confirm_entries(&mut self, now: Now) {

@@ -119,9 +119,9 @@ public class MumbaiGossipProtocol implements AutoCloseable {
     }
 
     /**
-     * Waits for peers to confirm this node's writes, leaves the cluster, saves the state and frees the
-     * port. Other threads can read and write in the meantime, but their writes are queued for the
-     * next start. Does nothing if the node is not running.
+     * Waits for peers to confirm this node's entries, whoever wrote them. Then leaves the cluster,
+     * saves the state and frees the port. Other threads can read and write in the meantime, but their
+     * writes are queued for the next start. Does nothing if the node is not running.
      *
      * @param timeout how long to wait for the confirmations. After the timeout, the node leaves
      *     anyway and logs a warning. Saving the state and flushing the log take additional time
@@ -136,7 +136,7 @@ public class MumbaiGossipProtocol implements AutoCloseable {
     }
 
     /**
-     * Tells whether peers confirmed all of this node's writes before it stopped.
+     * Tells whether peers confirmed all of this node's entries, whoever wrote them, before it stopped.
      *
      * @return true if the node has left the cluster without warning that writes may be lost, and no write
      *     is queued for the next start. False until a stop has finished, and after {@link #kill} or a failure

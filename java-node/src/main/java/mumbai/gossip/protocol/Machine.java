@@ -225,7 +225,7 @@ public final class Machine {
     }
 
     /**
-     * Retransmits this node's writes until a peer has them. Call {@link #leave} once
+     * Retransmits this node's entries until a peer has them. Call {@link #leave} once
      * {@link #hasUnsentEntries} is false.
      */
     public void confirmEntries(Now now) {

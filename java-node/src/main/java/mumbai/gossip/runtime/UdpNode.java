@@ -257,7 +257,7 @@ public final class UdpNode {
         return stopping;
     }
 
-    /** Returns whether the node has left the cluster, and peers have confirmed its writes. */
+    /** Returns whether the node has left the cluster, and peers have confirmed its entries. */
     public boolean isStopConfirmed() {
         return !thread.isAlive() && failure == null && !hasLeftUnconfirmed && call((node, now) -> node.hasLeft());
     }
@@ -270,7 +270,7 @@ public final class UdpNode {
 
     /**
      * Makes the node stop, without waiting. If {@code leave} is true, the node first waits up to
-     * {@code timeout} for peers to confirm its writes, and then leaves the cluster. A later
+     * {@code timeout} for peers to confirm its entries, and then leaves the cluster. A later
      * request can shorten a stop, but cannot extend it.
      */
     public synchronized void requestStop(boolean leave, Duration timeout) {
