@@ -1,13 +1,15 @@
 //! Agents, and the `register` and `follow` commands that use them, as processes.
 
 use std::fs;
-use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream, UdpSocket};
+use std::io::{self, Read, Write};
+use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::mpsc::Receiver;
 
+use socket2::{Domain, Socket, Type};
 use tempfile::TempDir;
 
 use crate::process::{Process, program};
@@ -40,19 +42,30 @@ impl Running {
     }
 }
 
-/// The port of an agent, which stays the same when that restarts.
+/// Fails if something listens on this port. The probe itself must not listen: a process that another
+/// test is starting holds a copy of it for a moment, which would keep the real listener from binding.
+fn probe_tcp_port(port: u16) -> io::Result<()> {
+    let probe = Socket::new(Domain::IPV4, Type::STREAM, None)?;
+    probe.set_reuse_address(true)?;
+    probe.bind(&SocketAddr::from(([127, 0, 0, 1], port)).into())
+}
+
+/// The port of an agent, which stays the same when the agent restarts.
 pub struct Agent {
     pub port: String,
-    /// Keeps other tests from choosing the port.
+    /// Keeps other test processes from choosing the port.
     _claim: UdpSocket,
 }
 
 impl Agent {
     pub fn new() -> Self {
-        // Below the ports of clients, one of which could take it while the agent is away.
-        let free = (30_000..31_000).find_map(|port: u16| {
+        // These ports are below the range of clients, which could take one while its agent is down.
+        // None is used twice, because a finished test's processes may still be exiting.
+        static NEXT_PORT: AtomicU16 = AtomicU16::new(30_000);
+        let ports = std::iter::repeat_with(|| NEXT_PORT.fetch_add(1, Ordering::Relaxed));
+        let free = ports.take_while(|port| *port < 31_000).find_map(|port| {
             let _claim = UdpSocket::bind(("127.0.0.1", port + 1_000)).ok()?;
-            TcpListener::bind(("127.0.0.1", port)).ok()?;
+            probe_tcp_port(port).ok()?;
             UdpSocket::bind(("127.0.0.1", port)).ok()?;
             Some(Self { port: port.to_string(), _claim })
         });
