@@ -38,10 +38,7 @@ impl Installation {
     /// Returns `java` with its class path. `node` is run to record which classes it loads.
     pub(super) fn program(&self, node: Option<&CommandLine>) -> Vec<String> {
         let archive = self.archive.get_or_init(|| class_archive::of(&self.jdk, &self.jar, node?));
-        let mut program = self.jdk.program(&self.jar, archive.as_deref());
-        // Compiling the methods that only the start uses takes more time than it saves.
-        program.insert(1, "-XX:CompileThresholdScaling=20".to_owned());
-        program
+        self.jdk.program(&self.jar, archive.as_deref())
     }
 }
 
