@@ -8,7 +8,7 @@ use serde_json::Value;
 /// The Python node. Each message that it sends passes through `sent`, and each datagram that it
 /// receives through `got`. `once` is true for one call among all processes of a run.
 const NODE: &str = "
-import json, os, resource, runpy, socket, sys, zlib
+import json, os, resource, runpy, socket, sys, time, zlib
 resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
 def crash(): os.kill(os.getpid(), 11)
 def once(): return not os.path.exists('struck') and bool(open('struck', 'w'))
@@ -34,7 +34,8 @@ fn fails<const N: usize>(bug: &str, before: &str, options: &str, cases: [&str; N
     std::fs::write(directory.path().join("node.py"), NODE).unwrap();
     let script = format!(
         "{before}\nexec \"$0\" run --json - {options} --case {} -- python3 node.py run --id {{id}} \
-         --port {{port}} --seed {{seed}} --gossip-interval-ms {{gossip_interval_ms}}",
+         --host {{host}} --port {{port}} --advertise {{advertise}} --seed {{seed}} \
+         --gossip-interval-ms {{gossip_interval_ms}}",
         cases.join(" --case ")
     );
     let output = Command::new("sh")
@@ -64,6 +65,24 @@ fn one_invalid_message_of_a_python_node_fails_the_run() {
 fn one_crash_of_a_python_node_at_the_start_of_a_timeline_fails_the_run() {
     let [timeline] = fails("'--seed' in sys.argv and once() and crash()", "", "", [TIMELINE]);
     assert_eq!(timeline["broken"], "MGP1-ERR-004");
+}
+
+#[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+fn without_a_shortage_a_killed_or_aborted_python_node_fails_the_run() {
+    // A lack of memory or of threads ends a process with these signals too.
+    for signal in [9, 6] {
+        let bug = format!("'--seed' in sys.argv and once() and os.kill(os.getpid(), {signal})");
+        let [timeline] = fails(&bug, "", "", [TIMELINE]);
+        assert_eq!(timeline["broken"], "MGP1-ERR-004", "signal {signal}");
+    }
+}
+
+#[test]
+fn a_python_node_that_crashes_after_it_listens_on_all_addresses_is_not_skipped() {
+    let bug = "def got(it): return time.sleep(1) or crash() if '0.0.0.0' in sys.argv else it";
+    let [wildcard] = fails(bug, "", "--profile core", ["MGP1-ENV-002/wildcard"]);
+    assert_eq!(wildcard["broken"], "MGP1-ERR-004");
 }
 
 #[test]
