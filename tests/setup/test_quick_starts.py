@@ -15,7 +15,10 @@ def start_node(name, **variables):
 def test_the_java_node_loads_its_classes_from_an_archive(tmp_path):
     require("java", "mvn")
     start_node("java", _JAVA_OPTIONS=f"-Xlog:class+load:file={tmp_path}/%p.log")
-    assert any("mumbai.gossip.Main source: shared objects file" in log.read_text() for log in tmp_path.glob("*.log"))
+    lines = [line for log in tmp_path.glob("*.log") for line in log.read_text().splitlines()]
+    # Only a node that has received a datagram loads the second class, so the archive was recorded under traffic.
+    for name in ["mumbai.gossip.Main", "mumbai.gossip.wire.CanonicalEntries"]:
+        assert any(f" {name} source: shared objects file" in line for line in lines), name
 
 
 def test_the_python_node_keeps_compiled_files_and_bypasses_a_version_manager(tmp_path):
