@@ -88,7 +88,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     config.seeds = arguments.seed;
     let node = Node::start(config).await?;
     let key = format!("router/{}", arguments.id);
-    node.register(key, json!(format!("http://{}/", arguments.http))).await?;
+    node.try_register(key, json!(format!("http://{}/", arguments.http))).await?;
 
     let shared = Arc::new(Shared::default());
     let routes = Router::new()
