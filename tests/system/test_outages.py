@@ -108,7 +108,9 @@ def test_no_request_fails_while_two_proxy_agents_are_cut_off_together(site: Site
 
     use_key(own)
     traffic.until("/keys hides every service", lambda: all(site.keys(number) == {} for number in proxies))
-    assert both_have("partitioned 1", "isolated 0", f"retained_registrations {SERVICES}")
+    # The catalog follows the store in a task of its own, so its metrics change a moment later.
+    retained = ["partitioned 1", "isolated 0", f"retained_registrations {SERVICES}"]
+    traffic.until("both agents retain every service", lambda: both_have(*retained))
     instances = json.loads(get(site.url(PROXY, "/services")))
     assert {(instance["state"], instance["served"]) for instance in instances} == {("unreachable", True)}
     # This outlasts the ten seconds for which `follow` keeps services after it reconnects.
