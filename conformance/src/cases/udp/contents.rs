@@ -1,6 +1,7 @@
 //! Chapter 7: which heartbeats and recent entries a node puts into its probes and answers.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::time::Duration;
 
 use rand::RngExt;
 use serde_json::{Value, json};
@@ -48,7 +49,7 @@ fn newest_heartbeats(seed: Seed) -> Case {
             gossip.get("data/heartbeats").as_object().is_some_and(|ages| !ages.is_empty())
         };
         watcher.change(|behaviour| behaviour.updated += 1);
-        harness.wait_until(|| {
+        harness.wait_longer(Duration::from_millis(times.suspect_timeout), || {
             watcher.send("GOSSIP", json!({}));
             harness.sleep_until(wall_ms() + times.gossip_interval / 2);
             gossips.clear();
@@ -88,7 +89,7 @@ fn newest_heartbeats(seed: Seed) -> Case {
 }
 
 /// Adds more members than a GOSSIP has room for. Random hosts keep their heartbeats from
-/// compressing well. Returns a few of these members, and closes the sockets of the rest.
+/// compressing well. Returns some of these members, and closes the sockets of the rest.
 fn join_crowd(
     harness: &UdpHarness<'_>,
     node: &Node,
@@ -116,7 +117,8 @@ fn join_crowd(
         });
         expect("MGP1-LIV-005", "a PING to a new sender after its PING").some(probe, "no probe")?;
         heartbeats[member.address().to_string()] = json!(1);
-        active.extend((index % 15 == 7).then_some(member));
+        // About 30 periodic GOSSIPs go to random members, and one of them must reach an open socket.
+        active.extend((index % 6 == 3).then_some(member));
     }
     Ok(active)
 }
