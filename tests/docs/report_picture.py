@@ -21,8 +21,9 @@ NODE = "python3 -m mumbai_gossip run --id {id} --port {port} --seed {seed}"
 
 
 def write_report(directory: Path) -> Path:
-    """Runs the test cases of two chapters, and expects a failure."""
-    options = ["--name", "my-node", "--profile", "core", "--case", "MGP1-FRM-*", "--case", "MGP1-JSN-*"]
+    """Runs one test case, and expects a failure."""
+    # The node also accepts an invalid answer, which would cost a retry to any other case on the same process.
+    options = ["--name", "my-node", "--profile", "core", "--case", "MGP1-JSN-004/datagrams"]
     path = f"{Path(built(SUITE)).parent}{os.pathsep}{os.environ['PATH']}"
     run(SUITE.name, "run", *options, "--html", "report.html", "--wire", NODE, status=1, cwd=directory, PATH=path)
     return directory / "report.html"
