@@ -80,6 +80,7 @@ fn without_a_shortage_a_killed_or_aborted_python_node_fails_the_run() {
 
 #[test]
 fn a_python_node_that_crashes_after_it_listens_on_all_addresses_is_not_skipped() {
+    // The node stays for a second, so that the suite can see its open port.
     let bug = "def got(it): return time.sleep(1) or crash() if '0.0.0.0' in sys.argv else it";
     let [wildcard] = fails(bug, "", "--profile core", ["MGP1-ENV-002/wildcard"]);
     assert_eq!(wildcard["broken"], "MGP1-ERR-004");
