@@ -97,7 +97,6 @@
           <compilerArgs>
             <!-- "exports" would force applications to depend on the nullness annotations. -->
             <arg>-Xlint:all,-exports</arg>
-            <arg>-Werror</arg>
             <!-- Starts faster than concatenation through method handles. -->
             <arg>-XDstringConcat=inline</arg>
           </compilerArgs>
@@ -204,6 +203,10 @@
       <!-- Runs Spotless, Error Prone and NullAway: mvn -P lint verify. To format: mvn -P lint spotless:apply.
            It is a profile because these tools use javac's internals, which change between JDKs. -->
       <id>lint</id>
+      <properties>
+        <!-- Only here, because a newer JDK has new warnings, which must not break a user's build. -->
+        <maven.compiler.failOnWarning>true</maven.compiler.failOnWarning>
+      </properties>
       <build>
         <plugins>
           <plugin>
@@ -298,7 +301,6 @@
             <version>3.12.0</version>
             <configuration>
               <doclint>all</doclint>
-              <failOnWarnings>true</failOnWarnings>
             </configuration>
             <executions>
               <execution>
