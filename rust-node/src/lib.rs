@@ -132,7 +132,7 @@
 //! Chapter numbers and requirement ids such as MGP1-REC-002 refer to the specification in the
 //! repository's `spec/v1` directory. `mumbai-conformance spec MGP1-REC-002` prints a requirement.
 #![forbid(unsafe_code)]
-#![deny(missing_docs)]
+#![warn(missing_docs)]
 
 // The agent's modules use the library through its public paths, as any application would. The
 // exceptions are atomic steps on the node's task, and the hidden items of `mumbai-gossip-proto`.

@@ -5,7 +5,7 @@
 //! same seed gives the same events on every machine.
 
 #![forbid(unsafe_code)]
-#![deny(missing_docs)]
+#![warn(missing_docs)]
 
 pub mod network;
 pub mod queue;

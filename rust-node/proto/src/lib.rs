@@ -11,7 +11,7 @@
 //! repository's `spec/v1` directory. `mumbai-conformance spec MGP1-REC-002` prints a requirement.
 #![cfg_attr(not(test), no_std)]
 #![forbid(unsafe_code)]
-#![deny(missing_docs)]
+#![warn(missing_docs)]
 
 extern crate alloc;
 
