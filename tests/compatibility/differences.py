@@ -4,7 +4,7 @@ Only the exceptions in CONTRIBUTING.md are reasons. A program that stops working
 """
 
 FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH = "217b640", "a2bc8c2", "a638fad", "eda15fc", "90cd4bb", "1af734e"
-SEVENTH, EIGHTH = "7e7b3e0", "2cb5196"
+SEVENTH, EIGHTH, NINTH = "7e7b3e0", "2cb5196", "3f27b14"
 
 # Removing these overloads would break the programs of a638fad. docs/upgrading.md has the workaround.
 OVERLOADED_JAVA_METHODS = {"MumbaiGossipProtocol.stop", "MumbaiGossipProtocol.getAll", "MumbaiGossipProtocol.watchKeys"}

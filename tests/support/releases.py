@@ -29,6 +29,7 @@ COMMITS = (
     "1af734e1945bb21c2c49197f9d94e8405204a358",
     "7e7b3e0f1e4893c5bf177788181309bd9863b70e",
     "2cb5196b93fe27a2d18153b9b64fd6c4033c27e9",
+    "3f27b1404314bd2aed04991a6fc6770b5297a562",
 )
 
 _USER_CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
