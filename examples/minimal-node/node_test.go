@@ -358,19 +358,18 @@ func verdict(datagram []byte) map[string]any {
 
 func TestDecodeVectors(t *testing.T) {
 	type vector struct {
-		Datagram string
-		Expect   map[string]any
+		Datagram  string
+		Expect    map[string]any
+		OrReasons []any
 	}
 	vectors(t, "decode", func(t *testing.T, v vector) {
-		others, _ := v.Expect["orReasons"].([]any)
-		delete(v.Expect, "orReasons")
 		datagram, err := hex.DecodeString(v.Datagram)
 		if err != nil {
 			t.Fatal(err)
 		}
 		var got map[string]any
 		json.Unmarshal(canonical(verdict(datagram)), &got)
-		if !reflect.DeepEqual(got, v.Expect) && !slices.Contains(others, got["reason"]) {
+		if !reflect.DeepEqual(got, v.Expect) && !slices.Contains(v.OrReasons, got["reason"]) {
 			t.Errorf("%v instead of %v", got, v.Expect)
 		}
 	})

@@ -16,6 +16,17 @@ from support import NODE
 
 ROOT, TESTS = NODE.parent, NODE / "tests"
 
+# A correct decoder that gives another permitted reason wherever a vector has one.
+OTHER_REASONS = """
+import json, pathlib
+answers = {}
+for file in pathlib.Path("mgp/fixtures/v1/decode").iterdir():
+    for vector in json.loads(file.read_text("utf-8"))["vectors"]:
+        rejections = [{"verdict": "rejected", "reason": reason} for reason in vector.get("orReasons", [])]
+        answers[bytes.fromhex(vector["datagram"])] = rejections[0] if rejections else vector["expect"]
+decode = answers.get
+"""
+
 
 def examples(page: str) -> list[str]:
     """The Python code of a page."""
@@ -29,8 +40,8 @@ class Examples(unittest.TestCase):
         [example] = examples("fixtures/README.md")
         right = "from mumbai_gossip._cli.decode import describe as decode"
         wrong = "decode = lambda datagram: {'verdict': 'accepted'}"
-        for decoder, is_right in ((right, True), (wrong, False)):
-            with self.subTest(is_right=is_right), tempfile.TemporaryDirectory() as name:
+        for decoder, is_right in ((right, True), (OTHER_REASONS, True), (wrong, False)):
+            with self.subTest(decoder=decoder), tempfile.TemporaryDirectory() as name:
                 folder = Path(name)
                 (folder / "mgp").symlink_to(ROOT)
                 (folder / "my_node.py").write_text(decoder, "utf-8")

@@ -162,7 +162,7 @@ def test_rejected_and_encrypted_vectors_are_labeled(directory):
             time = str(int.from_bytes(datagram[5:11]))
             assert shown == {"frame": ["sealed"], "key_id": [datagram[1:5].hex()], "timestamp": [time]}, vector["id"]
         elif expected["reason"] != "seal.missing" and "legacy" not in shown:
-            reasons = [expected["reason"], *expected.get("orReasons", [])]
+            reasons = [expected["reason"], *vector.get("orReasons", [])]
             if expected["reason"] == "legacy.invalid":
                 # A message that is in neither dialect gets the reason that a node without the profile gives.
                 reasons.append("version.unsupported")
