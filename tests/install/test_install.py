@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from support import ROOT, TARGET, require
+from support import ROOT, TARGET, copy_sources, require
 
 
 def example(page: str, language: str) -> str:
@@ -26,8 +26,11 @@ def example(page: str, language: str) -> str:
 
 
 def run(*command: str, at: Path, **environment: str) -> str:
+    # With these variables, the checkout could stand in for what was installed.
+    hidden = ("PYTHONPATH", "MUMBAI_CONFORMANCE_CHECKOUT")
+    inherited = {name: value for name, value in os.environ.items() if name not in hidden}
     done = subprocess.run(
-        command, cwd=at, env={**os.environ, **environment}, capture_output=True, text=True, timeout=1200, check=False
+        command, cwd=at, env={**inherited, **environment}, capture_output=True, text=True, timeout=1200, check=False
     )
     if done.returncode:
         raise AssertionError(f"failed: {' '.join(command)}\n{done.stdout[-2000:]}{done.stderr[-4000:]}")
@@ -66,7 +69,8 @@ def test_the_java_library_installs_and_its_example_runs(url: str, at: Path) -> N
     # The own repository of the user stays as it is.
     home, repository = Path.home() / ".m2/repository", at / "repository"
     if home.exists():
-        shutil.copytree(home, repository, copy_function=shutil.copyfile)
+        # A library that was installed earlier would hide a broken installation.
+        shutil.copytree(home, repository, copy_function=shutil.copyfile, ignore=shutil.ignore_patterns("mumbai-gossip"))
     maven = ["mvn", "-q", "-B", f"-Dmaven.repo.local={repository}"]
     run("git", "clone", "-q", url, "clone", at=at)
     run(*maven, "install", "-DskipTests", at=at / "clone/java-node")
@@ -125,12 +129,8 @@ def at(tmp_path: Path) -> Path:
 
 @pytest.fixture(scope="module")
 def url(tmp_path_factory: pytest.TempPathFactory) -> str:
-    """The URL of a complete repository. A CI service's shallow clone can lack commits that cargo needs."""
-    at = tmp_path_factory.mktemp("published")
-    archive = at / "archive.tar"
-    run("git", "archive", "--output", str(archive), "HEAD", at=ROOT)
-    repository = at / "mumbai-gossip"
-    shutil.unpack_archive(archive, repository)
+    """The URL of a repository with the working tree. A shallow clone can lack commits that cargo needs."""
+    repository = copy_sources(tmp_path_factory.mktemp("published") / "mumbai-gossip")
     run("git", "init", "--quiet", at=repository)
     run("git", "add", "--force", ".", at=repository)
     author = ["-c", "user.name=test", "-c", "user.email=test@example.org"]

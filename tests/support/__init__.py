@@ -83,6 +83,16 @@ def run(
     return result
 
 
+def copy_sources(destination: Path) -> Path:
+    """Copies the working tree with its uncommitted changes, but without the files that git ignores."""
+    names = run("git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", cwd=ROOT).stdout
+    for name in names.split("\0"):
+        if (ROOT / name).is_file():
+            (destination / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(ROOT / name, destination / name, follow_symlinks=False)
+    return destination
+
+
 # Each pytest worker has its own ports, because a port looks free until its node has started.
 _WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
 _OWN_PORTS = range(10_000 + _WORKER, 30_000, int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1")))
