@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from support import SUITE, built, require
+from support import SUITE, built, copy_sources, require
 
 CODEC_CASE = ["--case", "MGP1-JSN-004/top-level"]
 ENCRYPTED_CASE = ["--case", "MGP1-SEA-011/keys-*"]
@@ -68,6 +68,26 @@ def test_the_java_node_runs_with_the_users_garbage_collector(variable):
     cases = [*CODEC_CASE, "--case", "MGP1-LIV-001/plain-ping"]
     status, _ = run_suite("--impl", "java", *cases, **{variable: "-XX:+UseG1GC"})
     assert status == 0
+
+
+def run_java_node_with(field, directory):
+    """Runs the suite on a copy of the Java node that has one more class, with this field."""
+    require("java", "mvn")
+    source = copy_sources(directory) / "java-node/src/main/java/mumbai/gossip/Planted.java"
+    source.write_text(f"package mumbai.gossip; class Planted {{ {field} }}")
+    return run_suite("--impl", "java", *CODEC_CASE, MUMBAI_CONFORMANCE_CHECKOUT=str(directory))
+
+
+def test_a_warning_of_the_java_compiler_does_not_fail_the_build(tmp_path):
+    status, _ = run_java_node_with("java.util.List raw;", tmp_path)
+    assert status == 0
+
+
+def test_a_failed_java_build_shows_the_warnings_and_errors_of_the_compiler(tmp_path):
+    status, output = run_java_node_with('java.util.List raw; int number = "";', tmp_path)
+    assert status == 3
+    for text in ("Planted.java", "raw type", "incompatible types"):
+        assert text in " ".join(output.split())
 
 
 def test_an_old_jdk_is_named_once_and_the_other_nodes_are_still_tested(tmp_path):

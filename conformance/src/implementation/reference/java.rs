@@ -14,6 +14,9 @@ use crate::implementation::jdk::Jdk;
 /// The oldest Maven that the plugins in `pom.xml` support.
 const OLDEST_MAVEN: [u32; 3] = [3, 6, 3];
 
+/// How many lines of warnings, and how many lines of errors, a failed build shows.
+const SHOWN_LINES: usize = 12;
+
 /// A JDK, and the node that was built for it.
 #[derive(Debug)]
 pub(crate) struct Installation {
@@ -55,11 +58,39 @@ fn build_jars(jdk: &Jdk) -> Result<PathBuf, String> {
     jdk.check_compiler().map_err(|error| error.to_string())?;
     check_maven(jdk, &project)?;
     eprintln!("building the Java node with Maven; the first build also downloads its libraries");
-    let mut package = maven(jdk, &project);
-    package.args(["--quiet", "-DskipTests", "package"]);
-    build::run(&mut package, "`mvn package` in java-node").map_err(|error| error.to_string())?;
+    package(jdk, &project)?;
     std::fs::write(&stamp, sources).map_err(|error| BuildError::at(&stamp, &error).to_string())?;
     Ok(jar)
+}
+
+fn package(jdk: &Jdk, project: &Path) -> Result<(), String> {
+    let mut command = maven(jdk, project);
+    // `--quiet` would hide the compiler's warnings, which a user's settings can turn into errors.
+    command.args(["--no-transfer-progress", "-DskipTests", "package"]).stdin(Stdio::null());
+    let output = command.output().map_err(|error| format!("cannot run `mvn package`: {error}"))?;
+    if output.status.success() {
+        return Ok(());
+    }
+    let log = [output.stdout, output.stderr].concat();
+    Err(format!(
+        "`mvn package` in java-node failed ({}) on the JDK in {}:\n{}\n\
+         For the whole log, run `mvn -DskipTests package` in {}",
+        output.status,
+        jdk.home.display(),
+        first_problems(&String::from_utf8_lossy(&log)),
+        project.display()
+    ))
+}
+
+/// Returns the first warnings and the first errors of Maven's log. Its end has only general advice.
+fn first_problems(log: &str) -> String {
+    let log = console::strip_ansi_codes(log);
+    let problems = log.lines().filter(|it| !it.trim().is_empty() && !it.starts_with("[INFO]"));
+    let problems: Vec<&str> = problems.collect();
+    let first_error = problems.iter().position(|line| line.starts_with("[ERROR]"));
+    let (warnings, errors) = problems.split_at(first_error.unwrap_or(0));
+    let shown = warnings.iter().take(SHOWN_LINES).chain(errors.iter().take(SHOWN_LINES));
+    Vec::from_iter(shown.copied()).join("\n")
 }
 
 fn maven(jdk: &Jdk, project: &Path) -> Command {
@@ -130,6 +161,15 @@ fn collect(directory: &Path, files: &mut Vec<PathBuf>) -> Result<(), BuildError>
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_long_log_shows_its_first_warning_and_its_first_error() {
+        let lines = |level| String::from_iter((0..100).map(|n| format!("[{level}] line {n}\n")));
+        let shown = first_problems(&["INFO", "WARNING", "ERROR"].map(lines).concat());
+        assert!(shown.starts_with("[WARNING] line 0\n"), "{shown}");
+        assert!(shown.contains("[ERROR] line 0\n"), "{shown}");
+        assert_eq!(shown.lines().count(), 2 * SHOWN_LINES);
+    }
 
     #[test]
     fn the_version_of_maven_is_read_from_plain_and_colored_output() {
