@@ -163,6 +163,7 @@ impl Interop {
         let mut cells = Vec::new();
         for lineup in &lineups {
             let scenarios = Vec::from_iter(SCENARIOS.iter().filter(|it| self.selects(lineup, it)));
+            progress.plan(&lineup.name(), scenarios.len());
             progress.begin(
                 &lineup.name(),
                 &format!("UDP{}", lineup.describe_speed()),

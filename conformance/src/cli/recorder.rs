@@ -16,6 +16,10 @@ pub(super) struct Recorder {
 }
 
 impl Progress for Recorder {
+    fn plan(&self, implementation: &str, cases: usize) {
+        self.ticker.plan(implementation, cases);
+    }
+
     fn begin(&self, implementation: &str, transport: &str, cases: usize) {
         self.ticker.begin(implementation, transport, cases);
     }

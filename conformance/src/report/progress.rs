@@ -25,7 +25,7 @@ const LONG_RUN: Duration = Duration::from_secs(10);
 pub struct Ticker {
     terminal: console::Term,
     began: Instant,
-    running: Mutex<RunningGroups>,
+    running: Mutex<StatusLine>,
     /// The random seed for replay commands. Without it, failures are only named.
     seed: Option<u64>,
     /// The description of each implementation's first failure.
@@ -34,13 +34,13 @@ pub struct Ticker {
     crashes: Mutex<BTreeSet<Crash>>,
 }
 
-/// One group of cases for each implementation.
-struct RunningGroups {
-    groups: BTreeMap<String, CaseGroup>,
+/// How far each implementation has got with all of its cases, including the groups yet to start.
+struct StatusLine {
+    counts: BTreeMap<String, CaseCount>,
     printed: Instant,
 }
 
-struct CaseGroup {
+struct CaseCount {
     done: usize,
     total: usize,
 }
@@ -53,7 +53,7 @@ impl Default for Ticker {
             seed: None,
             announced: Mutex::default(),
             crashes: Mutex::default(),
-            running: Mutex::new(RunningGroups { groups: BTreeMap::new(), printed: Instant::now() }),
+            running: Mutex::new(StatusLine { counts: BTreeMap::new(), printed: Instant::now() }),
         }
     }
 }
@@ -101,13 +101,13 @@ impl Ticker {
 }
 
 impl Progress for Ticker {
+    fn plan(&self, implementation: &str, cases: usize) {
+        let count = CaseCount { done: 0, total: cases };
+        lock(&self.running).counts.insert(implementation.to_owned(), count);
+    }
+
     fn begin(&self, implementation: &str, transport: &str, cases: usize) {
-        let mut running = lock(&self.running);
-        // The last cases of the previous group may still be running.
-        let previous = running.groups.get(implementation);
-        let unfinished = previous.map_or(0, |group| group.total.saturating_sub(group.done));
-        let group = CaseGroup { done: 0, total: cases + unfinished };
-        running.groups.insert(implementation.to_owned(), group);
+        let _running = lock(&self.running);
         self.print(&format!("{implementation}, {transport}: {}", counted(cases, "case")));
     }
 
@@ -118,7 +118,7 @@ impl Progress for Ticker {
 
     fn finish(&self, implementation: &str, results: &Results) {
         let mut running = lock(&self.running);
-        running.groups.remove(implementation);
+        running.counts.remove(implementation);
         if !results.outcomes.is_empty() {
             self.print(&format!("{implementation} finished: {}", tally(results)));
         }
@@ -126,8 +126,8 @@ impl Progress for Ticker {
 
     fn end(&self, outcome: &Outcome) {
         let mut running = lock(&self.running);
-        if let Some(group) = running.groups.get_mut(&outcome.implementation) {
-            group.done += 1;
+        if let Some(count) = running.counts.get_mut(&outcome.implementation) {
+            count.done += 1;
         }
         self.print_lines(&self.announce(outcome));
         let Some(status) = running.status(self.began.elapsed()) else {
@@ -157,17 +157,18 @@ fn tally(results: &Results) -> String {
     parts.join(", ")
 }
 
-impl RunningGroups {
-    /// `  java 31/158, python 1200/3089`; finished groups are omitted.
+impl StatusLine {
+    /// `  java 31/1816, python 1200/1816`, without the implementations that have finished.
     fn status(&self, elapsed: Duration) -> Option<String> {
-        let unfinished = self.groups.iter().filter(|(_, group)| group.done < group.total);
+        let unfinished = self.counts.iter().filter(|(_, count)| count.done < count.total);
         let counts: Vec<String> = unfinished
-            .map(|(name, group)| format!("{name} {}/{}", group.done, group.total))
+            .map(|(name, count)| format!("{name} {}/{}", count.done, count.total))
             .collect();
-        let is_near_end = |group: &CaseGroup| 10 * group.done >= 9 * group.total;
-        let has_slow_rest = elapsed >= LONG_RUN && self.groups.values().all(is_near_end);
-        let caveat = if has_slow_rest { "; the last cases are the slowest" } else { "" };
-        (!counts.is_empty()).then(|| format!("  {}{caveat}", counts.join(", ")))
+        if counts.is_empty() {
+            return None;
+        }
+        let caveat = if elapsed >= LONG_RUN { "; the last cases are the slowest" } else { "" };
+        Some(format!("  {}{caveat}", counts.join(", ")))
     }
 }
 
@@ -188,31 +189,19 @@ mod tests {
     }
 
     #[test]
-    fn the_status_line_has_the_running_groups_only() {
-        let group = |done| CaseGroup { done, total: 125 };
-        let status = |groups: &[(&str, usize)]| {
-            RunningGroups {
-                groups: groups
-                    .iter()
-                    .map(|(name, done)| ((*name).to_owned(), group(*done)))
-                    .collect(),
-                printed: Instant::now(),
-            }
-            .status(Duration::ZERO)
-        };
-        assert_eq!(
-            status(&[("java", 1), ("python", 2), ("rust", 125)]).as_deref(),
-            Some("  java 1/125, python 2/125")
-        );
-        assert_eq!(status(&[("java", 125)]), None);
-    }
-
-    #[test]
-    fn a_new_group_counts_the_unfinished_cases_of_the_previous_group() {
+    fn the_status_line_counts_all_planned_cases_of_the_unfinished_implementations() {
         let ticker = Ticker::default();
-        ticker.begin("java", "UDP", 2);
-        ticker.begin("java", "JNI", 100);
-        let status = lock(&ticker.running).status(LONG_RUN);
-        assert_eq!(status.as_deref(), Some("  java 0/102"));
+        let status = || lock(&ticker.running).status(Duration::ZERO);
+        let pass = |name: &str| {
+            ticker.end(&Outcome { implementation: name.to_owned(), ..Verdict::Pass.into() });
+        };
+        ticker.plan("java", 2);
+        ticker.plan("rust", 1);
+        pass("java");
+        assert_eq!(status().as_deref(), Some("  java 1/2, rust 0/1"));
+        pass("rust");
+        assert_eq!(status().as_deref(), Some("  java 1/2"));
+        pass("java");
+        assert_eq!(status(), None);
     }
 }
