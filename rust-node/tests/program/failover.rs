@@ -43,12 +43,28 @@ fn recording_mock(start: &'static str, status: Option<u16>) -> (Agent, Receiver<
 }
 
 #[test]
-fn a_command_does_not_wait_for_a_frozen_agent_and_sends_it_no_write() {
+fn a_command_asks_the_next_agent_before_it_gives_up_on_a_silent_agent() {
+    let (first, next) = (Agent::new(), Agent::new());
+    let listeners = [&first, &next].map(|agent| TcpListener::bind(agent.address()).unwrap());
+    let (record, requests) = channel();
+    thread::spawn(move || {
+        // The first agent responds only after the next agent has been asked too.
+        let [slow, _silent] = listeners.map(|listener| listener.accept().unwrap().0);
+        let mut lines = BufReader::new(&slow).lines().map_while(Result::ok);
+        lines.find(String::is_empty);
+        let _ = (&slow).write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n");
+        record.send(lines.next())
+    });
+    first.says("get", &["api/1", "--http", &next.port]);
+    let request = requests.recv_timeout(DEADLINE).unwrap().expect("the command is still connected");
+    assert!(request.starts_with("GET /keys"), "{request}");
+}
+
+#[test]
+fn a_command_sends_no_write_to_a_frozen_agent() {
     let (frozen, next) = (Agent::new(), Agent::new());
     let (listener, _node) = (TcpListener::bind(frozen.address()).unwrap(), next.start(&[]));
-    let start = Instant::now();
     assert_eq!(frozen.says("set", &["api/1", "b:1", "--http", &next.port]), "");
-    assert!(start.elapsed() < Duration::from_secs(6), "it waited for the response timeout");
     assert_eq!(next.value(), "b:1");
     let received = std::io::read_to_string(listener.accept().unwrap().0).unwrap();
     assert!(!received.contains("PUT"), "{received}");
@@ -126,6 +142,9 @@ fn renewals_at_an_unready_fallback_do_not_wait_for_a_frozen_agent() {
     let _register = frozen.register_with("a:1", &["--http", &unready.port], "exec cat");
     let requests = std::iter::from_fn(|| requests.recv_timeout(DEADLINE).ok());
     let mut renewals = requests.filter(|line| line.starts_with("PUT")).map(|_| Instant::now());
-    let (first, second) = (renewals.next().unwrap(), renewals.next().unwrap());
-    assert!(second - first < Duration::from_secs(6), "it waited for the response timeout");
+    let mut previous = renewals.next().unwrap();
+    let pauses = renewals.map(|time| time - std::mem::replace(&mut previous, time));
+    // A busy machine can delay one renewal, but waiting for the frozen agent would delay them all.
+    let is_prompt = pauses.take(5).any(|pause| pause < Duration::from_secs(6));
+    assert!(is_prompt, "every renewal waited for the response timeout");
 }

@@ -667,13 +667,12 @@ fn a_node_leaves_before_it_ends_its_connections() {
     // The server accepts connections in order, so this response shows that it has accepted `late`.
     let mut events = b.events("/events");
     let mut others = a.events("/events");
-    let start = Instant::now();
     b.signal("-TERM");
     assert!(events.all(|(name, _)| name != "member"), "its view of the others stays as it was");
     late.write_all(b"1").unwrap();
     assert_eq!(Response::read(late).status, 503);
     assert!(b.process.wait().unwrap().success());
-    assert!(start.elapsed() < Duration::from_secs(5), "{:?}", start.elapsed());
+    // Without a leave message, `b` would become SUSPECT first.
     let change = json!({"id": "b", "address": b.udp, "before": "ALIVE", "after": "DEAD"});
     others.until("member", &change);
 }

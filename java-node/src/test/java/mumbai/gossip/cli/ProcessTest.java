@@ -10,15 +10,16 @@ import java.io.IOException;
 import java.net.DatagramSocket;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
 import mumbai.gossip.MumbaiGossipProtocol;
 import mumbai.gossip.MumbaiGossipProtocol.GossipConfig;
 import mumbai.gossip.MumbaiGossipProtocol.MumbaiNode.NodeState;
+import mumbai.gossip.config.Parameter;
 import mumbai.gossip.wire.Json;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
@@ -33,7 +34,15 @@ import org.junit.jupiter.params.provider.ValueSource;
 @Timeout(value = 120, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class ProcessTest {
     private final List<Process> processes = new ArrayList<>();
-    private final MumbaiGossipProtocol here = new MumbaiGossipProtocol("here", "127.0.0.1", 0);
+
+    /** Its failure timeout is longer than any test, so only a leave message makes a member DEAD. */
+    private final MumbaiGossipProtocol here = new MumbaiGossipProtocol(
+            "here",
+            "127.0.0.1",
+            0,
+            GossipConfig.builder()
+                    .set(Parameter.FAILURE_TIMEOUT, Duration.ofMinutes(10))
+                    .build());
 
     @TempDir
     private Path folder;
@@ -120,14 +129,10 @@ class ProcessTest {
                 new ProcessBuilder("kill", "-" + signal, Long.toString(there.pid()))
                         .start()
                         .waitFor());
-        assertTrue(there.waitFor(10, TimeUnit.SECONDS), "it ends");
-        assertEquals(0, there.exitValue());
+        assertEquals(0, there.waitFor());
         assertTrue(logged().toString().contains("gossip is not encrypted"), () -> logged().toString());
         assertTrue(logged().toString().contains("received SIG" + signal), () -> logged().toString());
-        // Others take six seconds to notice a crash.
-        long left = System.nanoTime();
         await(() -> sees("there", NodeState.DEAD));
-        assertTrue(System.nanoTime() - left < TimeUnit.SECONDS.toNanos(5), "it has sent a leave message");
         assertTrue(logged().stream().anyMatch(line -> line.endsWith("there: stopped")), () -> logged().toString());
     }
 
