@@ -120,9 +120,15 @@ class Release(Version):
     @cached_property
     def jar(self) -> Path:
         directory = self.source / "java-node"
-        # This also compiles the release's tests, which later run against the checkout.
-        maven = ["mvn", "--quiet", "--batch-mode", "package", "-DskipTests"]
-        self._once("java", lambda: subprocess.run(maven, cwd=directory, check=True))
+
+        def build() -> None:
+            # Releases up to 0.1.9 turn warnings into errors, which a newer JDK's lints can trigger.
+            pom = directory / "pom.xml"
+            pom.write_text(pom.read_text().replace("<arg>-Werror</arg>", ""))
+            # This also compiles the release's tests, which later run against the checkout.
+            subprocess.run(["mvn", "--quiet", "--batch-mode", "package", "-DskipTests"], cwd=directory, check=True)
+
+        self._once("java", build)
         return directory / "target" / JAR.name
 
     def build_binaries(self, target: Path) -> None:
