@@ -53,7 +53,7 @@ use_python_tools() {
   PATH=$TARGET/venv/bin:$PATH
 }
 
-# Sets JAVA_HOME, and puts its `java` first on PATH, so that a step uses no other JDK.
+# Sets JAVA_HOME, and makes sure that a step uses no other JDK and nothing that another JDK has built.
 use_jdk() {
   install_missing javac:default-jdk-headless mvn:maven
   if [[ -z ${JAVA_HOME:-} ]]; then
@@ -63,16 +63,33 @@ use_jdk() {
   # Maven's runs are too short to benefit from the optimizing compiler.
   export MAVEN_OPTS=${MAVEN_OPTS:--XX:TieredStopAtLevel=1 -XX:+UseSerialGC}
   PATH=$JAVA_HOME/bin:$PATH
+  # Neither Maven nor the suite compiles again merely because the JDK has changed.
+  if ! cmp -s "$JAVA_HOME/release" java-node/target/jdk-release; then
+    rm -rf java-node/target
+    install -D -m 644 "$JAVA_HOME/release" java-node/target/jdk-release
+  fi
 }
 
-# Prints the supported JDKs in /usr/lib/jvm, except the one in JAVA_HOME.
-other_jdks() {
-  local home release
-  for home in /usr/lib/jvm/*/; do
-    [[ -x $home/bin/javac && -f $home/release && ! $home -ef $JAVA_HOME ]] || continue
-    release=$(sed -n 's/^JAVA_VERSION="\([0-9]*\).*/\1/p' "$home/release")
-    if ((release >= OLDEST_JDK)); then realpath "$home"; fi
-  done | sort -u
+# Prints the feature release of the JDK in a directory, such as 21.
+jdk_release() { sed -n 's/^JAVA_VERSION="\([0-9]*\).*/\1/p' "$1/release"; }
+
+# Prints the supported JDKs, oldest first: those in JDKS, or else JAVA_HOME and those in the usual directories.
+all_jdks() {
+  local homes=("$JAVA_HOME" /usr/lib/jvm/* "$HOME"/.sdkman/candidates/java/*) home
+  if [[ -n ${JDKS:-} ]]; then read -ra homes <<<"$JDKS"; fi
+  for home in "${homes[@]}"; do
+    if [[ -x $home/bin/javac && -f $home/release ]] && (($(jdk_release "$home") >= OLDEST_JDK)); then
+      echo "$(jdk_release "$home") $(realpath "$home")"
+    elif [[ -n ${JDKS:-} ]]; then
+      fail "JDKS names $home, which is not a JDK of version $OLDEST_JDK or newer"
+    fi
+  done | sort --version-sort --unique | cut -d ' ' -f 2-
+}
+
+# Runs Maven on the Java node, and shows its log if it fails. `--quiet` would hide a warning that caused the failure.
+maven() {
+  local log
+  log=$(mvn --batch-mode --no-transfer-progress -f java-node/pom.xml "$@" 2>&1) || fail "$log"
 }
 
 # Prints the oldest and the newest supported Python among those on PATH and those of pyenv.

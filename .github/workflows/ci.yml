@@ -25,7 +25,7 @@ jobs:
         with: { cache: "${{ matrix.step }}" }
       - run: .ci/run ${{ matrix.step }}
 
-  # The `jdks` step is not used here, because this matrix gives each JDK a job of its own.
+  # The steps `jdks` and `newest-jdk` are not used here, because this matrix gives each JDK a job of its own.
   java:
     name: ${{ matrix.step }} on JDK ${{ matrix.jdk }}
     runs-on: ubuntu-24.04
