@@ -7,8 +7,9 @@ use clap::{Args, value_parser};
 use simulation::random::Stream;
 
 use crate::mongering::Mongering;
+use crate::probability::{happens, parse_probability};
 use crate::report::{Curve, Report, Row};
-use crate::runs::{Runs, happens, probability};
+use crate::runs::Runs;
 
 #[derive(Debug, Args)]
 pub struct Rumor {
@@ -19,7 +20,7 @@ pub struct Rumor {
     #[arg(long, default_value_t = 5, value_parser = value_parser!(u32).range(1..=1000))]
     max_shares: u32,
     /// Range of the probability with which a person tells a friend
-    #[arg(long, num_args = 2, value_names = ["LEAST", "GREATEST"], value_parser = probability, default_values_t = [0.3, 0.9])]
+    #[arg(long, num_args = 2, value_names = ["LEAST", "GREATEST"], value_parser = parse_probability, default_values_t = [0.3, 0.9])]
     enthusiasm: Vec<f64>,
     #[command(flatten)]
     mongering: Mongering,

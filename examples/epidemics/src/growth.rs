@@ -2,8 +2,9 @@
 
 use clap::{Args, value_parser};
 
+use crate::probability::parse_loss;
 use crate::report::{Curve, Report, Row, Sample};
-use crate::runs::{self, Runs};
+use crate::runs::Runs;
 use crate::spreading::{Rumour, Strategy};
 
 #[derive(Debug, Args)]
@@ -12,7 +13,7 @@ pub struct Growth {
     #[arg(long, default_value_t = 1, value_parser = value_parser!(u32).range(1..=1000))]
     fanout: u32,
     /// Fraction of messages that are lost, in the last of the four curves
-    #[arg(long, default_value_t = 0.25, value_parser = runs::loss)]
+    #[arg(long, default_value_t = 0.25, value_parser = parse_loss)]
     loss: f64,
 }
 

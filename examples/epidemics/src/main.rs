@@ -9,6 +9,7 @@ mod friends;
 mod growth;
 mod messenger;
 mod mongering;
+mod probability;
 mod report;
 mod runs;
 mod sir;

@@ -10,8 +10,9 @@ use simulation::queue::EventQueue;
 use simulation::random::Stream;
 use simulation::time::Micros;
 
+use crate::probability::happens;
 use crate::report::{Curve, Report, Row, Sample, quantile};
-use crate::runs::{Runs, happens};
+use crate::runs::Runs;
 
 #[derive(Debug, Args)]
 pub struct Festival {

@@ -4,8 +4,9 @@
 use clap::{Args, value_parser};
 use simulation::random::Stream;
 
+use crate::probability::{happens, parse_loss};
 use crate::report::{Curve, Report, Row};
-use crate::runs::{Runs, happens, loss};
+use crate::runs::Runs;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Args)]
 pub struct Mongering {
@@ -22,7 +23,7 @@ pub struct Mongering {
     #[arg(long, requires = "k")]
     pull: bool,
     /// Fraction of messages that are lost; a lost message counts toward K
-    #[arg(long, requires = "k", default_value_t = 0.0, value_parser = loss)]
+    #[arg(long, requires = "k", default_value_t = 0.0, value_parser = parse_loss)]
     loss: f64,
     /// Reproduce the three tables of the paper
     #[arg(long, conflicts_with_all = ["k", "stories", "max_shares", "enthusiasm"])]

@@ -3,7 +3,10 @@
 use clap::{Args, value_parser};
 use simulation::random::Stream;
 
-/// How often a model runs, and among how many.
+/// The total size of all runs, unless `--trials` is given.
+const DEFAULT_WORK: u32 = 1_000_000;
+
+/// The options that all models share: the number of runs, their size and their random seed.
 #[derive(Debug, Default, Args)]
 pub struct Runs {
     /// Number of participants [default: as published]
@@ -18,32 +21,12 @@ pub struct Runs {
 }
 
 impl Runs {
-    /// The results of all runs, each with its own random stream. `size` is that of one run.
+    /// Returns the result of each run, which gets its own random stream. The larger the `size` of a
+    /// run, the fewer runs there are by default.
     pub fn of<T>(&self, name: &str, size: u32, run: impl Fn(&mut Stream) -> T) -> Vec<T> {
-        let usual = (1_000_000 / size.max(1)).clamp(5, 100);
-        (0..self.trials.unwrap_or(usual))
+        let default_trials = (DEFAULT_WORK / size.max(1)).clamp(5, 100);
+        (0..self.trials.unwrap_or(default_trials))
             .map(|trial| run(&mut Stream::indexed(self.seed, name, u64::from(trial))))
             .collect()
     }
-}
-
-/// Reads a share of datagrams that are lost.
-pub fn loss(text: &str) -> Result<f64, String> {
-    probability(text)
-        .ok()
-        .filter(|loss| *loss <= 0.99)
-        .ok_or_else(|| "a share from 0 to 0.99, such as 0.25".to_owned())
-}
-
-/// Reads a probability.
-pub fn probability(text: &str) -> Result<f64, String> {
-    text.parse()
-        .ok()
-        .filter(|it| (0.0..=1.0).contains(it))
-        .ok_or_else(|| "a probability from 0 to 1, such as 0.7".to_owned())
-}
-
-/// True with this probability.
-pub fn happens(probability: f64, stream: &mut Stream) -> bool {
-    stream.unit() < probability
 }

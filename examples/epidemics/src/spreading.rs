@@ -6,8 +6,9 @@
 use clap::{Args, value_parser};
 use simulation::random::Stream;
 
+use crate::probability::{happens, parse_loss};
 use crate::report::{Curve, Report, Row};
-use crate::runs::{self, Runs, happens};
+use crate::runs::Runs;
 
 #[derive(Debug, Args)]
 pub struct Spreading {
@@ -15,7 +16,7 @@ pub struct Spreading {
     #[arg(long, value_parser = value_parser!(u32).range(1..=1000))]
     fanout: Option<u32>,
     /// Fraction of messages that are lost [default: as published]
-    #[arg(long, value_parser = runs::loss)]
+    #[arg(long, value_parser = parse_loss)]
     loss: Option<f64>,
 }
 
