@@ -20,7 +20,7 @@ pub struct Rumor {
     #[arg(long, default_value_t = 5, value_parser = value_parser!(u32).range(1..=1000))]
     max_shares: u32,
     /// Range of the probability with which a person tells a friend
-    #[arg(long, num_args = 2, value_names = ["LEAST", "GREATEST"], value_parser = parse_probability, default_values_t = [0.3, 0.9])]
+    #[arg(long, num_args = 2, value_names = ["MIN", "MAX"], value_parser = parse_probability, default_values_t = [0.3, 0.9])]
     enthusiasm: Vec<f64>,
     #[command(flatten)]
     mongering: Mongering,
@@ -160,16 +160,24 @@ impl Rumor {
         let close = close.iter().map(|close| 100.0 * close);
         let mut rows = vec![
             Row::mean("friends of one person who are friends", "small world (L477)", close)
+                .label("clustering coefficient of the friendships")
                 .unit("%"),
             ended(
                 "ends as printed: nobody tells any more",
                 "natural decay (L569)",
                 End::NobodyTells,
-            ),
-            ended("ends as printed: all have heard something", "", End::EverybodyHeard),
-            ended("ends as printed: 15 rounds are over", "", End::OutOfRounds),
-            Row::mean("never hear a story, as printed", "", missed(&printed)).unit("%"),
-            Row::mean("never hear a story, corrected", "", missed(&corrected)).unit("%"),
+            )
+            .label("ends because nobody is spreading, as printed"),
+            ended("ends as printed: all have heard something", "", End::EverybodyHeard)
+                .label("ends because everyone has heard a story, as printed"),
+            ended("ends as printed: 15 rounds are over", "", End::OutOfRounds)
+                .label("ends at the limit of 15 rounds, as printed"),
+            Row::mean("never hear a story, as printed", "", missed(&printed))
+                .label("people whom a story never reaches, as printed")
+                .unit("%"),
+            Row::mean("never hear a story, corrected", "", missed(&corrected))
+                .label("people whom a story never reaches, corrected")
+                .unit("%"),
         ];
         if self.stories > 1 {
             let silenced = printed.iter().map(|evening| evening.silenced);
@@ -184,16 +192,16 @@ impl Rumor {
         };
         Report {
             title: format!(
-                "Rumours among {count} friends: stories {}, shares at most {}, enthusiasm {} to {}",
+                "Rumors among {count} friends (stories: {}, maximum shares per person: {}), with an enthusiasm of {} to {}",
                 self.stories, self.max_shares, self.enthusiasm[0], self.enthusiasm[1]
             ),
             rows,
             notes: vec![
-                "L477: friends are drawn at random. In a small world up to two of three are friends.",
-                "L569: corrected, each run ends by decay. Some never hear, so rumours need anti-entropy.",
+                "L477: friends are drawn at random. A small-world network has a clustering coefficient of up to two thirds.",
+                "L569: in the corrected model, every rumor dies out. Some people never hear it, so rumor mongering needs anti-entropy.",
             ],
             x: "rounds",
-            y: "know (share)",
+            y: "fraction informed",
             logarithmic: false,
             curves: vec![curve("as printed", &printed), curve("corrected", &corrected)],
         }

@@ -48,23 +48,24 @@ impl Growth {
             };
             let all: Vec<Vec<f64>> = sizes.iter().map(|size| rounds(*size)).collect();
             for (sizes, all) in sizes.windows(2).zip(all.windows(2)) {
+                let label = format!("{name}: extra rounds from {} to {} nodes", sizes[0], sizes[1]);
                 let name = format!("{name}: rounds more for {} than for {}", sizes[1], sizes[0]);
                 let more = all[1].iter().zip(&all[0]).map(|(more, less)| more - less);
-                rows.push(Row::mean(name, claim, more));
+                rows.push(Row::mean(name, claim, more).label(label));
             }
             let samples = all.into_iter().map(Sample::of);
             let points = sizes.iter().map(|size| f64::from(*size)).zip(samples).collect();
-            curves.push(Curve { name, points });
+            curves.push(Curve::new(name, points));
         }
         Report {
-            title: format!("Rounds until all know, fan-out {}", self.fanout),
+            title: format!("Rounds until all nodes are informed, fanout {}", self.fanout),
             rows,
             notes: vec![
-                "L2233: true. Ten times as many cost the same number of rounds more, with loss too.",
-                "In theory push takes log2 10 + ln 10 = 5.6 rounds more (Pittel 1987).",
+                "L2233: true. Each tenfold increase in size adds the same number of rounds, even with packet loss.",
+                "In theory, push needs log2 10 + ln 10 = 5.6 extra rounds for ten times as many nodes (Pittel 1987).",
             ],
             x: "participants",
-            y: "rounds until all know",
+            y: "rounds until all are informed",
             logarithmic: true,
             curves,
         }

@@ -30,7 +30,7 @@ pub struct Festival {
 fn time(text: &str) -> Result<Micros, String> {
     Micros::parse(text)
         .filter(|time| *time > Micros::ZERO)
-        .ok_or_else(|| "a time above zero with its unit, such as 500ms".to_owned())
+        .ok_or_else(|| "expected a positive duration with its unit, such as 500ms".to_owned())
 }
 
 /// Messages a second, and latency in milliseconds, of the eight servers (L621 to L628).
@@ -259,17 +259,24 @@ impl Festival {
                 "60+ billion (L616)",
                 capacity * 86_400.0 / 1e9,
             )
+            .label("server capacity in messages per day")
             .unit("billion"),
-            Row::mean("succeed, as printed", "prints 97.4 to 98.5 % (L940)", succeed).unit("%"),
+            Row::mean("succeed, as printed", "prints 97.4 to 98.5 % (L940)", succeed)
+                .label("success rate, as printed")
+                .unit("%"),
             Row::mean("mean latency, as printed", "prints 0.079 to 0.090 s (L942)", slept)
                 .unit("s"),
-            Row::mean("servers passed", "prints 1.3 to 1.4 (L964)", all.iter().map(hops)),
+            Row::mean("servers passed", "prints 1.3 to 1.4 (L964)", all.iter().map(hops))
+                .label("servers per message"),
             Row::mean("longest wait for a server", "", waits).unit("ms"),
-            Row::mean("95 % have arrived", "", until(0.95, None)).unit("s"),
+            Row::mean("95 % have arrived", "", until(0.95, None))
+                .label("95th percentile of latency")
+                .unit("s"),
         ];
         for (way, name, claim) in WAYS {
+            let label = format!("median latency, {name}");
             let name = format!("half have arrived, {name}");
-            rows.push(Row::mean(name, claim, until(0.5, Some(way))).unit("s"));
+            rows.push(Row::mean(name, claim, until(0.5, Some(way))).label(label).unit("s"));
         }
         let curve = |name: &str, way| {
             let latencies: Vec<_> = all.iter().map(|evening| latencies(way, evening)).collect();
@@ -277,23 +284,19 @@ impl Festival {
                 these.partition_point(|latency| *latency <= x) as f64 / these.len().max(1) as f64
             };
             let xs = (-5..=15).map(|fifth| libm::pow(10.0, f64::from(fifth) / 5.0));
-            Curve {
-                name: name.to_owned(),
-                points: xs
-                    .map(|x| (x, Sample::of(latencies.iter().map(|it| share(it, x)))))
-                    .collect(),
-            }
+            let points = xs.map(|x| (x, Sample::of(latencies.iter().map(|it| share(it, x)))));
+            Curve::new(name, points.collect())
         };
         Report {
             title: format!("{} messages among {users} users within {}", self.messages, self.within),
             rows,
             notes: vec![
-                "L940, L942: no message travels. The listing sleeps between two servers and draws a success.",
-                "L842: it gives up after half a second. Kept until the phone is back, all arrive, some late.",
-                "L964: its hops are an attribute that all messages share (L730).",
+                "L940, L942: the listing sends no message. It sleeps between two servers, and decides success at random.",
+                "L842: the listing gives up after half a second. If servers wait for the phone to reconnect, every message arrives.",
+                "L964: the listing counts hops in an attribute that all messages share (L730).",
             ],
-            x: "seconds since it was sent",
-            y: "arrived (share)",
+            x: "seconds since sending",
+            y: "fraction delivered",
             logarithmic: true,
             curves: WAYS.map(|(way, name, _)| curve(name, Some(way))).into(),
         }

@@ -143,17 +143,20 @@ impl Mongering {
                 "never hear (share)",
                 paper[0],
                 all.iter().map(|run| 1.0 - share(reached(run))),
-            ),
+            )
+            .label("fraction never informed"),
             Row::mean(
                 "tellings per person",
                 paper[1],
                 all.iter().map(|run| run.tellings / f64::from(people)),
-            ),
+            )
+            .label("messages per node"),
             Row::mean(
                 "rounds until the last one hears",
                 paper[2],
                 all.iter().filter_map(last).map(|it| it as u32),
-            ),
+            )
+            .label("rounds until the last delivery"),
         ];
         let know = all.iter().map(|run| &run.know);
         (rows, Curve::by_rounds(self.name(), people, know))
@@ -165,11 +168,11 @@ impl Mongering {
             for (blind, coin, pull, k, _) in TABLES {
                 let rule = Mongering { k: Some(k), blind, coin, pull, ..Mongering::default() };
                 let (measured, curve) = rule.measure(runs);
-                rows.extend(
-                    measured
-                        .into_iter()
-                        .map(|row| Row { name: format!("{}: {}", rule.name(), row.name), ..row }),
-                );
+                rows.extend(measured.into_iter().map(|row| Row {
+                    name: format!("{}: {}", rule.name(), row.name),
+                    label: format!("{}: {}", rule.name(), row.label),
+                    ..row
+                }));
                 if k == 2 {
                     curves.push(curve);
                 }
@@ -181,13 +184,13 @@ impl Mongering {
         }
         Report {
             title: format!(
-                "Rumour mongering among {}, beside Demers 1987",
+                "Rumor mongering among {} nodes, compared with Demers et al. (1987)",
                 runs.nodes.unwrap_or(1000)
             ),
             rows,
             notes: vec![],
             x: "rounds",
-            y: "know (share)",
+            y: "fraction informed",
             logarithmic: false,
             curves,
         }

@@ -22,7 +22,11 @@ pub struct Report {
 /// A figure, beside what the document says of it.
 #[derive(Debug, Serialize)]
 pub struct Row {
+    /// Programs select by this name in the JSON output, so it must never change.
     pub name: String,
+    /// What tables and charts show.
+    #[serde(skip)]
+    pub label: String,
     /// The claim and its line; empty if there is none.
     pub published: &'static str,
     pub found: Found,
@@ -55,7 +59,11 @@ pub struct Sample {
 
 #[derive(Debug, Serialize)]
 pub struct Curve {
+    /// Programs select by this name in the JSON output, so it must never change.
     pub name: String,
+    /// What tables and charts show.
+    #[serde(skip)]
+    pub label: String,
     pub points: Vec<(f64, Sample)>,
 }
 
@@ -79,6 +87,15 @@ impl Sample {
 }
 
 impl Curve {
+    pub fn new(name: impl Into<String>, points: Vec<(f64, Sample)>) -> Self {
+        let name = name.into();
+        Curve { label: name.clone(), name, points }
+    }
+
+    pub fn label(self, label: impl Into<String>) -> Self {
+        Curve { label: label.into(), ..self }
+    }
+
     /// What each run counted at the start and after each round, over `whole`, for up to 40 rounds.
     /// A run that has ended keeps its last value.
     pub fn by_rounds<'a, T: Copy + Into<f64> + 'a>(
@@ -92,7 +109,7 @@ impl Curve {
             let values = runs.clone().filter_map(|run| run.get(round).or(run.last()));
             (round as f64, Sample::of(values.map(share)))
         };
-        Curve { name: name.into(), points: (0..longest.min(41)).map(at).collect() }
+        Curve::new(name, (0..longest.min(41)).map(at).collect())
     }
 }
 
@@ -105,7 +122,8 @@ pub fn quantile(sorted: &[f64], q: f64) -> f64 {
 
 impl Row {
     pub fn new(name: impl Into<String>, published: &'static str, found: Found) -> Self {
-        Row { name: name.into(), published, found, unit: "" }
+        let name = name.into();
+        Row { label: name.clone(), name, published, found, unit: "" }
     }
 
     pub fn exact(name: impl Into<String>, published: &'static str, value: f64) -> Self {
@@ -133,6 +151,10 @@ impl Row {
         Row::new(name, published, Found::Runs { runs, of })
     }
 
+    pub fn label(self, label: impl Into<String>) -> Self {
+        Row { label: label.into(), ..self }
+    }
+
     pub fn unit(self, unit: &'static str) -> Self {
         Row { unit, ..self }
     }
@@ -153,7 +175,7 @@ impl Row {
         };
         let unit = if found == "never" { "" } else { self.unit };
         let found = format!("{found} {unit}");
-        [self.name.clone(), self.published.to_owned(), found, spread]
+        [self.label.clone(), self.published.to_owned(), found, spread]
     }
 }
 
@@ -168,7 +190,7 @@ impl Report {
         self.notes.retain(|note| !note.starts_with('L'));
         self.rows.retain(|row| !row.name.contains(PRINTED));
         for row in &mut self.rows {
-            row.name = row.name.replace(&format!(", {CORRECTED}"), "");
+            row.label = row.label.replace(&format!(", {CORRECTED}"), "");
             if row.published.contains("(L") {
                 row.published = "";
             }
@@ -176,7 +198,7 @@ impl Report {
         self.curves.retain(|curve| !curve.name.contains(PRINTED));
         for curve in &mut self.curves {
             if curve.name.starts_with(CORRECTED) {
-                self.y.clone_into(&mut curve.name);
+                self.y.clone_into(&mut curve.label);
             }
         }
         self
@@ -186,8 +208,8 @@ impl Report {
     pub fn text(&self) -> String {
         let has_claims = self.rows.iter().any(|row| !row.published.is_empty());
         let head = match has_claims {
-            true => ["", "published", "true", "nine of ten runs"],
-            false => ["", "", "mean", "nine of ten runs"],
+            true => ["", "published", "simulated", "range of 90% of runs"],
+            false => ["", "", "mean", "range of 90% of runs"],
         };
         let head = head.map(str::to_owned);
         let lines: Vec<_> = once(head).chain(self.rows.iter().map(Row::cells)).collect();
@@ -210,7 +232,7 @@ impl Report {
         let top = means().map(|(_, it)| it.mean).fold(0.0, f64::max);
         for curve in &self.curves {
             let bars = curve.points.iter().map(|(_, it)| bar(it.mean / top));
-            text += &format!("{} {}\n", bars.collect::<String>(), curve.name);
+            text += &format!("{} {}\n", bars.collect::<String>(), curve.label);
         }
         text
     }

@@ -27,7 +27,7 @@ fn rate(text: &str) -> Result<f64, String> {
     text.parse()
         .ok()
         .filter(|rate| (0.001..=100.0).contains(rate))
-        .ok_or_else(|| "a rate from 0.001 to 100 a minute".to_owned())
+        .ok_or_else(|| "expected a rate from 0.001 to 100 per minute".to_owned())
 }
 
 impl Sir {
@@ -80,33 +80,42 @@ impl Sir {
         let share = |heard: &Vec<f64>, minute| {
             heard.partition_point(|at| *at <= minute) as f64 / f64::from(people)
         };
-        let curve = |name: &str, of: &dyn Fn(f64) -> Sample| Curve {
-            name: name.to_owned(),
-            points: times().map(|minute| (minute, of(minute))).collect(),
+        let curve = |name: &str, of: &dyn Fn(f64) -> Sample| {
+            Curve::new(name, times().map(|minute| (minute, of(minute))).collect())
         };
         Report {
             title: format!(
-                "A rumour in a train: beta {}, gamma {}, {people} people, sources {}",
+                "A rumor on a train: beta {}, gamma {}, {people} people ({} informed at the start)",
                 self.beta, self.gamma, self.sources
             ),
             rows: vec![
-                Row::exact("know after 5 min", "all (L12)", 100.0 * know(5.0)).unit("%"),
-                Row::exact("95 % know", "after 6 to 7 min (L57)", minutes_to(0.95)).unit("min"),
-                Row::mean("95 % know, person by person", "", reached).unit("min"),
-                Row::count("the rumour dies out before", "", &all, |heard| heard.len() < most),
+                Row::exact("know after 5 min", "all (L12)", 100.0 * know(5.0))
+                    .label("informed after 5 min")
+                    .unit("%"),
+                Row::exact("95 % know", "after 6 to 7 min (L57)", minutes_to(0.95))
+                    .label("time until 95% are informed, by the equations")
+                    .unit("min"),
+                Row::mean("95 % know, person by person", "", reached)
+                    .label("time until 95% are informed, person by person")
+                    .unit("min"),
+                Row::count("the rumour dies out before", "", &all, |heard| heard.len() < most)
+                    .label("the rumor dies out before it reaches 95%"),
             ],
             notes: vec!["L57: 6 to 7 minutes would need a beta of 1.77 to 1.54 (--beta)."],
             x: "minutes",
-            y: "people (share)",
+            y: "fraction of people",
             logarithmic: false,
             curves: vec![
-                curve("know, by the equations", &|minute| Sample::of([know(minute)])),
+                curve("know, by the equations", &|minute| Sample::of([know(minute)]))
+                    .label("informed, by the equations"),
                 curve("know, person by person", &|minute| {
                     Sample::of(all.iter().map(|heard| share(heard, minute)))
-                }),
+                })
+                .label("informed, person by person"),
                 curve("tell, by the equations", &|minute| {
                     Sample::of([shares[(minute * STEPS as f64) as usize][1]])
-                }),
+                })
+                .label("spreading, by the equations"),
             ],
         }
     }

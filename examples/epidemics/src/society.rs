@@ -100,33 +100,38 @@ pub fn report(runs: &Runs) -> Report {
                 "rounds until all books are the same, as printed",
                 "5 (L347)",
                 rounds(&printed),
-            ),
-            Row::mean("rounds until all books are the same, corrected", "", rounds(&corrected)),
+            )
+            .label("rounds until the books converge, as printed"),
+            Row::mean("rounds until all books are the same, corrected", "", rounds(&corrected))
+                .label("rounds until the books converge, corrected"),
             Row::count(
                 "all are the same, and it says so, as printed",
                 "synchronized (L363)",
                 &printed,
                 |run| run.is_same() && run.proclaimed,
-            ),
+            )
+            .label("convergence is reached and reported, as printed"),
             Row::count(
                 "all are the same, if one key has two values of one time",
                 "",
                 &equal_times,
                 Run::is_same,
-            ),
+            )
+            .label("the books converge despite a timestamp tie"),
             Row::new(
                 "roots of [a, b, c] and [a, b, c, c], as printed",
                 "tells apart (L217)",
                 Found::Text(roots),
-            ),
+            )
+            .label("Merkle roots of [a, b, c] and [a, b, c, c], as printed"),
         ],
         notes: vec![
-            "L275, L286: the methods that ask a neighbour were never written. Here they are.",
-            "L321: of two entries of one time each flat keeps its own, for ever.",
+            "L275, L286: the listing lacks the methods that query a neighbor. This simulation adds them.",
+            "L321: if two entries have the same timestamp, each flat keeps its own entry forever.",
             "L238: the last node of an odd level is paired with itself.",
         ],
         x: "rounds",
-        y: "different books",
+        y: "distinct books",
         logarithmic: false,
         curves: vec![
             curve("as printed, one way", &printed),

@@ -146,14 +146,14 @@ impl Strategy {
     fn notes(self) -> Vec<&'static str> {
         match self {
             Strategy::Push => vec![
-                "L78: the listing stops with a NameError, as it does not import random. Here it does.",
-                "L110: true. At the end most are told what they know.",
+                "L78: the listing stops with a NameError, because it does not import random. This simulation corrects that.",
+                "L110: true. Toward the end, most messages go to informed nodes.",
             ],
             Strategy::Pull => vec![
-                "L128: everybody asks somebody who knows, which nobody can. Without that it is slow.",
+                "L128: the listing asks only informed peers, which a real node cannot identify. With random peers, pull starts slowly.",
             ],
             Strategy::PushPull => vec![
-                "L174: it tells only those who do not know, and asks only those who do. Nobody can.",
+                "L174: the listing pushes only to uninformed peers and pulls only from informed peers, but a real node cannot tell them apart.",
             ],
         }
     }
@@ -190,15 +190,21 @@ impl Spreading {
             [("as printed", &printed, [of_rounds, of_first]), ("corrected", &corrected, [""; 2])]
         {
             let first = runs.iter().filter_map(|run| run.get(1).copied());
-            rows.push(Row::mean(
-                format!("rounds until 95 % know, {variant}"),
-                of_rounds,
-                runs.iter().map(|run| rounds(run) as f64),
-            ));
-            rows.push(Row::mean(format!("know after the first round, {variant}"), of_first, first));
+            rows.push(
+                Row::mean(
+                    format!("rounds until 95 % know, {variant}"),
+                    of_rounds,
+                    runs.iter().map(|run| rounds(run) as f64),
+                )
+                .label(format!("rounds until 95% are informed, {variant}")),
+            );
+            rows.push(
+                Row::mean(format!("know after the first round, {variant}"), of_first, first)
+                    .label(format!("informed after the first round, {variant}")),
+            );
         }
         if strategy != Strategy::PushPull {
-            // In the round that reaches 95 %: contacts for each who learns.
+            // The last round is the round that reaches 95%.
             let contacts = corrected.iter().filter_map(|run| {
                 let last = rounds(run);
                 let (before, after) = (*run.get(last.checked_sub(1)?)?, run[last]);
@@ -209,12 +215,15 @@ impl Spreading {
                 let contacts = f64::from(active) * f64::from(rumour.fanout);
                 Some(contacts / f64::from(after - before))
             });
-            rows.push(Row::mean("contacts for each who learns, at the end", of_last, contacts));
+            rows.push(
+                Row::mean("contacts for each who learns, at the end", of_last, contacts)
+                    .label("contacts per newly informed node in the last round"),
+            );
         }
         let curve = |name, runs: &[Vec<u32>]| Curve::by_rounds(name, people, runs.iter());
         Report {
             title: format!(
-                "{} among {people} people, sources {}, fan-out {}, requests arrive with {:.2}, answers with {:.2}",
+                "{} gossip among {people} nodes ({} informed at the start), fanout {}, delivery rate {:.2} for requests and {:.2} for responses",
                 strategy.name(),
                 rumour.sources,
                 rumour.fanout,
@@ -224,7 +233,7 @@ impl Spreading {
             rows,
             notes: strategy.notes(),
             x: "rounds",
-            y: "know (share)",
+            y: "fraction informed",
             logarithmic: false,
             curves: vec![curve("as printed, to 95 %", &printed), curve("corrected", &corrected)],
         }

@@ -101,7 +101,7 @@ pub fn picture(report: &Report) -> String {
     svg + "</svg>\n"
 }
 
-fn line(index: usize, Curve { name, points }: &Curve, x: &Axis, y: &Axis) -> String {
+fn line(index: usize, Curve { label, points, .. }: &Curve, x: &Axis, y: &Axis) -> String {
     let place = |at: f64, value: f64| format!("{:.1},{:.1} ", x.place(at), y.place(value));
     let mean: String = points.iter().map(|(at, it)| place(*at, it.mean)).collect();
     let upper = points.iter().map(|(at, it)| place(*at, it.high));
@@ -120,7 +120,7 @@ fn line(index: usize, Curve { name, points }: &Curve, x: &Axis, y: &Axis) -> Str
         mean.trim_end(),
         legend - 5.0,
         left + 46.0,
-        escape(name)
+        escape(label)
     )
 }
 
