@@ -35,6 +35,8 @@ use files::{read_bytes, read_text};
 
 /// Replaces the standard macro in this crate. The standard one panics if standard error is closed,
 /// as it is after `2>&1 | head`, and the panic would replace the exit status of the run.
+/// Unit tests keep the standard macro, because the test harness captures only its output.
+#[cfg(not(test))]
 macro_rules! eprintln {
     ($($arguments:tt)*) => {{
         use std::io::Write as _;

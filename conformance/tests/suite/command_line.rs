@@ -13,7 +13,6 @@ use std::time::Duration;
 use conformance::cases::{self, Level, Needs};
 use conformance::implementation::command::CommandLine;
 use conformance::implementation::{Implementation, NodeSettings, built_in};
-use conformance::report::console::Ticker;
 use conformance::run::{self, Conformance};
 use conformance::udp::{Nodes, Timeout, UdpHarness};
 use serde_json::{Value, json};
@@ -594,7 +593,7 @@ fn a_running_node_may_claim_a_profile_that_only_a_command_could_show() {
     };
     let suite = cases::quick(1);
     let ping = Vec::from_iter(suite.iter().filter(|case| case.id == PING));
-    let mut results = run::run(&[implementation], &ping, 1, &Ticker::default());
+    let mut results = run::run(&[implementation], &ping, 1, &crate::Quiet);
     results.profiles = run::assess(&results, &suite, |_| true);
     assert_eq!((results.profiles[1].verdict, results.exit_status()), (Conformance::NotTested, 0));
 }
