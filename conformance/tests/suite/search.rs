@@ -5,6 +5,7 @@ use std::time::Duration;
 use conformance::audit::{self, Copy};
 use conformance::cluster::{Invariant, Scenario, ScenarioResult};
 use conformance::implementation::adapter::in_process::RustInProcess;
+use conformance::implementation::adapter::mixed;
 use conformance::implementation::build::checkout;
 use conformance::implementation::{Adapter, AdapterError};
 use conformance::oracle;
@@ -80,6 +81,15 @@ fn no_schedule_violates_an_invariant_with_correct_nodes() {
             checked > 0 && exempted * 100 <= (checked + exempted) * most_percent;
         assert!(is_mostly_checked, "{invariant:?}\n{}", found.coverage);
     }
+}
+
+#[test]
+fn mixed_language_clusters_converge_after_random_faults() {
+    let mix = ["rust", "java", "python"].map(str::to_owned).to_vec();
+    let search = Search { mix: mix.clone(), jobs: 1, ..plan(6) };
+    let found = search.run(|| Ok(Box::new(mixed::adapters(&mix, None)?)), |_| ()).unwrap();
+    assert!(found.counterexample.is_none(), "{:?}", found.counterexample);
+    assert_eq!(found.converged.len(), 6);
 }
 
 #[test]
