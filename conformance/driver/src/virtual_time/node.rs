@@ -93,8 +93,9 @@ pub struct Effects {
 #[derive(Debug, Clone)]
 pub struct AdapterNode {
     handle: String,
-    /// The monotonic time of its next tick.
+    /// The monotonic time of its next tick. A node that has left has none.
     pub wake: Option<u64>,
+    pub(super) has_left: bool,
     /// Whether others may lack entries of it, if it says so.
     pub has_unsent_entries: bool,
     /// Checks what it sends.
@@ -158,8 +159,15 @@ impl AdapterNode {
     ) -> Result<(Self, Effects), CaseError> {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let handle = format!("node-{}", NEXT.fetch_add(1, Ordering::Relaxed));
-        let mut machine =
-            Self { handle, wake: None, has_unsent_entries: false, checker, has_keys, ticked: None };
+        let mut machine = Self {
+            handle,
+            wake: None,
+            has_left: false,
+            has_unsent_entries: false,
+            checker,
+            has_keys,
+            ticked: None,
+        };
         let effects = machine.act(adapter, now, "create", json!({"config": config}))?;
         Ok((machine, effects))
     }
@@ -327,7 +335,10 @@ impl AdapterNode {
         let list = |name: &str| {
             answer[name].as_array().ok_or_else(|| garbage("effects: `sent`, `events` and `wake`"))
         };
-        self.wake = answer["wake"].as_u64();
+        if op == "leave" {
+            self.has_left = true;
+        }
+        self.wake = if self.has_left { None } else { answer["wake"].as_u64() };
         self.has_unsent_entries = answer["unsent"] == true;
         let mut effects =
             Effects { events: list("events")?.clone(), outcome, ..Effects::default() };

@@ -264,6 +264,10 @@ impl<'a> TimelineRunner<'a> {
 
     /// A call other than a tick can make something due now; the next millisecond does it.
     fn next_wake(&self) -> Option<u64> {
+        if self.machine.has_left {
+            // The node asks for no more ticks, but only ticks can show that its timers have stopped.
+            return Some(self.now.mono + self.tolerance);
+        }
         self.machine.wake.map(|wake| wake.max(self.now.mono + 1))
     }
 
@@ -361,10 +365,6 @@ impl<'a> TimelineRunner<'a> {
     pub fn command(&mut self, op: &str, body: Value) -> Result<(), CaseError> {
         let effects = self.machine.command(self.adapter, self.now, op, body)?;
         self.refused = effects.refused.clone().map(Value::from);
-        if op == "leave" {
-            // The `wake` of this response has no meaning.
-            self.machine.wake = self.machine.wake.map(|wake| wake.max(self.now.mono + 1));
-        }
         self.absorb(effects)
     }
 
