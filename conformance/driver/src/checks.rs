@@ -14,6 +14,8 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde_json::Value;
+
 use crate::oracle::model::Check;
 use crate::oracle::{Judged, TrafficChecker};
 use crate::spec::requirements::RequirementId;
@@ -36,6 +38,8 @@ pub struct CheckedRequirements {
     pub sequences: BTreeMap<RequirementId, u64>,
     #[doc(hidden)]
     pub model: ModelReport,
+    /// The field that the last assertion read, if the adapter had not sent it.
+    missing_field: Option<String>,
 }
 
 /// What the model found in the generated sequences of a case. A verdict names only one violation.
@@ -86,6 +90,12 @@ impl CheckedRequirements {
         self.requirements.iter().any(|checked| *checked == id)
     }
 
+    /// Says which field the last assertion missed in a response of the adapter, if any.
+    pub fn missing_field(&self) -> Option<String> {
+        let field = self.missing_field.as_ref()?;
+        Some(format!("the adapter did not send `{field}`, which this check reads"))
+    }
+
     /// Adds the checks of another thread.
     #[doc(hidden)]
     pub fn merge(&mut self, other: &Self) {
@@ -103,6 +113,19 @@ pub fn record<T>(case: impl FnOnce() -> T) -> (T, CheckedRequirements) {
 /// Returns whether the case on this thread has checked a requirement so far.
 pub fn has_checked(requirement: &str) -> bool {
     RECORD.with_borrow(|record| record.contains(requirement))
+}
+
+/// Passes on the result of an assertion that has read the field `name` of `object`, which is part of
+/// an adapter's response. If the assertion is false and the field is missing, records that field.
+pub fn note_missing_field<T>(
+    result: Result<T, CaseError>,
+    object: &Value,
+    name: &str,
+) -> Result<T, CaseError> {
+    if result.is_err() && object.is_object() && object.get(name).is_none() {
+        RECORD.with_borrow_mut(|record| record.missing_field = Some(name.to_owned()));
+    }
+    result
 }
 
 /// Records in how many generated sequences the model applied each requirement, and what it found.
@@ -171,7 +194,10 @@ impl<'a> Expectation<'a> {
 
     /// Asserts that something was found, and returns it.
     pub fn some<T>(self, found: Option<T>, actual: impl Into<String>) -> Result<T, CaseError> {
-        RECORD.with_borrow_mut(|record| record.requirements.insert(self.requirement));
+        RECORD.with_borrow_mut(|record| {
+            record.requirements.insert(self.requirement);
+            record.missing_field = None;
+        });
         found.ok_or_else(|| self.violation(actual.into()))
     }
 

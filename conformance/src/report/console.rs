@@ -11,7 +11,7 @@ use super::cause::second_causes;
 use super::crash::{self, Crash};
 use super::facts::{self, Depth, Fact, clip};
 use super::standing::{Standing, further_not_run};
-use super::{Screen, common_causes, in_order, matrix, printable, shorten};
+use super::{Screen, adapter, common_causes, in_order, matrix, printable, shorten};
 use crate::run::{
     Conformance, Mode, NotRun, Outcome, OutcomeStatus, Part, Results, Retry, StatusCounts,
 };
@@ -40,7 +40,7 @@ pub(super) fn describe_on(screen: Screen, outcome: &Outcome, seed: u64, depth: D
     block(screen, &heading(outcome), &facts::of(outcome, seed, depth))
 }
 
-fn block(screen: Screen, heading: &str, facts: &[Fact]) -> String {
+pub(super) fn block(screen: Screen, heading: &str, facts: &[Fact]) -> String {
     let mut text = screen.fill("", heading);
     for (label, content) in facts {
         // The reader copies these, and a line break would spoil the copy.
@@ -167,7 +167,15 @@ impl Layout {
             rest += "For all datagrams and logs, add --html FILE or --bundle DIR.\n";
         }
         sections.push(rest);
-        sections
+        [self.diagnoses(results, problems.len()), sections].concat()
+    }
+
+    /// Describes the mistakes in adapters, unless the progress has just shown them.
+    fn diagnoses(self, results: &Results, problems: usize) -> Vec<String> {
+        if self.follows_progress && problems == 1 && !results.announced.is_empty() {
+            return Vec::new();
+        }
+        adapter::diagnoses(results, self.screen)
     }
 
     /// Counts the other test cases that ended with the crash of this outcome, if there are any.
@@ -214,8 +222,10 @@ impl Layout {
         if Crash::of(first).is_some() {
             return Some(others + &self.screen.fill("", &heading(first)) + &next);
         }
-        let wanted =
-            ["rule", "problem", "missing", "error", "at fault", "expected", "actual", "replay"];
+        let wanted = [
+            "adapter", "rule", "problem", "missing", "error", "at fault", "expected", "actual",
+            "replay",
+        ];
         let mut facts = facts::of(first, seed, Depth::Normal);
         let mut labels = BTreeSet::new();
         facts.retain(|(label, _)| wanted.contains(label) && labels.insert(*label));

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use super::{datagram, shorten};
+use super::{adapter, datagram, shorten};
 use crate::implementation::command::quote;
 use crate::interop::ClusterEvidence;
 use crate::run::{Coverage, Outcome};
@@ -50,6 +50,9 @@ pub fn of(outcome: &Outcome, seed: u64, depth: Depth) -> Vec<Fact> {
         }
         Verdict::Skipped(why) => vec![("skipped", why.clone())],
     };
+    if let Some(suspicion) = adapter::suspicion(outcome) {
+        facts.insert(0, ("adapter", suspicion));
+    }
     if let Some(cluster) = outcome.cluster.as_ref().filter(|_| outcome.is_problem()) {
         facts.extend(of_cluster(cluster, &outcome.verdict, depth));
     }

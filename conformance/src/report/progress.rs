@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use super::Screen;
 use super::console::{describe_on, heading};
 use super::crash::Crash;
 use super::facts::Depth;
+use super::{Screen, adapter};
 use crate::lock;
 use crate::run::{NotRun, Outcome, OutcomeStatus, Progress, Results};
 use crate::text::{counted, shorten};
@@ -84,7 +84,9 @@ impl Ticker {
         };
         let description = describe_on(Screen::stderr(), outcome, seed, Depth::Normal);
         announced.insert(outcome.implementation.clone(), description.clone());
-        format!("\n{description}\n")
+        let mut sections = adapter::diagnosis(outcome, Screen::stderr());
+        sections.push(description);
+        format!("\n{}\n", sections.join("\n"))
     }
 
     fn print(&self, text: &str) {

@@ -2,7 +2,7 @@
 //! several such failures the run gives up.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -14,9 +14,11 @@ use super::{
 };
 use crate::cases::{Case, Level, Needs, PREREQUISITE_OF_CLUSTERS, Procedure};
 use crate::checks;
+use crate::implementation::adapter::diagnosis::{AdapterFindings, Mistake, diagnose};
+use crate::implementation::adapter::fields::FieldWatcher;
 use crate::implementation::adapter::preflight::{self, AdapterInfo};
 use crate::implementation::adapter::recording::RecordingAdapter;
-use crate::implementation::{Adapter, AdapterError, Implementation};
+use crate::implementation::{Adapter, AdapterError, Implementation, Transport};
 use crate::lock;
 use crate::oracle::pattern::excerpt;
 use crate::verdict::Verdict;
@@ -97,7 +99,14 @@ pub(super) fn run(
 ) {
     let Implementation { name, limits, .. } = implementation;
     progress.begin(name, implementation.transport(Needs::Core), cases.len());
-    let mut run = AdapterRun { implementation, cases, deadline, progress, tally: Mutex::default() };
+    let mut run = AdapterRun {
+        implementation,
+        cases,
+        deadline,
+        progress,
+        tally: Mutex::default(),
+        mistakes: OnceLock::new(),
+    };
     let mut first = Worker::new(first);
     // Other cases depend on the results of the prerequisites, so those cannot run beside them.
     let (prerequisites, rest): (VecDeque<usize>, VecDeque<usize>) =
@@ -190,6 +199,8 @@ struct AdapterRun<'a> {
     deadline: Instant,
     progress: &'a dyn Progress,
     tally: Mutex<Tally>,
+    /// The result of the diagnosis, which the first problem of a state machine starts.
+    mistakes: OnceLock<Vec<Mistake>>,
 }
 
 impl AdapterRun<'_> {
@@ -207,7 +218,11 @@ impl AdapterRun<'_> {
                 lock(&self.tally).stop.get_or_insert(Stop::OutOfTime);
                 return;
             }
-            let (outcome, breakdown) = self.run_one(&mut worker.open, index);
+            let (mut outcome, breakdown) = self.run_one(&mut worker.open, index);
+            // The message about a breakdown already names the adapter.
+            if outcome.is_problem() && breakdown.is_none() {
+                outcome.adapter.mistakes = self.mistakes_behind(&outcome, &mut worker.open);
+            }
             self.progress.end(&outcome);
             let mut tally = lock(&self.tally);
             if is_prerequisite(self.cases[index]) && matches!(outcome.verdict, Verdict::Fail(_)) {
@@ -238,6 +253,16 @@ impl AdapterRun<'_> {
                 tally.stop.get_or_insert(Stop::Breakdowns { consecutive, last });
             }
         }
+    }
+
+    /// Returns the mistakes in the adapter that could have caused a problem.
+    fn mistakes_behind(&self, problem: &Outcome, open: &mut OpenAdapter) -> Vec<Mistake> {
+        // The diagnosis is about the state machines of a single adapter.
+        if problem.needs == Needs::Codec || self.implementation.transport == Transport::Mixed {
+            return Vec::new();
+        }
+        let find = || diagnose(open.adapter.as_mut(), &open.info.profiles, &mut |_, _| ());
+        self.mistakes.get_or_init(find).clone()
     }
 
     /// Finds out whether the first failures depend on what their adapter had done before.
@@ -295,12 +320,15 @@ impl AdapterRun<'_> {
             }
             (_, Some(blocker)) => Outcome::blocked(format!("{blocker} must pass first")),
             (Procedure::Adapter(procedure), None) => {
-                let mut recording = RecordingAdapter::new(&mut monitored);
+                let mut watcher = FieldWatcher::new(&mut monitored);
+                let mut recording = RecordingAdapter::new(&mut watcher);
                 let (verdict, checked) = checks::record(|| procedure(&mut recording));
                 let transcript = recording.into_datagrams();
+                let missing_field = checked.missing_field().or(watcher.missing());
                 let profiles = &self.implementation.profiles;
                 let verdict = blame_precondition(verdict, case, profiles, &mut monitored);
                 Outcome {
+                    adapter: AdapterFindings { missing_field, mistakes: Vec::new() },
                     checked,
                     transcript,
                     log: monitored.adapter.take_log(),

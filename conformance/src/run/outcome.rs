@@ -10,6 +10,7 @@ use super::{ClusterEvidence, OutcomeStatus, RecordedAttempt, Retry, apply_known_
 use crate::cases::{Case, Level, Needs};
 use crate::checks::{CheckedRequirements, Shortfall};
 use crate::implementation::Implementation;
+use crate::implementation::adapter::diagnosis::AdapterFindings;
 use crate::implementation::command::quote;
 use crate::spec::{groups, requirements};
 use crate::text::shorten;
@@ -69,6 +70,8 @@ pub struct Outcome {
     pub known_failure: Option<String>,
     /// What else the reader must know, such as why a known failure does not cover this failure.
     pub note: Option<String>,
+    /// What suggests that the adapter, and not the node, is the cause of a problem.
+    pub adapter: AdapterFindings,
     /// What has to run before the test case to reproduce its failure.
     pub history: History,
     /// The arguments that select the implementation or the cluster, quoted for a shell.
@@ -149,6 +152,7 @@ impl Outcome {
             cluster: None,
             known_failure: None,
             note: None,
+            adapter: AdapterFindings::default(),
             history: History::None,
             arguments: format!("--impl {implementation}"),
         }

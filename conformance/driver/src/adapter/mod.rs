@@ -1,6 +1,7 @@
 //! The adapter protocol of `conformance/ADAPTER.md`, without the transports to other languages.
 
 pub mod envelope;
+pub mod fields;
 pub mod in_process;
 pub mod prefetch;
 pub mod recording;

@@ -56,7 +56,7 @@ pub enum AdapterError {
     },
     /// The case took too long.
     #[error(
-        "the case reached its time limit of {} s before `{op}`; `wake` must be the time of the next timer, not a short interval; --case-timeout changes the limit",
+        "the case reached its time limit of {} s before `{op}`; raise --case-timeout if the machine is busy or the adapter is slow, and otherwise check that `wake` is the time of the next timer",
         limit.as_secs()
     )]
     OutOfTime {

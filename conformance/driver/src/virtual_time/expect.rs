@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::{Sighting, TimelineRunner, check_sent, flattened};
-use crate::checks::{self, expect_no_mismatch};
+use crate::checks::{self, expect_no_mismatch, note_missing_field};
 use crate::oracle::pattern::{self, short};
 use crate::spec::fixtures::Expect;
 use crate::verdict::CaseError;
@@ -16,7 +16,8 @@ impl TimelineRunner<'_> {
         self.check_counters(expect, &state)?;
         for (key, wanted) in &expect.reads {
             let entry = self.ask("get", json!({"key": key}))?;
-            self.holds(wanted, entry.get("entry"), &format!("the entry {key:?} that readers see"))?;
+            let subject = format!("the entry {key:?} that readers see");
+            note_missing_field(self.holds(wanted, entry.get("entry"), &subject), &entry, "entry")?;
         }
         let [wanted_outcome, outcome] = [&expect.outcome, &self.outcome].map(in_order);
         for (subject, wanted, actual) in [
@@ -56,8 +57,10 @@ impl TimelineRunner<'_> {
         }
         let name = |is_it: bool| if is_it { "synchronized" } else { "not synchronized" };
         let Some(wanted) = expect.synchronized else { return Ok(()) };
-        self.expect(format!("a node that is {}", name(wanted)))
-            .that(wanted == (state["synchronized"] == true), format!("it is {}", name(!wanted)))
+        let result = self
+            .expect(format!("a node that is {}", name(wanted)))
+            .that(wanted == (state["synchronized"] == true), format!("it is {}", name(!wanted)));
+        note_missing_field(result, state, "synchronized")
     }
 
     fn check_counters(&self, expect: &Expect, state: &Value) -> Result<(), CaseError> {
@@ -90,7 +93,13 @@ impl TimelineRunner<'_> {
                 actual.map_or("there is none".to_owned(), short),
             ),
         });
-        expect_no_mismatch(&self.requirement, mismatch)
+        let result = expect_no_mismatch(&self.requirement, mismatch);
+        match (actual, unmet.and_then(|unmet| unmet.path.first())) {
+            (Some(actual), Some(name)) if !belongs_to_other_verdict(actual, name) => {
+                note_missing_field(result, actual, name)
+            }
+            _ => result,
+        }
     }
 
     fn check_events(&self, expect: &Expect) -> Result<(), CaseError> {
@@ -103,8 +112,17 @@ impl TimelineRunner<'_> {
                 [] => "no events".to_owned(),
                 events => format!("only the events {}", short(&json!(events))),
             };
-            self.expect(format!("an event where {}", describe(wanted)))
-                .some(found(wanted), actual)?;
+            let result = self
+                .expect(format!("an event where {}", describe(wanted)))
+                .some(found(wanted), actual);
+            match self
+                .events
+                .iter()
+                .find_map(|event| Some((event, sole_difference(wanted, event)?)))
+            {
+                Some((event, name)) => note_missing_field(result, event, &name)?,
+                None => result?,
+            };
         }
         for unwanted in &expect.not_events {
             self.expect(format!("no event where {}", describe(unwanted)))
@@ -125,6 +143,24 @@ impl TimelineRunner<'_> {
             &Vec::from_iter(self.sent.iter().map(sighting)),
             state,
         )
+    }
+}
+
+/// Whether an outcome rightly lacks this field, so that the node's verdict is what differs.
+fn belongs_to_other_verdict(outcome: &Value, name: &str) -> bool {
+    matches!(
+        (outcome["verdict"].as_str(), name),
+        (Some("accepted"), "reason") | (Some("rejected"), "skipped")
+    )
+}
+
+/// Returns the only field in which an event differs from the wanted event.
+fn sole_difference(wanted: &Value, event: &Value) -> Option<String> {
+    let mut unmet = pattern::conditions(wanted);
+    unmet.retain(|condition| !condition.holds(Some(event)));
+    match &unmet[..] {
+        [only] => only.path.first().cloned(),
+        _ => None,
     }
 }
 

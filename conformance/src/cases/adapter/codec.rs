@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use crate::cases::grid::Author;
 use crate::cases::{Case, Needs, declare};
 use crate::checks::{expect, expect_no_mismatch};
+use crate::implementation::adapter::fields::without_unknown_fields;
 use crate::implementation::{Adapter, AdapterError};
 use crate::oracle::pattern::{difference, short};
 use crate::oracle::{self, Keyring, Sender, sealed};
@@ -115,7 +116,7 @@ impl Decoder<'_> {
         if self.legacy {
             request["legacy"] = json!(true);
         }
-        ask(adapter, with_keys(request, self.keys, self.wall))
+        ask(adapter, with_keys(request, self.keys, self.wall)).map(without_unknown_fields)
     }
 
     /// Makes sure that a rejection is meaningful, because a decoder could reject everything.

@@ -3,6 +3,7 @@
 
 use serde_json::{Value, json};
 
+use super::fields::without_unknown_fields;
 use super::{Adapter, AdapterError};
 use crate::implementation::steps::{Problem, SmokeStep, Steps};
 use crate::implementation::{Needs, check_profiles};
@@ -221,6 +222,7 @@ fn ping() -> Value {
 fn decode(adapter: &mut dyn Adapter, datagram: &[u8]) -> Result<Value, Problem> {
     adapter
         .request(json!({"op": "decode", "datagram": hex::encode(datagram)}))
+        .map(without_unknown_fields)
         .map_err(|error| broke(error, "the answer of chapter 10", CODEC))
 }
 

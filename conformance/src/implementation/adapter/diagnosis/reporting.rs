@@ -1,0 +1,237 @@
+//! The steps that check what an adapter tells its node, and what it reports about that node.
+//!
+//! Where it can, a step compares two views of one fact, such as an event and the state. A bug in the
+//! node usually changes both views, and so casts no suspicion on the adapter.
+
+use serde_json::{Value, json};
+
+use super::conversation::{Conversation, PEER, Played, Stop, broken};
+use super::rules::{AFTER_LEAVE, EVENTS, FIELDS, INPUT, OUTCOME, SEPARATE_NODES, STATE};
+use crate::oracle::pattern::{self, short};
+use crate::spec::message;
+
+const MINUTE: u64 = 60_000;
+/// More than the defaults of `maxFutureSkew` and `tombstoneRetention`.
+const WEEK: u64 = 7 * 24 * 60 * MINUTE;
+
+/// Checks that the node has reported a change exactly once, at the latest in its next tick.
+fn expect_event(node: &mut Conversation<'_>, wanted: Value) -> Played {
+    node.run_for(250)?;
+    node.tick()?;
+    match node.events.iter().filter(|it| pattern::matches(&wanted, Some(it), "").is_ok()).count() {
+        1 => Ok(()),
+        0 => broken(&EVENTS, format!("no response has the event {wanted}")),
+        count => broken(&EVENTS, format!("{count} copies of the event {wanted}")),
+    }
+}
+
+pub(super) fn member(node: &mut Conversation<'_>) -> Played {
+    let event = |to: &str| json!({"event": "member", "address": PEER, "to": to});
+    let state_of_peer = |state: Value| state["members"][PEER.to_string()]["state"].clone();
+    node.create_with_member(json!({}))?;
+    let state = state_of_peer(node.state()?);
+    match state.as_str() {
+        Some(name @ ("ALIVE" | "SUSPECT" | "DEAD")) => expect_event(node, event(name))?,
+        _ => return broken(&FIELDS, format!("a member's `state` is {}, not ALIVE", short(&state))),
+    }
+    node.run_for(7_000)?;
+    match state_of_peer(node.state()?).as_str() {
+        Some("DEAD") => expect_event(node, event("DEAD")),
+        None if node.events.last().is_some_and(|last| last["to"] == "DEAD") => {
+            broken(&STATE, "`members` lacks a member that has just become DEAD")
+        }
+        _ => Err(Stop::NotChecked("a silent member did not become DEAD (MGP1-LIV-009)")),
+    }
+}
+
+/// A node's own API often only logs these events.
+pub(super) fn rare_events(node: &mut Conversation<'_>) -> Played {
+    let event = |name: &str| json!({"event": name, "address": PEER});
+    node.peer_skew = MINUTE;
+    node.create_with_member(json!({"nodeId": "p1"}))?;
+    expect_event(node, event("idConflict"))?;
+    expect_event(node, event("clockSkew"))?;
+    node.run_for(1_500)?;
+    node.peer_updated += 1;
+    node.answer_last_probe()?;
+    if node.state()?["members"][PEER.to_string()]["updated"] != node.peer_updated {
+        return Err(Stop::NotChecked("the node did not notice a restart (MGP1-LIV-003)"));
+    }
+    expect_event(node, event("restarted"))
+}
+
+pub(super) fn outcomes(node: &mut Conversation<'_>) -> Played {
+    node.create_with_member(json!({}))?;
+    // A decoder alone accepts both messages in full.
+    let pong = node.deliver("PONG", json!({"pingId": "never-sent", "metadata": {}}))?;
+    let entry = message::entry(json!(1), node.wall + WEEK, "p1");
+    let gossip = node.deliver("GOSSIP", json!({"localData": {"future": entry}}))?;
+    let counters = node.state()?["counters"].take();
+    let is_counted = |reason: &str| counters[reason].as_u64() > Some(0);
+    if is_counted("entry.future") && gossip["skipped"].is_null() {
+        return broken(&FIELDS, "the adapter did not send `outcome.skipped` for a skipped entry");
+    }
+    for (reason, outcome, given) in [
+        ("pong.unsolicited", &pong, &pong["reason"]),
+        ("entry.future", &gossip, &gossip["skipped"][0]["reason"]),
+    ] {
+        if is_counted(reason) && given != reason {
+            let seen = format!("the node counted {reason}, but `outcome` is {}", short(outcome));
+            return broken(&OUTCOME, seen);
+        }
+        if !is_counted(reason) && given == reason {
+            let seen = format!("`outcome` has {reason}, but `counters` is {}", short(&counters));
+            return broken(&STATE, seen);
+        }
+        if !is_counted(reason) {
+            return Err(Stop::NotChecked(
+                "neither `outcome` nor `counters` shows the bad input (MGP1-LIV-004, MGP1-STO-007)",
+            ));
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn writes(node: &mut Conversation<'_>) -> Played {
+    node.create_with_member(json!({}))?;
+    let entries = json!({
+        "received": message::entry(json!(1), node.wall, "p1"),
+        "hidden": message::registration(json!(1), node.wall, "absent"),
+    });
+    node.deliver("GOSSIP", json!({"localData": entries}))?;
+    node.act("set", json!({"key": "registered", "value": 1, "registered": true}))?;
+    node.act("set", json!({"key": "deleted", "value": 1}))?;
+    node.act("delete", json!({"key": "deleted"}))?;
+    // This refusal must not be an error.
+    node.act("delete", json!({"key": "unknown"}))?;
+    node.run_for(250)?;
+    node.deliver("SYNC", json!({"prefix": "", "digests": {}}))?;
+    let held = node.state()?["entries"].take();
+    for (key, flag, kind) in
+        [("deleted", "deleted", "tombstone"), ("hidden", "registered", "hidden registration")]
+    {
+        let is_sent = node.sent.iter().any(|it| it["data"]["localData"][key][flag] == true);
+        if is_sent && held[key][flag] != true {
+            return broken(
+                &STATE,
+                format!("`entries` lacks a {kind} that the node sends to peers"),
+            );
+        }
+    }
+    if ["received", "hidden", "registered", "deleted"].iter().any(|key| held[key].is_null()) {
+        return Err(Stop::NotChecked("the node did not store all entries (chapter 6)"));
+    }
+    if held["registered"]["registered"] != true {
+        return broken(&INPUT, "a `set` with `registered` wrote an ordinary entry");
+    }
+    let read = node.ask("get", json!({"key": "received"}))?;
+    if read.get("entry").is_none_or(|entry| !entry.is_null() && entry["timestamp"].is_null()) {
+        let seen = format!("the response to `get` lacks the whole `entry`: {}", short(&read));
+        return broken(&FIELDS, seen);
+    }
+    expect_event(node, json!({"event": "entry", "key": "received"}))
+}
+
+pub(super) fn initial_sync(node: &mut Conversation<'_>) -> Played {
+    if !node.claims("anti-entropy") {
+        return Err(Stop::NotChecked("the profile anti-entropy is not claimed"));
+    }
+    // A node without seeds is synchronized from its start.
+    node.create(json!({"seeds": []}))?;
+    node.run_for(250)?;
+    let has_event = node.events.iter().any(|event| event["event"] == "synchronized");
+    match (node.state()?["synchronized"].as_bool(), has_event) {
+        (Some(true), _) => expect_event(node, json!({"event": "synchronized"})),
+        (Some(false), true) => broken(&STATE, "`synchronized` is false after that event"),
+        (Some(false), false) => {
+            Err(Stop::NotChecked("a node without seeds is not synchronized (MGP1-SYN-007)"))
+        }
+        (None, _) => broken(&FIELDS, "the adapter did not send `synchronized` in the state"),
+    }
+}
+
+/// Tries the settings whose effect shows within a few requests.
+pub(super) fn configuration(node: &mut Conversation<'_>) -> Played {
+    let config = json!({
+        "maxFutureSkew": MINUTE, "tombstoneRetention": 20 * MINUTE, "maxEntries": 1,
+        "metadata": {"zone": "a"},
+        "suspectTimeout": 1_500, "failureTimeout": 2_500, "deadRetention": 500,
+    });
+    let ignored = |name: &str| {
+        broken(&INPUT, format!("`{name}` is {} in `config`, but has no effect", config[name]))
+    };
+    node.create_with_member(config.clone())?;
+    if node.ping("q")?.iter().any(|pong| pong["data"]["metadata"] != config["metadata"]) {
+        return ignored("metadata");
+    }
+    let (hour, wall) = (60 * MINUTE, node.wall);
+    for (name, beyond_setting, beyond_default) in [
+        ("maxFutureSkew", wall + hour, wall + WEEK),
+        ("tombstoneRetention", wall - hour, wall - WEEK),
+    ] {
+        let control = format!("{name}-default");
+        let entries = json!({
+            name: message::tombstone(beyond_setting, "p1"),
+            &control: message::tombstone(beyond_default, "p1"),
+        });
+        node.deliver("GOSSIP", json!({"localData": entries}))?;
+        let held = node.state()?["entries"].take();
+        // A node that does not even apply the default has a bug of its own.
+        if held[name].is_object() && held[&control].is_null() {
+            return ignored(name);
+        }
+    }
+    for key in ["a", "b", "c"] {
+        node.act("set", json!({"key": key, "value": 1}))?;
+    }
+    if node.state()?["entries"]["c"].is_object() {
+        return ignored("maxEntries");
+    }
+    // Each wait ends long after the configured time, but before the default.
+    for (name, wait, earlier_state) in [
+        ("suspectTimeout", 2_400, "ALIVE"),
+        ("failureTimeout", 2_000, "SUSPECT"),
+        ("deadRetention", 1_000, "DEAD"),
+    ] {
+        node.run_for(wait)?;
+        let applies = name != "deadRetention" || node.claims("membership");
+        if applies && node.state()?["members"][PEER.to_string()]["state"] == earlier_state {
+            return ignored(name);
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn two_nodes(node: &mut Conversation<'_>) -> Played {
+    node.create(json!({}))?;
+    node.act("set", json!({"key": "k", "value": 1}))?;
+    let view = |node: &mut Conversation<'_>| -> Played<Value> {
+        let senders = Value::from_iter(node.ping("q")?.iter().map(|it| it["senderId"].clone()));
+        Ok(json!([senders, node.state()?["entries"]]))
+    };
+    let before = view(node)?;
+    node.create(json!({"nodeId": "second", "port": 9002}))?;
+    if view(node)? != before {
+        return broken(
+            &SEPARATE_NODES,
+            "a second `create` changed the first node's PONG or entries",
+        );
+    }
+    Ok(())
+}
+
+pub(super) fn after_leave(node: &mut Conversation<'_>) -> Played {
+    if !node.claims("membership") {
+        return Err(Stop::NotChecked("the profile membership is not claimed"));
+    }
+    node.create_with_member(json!({}))?;
+    node.ask("leave", json!({}))?;
+    node.skip(1_000);
+    let ping = node.datagram("PING", json!({"pingId": "q"}));
+    for (op, fields) in [("tick", json!({})), ("datagram", ping), ("state", json!({}))] {
+        if let Err(Stop::Found(mistake)) = node.ask(op, fields) {
+            return broken(&AFTER_LEAVE, format!("after `leave`, {}", mistake.seen));
+        }
+    }
+    Ok(())
+}

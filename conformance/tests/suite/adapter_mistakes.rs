@@ -1,0 +1,60 @@
+//! `smoke` and `run` name a mistake in an adapter, and allow what the adapter protocol allows.
+#![cfg(unix)]
+
+use std::path::Path;
+use std::process::Command;
+
+/// The Python adapter, which runs the statement in `CHANGE` before it sends each response.
+const ADAPTER: &str = r#"
+import json, os, sys
+from adapter import Adapter
+adapter, left = Adapter(), set()
+for line in sys.stdin:
+    request = json.loads(line)
+    response = adapter.respond(request)
+    op, node, ok = request["op"], request.get("node"), response.get("ok", {})
+    if op == "leave":
+        left.add(node)
+    exec(os.environ["CHANGE"])
+    print(json.dumps(response), flush=True)
+"#;
+
+/// Checks the suite's exit status, and returns its standard output.
+fn suite(change: &str, arguments: &[&str], status: i32) -> String {
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::write(directory.path().join("changed.py"), ADAPTER).unwrap();
+    let output = Command::new(env!("CARGO_BIN_EXE_mumbai-conformance"))
+        .args(arguments)
+        .args(["--adapter", "python3 changed.py"])
+        .env("CHANGE", change)
+        .env("PYTHONPATH", Path::new(env!("CARGO_MANIFEST_DIR")).join("../python-node"))
+        .env("XDG_CACHE_HOME", directory.path())
+        .current_dir(&directory)
+        .output()
+        .unwrap();
+    assert_eq!(output.status.code(), Some(status), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+#[test]
+fn smoke_only_warns_even_if_the_diagnosis_crashes_a_python_adapter() {
+    let output = suite("assert op != 'datagram'", &["smoke"], 0);
+    assert!(output.contains("WARN") && output.contains("AssertionError"), "{output}");
+}
+
+#[test]
+fn run_names_the_field_that_a_python_adapter_omits_above_the_failure_and_first_in_it() {
+    let change = "ok.get('outcome', {}).pop('skipped', None)";
+    let output = suite(change, &["run", "--case", "MGP1-STO-007/future-edge"], 1);
+    let (above, failure) = output.split_once("\nFAIL ").expect(&output);
+    assert!(above.contains("a mistake in the adapter can"), "{output}");
+    let first = failure.lines().nth(1).unwrap();
+    assert!(first.contains("did not send `skipped`, which this check reads"), "{output}");
+}
+
+#[test]
+fn a_python_adapter_can_add_fields_and_report_any_wake_after_leave() {
+    let change = "ok['note'] = 1\nif node in left: ok['wake'] = 0";
+    let cases = ["run", "--case", "MGP1-LIV-019/leave", "--case", "MGP1-MSG-001/plain-ping"];
+    assert!(suite(change, &cases, 0).contains("2 passed"));
+}
