@@ -1,0 +1,3 @@
+module virtualtime
+
+go 1.25
