@@ -116,7 +116,7 @@ fn check_alarms(
     let options = &audit.variant_options;
     let all = || {
         let fresh = sequence_cases(audit.seed, options.sequences.unwrap_or(0));
-        Vec::from_iter(cases::quick(audit.seed).into_iter().chain(fresh))
+        Vec::from_iter(cases::for_variants(audit.seed).into_iter().chain(fresh))
     };
     let (suite, selected) = (all(), audit.select_cases(all())?);
     let is_wanted =

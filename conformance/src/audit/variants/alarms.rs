@@ -39,9 +39,11 @@ impl Runner<'_> {
         let node = self.original.with(group)?;
         let implementations = [node.implementation.clone()];
         let mut results = run::run(&implementations, cases, 1, &Silent);
-        // The audit loads the machine, so a UDP case counts only if it raises its alarm twice.
+        // Whatever `run` holds against a node counts at once. Only the alarms that the audit adds, a
+        // retry or a skip for lateness, must occur twice, because the audit itself loads the machine.
         let is_doubtful = |it: &mut Outcome| {
-            it.needs == Needs::Wire && !it.has_crashed && (it.is_blocked() || is_alarm(it, group))
+            let is_accepted = matches!(it.status(), OutcomeStatus::Pass | OutcomeStatus::Skipped);
+            it.needs == Needs::Wire && is_accepted && !it.is_blocked() && is_alarm(it, group)
         };
         let doubtful: Vec<Outcome> = results.outcomes.extract_if(.., is_doubtful).collect();
         let repeated = named(cases, doubtful.iter().map(|outcome| &outcome.case));

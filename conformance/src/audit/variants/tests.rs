@@ -128,3 +128,19 @@ fn a_python_variant_must_change_a_response_or_the_output_of_its_demo() {
     assert!(with_demo("print(1)").unwrap_err().contains("prints the same"));
     assert!(with_demo("import os; print(os.urandom(9))").unwrap_err().contains("not repeat"));
 }
+
+#[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+fn a_proven_failure_of_a_python_variant_is_an_alarm_even_if_it_never_recurs() {
+    let old = "heartbeats = node.members.heartbeats(node.now.mono, m.heartbeats or {})";
+    let new = format!(
+        "{old}
+        import os
+        if not os.path.exists(mark := __file__ + '.failed'):
+            os.mkdir(mark)
+            heartbeats = {{node.config.address: 1}}"
+    );
+    let once = variant("lists itself once", RECEIVE, old, &new);
+    let [(_, summary)] = &causes(&[&once], "MGP1-LIV-003/plain-pong")[..] else { panic!() };
+    assert!(summary.contains("MGP1-DIS-002"), "{summary}");
+}
