@@ -32,7 +32,15 @@ impl ObservedEntries {
     }
 
     /// Checks the entries of a message that a node sent.
-    pub(super) fn check(&mut self, node: SocketAddr, message: &Value) -> Option<Violation> {
+    pub(super) fn check(
+        &mut self,
+        node: SocketAddr,
+        message: &Value,
+        gossip_interval: u64,
+    ) -> Option<Violation> {
+        // A node may go on gossiping a replaced entry while that entry is recent (chapter 7), which
+        // is for three intervals and one tick.
+        let recent = if message["type"] == "SYNC" { 0 } else { gossip_interval * 13 / 4 };
         let timestamp = message["timestamp"].as_u64().unwrap_or_default();
         let entries = message["data"]["localData"].as_object()?;
         let retention = parameters::default("tombstoneRetention");
@@ -80,7 +88,7 @@ impl ObservedEntries {
                     let is_old = before.timestamp + retention < timestamp;
                     let can_go =
                         before.deleted || before.registered || is_old || before.timestamp > *at;
-                    if !can_go && timestamp > at + OVERLAP_MS {
+                    if !can_go && timestamp > at + recent + OVERLAP_MS {
                         let expected =
                             format!("{key:?} not older than before: {}", short(&before.to_value()));
                         violation.get_or_insert(Violation::new(

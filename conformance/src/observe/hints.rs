@@ -108,6 +108,11 @@ pub(super) fn of(
                 silence.as_secs()
             ));
         }
+        if let Some(source) = node.translated_source {
+            hints.push(format!(
+                "{name} sends from {source}; it is behind NAT, or violates MGP1-ENV-002"
+            ));
+        }
         let time = node.last.saturating_sub(node.first);
         if node.changes >= MIN_CHANGES && time.as_secs() < node.changes * CHANGE_SECONDS {
             hints.push(format!(

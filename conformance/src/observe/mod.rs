@@ -23,7 +23,9 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::oracle::sealed::{self, Keyring, Plain};
-use crate::oracle::{Decoded, Sender, TrafficChecker, check_datagram, decode, frame, reasons};
+use crate::oracle::{
+    Decoded, Extensions, Sender, TrafficChecker, check_datagram, decode, frame, reasons,
+};
 use crate::spec::parameters;
 use crate::spec::requirements::RequirementId;
 use crate::verdict::Violation;
@@ -89,6 +91,8 @@ pub struct ObservedNode {
     /// The timestamp of its leave message.
     pub left: Option<u64>,
     updated: Option<u64>,
+    /// A source other than its address, from which it has sent a message with a `run`.
+    translated_source: Option<SocketAddr>,
     /// When its last message was captured, in milliseconds, and the timestamp of that message.
     heard: (u64, u64),
     /// A time in milliseconds that advances with the faster of the capture's clock and the node's
@@ -127,6 +131,7 @@ pub fn observe(capture: &Capture, max_packet_size: usize) -> Observation {
         max_packet_size,
         // Timers are not exact, and the real interval can be a little shorter.
         gossip_interval: summary.gossip_interval * 4 / 5,
+        usual_interval: summary.usual_interval,
         nodes: BTreeMap::new(),
         findings: BTreeMap::new(),
         entries: BTreeMap::new(),
@@ -243,6 +248,7 @@ struct CaptureChecker {
     start: Duration,
     max_packet_size: usize,
     gossip_interval: u64,
+    usual_interval: u64,
     nodes: BTreeMap<NodeKey, ObservedNode>,
     findings: BTreeMap<(NodeKey, RequirementId), ObservedViolation>,
     /// The entries that were sent in each cluster.
@@ -301,6 +307,10 @@ impl CaptureChecker {
         }
         let judged = if named == datagram.from {
             node.checker.sent(datagram.to, &datagram.payload, node.elapsed, None)
+        } else if Extensions::of_datagram(&datagram.payload).run.is_some() {
+            // A node with the profile `networks` may be behind NAT (chapter 17).
+            node.translated_source = Some(datagram.from);
+            check_datagram(&datagram.payload, &Sender { address: None, ..sender }, None)
         } else {
             check_datagram(&datagram.payload, &sender, None)
         };
@@ -308,7 +318,7 @@ impl CaptureChecker {
         if is_new {
             entries.restarted(named);
         }
-        let violation = judged.err().or_else(|| entries.check(named, message));
+        let violation = judged.err().or_else(|| entries.check(named, message, self.usual_interval));
         let violation = violation.or_else(|| self.accepted_probe(datagram, message));
         if let Some(violation) = violation {
             self.add(key, ObservedViolation::new(datagram, violation));
@@ -388,6 +398,7 @@ impl CaptureChecker {
             changes: 0,
             left: None,
             updated: None,
+            translated_source: None,
             heard: (0, 0),
             elapsed: 0,
             checker: TrafficChecker::of_part(unknown, 0),

@@ -333,7 +333,7 @@ fn a_broken_node_is_named() {
         (
             vec![
                 sent(0, 2, 1, "GOSSIP", entry(json!(2), START)),
-                sent(500, 2, 1, "GOSSIP", entry(json!(1), START - 9)),
+                sent(3_500, 2, 1, "GOSSIP", entry(json!(1), START - 9)),
             ],
             "MGP1-STO-006",
         ),
@@ -344,12 +344,12 @@ fn a_broken_node_is_named() {
 }
 
 #[test]
-fn an_older_entry_in_a_message_of_the_same_moment_is_no_violation() {
+fn a_replaced_entry_may_be_gossiped_while_it_is_recent() {
     let gossip = |at, timestamp| {
         let entry = json!({"value": 1, "timestamp": timestamp, "sourceNode": "p1"});
         sent(at, 2, 1, "GOSSIP", json!({"localData": {"k": entry}}))
     };
-    assert_eq!(broken(&[gossip(0, START), gossip(5, START - 9)]), []);
+    assert_eq!(broken(&[gossip(0, START), gossip(2_900, START - 9)]), []);
 }
 
 #[test]
@@ -392,6 +392,20 @@ fn an_answer_to_a_ping_has_no_heartbeats() {
     let messages = [sent(0, 1, 2, "PING", json!({"pingId": id})), sent(1, 2, 1, "PONG", answer)];
     let broken = broken(&messages);
     assert!(broken.iter().any(|(_, rule)| *rule == "MGP1-LIV-002"), "{broken:?}");
+}
+
+#[test]
+fn a_short_ping_id_and_an_empty_local_data_in_its_answer_are_no_violations() {
+    let answer = sent(1, 2, 1, "PONG", json!({"pingId": "short", "localData": {}}));
+    assert_eq!(broken(&[sent(0, 1, 2, "PING", json!({"pingId": "short"})), answer]), []);
+}
+
+#[test]
+fn a_node_with_a_run_may_be_behind_nat() {
+    let mut translated = sent(0, 2, 1, "PING", json!({"pingId": "the-first-probe"}));
+    translated.3["address"] = json!("127.0.0.1:3");
+    translated.3["run"] = json!("run-of-the-node");
+    assert_eq!(broken(&[translated]), []);
 }
 
 #[test]

@@ -173,7 +173,8 @@ impl Statistics {
     fn answer(&mut self, message: &ObservedMessage<'_>) {
         let (from, to) = (message.datagram.from, message.datagram.to);
         let Some(request) = self.requests.answer(message) else { return };
-        if request.kind == "PING" && (message.heartbeats.is_some() || message.entries.is_some()) {
+        let has_entries = message.entries.is_some_and(|entries| !entries.is_empty());
+        if request.kind == "PING" && (message.heartbeats.is_some() || has_entries) {
             let failure = self.too_full.entry(from).or_insert_with(|| {
                 let expected = "only metadata in the answer to a PING";
                 let actual = message.data.to_string();
