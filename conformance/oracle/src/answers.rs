@@ -22,8 +22,21 @@ pub(super) struct Answer {
 }
 
 impl Answer {
+    /// Returns the name of a field that only a verified sender's GOSSIP may get. An empty `localData`
+    /// has no entries. An empty `heartbeats` counts, because the field itself tells the recipient that
+    /// it is verified (MGP1-LIV-014, MGP1-REC-002).
+    fn field_for_members(&self) -> Option<&'static str> {
+        if !self.data["heartbeats"].is_null() {
+            return Some("heartbeats");
+        }
+        if self.data["localData"].as_object().is_some_and(|entries| !entries.is_empty()) {
+            return Some("localData");
+        }
+        None
+    }
+
     fn is_long(&self) -> bool {
-        !self.data["heartbeats"].is_null() || !self.data["localData"].is_null()
+        self.field_for_members().is_some()
     }
 }
 
@@ -57,12 +70,10 @@ impl Probe {
             return Err(Violation::proven("MGP1-NET-003", expected, format!("it went to {to}")));
         }
         let is_full = self.is_gossip() && *is_to_member;
-        for name in ["heartbeats", "localData"] {
-            if !is_full && !data[name].is_null() {
-                let expected =
-                    format!("no {name} in the answer to a PING or to a host that is not a member");
-                return Err(Violation::proven("MGP1-LIV-002", expected, data[name].to_string()));
-            }
+        if !is_full && let Some(name) = answer.field_for_members() {
+            let expected =
+                format!("no {name} in the answer to a PING or to a host that is not a member");
+            return Err(Violation::proven("MGP1-LIV-002", expected, data[name].to_string()));
         }
         for (address, age) in data["heartbeats"].as_object().into_iter().flatten() {
             let known_age = self.message["data"]["heartbeats"].get(address).and_then(Value::as_u64);

@@ -12,8 +12,10 @@
 #![forbid(unsafe_code)]
 
 mod answers;
+mod application;
 mod canonical;
 mod datagram;
+mod duplicates;
 mod extensions;
 mod fields;
 pub mod frame;
@@ -22,6 +24,7 @@ mod legacy;
 mod message;
 pub mod model;
 pub mod pattern;
+mod ping_ids;
 pub mod reasons;
 pub mod sealed;
 pub mod spec;
@@ -31,14 +34,16 @@ pub mod verdict;
 
 use serde_json::{Value, json};
 
+pub use application::{Application, OwnActivity};
 pub use canonical::{REVERSED, canonical, json_equal, utf16_order};
 pub use datagram::{Judged, Sender, beginning, check_datagram};
 pub use extensions::{Extensions, LeaseItem};
 pub use fields::{MAX_INTEGER, integer, is_name};
 pub use legacy::decode as decode_legacy;
 pub use message::{address, heartbeat};
+pub use ping_ids::varying_bits;
 pub use sealed::{Key, Keyring, Plain};
-pub use traffic::{TrafficChecker, varying_bits};
+pub use traffic::TrafficChecker;
 
 // Names from earlier releases.
 #[doc(hidden)]

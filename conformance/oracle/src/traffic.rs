@@ -11,18 +11,14 @@ use std::ops::RangeInclusive;
 use serde_json::Value;
 
 use super::answers::{Answer, ReceivedProbes};
+use super::application::{Application, OwnActivity};
 use super::datagram::{Judged, Sender, check_datagram};
+use super::duplicates::Duplicates;
+use super::ping_ids::PingIds;
 use super::store::path;
 use super::{Extensions, Key, decode, frame, legacy, sealed};
 use crate::model::history::History;
 use crate::verdict::Violation;
-
-/// The shortest `pingId` with 64 random bits. Its alphabet has 66 characters.
-const MIN_PING_ID: usize = 11;
-/// So many `pingId`s show how much of them is random.
-const PING_IDS: usize = 48;
-/// The bits that vary in so many of them are fewer than 64, because some characters are missing.
-const MIN_VARYING_BITS: f64 = 40.0;
 
 /// The conversation of one node. Times are monotonic, in milliseconds.
 #[derive(Debug, Clone, Default)]
@@ -61,6 +57,11 @@ pub struct TrafficChecker {
     /// The prefixes that SYNC responses named, and who sent them.
     named: BTreeSet<(SocketAddr, String)>,
     history: Option<History>,
+    ping_ids: PingIds,
+    /// The application around a node program. Without one, `updated` and the metadata are fixed.
+    application: Option<Application>,
+    /// Present if the suite has not started the node, and may reach it over a real network.
+    duplicates: Option<Duplicates>,
 }
 
 impl TrafficChecker {
@@ -85,6 +86,23 @@ impl TrafficChecker {
     #[must_use]
     pub fn with_history(self, history: Option<History>) -> Self {
         Self { history, ..self }
+    }
+
+    /// Allows the node to write keys and to change its metadata of its own accord.
+    #[must_use]
+    pub fn with_application(self, application: Application) -> Self {
+        Self { application: Some(application), ..self }
+    }
+
+    /// Allows for a node that is running already, and for a network that duplicates datagrams.
+    #[must_use]
+    pub fn for_running_node(self) -> Self {
+        Self { duplicates: Some(Duplicates::default()), ..self }
+    }
+
+    /// Returns what the node has done of its own accord so far.
+    pub fn own_activity(&self) -> OwnActivity {
+        self.application.as_ref().map(Application::activity).unwrap_or_default()
     }
 
     /// A part of the conversation of a running node, in which datagrams can be missing.
@@ -134,8 +152,13 @@ impl TrafficChecker {
         };
         let decoded = if self.legacy { legacy::decode(&frame) } else { decode(&frame) };
         if let Some(message) = decoded.message() {
-            for entry in entries(message).filter(|_| self.broadcast_interval.is_some()) {
-                self.arrivals.entry(entry).or_insert(wall);
+            if let Some(application) = &mut self.application {
+                application.received(message);
+            }
+            if self.broadcast_interval.is_some() {
+                for entry in entries(message) {
+                    self.arrivals.entry(entry).or_insert(wall);
+                }
             }
             if let Some(id) = message["data"]["pingId"].as_str()
                 && message["address"] != from.to_string()
@@ -203,13 +226,39 @@ impl TrafficChecker {
         }
         let judged = check_datagram(datagram, &self.sender, wall)
             .inspect_err(|_| self.note_faulty_probe(to, datagram))?;
-        self.check_conversation(to, &judged, at).map_err(|mut violation| {
-            if self.has_untimely_input {
+        if let Some(duplicates) = &mut self.duplicates
+            && duplicates.is_copy_of_probe(to, &judged.message)
+        {
+            return Ok(judged);
+        }
+        let identity = self.follow_identity(&judged.message);
+        if let Err(mut violation) = self.check_conversation(to, &judged, at) {
+            // A running node can have had inputs that the suite does not know: copies from the
+            // network, or the datagrams of an earlier peer with the same address.
+            if self.has_untimely_input || self.duplicates.is_some() {
                 violation.doubt();
             }
-            violation
-        })?;
+            return Err(violation);
+        }
+        identity?;
         Ok(judged)
+    }
+
+    /// Follows the node's `updated` and metadata.
+    fn follow_identity(&mut self, message: &Value) -> Result<(), Violation> {
+        if let Some(application) = &mut self.application {
+            return application.sent(message);
+        }
+        // Its first message shows when it started.
+        if self.sender.updated.is_none() {
+            self.sender.updated = message["updated"].as_u64();
+        }
+        // Within the millisecond of `updated`, the metadata can change again without a new value.
+        let is_settled = message["timestamp"] != message["updated"];
+        if !self.is_complete && is_settled && message["type"] == "PONG" {
+            self.sender.metadata.get_or_insert_with(|| message["data"]["metadata"].clone());
+        }
+        Ok(())
     }
 
     /// Checks a datagram that a peer has read at `wall` against the node's history, if it has one.
@@ -234,15 +283,8 @@ impl TrafficChecker {
         judged: &Judged,
         at: u64,
     ) -> Result<(), Violation> {
-        // Its first message shows when it started.
-        if self.sender.updated.is_none() {
-            self.sender.updated = judged.message["updated"].as_u64();
-        }
         let (kind, data) =
             (judged.message["type"].as_str().unwrap_or_default(), &judged.message["data"]);
-        if !self.is_complete && kind == "PONG" && self.sender.metadata.is_none() {
-            self.sender.metadata = Some(data["metadata"].clone());
-        }
         if self.has_left && kind != "MEMBERSHIP" {
             return Err(Violation::proven(
                 "MGP1-LIV-019",
@@ -274,7 +316,7 @@ impl TrafficChecker {
         }
         match (kind, data["pingId"].as_str()) {
             ("PONG", Some(id)) => self.check_answer(to, id, data)?,
-            (_, Some(id)) => self.check_probe(to, id, kind == "PING", at)?,
+            (_, Some(id)) => self.check_probe(to, id, kind, at)?,
             _ => {}
         }
         Ok(())
@@ -315,12 +357,18 @@ impl TrafficChecker {
         let is_to_member = self.answered.contains(&to) || !self.is_complete;
         let answer = Answer { to, data: data.clone(), is_to_member, is_through_nat };
         if let Some(result) = self.received_probes.answer(id, answer) {
+            if let Some(duplicates) = &mut self.duplicates {
+                duplicates.note_answer(to, id);
+            }
             return result;
         }
         let (requirement, expected) = match self.rejected.get(&(to, id.to_owned())) {
             Some(requirement) => (*requirement, "no answer to a message that must be rejected"),
             // A capture can lack the probe, or the second copy of a duplicated probe.
             None if !self.is_complete => return Ok(()),
+            None if self.duplicates.as_mut().is_some_and(|it| it.explains_answer(to, id)) => {
+                return Ok(());
+            }
             None if is_through_nat => {
                 ("MGP1-NET-003", "one PONG without heartbeats, to the source of the probe")
             }
@@ -357,24 +405,15 @@ impl TrafficChecker {
         &mut self,
         to: SocketAddr,
         id: &str,
-        is_ping: bool,
+        kind: &str,
         at: u64,
     ) -> Result<(), Violation> {
-        if id.len() < MIN_PING_ID || self.probes.insert(id.to_owned(), to).is_some() {
+        if self.probes.insert(id.to_owned(), to).is_some() {
             let expected = "a new pingId with 64 random bits in each probe";
             return Err(Violation::proven("MGP1-ENV-007", expected, format!("{id:?}")));
         }
-        if self.probes.len() == PING_IDS {
-            let bits = varying_bits(&self.probes.keys().map(String::as_str).collect::<Vec<_>>());
-            if bits < MIN_VARYING_BITS {
-                let actual = format!("{bits:.0} bits that vary in {PING_IDS} probes, as in {id:?}");
-                return Err(Violation::proven(
-                    "MGP1-ENV-007",
-                    "pingIds with 64 random bits",
-                    actual,
-                ));
-            }
-        }
+        self.ping_ids.add(kind, id)?;
+        let is_ping = kind == "PING";
         let interval = self.gossip_interval;
         let times = self.times.entry(to).or_default();
         times.retain(|(then, _)| at.abs_diff(*then) < 4 * interval);
@@ -432,7 +471,8 @@ impl TrafficChecker {
         };
         // A message for a version 1 node at the same address can come before the answer.
         let id = &self.legacy_pings[place].1["data"]["pingId"];
-        if decode(datagram).message().is_some_and(|message| message["data"]["pingId"] != *id) {
+        let decoded = decode(&sealed::readable(datagram));
+        if decoded.message().is_some_and(|message| message["data"]["pingId"] != *id) {
             return Ok(None);
         }
         self.legacy_pings.remove(place);
@@ -456,13 +496,6 @@ fn frame_of<'a>(datagram: &'a [u8], node: &Sender) -> Option<Cow<'a, [u8]>> {
 fn entries(message: &Value) -> impl Iterator<Item = (String, Option<u64>)> {
     let entries = message["data"]["localData"].as_object().into_iter().flatten();
     entries.map(|(key, entry)| (key.clone(), entry["timestamp"].as_u64()))
-}
-
-/// How much information texts can carry, judging by the characters that occur at each place.
-pub fn varying_bits(texts: &[&str]) -> f64 {
-    let length = texts.iter().map(|text| text.len()).max().unwrap_or(0);
-    let at = |place: usize| texts.iter().map(|text| text.as_bytes().get(place)).collect();
-    (0..length).map(at).map(|seen: BTreeSet<_>| (seen.len() as f64).log2()).sum()
 }
 
 #[cfg(test)]
@@ -558,6 +591,47 @@ mod tests {
         receive(&mut checker, MEMBER, &message("PING", MEMBER, json!({"pingId": "q"})));
         let results = [(); 2].map(|()| send(&mut checker, MEMBER, &pong(json!({}))));
         assert_eq!(results, [None, Some("MGP1-LIV-002")]);
+    }
+
+    #[test]
+    fn the_answer_to_a_ping_may_have_an_empty_local_data_but_no_heartbeats_field() {
+        let entries = json!({"k": crate::spec::message::entry(json!(1), 1, "n")});
+        for (name, value, violated) in [
+            ("localData", json!({}), None),
+            ("localData", entries, Some("MGP1-LIV-002")),
+            ("heartbeats", json!({}), Some("MGP1-LIV-002")),
+        ] {
+            let mut checker = node_with_a_member();
+            receive(&mut checker, MEMBER, &message("PING", MEMBER, json!({"pingId": "q"})));
+            let answer = message("PONG", NODE, json!({"pingId": "q", name: value}));
+            assert_eq!(send(&mut checker, MEMBER, &answer), violated, "{answer}");
+        }
+    }
+
+    #[test]
+    fn the_network_of_a_running_node_may_duplicate_some_answers_but_not_all() {
+        let first_violation = |every: usize| {
+            let mut checker = node_with_a_member().for_running_node();
+            (0..40).find_map(|number| {
+                let data = json!({"pingId": number.to_string()});
+                receive(&mut checker, MEMBER, &message("PING", MEMBER, data.clone()));
+                let answer = message("PONG", NODE, data).to_string();
+                let copies = if number % every == 0 { 2 } else { 1 };
+                (0..copies)
+                    .find_map(|_| checker.sent(address(MEMBER), answer.as_bytes(), 1, None).err())
+            })
+        };
+        assert_eq!(first_violation(4), None);
+        assert!(!first_violation(1).unwrap().is_certain());
+    }
+
+    #[test]
+    fn a_copy_of_a_running_nodes_probe_is_no_reused_ping_id() {
+        let mut checker = node_with_a_member().for_running_node();
+        let probe = message("GOSSIP", NODE, json!({"pingId": "second-question"}));
+        let later = with(probe.clone(), "timestamp", json!(2));
+        let results = [&probe, &probe, &later].map(|it| send(&mut checker, MEMBER, it));
+        assert_eq!(results, [None, None, Some("MGP1-ENV-007")]);
     }
 
     fn legacy(kind: &str, id: &str) -> Value {

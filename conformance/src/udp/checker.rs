@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::implementation::{Launcher, NodeSettings};
 use crate::oracle::model::history::{History, Process};
-use crate::oracle::{Sender, TrafficChecker};
+use crate::oracle::{Application, Sender, TrafficChecker};
 use crate::spec::parameters;
 
 /// The placeholders without which the history checks no deadline.
@@ -18,9 +18,6 @@ pub(super) fn of(launcher: &dyn Launcher, settings: &NodeSettings) -> TrafficChe
         id: Some(settings.id.clone()),
         address: Some(settings.advertise.unwrap_or(settings.listen).to_string()),
         cluster: settings.cluster.clone(),
-        // The command can have metadata of its own.
-        metadata: (!settings.metadata.is_empty())
-            .then(|| settings.metadata.iter().cloned().collect()),
         keyring: settings.keyring(),
         ..Sender::default()
     };
@@ -31,9 +28,20 @@ pub(super) fn of(launcher: &dyn Launcher, settings: &NodeSettings) -> TrafficChe
     let interval = if settings.has_default_timing { 0 } else { interval };
     // A running node has a past, and the history does not read version 0.
     let has_history = launcher.running().is_none() && !settings.legacy;
-    TrafficChecker::new(sender, settings.seeds.clone(), interval, settings.legacy)
+    let application = Application::new(
+        settings.metadata.iter().cloned().collect(),
+        written_keys(settings).collect(),
+    );
+    let checker = TrafficChecker::new(sender, settings.seeds.clone(), interval, settings.legacy)
         .with_broadcast_interval(parameters::default("broadcastInterval"))
         .with_history(has_history.then(|| history(launcher, settings)))
+        .with_application(application);
+    if launcher.running().is_some() { checker.for_running_node() } else { checker }
+}
+
+/// Returns the keys that the node's command is told to write.
+fn written_keys(settings: &NodeSettings) -> impl Iterator<Item = String> {
+    settings.set.iter().chain(&settings.register).map(|(key, _)| key.clone())
 }
 
 fn history(launcher: &dyn Launcher, settings: &NodeSettings) -> History {
@@ -52,7 +60,7 @@ fn history(launcher: &dyn Launcher, settings: &NodeSettings) -> History {
         has_known_timing: !settings.has_default_timing
             && TIMERS.iter().all(|name| launcher.has_placeholder(name)),
         has_keys: settings.key_file.is_some(),
-        writes: settings.set.iter().chain(&settings.register).map(|it| it.0.clone()).collect(),
+        writes: written_keys(settings).collect(),
         is_stopping: Arc::clone(&settings.is_stopping),
     })
 }

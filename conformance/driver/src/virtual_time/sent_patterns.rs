@@ -74,6 +74,10 @@ pub fn check_sent(
 /// The fields of a message beside those of its datagram, so that paths read as in the message.
 pub fn flattened(sent: &SentDatagram) -> Value {
     let mut fields = sent.extensions.added_to(&sent.message);
+    // A PONG with an empty `localData` has no entries, just like a PONG without the field.
+    if sent.message["type"] == "PONG" && sent.message["data"]["localData"] == json!({}) {
+        fields["data"].as_object_mut().and_then(|data| data.remove("localData"));
+    }
     fields["to"] = json!(sent.to.to_string());
     fields["frame"] = json!(sent.frame.name());
     fields["bytes"] = json!(sent.bytes.len());

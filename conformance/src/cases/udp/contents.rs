@@ -6,6 +6,7 @@ use std::time::Duration;
 use rand::RngExt;
 use serde_json::{Value, json};
 
+use super::own_data::start_with_largest_metadata;
 use super::sync::hold;
 use super::{Case, declare};
 use crate::cases::seed::Seed;
@@ -132,8 +133,8 @@ fn recent_entries(seed: Seed) -> Case {
     case.over_udp(move |harness| {
         let mut random = seed.rng("recent entries");
         // With the largest metadata, an answer of 1,232 bytes has no room for the largest entry.
-        let metadata = vec![("m".to_owned(), json!(dense_noise(&mut random, 504)))];
-        let node = harness.start_node(NodeSettings { metadata, ..NodeSettings::patient() })?;
+        let text = |size| dense_noise(&mut random, size);
+        let node = start_with_largest_metadata(harness, &NodeSettings::patient(), text)?;
         let member = harness.member("member", &node)?;
         let recent = RecentEntries { harness, node: &node, member };
 
@@ -195,7 +196,9 @@ impl RecentEntries<'_> {
             hold(member, key, || member.send_entries(json!({key: entry})))?;
         }
         let answer = member.heartbeats()?;
-        let has_entry = self.has_any(&answer, sent, &["b", "a", "c"])?;
+        // The node may choose any recent entry, including one that it has written itself.
+        let has_own = member.own_activity().entries.keys().any(|key| answer.entry(key).is_some());
+        let has_entry = has_own || self.has_any(&answer, sent, &["b", "a", "c"])?;
         expect("MGP1-LIV-002", "at least one recent entry in an answer that has room for \"b\"")
             .showing(&answer)
             .that(has_entry, format!("an answer of {} bytes without entries", answer.bytes.len()))

@@ -107,6 +107,9 @@ fn has_digest(peer: &UdpPeer, key: &str, digest: &str, attempt: usize) -> Result
 fn shown_digest(harness: &UdpHarness<'_>, key: &str, entry: &Value) -> Option<String> {
     let node = harness.start_node(NodeSettings::default()).ok()?;
     let peer = harness.member("digests", &node).ok()?;
+    if !peer.own_activity().entries.is_empty() {
+        return None;
+    }
     send_reversed(&peer, key, entry);
     let shown = |received: &ReceivedDatagram| {
         Some(received.get("data/digests").as_object()?.values().next()?.clone())

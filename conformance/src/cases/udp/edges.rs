@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 
 use serde_json::{Value, json};
 
+use super::own_data::{OwnDigits, require_no_own_tombstones};
 use super::sync::{hold, is_request};
 use super::vectors::HOUR;
 use super::{Case, declare};
@@ -171,6 +172,7 @@ fn own_tombstones() -> Case {
             Ok(held.len() == MAX_TOMBSTONES && held.iter().all(is_deleted))
         })?;
 
+        require_no_own_tombstones(&member)?;
         let expected = "tombstones for the registrations of the node's previous run";
         expect("MGP1-STO-015", expected)
             .that(held.iter().all(is_deleted), "it still holds a registration")?;
@@ -186,33 +188,40 @@ fn digests_in_requests() -> Case {
         "sends digests without their leading zeros, or keeps replaced entries in them",
     );
     case.over_udp(|harness| {
-        const KEY: &str = "key";
         let node = harness
             .start_node(NodeSettings { sync_intervals: Some(2), ..NodeSettings::patient() })?;
         let member = harness.member("member", &node)?;
         member.change(|behaviour| behaviour.sync = Some(json!({})));
+        let own = OwnDigits::of(&member, "");
+        let mut keys = (0..200).map(|number| format!("key-{number}"));
+        let Some(key) = &keys.find(|key| !own.cover_key(key)) else {
+            let reason = "the node writes keys of its own below all 16 digits";
+            return Err(CaseError::Skipped(reason.to_owned()));
+        };
         let now = wall_ms();
         let digest =
-            |sent: &Value| Entry::check(KEY, sent).map(|it| it.digest(KEY)).unwrap_or_default();
+            |sent: &Value| Entry::check(key, sent).map(|it| it.digest(key)).unwrap_or_default();
         let mut values = (0..10_000).map(|value| entry(json!(value), now, "member"));
         let last = values.find(|sent| digest(sent).starts_with("00")).unwrap_or_default();
-        hold(&member, KEY, || member.send_entries(json!({KEY: entry(json!(0), now - 1, "w")})))?;
+        hold(&member, key, || member.send_entries(json!({key: entry(json!(0), now - 1, "w")})))?;
         let is_replaced = harness.wait_until(|| {
-            member.send_entries(json!({KEY: last}));
-            Ok(member.read(KEY)?.is_some_and(|held| held["timestamp"] == now))
+            member.send_entries(json!({key: last}));
+            Ok(member.read(key)?.is_some_and(|held| held["timestamp"] == now))
         })?;
         expect("MGP1-STO-006", "the entry with the greater timestamp")
             .that(is_replaced, "the older one")?;
-        let wanted = json!({&path(KEY)[..1]: digest(&last)});
+        let wanted = json!({&path(key)[..1]: digest(&last)});
+        let is_right =
+            |digests: &Value| OwnDigits::of(&member, "").agree_elsewhere(digests, &wanted);
         // A repeated request may still have the digests of its first copy (chapter 14).
         let request = member.read_until(
             || Ok(next_request(harness, &member, node.timing.sync_interval)),
-            |request| request.as_ref().is_some_and(|it| *it.get("data/digests") == wanted),
+            |request| request.as_ref().is_some_and(|it| is_right(it.get("data/digests"))),
         )?;
         let digests = request.as_ref().map(|request| request.get("data/digests"));
         let actual = digests.map_or("no valid request".to_owned(), Value::to_string);
         expect("MGP1-SYN-001", format!("a request with the digests {wanted}"))
-            .that(digests == Some(&wanted), actual)
+            .that(digests.is_some_and(is_right), actual)
     })
 }
 

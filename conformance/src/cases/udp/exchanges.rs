@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 
+use super::own_data::OwnDigits;
 use super::sync::{Held, PeerStore, is_request, starts_exchange};
 use super::{Case, declare, keep_alive};
 use crate::checks::expect;
@@ -175,11 +176,12 @@ impl Exchange<'_> {
 
         let (prefix, digests) = (prefix_of(request), request.get("data/digests"));
         let wanted = Value::Object(self.loaded.digests(prefix));
+        let own = OwnDigits::of(&self.partner, prefix);
         let expected = format!("the digests {wanted} of its entries in a request for {prefix:?}");
         expect("MGP1-SYN-001", expected)
             .showing(&self.last_response)
             .showing(request)
-            .that(*digests == wanted, digests.to_string())?;
+            .that(own.agree_elsewhere(digests, &wanted), digests.to_string())?;
         Ok(prefix.to_owned())
     }
 

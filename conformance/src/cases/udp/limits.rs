@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::own_data::{require_no_own_tombstones, start_with_largest_metadata};
 use super::{Case, declare};
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
@@ -59,16 +60,14 @@ fn metadata() -> Case {
     )
     .also(&["MGP1-LIV-001"]);
     case.over_udp(|harness| {
-        // `{"m":"…"}` has eight bytes beside the text.
-        let with = |text: String| NodeSettings {
-            metadata: vec![("m".to_owned(), json!(text))],
-            ..Default::default()
-        };
-        let node = harness.start_node(with("é".repeat(252)))?;
+        let text = |size: usize| "é".repeat(size / 2) + &"x".repeat(size % 2);
+        let node = start_with_largest_metadata(harness, &NodeSettings::default(), text)?;
         // The traffic checker compares the metadata in each answer.
         harness.silent_peer("stranger", node.address)?.probe("PING", json!({}))?;
         harness.member("member", &node)?.heartbeats()?;
-        let is_started = harness.is_started(with(format!("{}x", "é".repeat(252))))?;
+        // `{"m":"…"}` has eight bytes beside the text.
+        let metadata = vec![("m".to_owned(), json!(text(513 - 8)))];
+        let is_started = harness.is_started(NodeSettings { metadata, ..Default::default() })?;
         let expected = "a program that exits at once with 513 bytes of metadata";
         expect("MGP1-MSG-004", expected).that(!is_started, "it started")
     })
@@ -132,12 +131,17 @@ fn check_greatest_paths_are_dropped(peer: &UdpPeer, pacer: &Pacer) -> Result<(),
         peer.send_entries(json!({key: entry(json!(1), wall_ms(), "peer")}));
     }
     pacer.wait_for_tick()?;
-    let (all, kept) = (keys.len() + 1, 2 * MAX_ENTRIES);
+    let own = peer.own_activity().entries.into_iter().filter(|(_, entry)| !entry.deleted);
+    let mut paths = Vec::from_iter(keys.iter().map(|key| path(key)));
+    paths.extend(own.map(|(key, _)| path(&key)));
+    paths.push(path("service"));
+    paths.sort();
+    let (all, kept) = (paths.len(), 2 * MAX_ENTRIES);
     let expected = format!(
         "of {all} entries with maxEntries {MAX_ENTRIES}, the {kept} whose keys have the least paths"
     );
-    for (index, key) in keys.iter().enumerate() {
-        let is_kept = index >= all - kept;
+    for key in &keys {
+        let is_kept = paths[..kept].contains(&path(key));
         let is_held = peer.read_until(|| peer.read(key), |it| it.is_some() == is_kept)?.is_some();
         let actual = format!("it {} holds {key:?}", if is_held { "still" } else { "no longer" });
         expect("MGP1-STO-012", &expected).that(is_held == is_kept, actual)?;
@@ -154,6 +158,9 @@ fn check_oldest_tombstones_are_dropped(peer: &UdpPeer, pacer: &Pacer) -> Result<
     for age in ages {
         let (key, is_kept) = (format!("deleted-{age}"), age <= 3);
         let is_held = peer.read_until(|| peer.read(&key), |it| it.is_some() == is_kept)?.is_some();
+        if is_held != is_kept {
+            require_no_own_tombstones(peer)?;
+        }
         let actual = if is_held { "an older one remains" } else { "a newer one is missing" };
         expect("MGP1-STO-013", "of 6 tombstones with maxTombstones 3, the newest 3")
             .that(is_held == is_kept, actual)?;

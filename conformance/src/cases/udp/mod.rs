@@ -29,6 +29,7 @@ mod legacy;
 mod limits;
 mod networks;
 mod operations;
+mod own_data;
 mod probes;
 mod recovery;
 mod sealed;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::own_data::OwnDigits;
 use super::sync::{Held, PeerStore, hold, starts_exchange};
 use super::vectors::HOUR;
 use super::{Case, declare};
@@ -201,7 +202,7 @@ impl<'a> Writer<'a> {
         let is_right = self.harness.wait_longer(delay, || {
             let request = peer.received_since(0).into_iter().rfind(starts_exchange);
             sent = json!(request.as_ref().map(|it| it.get("data/digests")));
-            Ok(sent == wanted)
+            Ok(OwnDigits::of(peer, "").agree_elsewhere(&sent, &wanted))
         })?;
         expect(
             "MGP1-SYN-001",

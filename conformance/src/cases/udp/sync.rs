@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 
+use super::own_data::OwnDigits;
 use super::{Case, declare};
 use crate::cases::noise;
 use crate::cases::seed::Seed;
@@ -126,8 +127,10 @@ pub(super) fn starts_exchange(message: &ReceivedDatagram) -> bool {
     is_request(message) && message.get("data/prefix") == ""
 }
 
-/// Checks what chapter 8 demands of the response to a request for a prefix. Returns the entries.
+/// Checks what chapter 8 demands of the response to a request for a prefix. Returns the keys of
+/// `store` that the response has.
 fn check_response(
+    peer: &UdpPeer,
     store: &PeerStore,
     prefix: &str,
     digests: &Value,
@@ -137,11 +140,18 @@ fn check_response(
     let entries = response.get("data/localData");
     let request = format!("a SYNC request for {prefix:?} with the digests {digests}");
     let data = response.get("data").to_string();
-    let (mut has_complete_digit, mut fits) = (false, false);
+    let (own_entries, own_digits) = (peer.own_activity().entries, OwnDigits::of(peer, prefix));
+    let (own, received): (Vec<_>, Vec<_>) = entries
+        .as_object()
+        .into_iter()
+        .flatten()
+        .partition(|(key, _)| own_entries.contains_key(*key));
+    // The digit that the node has chosen can be one that differs only in its own entries.
+    let (mut has_complete_digit, mut fits) = (!own.is_empty(), false);
     for digit in store.differing_digits(prefix, digests) {
         let below = store.below(&format!("{prefix}{digit}"));
         // A single entry always fits into a datagram, but two entries may not.
-        fits |= below.len() == 1;
+        fits |= below.len() == 1 && !own_digits.cover(&digit);
         let is_complete = below.iter().all(|(key, entry)| entries[key] == *entry);
         has_complete_digit |= is_complete;
         let count = below.len();
@@ -153,14 +163,14 @@ fn check_response(
     }
     let expected = format!("all entries below at least one digit in the response to {request}");
     expect("MGP1-SYN-004", expected).that(!fits || has_complete_digit, data)?;
-    for (key, held) in entries.as_object().into_iter().flatten() {
+    for &(key, held) in &received {
         let expected = format!("the entry {key:?} exactly as the node received it");
         expect("MGP1-JSN-014", expected).that(
             store.0.get(key).is_some_and(|sent| sent.entry.to_value() == *held),
             held.to_string(),
         )?;
     }
-    Ok(entries.as_object().into_iter().flat_map(Map::keys).cloned().collect())
+    Ok(received.into_iter().map(|(key, _)| key.clone()).collect())
 }
 
 /// Loads the whole store of a node, as chapter 8 describes it.
@@ -195,7 +205,7 @@ fn responses(seed: Seed) -> Case {
             let response =
                 expect("MGP1-SYN-002", expected).some(response, "none for this prefix")?;
             let (before, more) = (loaded.0.len(), response.get("data/more").as_str());
-            for key in check_response(&store, &prefix, &digests, &response)? {
+            for key in check_response(&peer, &store, &prefix, &digests, &response)? {
                 loaded.0.insert(key.clone(), store.0[&key].clone());
             }
             match more.unwrap_or_default() {
@@ -208,7 +218,8 @@ fn responses(seed: Seed) -> Case {
         let names_none = harness.wait_until(|| {
             let response = request("", &Value::Object(store.digests("")));
             Ok(response.is_some_and(|received| {
-                received.get("data/more").as_str().is_none_or(str::is_empty)
+                let more = received.get("data/more").as_str().unwrap_or_default();
+                OwnDigits::of(&peer, "").cover(more)
             }))
         })?;
         let expected =

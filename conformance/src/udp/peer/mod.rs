@@ -21,6 +21,7 @@ use super::order::InputOrder;
 use super::{DatagramLog, Node, Timeout};
 use crate::checks::Evidence;
 use crate::lock;
+use crate::oracle::OwnActivity;
 use crate::spec::message::wall_ms;
 use crate::verdict::LoggedDatagram;
 
@@ -132,6 +133,11 @@ impl UdpPeer {
     /// The address of its node.
     pub fn node(&self) -> SocketAddr {
         self.shared.node
+    }
+
+    /// Returns what its node has done of its own accord so far.
+    pub(crate) fn own_activity(&self) -> OwnActivity {
+        self.shared.log.own_activity(self.node())
     }
 
     /// Whether its node has keys.

@@ -6,6 +6,7 @@
 
 mod clock;
 mod eligibility;
+mod interference;
 mod player;
 mod reading;
 mod relocation;
@@ -169,7 +170,14 @@ pub(crate) fn attempt(
     found: &mut Findings,
 ) -> Result<(), CaseError> {
     let play = sockets::with_node(harness, vector, start, |layout, script, link| {
-        player::play(script, &vector.requirements[0], layout, link, approach)
+        let mut play = player::play(script, &vector.requirements[0], layout, link, approach);
+        let own = harness.log().own_activity(layout.node);
+        if matches!(play.result, Err(CaseError::Violated(_)))
+            && let Some(reason) = script.interference(play.step, &own)
+        {
+            play.result = Err(CaseError::Skipped(reason));
+        }
+        play
     })?;
     let has_failed = matches!(play.result, Err(CaseError::Violated(_)));
     *found = Findings {

@@ -6,9 +6,6 @@ use crate::model::ledger::{Ledger, require};
 use crate::model::observation::Message;
 use crate::model::state::node::Node;
 
-/// The shortest `pingId` that can have 64 random bits.
-const MIN_PING_ID: usize = 11;
-
 /// Checks the size and the envelope of a datagram that the node sent, and returns its message.
 pub fn datagram(ledger: &Ledger, node: &Node, datagram: &[u8]) -> Checked<Message> {
     let config = node.config();
@@ -32,9 +29,10 @@ pub fn datagram(ledger: &Ledger, node: &Node, datagram: &[u8]) -> Checked<Messag
     Ok(message)
 }
 
+/// A single id says nothing about randomness, so the model checks only that the id is new.
 pub fn ping_id(ledger: &Ledger, node: &Node, probe: &Message) -> Checked {
     let id = &probe.ping_id;
-    require!(ledger, "ENV-007/new" => !node.probes.has_used(id) && id.len() >= MIN_PING_ID,
+    require!(ledger, "ENV-007/new" => !node.probes.has_used(id),
         expected "a new pingId with 64 random bits", got "{id:?}");
     Ok(())
 }

@@ -17,6 +17,8 @@ const CLOCK_ERROR: Time = 10_000;
 /// Only an entry that has changed the store is relayed (chapter 7). Even so, a rival that arrives
 /// within this time of the broadcast counts as concurrent.
 const OVERLAP: Time = 20;
+/// A node is assumed not to write this many keys before a peer has seen any of them.
+const SMALL_LIMIT: usize = 10_000;
 
 #[derive(Debug, Clone)]
 pub(super) struct Version {
@@ -137,7 +139,12 @@ impl Entries {
 
     /// Returns the greatest version of a key that the store had before a moment.
     pub fn floor<'a>(&self, output: &Event<'_>, key: &'a Key, moment: Moment) -> Option<Floor<'a>> {
-        self.lasting(output, key).find_map(|it| it.stored_before(moment))
+        let mut floor = self.lasting(output, key).find_map(|it| it.stored_before(moment))?;
+        // In a small store, own writes that no peer has seen yet can have evicted the version.
+        if output.config.max_entries.min(output.config.max_tombstones) < SMALL_LIMIT {
+            floor.basis = Basis::Observation;
+        }
+        Some(floor)
     }
 
     /// Whether a version can have been new only once.
@@ -239,7 +246,7 @@ impl Entries {
             let entry = &version.entry;
             let floor =
                 self.floor(output, key, request.at).filter(|it| it.entry.rank() > entry.rank());
-            if let Some(floor) = self.beaten_by(output, key, version).or(floor) {
+            if let Some(floor) = floor.or_else(|| self.beaten_by(output, key, version)) {
                 let expected =
                     format!("{:?} to keep {}, which the node has shown", entry.key, floor.entry);
                 let evidence = [floor.seen, &version.arrival, request];
@@ -254,8 +261,8 @@ impl Entries {
         Ok(())
     }
 
-    /// Returns a greater version that the node had passed on before this version arrived. Readers
-    /// may lag behind the store, but no order of handling lets this version win its merge.
+    /// Returns a greater version that the node had passed on before this version arrived. That is no
+    /// proof, because a node may relay an entry first, and take any time to store it.
     fn beaten_by<'a>(
         &self,
         output: &Event<'_>,
@@ -269,7 +276,7 @@ impl Entries {
                 .shown
                 .as_ref()
                 .filter(|seen| seen.at.wall + OVERLAP < version.arrival.at.wall)?;
-            Some(Floor { entry: &it.entry, seen, basis: Basis::Proof })
+            Some(Floor { entry: &it.entry, seen, basis: Basis::Observation })
         })
     }
 

@@ -95,13 +95,13 @@ fn a_key_that_goes_back_or_vanishes_after_a_response_is_a_proof() {
 }
 
 #[test]
-fn an_entry_cannot_win_if_it_arrives_after_the_broadcast_of_a_greater_one() {
+fn an_entry_that_wins_after_the_broadcast_of_a_greater_one_is_suspect_but_no_proof() {
     let (mut talk, old, new) = rivals(json!({}));
     let late = entry(json!(2), START - 1, "w");
     talk.broadcasts(&new);
     talk.now += 100;
     talk.write(&late);
-    assert_eq!(talk.read(json!({"k": late})), Some(("STO-006/winner", Proof)));
+    assert_eq!(talk.read(json!({"k": late})), Some(("STO-006/winner", Observation)));
     assert_eq!(talk.read(json!({"k": old})), None);
 }
 
@@ -130,6 +130,13 @@ fn an_old_version_may_return_once_a_tombstone_can_have_expired_or_been_evicted()
         talk.receives(MEMBER, "GOSSIP", json!({"localData": {"k": tombstone, "l": tombstone}}));
         assert_eq!(talk.read(json!({"k": old})).is_none(), is_allowed);
     }
+}
+
+#[test]
+fn a_key_that_vanishes_from_a_small_store_is_no_proof_because_own_writes_can_evict_it() {
+    let (mut talk, _, new) = rivals(json!({"maxEntries": 2}));
+    assert_eq!(talk.read(json!({"k": new})), None);
+    assert_eq!(talk.read(json!({})), Some(("SYN-003/complete", Observation)));
 }
 
 #[test]

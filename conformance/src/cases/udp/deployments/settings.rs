@@ -96,7 +96,9 @@ impl<'a> Deployed<'a> {
             expect("MGP1-STO-008", format!("the entry {key:?} of the command line"))
                 .that(held["value"] == *value, held.to_string())?;
             if held["registered"] == true && self.harness.claims("leases") {
-                let updated = seed.probe("PING", json!({}))?.get("updated").as_u64();
+                // The node can have changed its metadata, and so its `updated`, since the write.
+                let received = seed.received_since(0);
+                let updated = received.iter().filter_map(|it| it.get("updated").as_u64()).min();
                 expect(
                     "MGP1-LEA-003",
                     format!("a `timestamp` of at least its `updated`, {}", json!(updated)),

@@ -172,7 +172,7 @@ impl<'a> BusyNode<'a> {
             violation.steps =
                 last.map(|(number, step)| format!("step {}: {step}", number + 1)).collect();
         }
-        error
+        self.run.allow_for_own_writes(error)
     }
 
     fn write(&mut self) -> Result<(), CaseError> {

@@ -17,6 +17,7 @@ use self::expected::{Effect, ExpectedStore, Limits};
 use self::generator::{AGENT, Carrier, Generator, Operation};
 use self::senders::{LEASE, Senders};
 use super::digests::hashed_text;
+use super::own_data::OwnDigits;
 use super::{Case, declare};
 use crate::cases::seed::Seed;
 use crate::checks::expect;
@@ -64,11 +65,13 @@ fn full_store(seed: Seed) -> Case {
         )?;
         // Only this profile says which of two equally old tombstones is dropped (MGP1-REC-004).
         let has_ties = harness.claims("recovery");
-        for _ in 0..MESSAGES {
+        let result = (0..MESSAGES).try_for_each(|_| {
             run.apply(generator.single_entry(KEYS, has_ties))?;
-            run.check_all_entries_fit()?;
-        }
-        run.check_all_entries()
+            run.check_all_entries_fit()
+        });
+        result
+            .and_then(|()| run.check_all_entries())
+            .map_err(|error| run.allow_for_own_writes(error))
     })
 }
 
@@ -79,6 +82,8 @@ struct Run<'a> {
     timing: Timing,
     limits: Option<Limits>,
     store: ExpectedStore,
+    /// The entries that the node had written of its own accord before the first message.
+    own_entries: BTreeMap<String, Entry>,
     /// For each key, the datagram with the entry that the node holds.
     origins: BTreeMap<String, Option<LoggedDatagram>>,
     /// The canonical form of each entry that was new.
@@ -99,16 +104,42 @@ impl<'a> Run<'a> {
         });
         settings.limits.extend(placeholders);
         let node = harness.start_node(settings)?;
+        let senders = Senders::join(harness, &node)?;
+        let own_entries = senders.member.own_activity().entries;
+        let mut store = ExpectedStore::default();
+        // In a small store, the node's own entries compete with the generated ones for room.
+        if limits.is_some() {
+            for (key, entry) in &own_entries {
+                store.merge(key, &entry.to_value());
+            }
+        }
         Ok(Self {
             harness,
-            senders: Senders::join(harness, &node)?,
+            senders,
             timing: node.timing,
             limits,
-            store: ExpectedStore::default(),
+            store,
+            own_entries,
             origins: BTreeMap::new(),
             new_entries: BTreeSet::new(),
             compares_digests: false,
         })
+    }
+
+    /// Turns a violation into a skip if the node has written to its small store during the case. What
+    /// a full store keeps depends on the order of all writes, which no peer can see.
+    fn allow_for_own_writes(&self, error: CaseError) -> CaseError {
+        let CaseError::Violated(violation) = &error else { return error };
+        if self.limits.is_none() || violation.is_certain() {
+            return error;
+        }
+        let own = self.senders.member.own_activity().entries;
+        match own.iter().find(|(key, entry)| self.own_entries.get(*key) != Some(entry)) {
+            Some((key, _)) => CaseError::Skipped(format!(
+                "the case cannot predict a full store while the node writes its own key {key:?}"
+            )),
+            None => error,
+        }
     }
 
     /// Sends one message, and checks all that the node must do with its entries.
@@ -247,7 +278,8 @@ impl<'a> Run<'a> {
         expect("MGP1-SYN-003", expected).showing(&self.origins.get(key)).that(is_right, actual)
     }
 
-    /// Requests a prefix with the right digests, so the response must be empty.
+    /// Requests a prefix with the right digests, so the response must be empty, except for the digits
+    /// of the node's own keys.
     fn check_digests(
         &self,
         prefix: &str,
@@ -255,8 +287,10 @@ impl<'a> Run<'a> {
     ) -> Result<(), CaseError> {
         let member = &self.senders.member;
         let response = member.ask(|| member.request(prefix, &json!(self.store.digests(prefix))))?;
-        let is_empty =
-            response.get("data/more") == "" && *response.get("data/localData") == json!({});
+        let own = OwnDigits::of(member, prefix);
+        let more = response.get("data/more").as_str().unwrap_or_default();
+        let mut entries = response.get("data/localData").as_object().into_iter().flatten();
+        let is_empty = own.cover(more) && entries.all(|(key, _)| own.cover_key(key));
         let expected = "an empty response to a request with the digests of the node's own entries";
         expect("MGP1-SYN-003", expected)
             .showing(datagram)

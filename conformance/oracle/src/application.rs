@@ -1,0 +1,212 @@
+//! What a node program does of its own accord: it may write keys, and change its metadata.
+//!
+//! A peer sees the metadata only in answers, so it can miss a change. No violation that this module
+//! reports is therefore a proof.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Map, Value};
+
+use crate::json_equal;
+use crate::store::Entry;
+use crate::verdict::Violation;
+
+/// How many milliseconds a concurrent node may go on sending the previous `updated` after a change.
+const OVERLAP: u64 = 50;
+/// Between two answers, metadata can change and change back. A node is suspected only if its answers
+/// have had this many values of `updated`, and never any other metadata.
+const SUSPICIOUS_VALUES: usize = 3;
+
+/// What a node has done without the suite asking for it, as far as its messages show.
+#[derive(Debug, Clone, Default)]
+pub struct OwnActivity {
+    /// The latest entry of each key that only the node has written, even if it was dropped since.
+    pub entries: BTreeMap<String, Entry>,
+    /// Whether its `updated` has changed.
+    pub has_changed_metadata: bool,
+}
+
+/// The metadata in a node's answers so far.
+#[derive(Debug, Clone, Default)]
+enum Answers {
+    #[default]
+    None,
+    /// All had this metadata, with these values of `updated`.
+    Same(Value, BTreeSet<u64>),
+    Different,
+}
+
+/// Follows the application around a node that runs as a process.
+#[derive(Debug, Clone, Default)]
+pub struct Application {
+    /// The fields of the metadata that the command was given. The program can add more.
+    given_metadata: Map<String, Value>,
+    /// The keys that the command was given, or that the node has received.
+    given_keys: BTreeSet<String>,
+    own_entries: BTreeMap<String, Entry>,
+    /// For each `updated`, the least and the greatest `timestamp` of the messages that had it.
+    periods: BTreeMap<u64, (u64, u64)>,
+    answers: Answers,
+}
+
+impl Application {
+    /// Describes a program that is started with these fields of metadata, and writes these keys.
+    pub fn new(given_metadata: Map<String, Value>, given_keys: BTreeSet<String>) -> Self {
+        Self { given_metadata, given_keys, ..Self::default() }
+    }
+
+    pub(super) fn activity(&self) -> OwnActivity {
+        OwnActivity {
+            entries: self.own_entries.clone(),
+            has_changed_metadata: self.periods.len() > 1,
+        }
+    }
+
+    pub(super) fn received(&mut self, message: &Value) {
+        self.given_keys.extend(entries(message).map(|(key, _)| key.clone()));
+    }
+
+    /// Notes a valid message of the node, and checks its `updated` and its metadata.
+    pub(super) fn sent(&mut self, message: &Value) -> Result<(), Violation> {
+        self.note_own_entries(message);
+        let updated = message["updated"].as_u64().unwrap_or_default();
+        self.check_period(updated, message["timestamp"].as_u64().unwrap_or_default())?;
+        if message["type"] != "PONG" {
+            return Ok(());
+        }
+        let metadata = &message["data"]["metadata"];
+        self.check_given_metadata(updated, metadata)?;
+        self.check_reason_for_change(updated, metadata)
+    }
+
+    fn note_own_entries(&mut self, message: &Value) {
+        for (key, entry) in entries(message) {
+            if entry["sourceNode"] != message["senderId"] || self.given_keys.contains(key) {
+                continue;
+            }
+            let Some(entry) = Entry::read(entry) else { continue };
+            if self.own_entries.get(key).is_none_or(|known| known.timestamp < entry.timestamp) {
+                self.own_entries.insert(key.clone(), entry);
+            }
+        }
+    }
+
+    /// `updated` is the time of the last change, so no message after that time has an earlier value.
+    fn check_period(&mut self, updated: u64, timestamp: u64) -> Result<(), Violation> {
+        let (first, last) = self.periods.entry(updated).or_insert((timestamp, timestamp));
+        (*first, *last) = (timestamp.min(*first), timestamp.max(*last));
+        let began = updated.min(*first);
+        let outdated = |old: u64, at: u64, new: u64| {
+            let expected = "the time of its start, or of its last change of metadata, as `updated`";
+            let actual = format!("{old} in a message dated {at}, but {new} in another message");
+            Err(Violation::new("MGP1-ENV-001", expected, actual))
+        };
+        if let Some((&previous, &(_, last))) = self.periods.range(..updated).next_back()
+            && last > began + OVERLAP
+        {
+            return outdated(previous, last, updated);
+        }
+        if let Some((&next, &(first, _))) = self.periods.range(updated + 1..).next()
+            && timestamp > next.min(first) + OVERLAP
+        {
+            return outdated(updated, timestamp, next);
+        }
+        Ok(())
+    }
+
+    /// Until its first change, the metadata has the fields that the command was given.
+    fn check_given_metadata(&self, updated: u64, metadata: &Value) -> Result<(), Violation> {
+        let has_changed = self.periods.range(..updated).next().is_some();
+        let has_field = |(name, value): (&String, &Value)| {
+            metadata.get(name).is_some_and(|actual| json_equal(actual, value))
+        };
+        if has_changed || self.given_metadata.iter().all(has_field) {
+            return Ok(());
+        }
+        let expected = format!("its metadata {}", Value::Object(self.given_metadata.clone()));
+        Err(Violation::new("MGP1-LIV-001", expected, metadata.to_string()))
+    }
+
+    fn check_reason_for_change(&mut self, updated: u64, metadata: &Value) -> Result<(), Violation> {
+        match &mut self.answers {
+            Answers::None => self.answers = Answers::Same(metadata.clone(), [updated].into()),
+            Answers::Same(known, values) if json_equal(known, metadata) => {
+                values.insert(updated);
+                if values.len() >= SUSPICIOUS_VALUES {
+                    let expected = "the same `updated` until the node changes its metadata";
+                    let count = values.len();
+                    let actual = format!("{count} values in answers with the metadata {metadata}");
+                    return Err(Violation::new("MGP1-ENV-001", expected, actual));
+                }
+            }
+            Answers::Same(..) | Answers::Different => self.answers = Answers::Different,
+        }
+        Ok(())
+    }
+}
+
+fn entries(message: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    message["data"]["localData"].as_object().into_iter().flatten()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::spec::message::{entry, envelope};
+
+    fn pong(updated: u64, timestamp: u64, data: Value) -> Value {
+        envelope("PONG", "n", ([127, 0, 0, 1], 1).into(), updated, timestamp, data)
+    }
+
+    /// Returns what the answers of a node that was given `{"a":1}` violate. Each answer has an
+    /// `updated`, a `timestamp` and metadata.
+    fn violated(answers: &[(u64, u64, &Value)]) -> Option<&'static str> {
+        let given = Map::from_iter([("a".to_owned(), json!(1))]);
+        let mut application = Application::new(given, BTreeSet::new());
+        let violation = answers.iter().find_map(|(updated, timestamp, metadata)| {
+            application.sent(&pong(*updated, *timestamp, json!({"metadata": metadata}))).err()
+        })?;
+        assert!(!violation.is_certain());
+        Some(violation.requirement.as_str())
+    }
+
+    #[test]
+    fn a_node_may_add_metadata_and_change_it_even_if_its_answers_are_read_out_of_order() {
+        let (old, new) = (&json!({"a": 1, "own": 1}), &json!({}));
+        let answers = [(0, 10, old), (500, 900, new), (0, 499, old), (950, 960, new)];
+        assert_eq!(violated(&answers), None);
+    }
+
+    #[test]
+    fn the_given_metadata_must_stay_while_updated_does() {
+        let answers = [(0, 10, &json!({"a": 1})), (0, 20, &json!({}))];
+        assert_eq!(violated(&answers), Some("MGP1-LIV-001"));
+    }
+
+    #[test]
+    fn updated_must_not_keep_changing_while_the_metadata_never_does() {
+        let same = &json!({"a": 1});
+        let answers = [(0, 0, same), (1, 1, same), (2, 2, same)];
+        assert_eq!(violated(&answers[..2]), None);
+        assert_eq!(violated(&answers), Some("MGP1-ENV-001"));
+    }
+
+    #[test]
+    fn updated_must_neither_go_back_nor_be_a_counter() {
+        let (old, new) = (&json!({"a": 1}), &json!({"a": 1, "b": 2}));
+        assert_eq!(violated(&[(500, 500, new), (0, 900, old)]), Some("MGP1-ENV-001"));
+        assert_eq!(violated(&[(0, 500, old), (1, 900, new)]), Some("MGP1-ENV-001"));
+    }
+
+    #[test]
+    fn a_key_is_the_nodes_own_only_if_the_suite_has_never_named_it() {
+        let mut application = Application::new(Map::new(), ["set".to_owned()].into());
+        let (own, foreign) = (entry(json!(1), 1, "n"), entry(json!(1), 1, "w"));
+        application.received(&pong(1, 1, json!({"localData": {"received": own}})));
+        let entries = json!({"set": own, "received": own, "foreign": foreign, "own": own});
+        application.sent(&pong(1, 1, json!({"localData": entries}))).unwrap();
+        assert_eq!(Vec::from_iter(application.activity().entries.into_keys()), ["own"]);
+    }
+}

@@ -1,0 +1,44 @@
+//! Tells the copies that a network makes of datagrams from a node that repeats itself.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+
+use serde_json::Value;
+
+/// A network can duplicate this many datagrams even in the shortest conversation.
+const MIN_ALLOWANCE: usize = 2;
+
+/// The probes and answers of a node whose network may duplicate datagrams in both directions.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Duplicates {
+    /// The destination, `pingId` and `timestamp` of each probe.
+    probes: BTreeSet<(SocketAddr, String, Option<u64>)>,
+    /// The destination and `pingId` of each answer. A duplicated probe gets two different answers.
+    answers: BTreeSet<(SocketAddr, String)>,
+    surplus_answers: usize,
+}
+
+impl Duplicates {
+    /// Notes a message of the node, and returns whether it is a copy of an earlier probe.
+    pub(super) fn is_copy_of_probe(&mut self, to: SocketAddr, message: &Value) -> bool {
+        let Some(id) = message["data"]["pingId"].as_str() else { return false };
+        if message["type"] == "PONG" {
+            return false;
+        }
+        !self.probes.insert((to, id.to_owned(), message["timestamp"].as_u64()))
+    }
+
+    pub(super) fn note_answer(&mut self, to: SocketAddr, id: &str) {
+        self.answers.insert((to, id.to_owned()));
+    }
+
+    /// Notes an answer for which no probe is left, and returns whether the network can explain it.
+    /// If most answers come twice, the node is the more likely cause.
+    pub(super) fn explains_answer(&mut self, to: SocketAddr, id: &str) -> bool {
+        if !self.answers.contains(&(to, id.to_owned())) {
+            return false;
+        }
+        self.surplus_answers += 1;
+        self.surplus_answers <= MIN_ALLOWANCE.max(self.answers.len() / 2)
+    }
+}

@@ -1,0 +1,113 @@
+//! Decides whether a node's own keys, or a change of its metadata, can explain a failed step.
+//!
+//! A timeline describes a node that does only what its steps say. A node program may do more, and the
+//! few steps that depend on the whole store or on `updated` then say nothing about the node.
+
+use serde_json::Value;
+
+use super::script::Script;
+use crate::oracle::OwnActivity;
+use crate::oracle::store::path;
+
+/// With more bytes of entries than this, a node may have to choose among its recent entries.
+const ROOM_FOR_ENTRIES: usize = 600;
+
+impl Script {
+    /// Returns why the step with this index does not apply to a node that has done this.
+    pub(super) fn interference(&self, step: usize, own: &OwnActivity) -> Option<String> {
+        let expect = &self.json["steps"][step]["expect"];
+        if own.has_changed_metadata && self.depends_on_updated(expect) {
+            return Some("the timeline needs a node that does not change its metadata".to_owned());
+        }
+        let (key, _) = own.entries.iter().find(|(key, entry)| {
+            let limit = if entry.deleted { "maxTombstones" } else { "maxEntries" };
+            self.json["config"].get(limit).is_some() || self.depends_on_key(expect, key)
+        })?;
+        Some(format!("the timeline needs an empty store, but the node writes its own key {key:?}"))
+    }
+
+    fn depends_on_updated(&self, expect: &Value) -> bool {
+        let is_named = patterns(expect).any(|pattern| {
+            let message = &pattern["message"];
+            message.get("updated").is_some() || message["data"].get("metadata").is_some()
+        });
+        // `updated` decides who holds an id (MGP1-LIV-022), and who has run longer (MGP1-REC-014).
+        let is_compared = items(&self.json["peers"])
+            .any(|peer| peer["id"] == "iut" || peer.get("updated").is_some());
+        // It is also the cutoff for the registrations of a node with a lease (MGP1-LEA-002).
+        is_named || is_compared || self.json["config"].get("lease").is_some()
+    }
+
+    fn depends_on_key(&self, expect: &Value, key: &str) -> bool {
+        if expect["counts"].get("entries").is_some() {
+            return true;
+        }
+        patterns(expect).any(|pattern| {
+            let data = &pattern["message"]["data"];
+            if pattern["message"]["type"] == "SYNC" {
+                let names_digests =
+                    data["digests"].as_object().is_some_and(|it| !it.contains_key("$any"));
+                return names_digests || self.requests(key);
+            }
+            let is_broadcast = data.get("pingId") == Some(&Value::Null);
+            if is_broadcast {
+                // A pattern that names no entry also counts the broadcasts of the key.
+                return data["localData"].is_null();
+            }
+            data["localData"].is_object() && self.size_of_entries() > ROOM_FOR_ENTRIES
+        })
+    }
+
+    /// Returns whether a peer requests a prefix below which the key lies.
+    fn requests(&self, key: &str) -> bool {
+        let path = path(key);
+        self.received_data().any(|data| {
+            let is_below = data["prefix"].as_str().is_some_and(|prefix| path.starts_with(prefix));
+            is_below && data["digests"].is_object()
+        })
+    }
+
+    fn size_of_entries(&self) -> usize {
+        let entries = self.received_data().filter_map(|data| data.get("localData"));
+        entries.map(|it| it.to_string().len()).sum()
+    }
+
+    fn received_data(&self) -> impl Iterator<Item = &Value> {
+        self.steps().map(|step| &step["receive"]["message"]["data"])
+    }
+}
+
+fn patterns(expect: &Value) -> impl Iterator<Item = &Value> {
+    items(&expect["sent"]).chain(items(&expect["notSent"]))
+}
+
+fn items(array: &Value) -> impl Iterator<Item = &Value> {
+    array.as_array().into_iter().flatten()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::oracle::store::Entry;
+    use crate::spec::message::entry;
+
+    #[test]
+    fn a_nodes_own_activity_excuses_only_the_steps_that_depend_on_it() {
+        let script = Script::from(json!({"steps": [
+            {"expect": {"entries": {"k": null}, "sent": [{"message": {"type": "PONG"}}]}},
+            {"expect": {"counts": {"entries": 0}}},
+            {"expect": {"notSent": [{"message": {"updated": {"$gt": 1}}}]}},
+        ]}));
+        let excused = |own| [0, 1, 2].map(|step| script.interference(step, &own).is_some());
+        let entries = [("own".to_owned(), Entry::read(&entry(json!(1), 1, "iut")).unwrap())].into();
+        let idle = OwnActivity::default;
+        assert_eq!(excused(idle()), [false, false, false]);
+        assert_eq!(excused(OwnActivity { entries, ..idle() }), [false, true, false]);
+        assert_eq!(
+            excused(OwnActivity { has_changed_metadata: true, ..idle() }),
+            [false, false, true]
+        );
+    }
+}
