@@ -12,7 +12,7 @@ use crate::model::freedoms::{
 use crate::model::ledger::{Ledger, require};
 use crate::model::observation::{Message, MessageType};
 use crate::model::room::{fits, leases_size};
-use crate::model::state::leases::{Lease, Leases};
+use crate::model::state::leases::Leases;
 use crate::model::state::members::{List, named};
 use crate::model::state::node::Node;
 use crate::model::time::{Span, Time, to_time};
@@ -57,19 +57,43 @@ pub fn items(ledger: &Ledger, node: &Node, message: &Message) -> Checked {
 /// The check to blame for a wrong item. An item says how its sender shows a writer's registrations,
 /// so a wrong time or cutoff usually shows a bug in the rule that sets that number.
 fn cause(node: &Node, writer: &str, item: Option<&LeaseItem>) -> Name {
+    // Only the table under MGP1-LEA-004 says when a node names itself.
+    if writer == node.config().id {
+        return ITEM;
+    }
+    let actual = item.map(|item| to_time(item.cutoff));
     let live = named(node.members.list(), writer).filter(|member| member.lease > 0);
-    let cutoff = live.map(|member| member.cutoff).reduce(Span::least);
-    let running = node.leases.running(&node.me, writer);
-    let was_told = |cutoff: Time| node.leases.was_told(writer, cutoff);
-    match (item.map(|item| to_time(item.cutoff)), cutoff) {
-        _ if writer == node.config().id => ITEM,
-        (None, Some(_)) => ITEM,
-        (Some(actual), Some(Span { min, max })) if (min..=max).contains(&actual) => "LEA-001/item",
-        (Some(actual), Some(wanted)) if was_told(actual) || was_told(wanted.max) => "LEA-005/item",
-        (Some(_), Some(_)) => "LEA-002/item",
-        (_, None) if running.is_some_and(Lease::is_from_item) => "LEA-005/item",
-        (Some(actual), None) if running.is_none() && was_told(actual) => "LEA-005/item",
-        (_, None) => "LEA-001/item",
+    match live.map(|member| member.cutoff).reduce(Span::least) {
+        Some(wanted) => cause_for_live_writer(node, writer, actual, wanted),
+        None => cause_for_absent_writer(node, writer, actual),
+    }
+}
+
+/// The check to blame if the writer is a live member with a lease. `cutoff` is the item's cutoff.
+fn cause_for_live_writer(node: &Node, writer: &str, cutoff: Option<Time>, wanted: Span) -> Name {
+    // A missing item has no number that points to another rule.
+    let Some(cutoff) = cutoff else { return ITEM };
+    // The cutoff is right, so the time is wrong, which comes from the member's lease.
+    if (wanted.min..=wanted.max).contains(&cutoff) {
+        return "LEA-001/item";
+    }
+    // The node has taken a cutoff from a received item when it must not, or the reverse.
+    if node.leases.was_told(writer, cutoff) || node.leases.was_told(writer, wanted.max) {
+        return "LEA-005/item";
+    }
+    // Otherwise the cutoff comes from the member's restarts.
+    "LEA-002/item"
+}
+
+/// The check to blame if no live member with a lease has the writer's id.
+fn cause_for_absent_writer(node: &Node, writer: &str, cutoff: Option<Time>) -> Name {
+    match node.leases.running(&node.me, writer) {
+        // A received item has set the numbers of this lease.
+        Some(lease) if lease.is_from_item() => "LEA-005/item",
+        // The node repeats a received item that it had to ignore, or that has expired.
+        None if cutoff.is_some_and(|cutoff| node.leases.was_told(writer, cutoff)) => "LEA-005/item",
+        // No item is involved, so the lease that starts at the writer's death is wrong.
+        _ => "LEA-001/item",
     }
 }
 
@@ -77,6 +101,7 @@ fn cause(node: &Node, writer: &str, item: Option<&LeaseItem>) -> Name {
 struct Row {
     time: Span,
     cutoff: Span,
+    /// Whether the row applies however late the node's timers are.
     is_certain: bool,
 }
 
@@ -107,7 +132,10 @@ fn own_row(node: &Node, leases: &Leases) -> Option<Row> {
     let may_keep = node.config().lease > 0 && now <= keep.max + node.config().tick();
     // A SYNC response can make the node synchronized in this step.
     let may_be_synchronized = synchronized.is_some() || node.handled.is_response();
-    (may_keep && may_be_synchronized).then(|| Row {
+    if !may_keep || !may_be_synchronized {
+        return None;
+    }
+    Some(Row {
         time: time_left(node, keep),
         cutoff: Span::at(0),
         is_certain: now < keep.min && synchronized.is_some_and(|since| since < now),
@@ -140,8 +168,14 @@ fn wanted_item(
     let namesakes = CUTOFF_WITHOUT_LEASE.allows(named(members, writer));
     let least = namesakes.map(|member| member.cutoff.min).fold(any_cutoff.min, Time::min);
     let cutoffs = least..=certain().map(|row| row.cutoff.max).min().unwrap_or(any_cutoff.max);
-    let is_right = item.map_or(certain().next().is_none(), |item| {
-        times.contains(&to_time(item.time)) && cutoffs.contains(&to_time(item.cutoff))
-    });
-    (!is_right).then(|| format!("a time in {times:?} and a cutoff in {cutoffs:?}"))
+    let is_right = match item {
+        Some(item) => {
+            times.contains(&to_time(item.time)) && cutoffs.contains(&to_time(item.cutoff))
+        }
+        None => certain().next().is_none(),
+    };
+    if is_right {
+        return None;
+    }
+    Some(format!("a time in {times:?} and a cutoff in {cutoffs:?}"))
 }

@@ -46,19 +46,21 @@ impl Clock {
     pub fn note_probe(&mut self, timestamp: Time) {
         let (last, running) = self.probes.last().copied().unwrap_or_default();
         let gap = timestamp - last;
-        if gap > 0 {
-            let counts = self.interval.is_some_and(|interval| gap <= interval + interval / 8);
-            self.probes.push((timestamp, running + if counts { gap } else { 0 }));
+        if gap <= 0 {
+            return;
         }
+        let was_running = self.interval.is_some_and(|interval| gap <= interval + interval / 8);
+        let running = if was_running { running + gap } else { running };
+        self.probes.push((timestamp, running));
     }
 
     /// Whether the node has run for clearly more than `timeout` between two times.
     pub fn has_run(&self, since: Time, until: Time, timeout: Time) -> bool {
         let place = |time| self.probes.partition_point(|(timestamp, _)| *timestamp <= time);
         let between = self.probes.get(place(since)..place(until));
-        let (Some([first, .., last]), Some(interval)) = (between, self.interval) else {
+        let (Some([(_, first), .., (_, last)]), Some(interval)) = (between, self.interval) else {
             return false;
         };
-        last.1 - first.1 > timeout + timeout / 8 + 2 * interval + HANDLING
+        last - first > timeout + timeout / 8 + 2 * interval + HANDLING
     }
 }

@@ -20,6 +20,9 @@ const OVERLAP: Time = 20;
 /// A node is assumed not to write this many keys before a peer has seen any of them.
 const SMALL_LIMIT: usize = 10_000;
 
+/// The `timestamp` and the digest of a version.
+type Rank = (u64, u64);
+
 #[derive(Debug, Clone)]
 pub(super) struct Version {
     pub entry: Stored,
@@ -41,17 +44,38 @@ impl Version {
         if output.config.is_future(self.entry.time(), output.wall() + CLOCK_ERROR) {
             return Some(("STO-007/skips", "is future-dated"));
         }
-        let was_expired = output.config.is_expired(&self.entry, self.arrival.at.wall - CLOCK_ERROR);
-        was_expired.then_some(("STO-010/skips", "had expired"))
+        if output.config.is_expired(&self.entry, self.arrival.at.wall - CLOCK_ERROR) {
+            return Some(("STO-010/skips", "had expired"));
+        }
+        None
+    }
+
+    /// Says what shows that every copy came from an unverified sender, if anything does.
+    fn unverified(&self, members: &Members) -> Option<Basis> {
+        let mut weakest = Basis::Proof;
+        for origin in &self.origins {
+            let basis = members.unverified(origin)?;
+            if basis != Basis::Proof {
+                weakest = basis;
+            }
+        }
+        Some(weakest)
     }
 
     /// Returns what shows that the store had this version before a moment. Only a response proves
     /// that, because a node may relay an entry before its other threads can read it.
     fn stored_before(&self, moment: Moment) -> Option<Floor<'_>> {
-        let floor = |seen, basis| Floor { entry: &self.entry, seen, basis };
-        let read = self.read.as_ref().filter(|it| it.at < moment);
-        let shown = self.shown.as_ref().filter(|it| it.at.wall + HANDLING < moment.wall);
-        read.map(|it| floor(it, Basis::Proof)).or(shown.map(|it| floor(it, Basis::Observation)))
+        if let Some(seen) = &self.read
+            && seen.at < moment
+        {
+            return Some(Floor { entry: &self.entry, seen, basis: Basis::Proof });
+        }
+        if let Some(seen) = &self.shown
+            && seen.at.wall + HANDLING < moment.wall
+        {
+            return Some(Floor { entry: &self.entry, seen, basis: Basis::Observation });
+        }
+        None
     }
 }
 
@@ -65,7 +89,7 @@ pub(super) struct Floor<'a> {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Key {
     /// In the order of MGP1-STO-006.
-    pub versions: BTreeMap<(u64, u64), Version>,
+    pub versions: BTreeMap<Rank, Version>,
     /// Whether the node can have versions that no input had, because it may write the key itself.
     pub is_open: bool,
 }
@@ -80,7 +104,7 @@ pub(super) struct Entries {
 }
 
 /// Where the node's keys come from. An application around the node may write keys of its own.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum Sources {
     /// The node has sent no entry yet.
     #[default]
@@ -120,11 +144,16 @@ impl Entries {
     fn may_drop(&self, output: &Event<'_>, version: &Version) -> bool {
         let (config, entry) = (output.config, &version.entry);
         let limit = config.store_limit(entry.deleted);
-        let may_evict = match entry.deleted {
-            true => self.tombstones.len() > limit,
-            false => {
-                self.values.len() > limit && self.values.iter().nth(limit) <= Some(&entry.path)
-            }
+        let may_evict = if entry.deleted {
+            self.tombstones.len() > limit
+        } else {
+            // A full store keeps the least paths (MGP1-STO-012).
+            self.values.len() > limit
+                && self
+                    .values
+                    .iter()
+                    .nth(limit)
+                    .is_some_and(|first_dropped| *first_dropped <= entry.path)
         };
         may_evict
             || config.is_expired(entry, output.wall() + CLOCK_ERROR)
@@ -179,11 +208,11 @@ impl Entries {
     pub fn sent(&mut self, output: &Event<'_>) {
         for entry in output.message.entries.values() {
             let key = self.by_path.get_mut(&entry.path);
-            self.sources = self.sources.max(if key.is_some() {
-                Sources::OnlyTheSuite
-            } else {
-                Sources::Others
-            });
+            if key.is_none() {
+                self.sources = Sources::Others;
+            } else if self.sources == Sources::Unknown {
+                self.sources = Sources::OnlyTheSuite;
+            }
             let version = key.and_then(|key| key.versions.get_mut(&entry.rank()));
             // A wrongly accepted entry must not cause further accusations.
             let Some(version) = version.filter(|it| it.skipped(output).is_none()) else {
@@ -213,11 +242,7 @@ impl Entries {
             if let Some((check, reason)) = version.skipped(output) {
                 return fails(check, Basis::Proof, reason);
             }
-            let unverified: Option<Vec<_>> =
-                version.origins.iter().map(|it| members.unverified(it)).collect();
-            if let Some(basis) =
-                unverified.and_then(|all| all.into_iter().min_by_key(|it| *it == Basis::Proof))
-            {
+            if let Some(basis) = version.unverified(members) {
                 return fails("LIV-006/ignores", basis, "came from an unverified sender");
             }
         }
@@ -233,7 +258,9 @@ impl Entries {
         };
         let original = versions.filter(is_same_write).max_by_key(|it| it.arrival.at);
         let (check, expected) = match original {
+            // The node has received this write, so it has altered the entry.
             Some(it) => ("JSN-014/relayed", it.entry.canonical(&entry.key)),
+            // No valid message had this write, so it probably comes from a rejected datagram.
             None => ("ERR-002/received", "only entries that a valid message had".to_owned()),
         };
         let texts = (expected, entry.canonical(&entry.key));
@@ -308,36 +335,51 @@ impl Entries {
     pub fn check_broadcast(&mut self, output: &Event<'_>) -> Checked {
         for entry in output.message.entries.values() {
             let Some((key, version)) = self.find(entry) else { continue };
-            let mut causes = key.versions.range(..=entry.rank()).rev().filter(|(_, it)| {
-                let may_be_new =
-                    it.skipped(output).is_none() && self.beaten_by(output, key, it).is_none();
-                let is_due = !it.recipients.contains(&output.peer)
-                    || !self.is_lasting(output, key, &it.entry);
-                it.was_gossiped && may_be_new && is_due
-            });
-            let cause = causes.next().filter(|_| self.beaten_by(output, key, version).is_none());
-            if let Some((&rank, _)) = cause {
-                let cause =
-                    self.by_path.get_mut(&entry.path).and_then(|it| it.versions.get_mut(&rank));
-                cause.into_iter().for_each(|it| _ = it.recipients.insert(output.peer.clone()));
-            } else if !key.is_open {
-                let what = match (version.was_gossiped, version.recipients.contains(&output.peer)) {
-                    (false, _) => "came in a SYNC response",
-                    (_, true) => "this member has got already",
-                    _ => "had lost against the held entry",
-                };
-                let expected =
-                    "one broadcast of each new entry from a GOSSIP or an answer".to_owned();
-                let actual = format!("a broadcast of {entry} for {:?}, which {what}", entry.key);
-                let evidence = version.shown.iter().chain([&version.arrival]);
-                return output.fails(
-                    "DIS-003/once",
-                    Basis::Observation,
-                    (expected, actual),
-                    evidence,
-                );
+            if let Some(rank) = self.cause_of_broadcast(output, key, version) {
+                self.note_recipient(&entry.path, rank, &output.peer);
+                continue;
             }
+            // The node's own write of the key can be the cause.
+            if key.is_open {
+                continue;
+            }
+            let what = if !version.was_gossiped {
+                "came in a SYNC response"
+            } else if version.recipients.contains(&output.peer) {
+                "this member has got already"
+            } else {
+                "had lost against the held entry"
+            };
+            let expected = "one broadcast of each new entry from a GOSSIP or an answer".to_owned();
+            let actual = format!("a broadcast of {entry} for {:?}, which {what}", entry.key);
+            let evidence = version.shown.iter().chain([&version.arrival]);
+            return output.fails("DIS-003/once", Basis::Observation, (expected, actual), evidence);
         }
         Ok(())
+    }
+
+    /// Returns the greatest version, up to the sent one, whose broadcast the recipient can still get.
+    fn cause_of_broadcast(&self, output: &Event<'_>, key: &Key, sent: &Version) -> Option<Rank> {
+        if self.beaten_by(output, key, sent).is_some() {
+            return None;
+        }
+        for (rank, version) in key.versions.range(..=sent.entry.rank()).rev() {
+            let may_be_new =
+                version.skipped(output).is_none() && self.beaten_by(output, key, version).is_none();
+            let is_due = !version.recipients.contains(&output.peer)
+                || !self.is_lasting(output, key, &version.entry);
+            if version.was_gossiped && may_be_new && is_due {
+                return Some(*rank);
+            }
+        }
+        None
+    }
+
+    fn note_recipient(&mut self, path: &str, rank: Rank, recipient: &str) {
+        if let Some(key) = self.by_path.get_mut(path)
+            && let Some(version) = key.versions.get_mut(&rank)
+        {
+            version.recipients.insert(recipient.to_owned());
+        }
     }
 }

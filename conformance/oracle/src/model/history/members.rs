@@ -19,6 +19,24 @@ pub(super) struct Origin {
     while_dead: Option<Moment>,
 }
 
+/// A heartbeat that the node has sent.
+#[derive(Debug, Clone)]
+struct Heartbeat {
+    seen: Seen,
+    /// The `timestamp` of its message.
+    sent: Time,
+    /// The time of the sign of life.
+    heard: Time,
+}
+
+/// A probe that the node has sent.
+#[derive(Debug, Clone)]
+struct Probe {
+    to: String,
+    /// The time of the first answer from that address.
+    answered: Option<Time>,
+}
+
 #[derive(Debug, Clone, Default)]
 struct Peer {
     /// The `updated` and the `run` of each of its answers.
@@ -33,8 +51,8 @@ struct Peer {
     departure: Option<Seen>,
     /// The first and the last input that may have made it unverified, until it is verified again.
     doubts: Option<(Time, Time)>,
-    /// The node's newest heartbeat for it, with the `timestamp` and the time of the sign of life.
-    heartbeat: Option<(Seen, Time, Time)>,
+    /// The node's newest heartbeat for it.
+    heartbeat: Option<Heartbeat>,
     /// The `timestamp` of the first heartbeat for it since its last PING.
     alive_since: Option<Time>,
     /// The first PING well after the last answer. Live members get no PING.
@@ -77,13 +95,43 @@ impl Peer {
     fn mention(&mut self, input: &Event<'_>) {
         (self.mention, self.search) = (Some(input.seen.clone()), None);
     }
+
+    fn note_answer(&mut self, input: &Event<'_>, probe: &Probe) {
+        let message = &input.message;
+        self.identities.insert((message.updated, message.extensions.run.clone()));
+        // A copy of an answer counts only if the first was lost, which a later heartbeat makes
+        // unlikely.
+        if let (Some(answered), Some(heartbeat)) = (probe.answered, &self.heartbeat)
+            && answered < heartbeat.heard
+        {
+            return;
+        }
+        self.answer = Some((input.seen.clone(), message.updated));
+        (self.mention, self.departure, self.death) = (None, None, None);
+    }
+
+    fn note_heartbeat(&mut self, output: &Event<'_>, tenths: Time) {
+        let sent = output.message.timestamp;
+        if self.heartbeat.as_ref().is_some_and(|newest| newest.sent > sent) {
+            return;
+        }
+        let heard = sent - 100 * tenths;
+        self.heartbeat = Some(Heartbeat { seen: output.seen.clone(), sent, heard });
+        self.alive_since.get_or_insert(sent);
+        // Only an answer is a sign of life of an unverified member.
+        if let Some((_, last)) = self.doubts
+            && last + output.config.verify_timeout + HANDLING < heard
+        {
+            self.doubts = None;
+        }
+    }
 }
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Members {
     peers: BTreeMap<String, Peer>,
-    /// The destination of each of the node's probes, and the time of the first answer from there.
-    probes: BTreeMap<String, (String, Option<Time>)>,
+    /// By `pingId`.
+    probes: BTreeMap<String, Probe>,
 }
 
 impl Members {
@@ -105,19 +153,16 @@ impl Members {
                 peer.departure.get_or_insert_with(|| input.seen.clone());
             }
         }
-        let probe =
-            self.probes.get_mut(&message.ping_id).filter(|it| is_pong && it.0 == message.address);
-        let is_answer = probe.is_some();
-        if let Some((_, answered)) = probe {
-            peer.identities.insert((message.updated, message.extensions.run.clone()));
-            // A copy of an answer counts only if the first was lost, which a later heartbeat makes
-            // unlikely.
-            let is_replay = answered.zip(peer.heartbeat.as_ref()).is_some_and(|(at, it)| at < it.2);
-            if !is_replay {
-                peer.answer = Some((input.seen.clone(), message.updated));
-                (peer.mention, peer.departure, peer.death) = (None, None, None);
+        let mut is_answer = false;
+        if is_pong
+            && let Some(probe) = self.probes.get_mut(&message.ping_id)
+            && probe.to == message.address
+        {
+            is_answer = true;
+            peer.note_answer(input, probe);
+            if is_direct {
+                probe.answered.get_or_insert(now);
             }
-            *answered = answered.or(is_direct.then_some(now));
         }
         let while_dead = peer.cause_of_death(input, now).map(|_| input.seen.at);
         peer.mention(input);
@@ -139,16 +184,22 @@ impl Members {
                 && (!origin.is_relocated || run.is_some() && *run == origin.run)
         };
         if !peer.identities.iter().any(verifies) {
+            // No answer so far fits the input, so no order of handling can verify its sender.
             return Some(Basis::Proof);
         }
-        let answered = peer.answer.as_ref().map(|(answer, _)| answer.at);
-        (origin.while_dead > answered).then_some(Basis::Observation)
+        let while_dead = origin.while_dead?;
+        if peer.answer.as_ref().is_some_and(|(answer, _)| answer.at >= while_dead) {
+            return None;
+        }
+        // Only a deadline says that the sender was DEAD.
+        Some(Basis::Observation)
     }
 
     pub fn check(&self, output: &Event<'_>) -> Checked {
         let (message, to) = (&output.message, &output.peer);
         match (message.kind, self.peers.get(to)) {
             (MessageType::Ping, Some(peer)) => check_ping(output, peer)?,
+            // Anyone may get a short answer (MGP1-DIS-007).
             (MessageType::Pong, _) if !message.has_heartbeats => {}
             (kind, Some(peer)) => {
                 check_live(output, to, peer, &format!("a {kind} for a live member"))?
@@ -181,23 +232,20 @@ impl Members {
     }
 
     pub fn sent(&mut self, output: &Event<'_>) {
-        let (message, now) = (&output.message, output.message.timestamp);
+        let message = &output.message;
         if message.is_probe() {
-            self.probes.insert(message.ping_id.clone(), (output.peer.clone(), None));
+            self.probes
+                .insert(message.ping_id.clone(), Probe { to: output.peer.clone(), answered: None });
         }
         for (address, tenths) in &message.heartbeats {
-            let is_newest = |peer: &&mut Peer| peer.heartbeat.as_ref().is_none_or(|it| it.1 <= now);
-            if let Some(peer) = self.peers.get_mut(address).filter(is_newest) {
-                peer.heartbeat = Some((output.seen.clone(), now, now - 100 * tenths));
-                peer.alive_since.get_or_insert(now);
-                // Only an answer is a sign of life of an unverified member.
-                peer.doubts.take_if(|(_, last)| {
-                    *last + output.config.verify_timeout + HANDLING < now - 100 * tenths
-                });
+            if let Some(peer) = self.peers.get_mut(address) {
+                peer.note_heartbeat(output, *tenths);
             }
         }
-        let pinged = self.peers.get_mut(&output.peer).filter(|_| message.kind == MessageType::Ping);
-        let Some(peer) = pinged else { return };
+        if message.kind != MessageType::Ping {
+            return;
+        }
+        let Some(peer) = self.peers.get_mut(&output.peer) else { return };
         peer.alive_since = None;
         if peer.answer.as_ref().is_some_and(|(answer, _)| output.is_after(answer, 0)) {
             peer.death.get_or_insert_with(|| output.seen.clone());
@@ -217,11 +265,12 @@ fn check_live(output: &Event<'_>, address: &str, peer: &Peer, actual: &str) -> C
 /// Checks that the recipient of a PING can be DEAD already, and need not be forgotten yet.
 fn check_ping(output: &Event<'_>, peer: &Peer) -> Checked {
     let (config, now, to) = (output.config, output.message.timestamp, &output.peer);
-    if let Some((heartbeat, shown, heard)) = &peer.heartbeat {
+    if let Some(heartbeat) = &peer.heartbeat {
         let unverified = peer.doubts.map_or(Time::MAX, |(first, _)| first + config.verify_timeout);
-        let earliest = unverified.min(heard + config.failure_timeout);
+        let earliest = unverified.min(heartbeat.heard + config.failure_timeout);
         // A PING can have been on its way when the answer to an earlier PING arrived.
-        let is_settled = peer.alive_since.is_some_and(|it| it + HANDLING < now) && *shown <= now;
+        let is_settled =
+            peer.alive_since.is_some_and(|it| it + HANDLING < now) && heartbeat.sent <= now;
         if output.clock.knows_timing()
             && is_settled
             && output.wall() + config.gossip_interval < earliest
@@ -235,7 +284,7 @@ fn check_ping(output: &Event<'_>, peer: &Peer) -> Checked {
                 "LIV-012/gossip",
                 Basis::Observation,
                 (expected, actual),
-                [heartbeat],
+                [&heartbeat.seen],
             );
         }
     }

@@ -60,8 +60,9 @@ impl History {
     /// Begins the history of a process that has not started yet.
     pub fn new(process: Process) -> Self {
         let config = Config::read(&process.config, &[]);
+        let interval = if process.has_known_timing { Some(config.gossip_interval) } else { None };
         Self {
-            clock: Clock::new(process.has_known_timing.then_some(config.gossip_interval)),
+            clock: Clock::new(interval),
             members: Members::default(),
             entries: Entries::new(&process.writes),
             requests: Requests::default(),
@@ -111,8 +112,12 @@ impl History {
         }
         self.entries.sent(&output);
         self.members.sent(&output);
-        let violations = results.into_iter().filter_map(Result::err);
-        violations.min_by_key(|it| !it.is_certain()).map_or(Ok(()), Err)
+        // A proof needs no retry, so it takes precedence over an earlier violation.
+        if let Some(proof) = results.iter().find(|it| it.as_ref().is_err_and(Violation::is_certain))
+        {
+            return proof.clone();
+        }
+        results.into_iter().collect()
     }
 
     fn see(&mut self, direction: Direction, peer: SocketAddr, bytes: &[u8], wall: u64) -> Seen {

@@ -71,12 +71,14 @@ impl Requests {
 /// A wrong digest proves nothing, because the node may have written a key that no peer has seen.
 fn check_request(output: &Event<'_>, entries: &Entries, is_repeated: bool) -> Checked {
     let message = &output.message;
-    // A repeated request may keep its digests for as long as the exchange lasts (MGP1-SYN-006).
-    let since = match (is_repeated, output.clock.knows_timing()) {
+    let since = if !is_repeated {
         // The first copies may have been lost.
-        (false, _) => message.timestamp - HANDLING - 2 * output.config.gossip_interval,
-        (true, true) => message.timestamp - HANDLING - 11 * output.config.sync_interval,
-        (true, false) => 0,
+        message.timestamp - HANDLING - 2 * output.config.gossip_interval
+    } else if output.clock.knows_timing() {
+        // A repeated request may keep its digests for as long as the exchange lasts (MGP1-SYN-006).
+        message.timestamp - HANDLING - 11 * output.config.sync_interval
+    } else {
+        0
     };
     for digit in DIGITS.chars() {
         let (prefix, digest) = (format!("{}{digit}", message.prefix), message.digests.get(&digit));
@@ -124,6 +126,7 @@ fn check_response(
         };
         let digests = Vec::from_iter(requests.iter().filter_map(|it| it.digests.get(&digit)));
         if !digests.iter().any(|it| is_possible(output, entries, &prefix, first.at, **it)) {
+            // A digest in a request can equal that of a store with keys that no peer has seen.
             let basis = if digests.is_empty() { missing.basis } else { Basis::Observation };
             let expected = format!("all entries below {prefix:?}, or its last digit in `more`");
             let actual = format!(
@@ -165,7 +168,9 @@ fn is_possible(
         unexplained ^= held;
         for (_, version) in key.versions.range(floor.map_or((0, 0), |it| it.rank())..) {
             let change = reduce(&basis, held ^ version.entry.digest);
-            basis.extend(Some(change).filter(|it| *it != 0));
+            if change != 0 {
+                basis.push(change);
+            }
         }
     }
     reduce(&basis, unexplained) == 0

@@ -23,50 +23,70 @@ pub fn run_first(node: &Node, input: &Input, response: &Response, state: &State)
         return None;
     }
     let mut node = node.clone();
-    for (address, status) in losses {
-        match status {
-            Some(status) => node.set_status(address, status),
-            None => node.remove_member(address),
+    for (address, loss) in losses {
+        match loss {
+            Loss::Becomes(status) => node.set_status(address, status),
+            Loss::Removed => node.remove_member(address),
         }
     }
     for entry in &writes {
         node.note_own_write(entry);
+        // The input can replace the entry at once, so the node may spread the entry but need not.
         node.gossip.allow_new_entry(&node.me, entry);
+        // The input then meets this entry in the store, and the write is not taken for its effect.
         node.store.put_early(entry);
     }
     Some(node)
 }
 
-/// The members that the node reports as SUSPECT or DEAD, or with `None` as removed, if that was
-/// already due before the input.
-fn due_losses<'a>(node: &Node, response: &'a Response) -> Vec<(&'a str, Option<Status>)> {
+/// What a timer does to a member.
+enum Loss {
+    /// The member becomes SUSPECT or DEAD.
+    Becomes(Status),
+    Removed,
+}
+
+/// The losses that the node reports and that were due before the input, by address.
+fn due_losses<'a>(node: &Node, response: &'a Response) -> Vec<(&'a str, Loss)> {
     let events = response.events.iter().filter(|event| event["event"] == "member");
-    let loss = |event: &'a Value| {
-        let address = event["address"].as_str()?;
-        let member = node.members.get(address)?;
-        let status = Option::<Status>::deserialize(&event["to"]).ok()?;
-        let is_due = match (member.is_live(), status) {
-            (true, Some(Status::Suspect)) => member.may_be_suspect(&node.me),
-            (true, Some(Status::Dead)) => member.may_die(&node.me),
-            (false, None) => node.now() - member.since >= node.config().dead_retention,
-            _ => false,
-        };
-        is_due.then_some((address, status))
+    events.filter_map(|event| due_loss(node, event)).collect()
+}
+
+fn due_loss<'a>(node: &Node, event: &'a Value) -> Option<(&'a str, Loss)> {
+    let address = event["address"].as_str()?;
+    let member = node.members.get(address)?;
+    let loss = match Option::<Status>::deserialize(&event["to"]).ok()? {
+        Some(status) => Loss::Becomes(status),
+        None => Loss::Removed,
     };
-    events.filter_map(loss).collect()
+    let is_due = match loss {
+        Loss::Becomes(Status::Alive) => false,
+        Loss::Becomes(Status::Suspect) => member.is_live() && member.may_be_suspect(&node.me),
+        Loss::Becomes(Status::Dead) => member.is_live() && member.may_die(&node.me),
+        Loss::Removed => {
+            !member.is_live() && node.now() - member.since >= node.config().dead_retention
+        }
+    };
+    if is_due { Some((address, loss)) } else { None }
 }
 
 /// What the node may have written of its own accord before the input, to the keys that changed.
 fn due_writes(node: &Node, actual: &Entries) -> Vec<Stored> {
     let keys = node.store.entries().keys().chain(node.registrations.keys());
     let changed = keys.filter(|key| node.store.get(key) != actual.get(*key));
-    let write = |key: &String| {
-        let options = node.own_writes(key, node.store.get(key)).into_iter();
-        options.map(|(_, entry)| entry).min_by_key(|entry| actual.get(key) != Some(entry))
-    };
-    BTreeSet::from_iter(changed).into_iter().filter_map(write).collect()
+    let mut writes = Vec::new();
+    for key in BTreeSet::from_iter(changed) {
+        let options = node.own_writes(key, node.store.get(key));
+        // If the node holds none of the permitted writes, the input may have replaced the write.
+        let held = options.iter().find(|(_, entry)| actual.get(key) == Some(entry));
+        if let Some((_, entry)) = held.or(options.first()) {
+            writes.push(entry.clone());
+        }
+    }
+    writes
 }
 
+/// Checks that nothing is overdue after an input, and remembers what is still due.
 pub fn check_deadlines(node: &mut Node, ledger: &Ledger) -> Checked {
     node.expire();
     let mut duties = checks::members::due(node);
