@@ -97,7 +97,7 @@ pub struct Violation {
     /// default differs from the specification's. Such a failure is a warning.
     pub is_about_default: bool,
     /// Whether it comes from a check of the model that has not been tried on enough nodes.
-    pub is_unproven: bool,
+    pub is_unvetted: bool,
     /// The requirement whose check failed first, if that failure was then traced to `requirement`.
     pub symptom: Option<RequirementId>,
     /// The index in [`CHECKS`](crate::model::history::CHECKS), if the history found the violation.
@@ -120,7 +120,7 @@ impl Violation {
             evidence: Vec::new(),
             may_be_symptom: false,
             is_about_default: false,
-            is_unproven: false,
+            is_unvetted: false,
             symptom: None,
             history_check: None,
         }
@@ -154,7 +154,7 @@ impl Violation {
     /// Whether the node can be conformant in spite of the violation.
     pub fn is_warning(&self) -> bool {
         self.is_about_default
-            || self.is_unproven
+            || self.is_unvetted
             || !self.requirement.requirement().keyword.is_absolute()
     }
 

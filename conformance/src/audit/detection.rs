@@ -273,7 +273,7 @@ pub(crate) fn write(repository: &Path, faults: &[Fault], rows: &[Row]) -> Result
 mod tests {
     use super::*;
     use crate::implementation::build::checkout;
-    use crate::oracle::model::PROVEN;
+    use crate::oracle::model::VETTED;
 
     const ADVICE: &str = "see conformance/audit/README.md";
 
@@ -310,7 +310,7 @@ mod tests {
         let (_, rows) = table();
         let fired = Vec::from_iter(rows.iter().filter_map(Row::checks).flatten());
         let idle =
-            Vec::from_iter(PROVEN.iter().filter(|check| !fired.iter().any(|it| it == *check)));
+            Vec::from_iter(VETTED.iter().filter(|check| !fired.iter().any(|it| it == *check)));
         assert!(idle.is_empty(), "{ADVICE}: {idle:#?}");
     }
 }

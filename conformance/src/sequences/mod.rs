@@ -25,7 +25,7 @@ pub(crate) use self::replay::{Replay, replay_under_model};
 pub use self::sequence::Sequence;
 pub(crate) use self::shrinking::MAX_ATTEMPTS;
 use crate::implementation::Adapter;
-use crate::oracle::model::{BEHAVIOR_PROFILES, Check, Finding, PROVEN};
+use crate::oracle::model::{BEHAVIOR_PROFILES, Check, Finding, VETTED};
 use crate::spec::requirements::RequirementId;
 use crate::verdict::{CaseError, Violation};
 
@@ -42,7 +42,7 @@ pub(crate) fn requirement_of(check: &str) -> String {
 
 /// The requirements for which the model has a check that can fail a run.
 fn modeled_requirements() -> impl Iterator<Item = RequirementId> {
-    PROVEN.iter().map(|check| RequirementId::new(&requirement_of(check)))
+    VETTED.iter().map(|check| RequirementId::new(&requirement_of(check)))
 }
 
 pub(crate) fn can_fail_profile(profile: &str) -> bool {

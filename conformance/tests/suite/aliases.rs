@@ -31,7 +31,7 @@ use conformance::{
     interop::{Cell as _, Evidence as _, Finding as _, Log as _, Matrix as _},
     interop::{Scenario as _, Status as _, clusters as _},
     observe::{Finding as _, Node as _, capture::Datagram as _},
-    oracle::{Breach as _, Watch as _, judge as _},
+    oracle::{Breach as _, Watch as _, judge as _, model::PROVEN as _},
     report::details as _,
     run::{CaseRun as _, Counts as _, Doubt as _, Status as _, Timing as _},
     run::{judge as _, udp_verdict as _, verdict_of as _},

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::proven::PROVEN;
+use super::vetted::VETTED;
 use crate::spec::requirements::RequirementId;
 use crate::verdict::Violation;
 
@@ -29,9 +29,9 @@ impl Check {
     }
 
     /// Whether the check fails a run. It only warns if it is about a SHOULD, or is not in
-    /// [`PROVEN`].
+    /// [`VETTED`].
     pub fn can_fail(self) -> bool {
-        self.is_absolute() && PROVEN.contains(&self.0)
+        self.is_absolute() && VETTED.contains(&self.0)
     }
 
     /// Whether this is the check of [`Finding::exit`].
@@ -83,6 +83,6 @@ impl Finding {
     pub fn violation(&self) -> Violation {
         let violation = Violation::new(&self.check.requirement(), &self.expected, &self.actual);
         let symptom = self.symptom.map(Check::requirement);
-        Violation { is_unproven: !PROVEN.contains(&self.check.0), symptom, ..violation }
+        Violation { is_unvetted: !VETTED.contains(&self.check.0), symptom, ..violation }
     }
 }

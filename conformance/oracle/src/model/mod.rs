@@ -23,13 +23,13 @@ mod freedoms;
 pub mod history;
 mod ledger;
 mod observation;
-mod proven;
 mod room;
 mod spelling;
 mod state;
 mod steps;
 mod stored;
 mod time;
+mod vetted;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,11 +41,15 @@ use self::duty::Duty;
 pub use self::finding::{Check, Finding};
 use self::ledger::Ledger;
 pub use self::observation::{Input, Message, MessageType, Response, Sent, State};
-pub use self::proven::PROVEN;
 use self::state::node::Node;
 use self::steps::Step;
 pub use self::stored::Stored;
 pub use self::time::Time;
+pub use self::vetted::VETTED;
+
+// A name from earlier releases.
+#[doc(hidden)]
+pub use self::vetted::VETTED as PROVEN;
 
 /// What the specification allows one node to do next.
 #[derive(Clone)]

@@ -8,7 +8,7 @@
 /// `audit --variants --only alarms --kind model --sequences 300`. Decide each finding from the
 /// specification.
 #[rustfmt::skip]
-pub const PROVEN: &[&str] = &[
+pub const VETTED: &[&str] = &[
     "DIS-001/late", "DIS-002/heartbeats", "DIS-002/only-recent", "DIS-002/recent", "DIS-003/once",
     "DIS-003/targets", "DIS-004/complete", "DIS-004/early", "DIS-004/late", "DIS-005/rate",
     "DIS-006/rate", "DIS-007/live",
