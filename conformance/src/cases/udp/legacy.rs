@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::vectors::winner;
 use super::{Case, declare};
@@ -86,10 +86,17 @@ fn check(
         .that(count <= usize::from(is_ping), format!("{count} datagrams"))?;
     for ((key, entry), before) in entries.iter().zip(before) {
         let wanted = winner(key, before, entry);
-        let held = member.read_until(|| member.read(key), |held| *held == wanted)?;
-        let (held, wanted) = (json!(held), json!(wanted));
-        expect("MGP1-LEG-003", &format!("for the key {key:?} the entry {wanted}"))
-            .that(held == wanted, held.to_string())?;
+        // The vectors have everyday keys such as `load`, which a node program may write too.
+        let is_own_write = |held: &Value| {
+            held["sourceNode"] == "iut"
+                && held["value"] != entry["value"]
+                && held["timestamp"].as_u64() > entry["timestamp"].as_u64()
+        };
+        let is_right =
+            |held: &Option<Value>| *held == wanted || held.as_ref().is_some_and(is_own_write);
+        let held = member.read_until(|| member.read(key), is_right)?;
+        expect("MGP1-LEG-003", &format!("for the key {key:?} the entry {}", json!(wanted)))
+            .that(is_right(&held), json!(held).to_string())?;
     }
     Ok(())
 }
