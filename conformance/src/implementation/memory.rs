@@ -41,14 +41,16 @@ impl Room {
 
 /// The names that differ between the two versions of cgroups.
 struct Version {
-    limit_file: &'static str,
+    /// The smallest limit counts. Above `memory.high`, the kernel throttles every process.
+    limit_files: &'static [&'static str],
     /// The lines of `memory.stat` for the memory that the kernel cannot reclaim.
     used: [&'static str; 2],
 }
 
 const V1: Version =
-    Version { limit_file: "memory.limit_in_bytes", used: ["total_rss ", "total_shmem "] };
-const V2: Version = Version { limit_file: "memory.max", used: ["anon ", "shmem "] };
+    Version { limit_files: &["memory.limit_in_bytes"], used: ["total_rss ", "total_shmem "] };
+const V2: Version =
+    Version { limit_files: &["memory.max", "memory.high"], used: ["anon ", "shmem "] };
 
 struct Cgroup {
     directory: PathBuf,
@@ -57,8 +59,11 @@ struct Cgroup {
 
 impl Cgroup {
     fn room(&self) -> Option<Room> {
-        let limit = number(self.directory.join(self.version.limit_file), "")
-            .filter(|it| *it < UNLIMITED)?;
+        let read = |file| number(self.directory.join(file), "");
+        let limit = self.version.limit_files.iter().filter_map(read).min()?;
+        if limit >= UNLIMITED {
+            return None;
+        }
         let stat = self.directory.join("memory.stat");
         let used = self.version.used.iter().filter_map(|name| number(&stat, name)).sum();
         Some(Room { limit, free: limit.saturating_sub(used) })
@@ -171,6 +176,14 @@ mod tests {
     fn the_page_cache_of_a_container_counts_as_free() {
         let files = [("memory.max", "100"), ("memory.stat", STAT)];
         assert_eq!(rooms("0::/", "/", "cgroup2 cgroup2 rw", &files), EXPECTED);
+    }
+
+    #[test]
+    fn the_smaller_of_the_hard_limit_and_the_throttling_limit_applies() {
+        for (max, high) in [("max", "100"), ("200", "100"), ("100", "200"), ("100", "max")] {
+            let files = [("memory.max", max), ("memory.high", high), ("memory.stat", STAT)];
+            assert_eq!(rooms("0::/", "/", "cgroup2 cgroup2 rw", &files), EXPECTED);
+        }
     }
 
     #[test]
