@@ -15,7 +15,7 @@ use crate::implementation::node::ready::swallowed_sigterm;
 use crate::implementation::{NodeProcess, NodeSettings, NotLaunched, Timing};
 use crate::oracle::is_name;
 use crate::run::crash;
-use crate::udp::{LOCALHOST, Timeout};
+use crate::udp::{LOCALHOST, Timeout, await_late_exit};
 use crate::verdict::Violation;
 
 /// `deadRetention` in gossip rounds. It is short so that a partition can outlast it.
@@ -58,6 +58,8 @@ pub struct ProcessNode<'a> {
     previous_logs: Vec<String>,
     /// How the node crashed, if any of its runs did.
     crash: Option<String>,
+    /// The invalid datagrams that the node sent to the launcher, which the relay does not see.
+    pub invalid_answers: Vec<Vec<u8>>,
 }
 
 impl<'a> ProcessNode<'a> {
@@ -74,6 +76,8 @@ impl<'a> ProcessNode<'a> {
         let name = Some(participant.name()).filter(|name| is_name(name, 48)).unwrap_or("node");
         let id = format!("{name}-{}", number + 1);
         let round_ms = u64::try_from(round.as_millis()).unwrap_or(u64::MAX);
+        // No scenario has seen that node, so the first scenario reports its crash.
+        let crash = participant.crash_in_preparation();
         Ok(Self {
             participant,
             settings: NodeSettings {
@@ -88,8 +92,9 @@ impl<'a> ProcessNode<'a> {
             address: if is_relayed { public } else { listen },
             observer: Observer::attach(relay, number, public, 4 * round)?,
             process: None,
-            previous_logs: Vec::new(),
-            crash: None,
+            previous_logs: Vec::from_iter(crash.as_ref().and_then(|exit| exit.log.clone())),
+            crash: crash.map(|exit| exit.to_string()),
+            invalid_answers: Vec::new(),
         })
     }
 
@@ -130,10 +135,13 @@ impl<'a> ProcessNode<'a> {
     /// Stops the node's process with `stop`, and keeps its output.
     fn end(&mut self, stop: fn(&mut (dyn NodeProcess + 'static))) {
         self.note_crash();
-        if let Some(mut process) = self.process.take() {
-            stop(&mut *process);
-            self.previous_logs.push(output(&*process));
-        }
+        let Some(process) = &mut self.process else { return };
+        stop(&mut **process);
+        self.previous_logs.push(output(&**process));
+        self.invalid_answers.extend(process.invalid_answer());
+        // The stop itself can crash the node.
+        self.note_crash();
+        self.process = None;
     }
 }
 
@@ -190,14 +198,23 @@ impl<'a> ProcessCluster<'a> {
         let seeds = seed.map(|seed| self.nodes[seed].address).into_iter().collect();
         let node = &mut self.nodes[number];
         node.settings.seeds = seeds;
-        let process = node.participant.launcher.launch(&node.settings);
-        if let Err(NotLaunched::Crashed(how)) = &process {
-            node.crash = Some(how.clone());
+        let began = SystemTime::now();
+        let mut error = match node.participant.launcher.launch(&node.settings) {
+            Ok(process) => {
+                node.process = Some(process);
+                return Ok(());
+            }
+            Err(error) => error,
+        };
+        // The relay needs a moment to read the node's last datagrams.
+        Timeout::after(self.round).wait();
+        if !self.relay.records(|it| it.from == Role::Node(number) && it.at >= began).is_empty() {
+            error = error.after_first_datagram();
         }
-        let did_not_start =
-            |error| ScenarioError::Setup(format!("{} did not start: {error}", node.id));
-        node.process = Some(process.map_err(did_not_start)?);
-        Ok(())
+        if let NotLaunched::Crashed(exit) = &error {
+            node.crash = Some(exit.to_string());
+        }
+        Err(ScenarioError::Setup(format!("{} did not start: {error}", node.id)))
     }
 
     /// Starts all nodes with the node `seed` as their seed, and waits until they form a cluster.
@@ -218,7 +235,11 @@ impl<'a> ProcessCluster<'a> {
 
     /// Stops a node in whichever way its command allows.
     pub fn stop(&mut self, number: usize) {
-        self.nodes[number].end(NodeProcess::shut_down);
+        let node = &mut self.nodes[number];
+        if let Some(process) = &mut node.process {
+            await_late_exit(&node.settings, || process.is_running());
+        }
+        node.end(NodeProcess::shut_down);
     }
 
     /// Kills a node, so that it cannot announce that it leaves.

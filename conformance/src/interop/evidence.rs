@@ -1,5 +1,6 @@
-//! Collects the logs and the traffic of a failed scenario, and looks for the node at fault.
+//! Checks the traffic of a scenario, and collects the logs and the capture of a failure.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::UNIX_EPOCH;
 
@@ -10,10 +11,41 @@ use super::{Blame, ClusterEvidence};
 use crate::observe::capture::Capture;
 use crate::observe::observe;
 use crate::observe::writer::pcap_of_packets;
-use crate::oracle::{Keyring, Plain, sealed};
+use crate::oracle::{Keyring, Plain, Sender, check_datagram, sealed};
 use crate::spec::parameters;
 use crate::spec::requirements::reason_not_to_judge;
 use crate::verdict::Basis;
+
+/// Returns a finding for each requirement that a node has violated with an invalid message. Each
+/// datagram is checked by itself, so the relay's faults cannot cause a finding.
+pub fn invalid_messages(cluster: &ProcessCluster<'_>) -> Vec<Blame> {
+    let mut findings = Vec::new();
+    for (number, node) in cluster.nodes.iter().enumerate() {
+        let sender = Sender {
+            id: Some(node.id.clone()),
+            address: Some(node.address.to_string()),
+            cluster: node.settings.cluster.clone(),
+            ..Sender::default()
+        };
+        let profiles = &node.participant.implementation.profiles;
+        let records = cluster.relay.records(|record| record.from == Role::Node(number));
+        let relayed = records.iter().map(|record| &*record.payload);
+        let mut violated = BTreeSet::new();
+        for datagram in relayed.chain(node.invalid_answers.iter().map(Vec::as_slice)) {
+            let Err(violation) = check_datagram(&sealed::readable(datagram), &sender, None) else {
+                continue;
+            };
+            let finding = node.finding(violation);
+            if finding.is_proven
+                && reason_not_to_judge(finding.requirement, profiles).is_none()
+                && violated.insert(finding.requirement)
+            {
+                findings.push(finding);
+            }
+        }
+    }
+    findings
+}
 
 /// Adds the nodes' logs, the capture and the findings of `observe` to a failure.
 pub fn collect(cluster: &ProcessCluster<'_>, failure: StepFailure) -> ClusterEvidence {
@@ -24,7 +56,10 @@ pub fn collect(cluster: &ProcessCluster<'_>, failure: StepFailure) -> ClusterEvi
             known.node == finding.node && known.requirement == finding.requirement
         };
         match findings.iter_mut().find(is_same) {
-            Some(known) => known.is_proven |= finding.is_proven,
+            Some(known) => {
+                known.is_proven |= finding.is_proven;
+                known.packet = known.packet.or(finding.packet);
+            }
             None => findings.push(finding),
         }
     }

@@ -10,10 +10,10 @@ use crate::cases::{Level, Needs};
 use crate::implementation::Limits;
 use crate::implementation::command::quote;
 use crate::run::{
-    AttemptResult, Outcome, Phase, RetryPolicy, apply_known_failures, describe_speed,
+    Circumstances, Outcome, Phase, RetryPolicy, apply_known_failures, describe_speed,
 };
 use crate::udp::{Timeout, slowdown};
-use crate::verdict::Verdict;
+use crate::verdict::{Verdict, Violation};
 
 /// Returns every pair of the items, followed by all items together if there are more than two.
 /// A single item is paired with itself.
@@ -84,8 +84,12 @@ impl<'a> Lineup<'a> {
         let outcome = self.retries.run(self.slowdown, self.participants.len(), |slowdown| {
             let load = Timeout::after(Duration::ZERO);
             let outcome = self.attempt(scenario, slowdown.unwrap_or(self.slowdown));
-            let result = AttemptResult::of(&outcome, 0, load.was_machine_busy());
-            (outcome, result)
+            let met = Circumstances {
+                was_machine_busy: load.was_machine_busy(),
+                longest_stall: load.longest_stall(),
+                ..Circumstances::default()
+            };
+            (outcome, met)
         });
         if scenario.phase() == Phase::Prerequisite && outcome.verdict != Verdict::Pass {
             self.cannot_join.store(true, Ordering::Relaxed);
@@ -119,7 +123,11 @@ impl<'a> Lineup<'a> {
         let (nodes, is_encrypted) = (self.names(), scenario.is_encrypted());
         let evidence = ClusterEvidence { nodes, scenario: scenario.name, is_encrypted, ..evidence };
         let is_basic = scenario.phase() == Phase::Prerequisite;
+        let proofs = evidence.findings.iter().filter(|it| it.is_proven);
+        let proofs = proofs.map(|it| Violation::proven(it.requirement, &it.expected, &it.actual));
         let mut outcome = Outcome {
+            // Any other finding may be a consequence of the crash.
+            further_proofs: if has_crashed { Vec::new() } else { proofs.collect() },
             case: self.id(scenario),
             level: if is_basic { Level::Basic } else { Level::Behaviour },
             has_crashed,
@@ -149,23 +157,30 @@ impl<'a> Lineup<'a> {
     }
 }
 
-/// Plays a scenario in a new cluster. A crash fails the scenario, whatever else happened.
+/// Plays a scenario in a new cluster. A crash or an invalid message fails the scenario, whatever
+/// else happened.
 fn play(
     scenario: &InteropScenario,
     cluster: &mut ProcessCluster<'_>,
 ) -> (Verdict, ClusterEvidence) {
     let result = (scenario.procedure)(cluster);
-    let (verdict, failure) = match cluster.expect_no_crash().and(result) {
-        Ok(()) => return (Verdict::Pass, ClusterEvidence::default()),
-        Err(ScenarioError::Failed(failure)) => {
-            (Verdict::ClusterFailed(failure.summary.clone()), failure)
-        }
-        Err(ScenarioError::Unsupported(reason)) => {
+    for number in cluster.numbers() {
+        cluster.stop(number);
+    }
+    let invalid = evidence::invalid_messages(cluster);
+    let mut failure = match (cluster.expect_no_crash().and(result), invalid.first()) {
+        (Err(ScenarioError::Failed(failure)), _) => failure,
+        (_, Some(finding)) => StepFailure::new(format!("{} sent an invalid message", finding.node)),
+        (Ok(()), None) => return (Verdict::Pass, ClusterEvidence::default()),
+        (Err(ScenarioError::Unsupported(reason)), None) => {
             return (Verdict::Skipped(reason), ClusterEvidence::default());
         }
-        Err(ScenarioError::Setup(reason)) => (Verdict::Error(reason), StepFailure::default()),
+        (Err(ScenarioError::Setup(reason)), None) => {
+            return (Verdict::Error(reason), evidence::collect(cluster, StepFailure::default()));
+        }
     };
-    (verdict, evidence::collect(cluster, failure))
+    failure.findings.extend(invalid);
+    (Verdict::ClusterFailed(failure.summary.clone()), evidence::collect(cluster, failure))
 }
 
 #[cfg(test)]

@@ -1,6 +1,9 @@
 //! An implementation that is ready to take part in clusters.
 
+use std::sync::Arc;
+
 use crate::implementation::command::{quote, show};
+use crate::implementation::node::Exit;
 use crate::implementation::{Implementation, Launcher, NodeSettings};
 
 /// An implementation together with the launcher that starts its nodes.
@@ -21,6 +24,11 @@ impl Participant {
         let launcher = implementation.launcher()?;
         launcher.launch(&NodeSettings::default()).map_err(|error| error.to_string())?;
         Ok(Self { implementation, launcher })
+    }
+
+    /// Returns the crash of the node that [`Self::prepare`] has started and stopped, if it crashed.
+    pub(super) fn crash_in_preparation(&self) -> Option<Arc<Exit>> {
+        self.launcher.crashes().into_iter().find(|exit| exit.node_id == NodeSettings::default().id)
     }
 
     /// Returns the implementation's name.

@@ -135,8 +135,10 @@ pub fn in_order(results: &Results) -> Vec<&Outcome> {
 fn by_distance(results: &Results) -> Vec<&Outcome> {
     let mut outcomes: Vec<&Outcome> = results.outcomes.iter().collect();
     // A case that only shared the crashed node has a note, and its datagrams explain nothing.
-    let is_bystander =
-        |it: &Outcome| it.has_crashed && (it.note.is_some() || it.history != History::None);
+    let is_bystander = |it: &Outcome| {
+        it.has_crashed
+            && (it.note.is_some() || !matches!(it.history, History::None | History::Alone))
+    };
     outcomes.sort_by_key(|it| (it.status(), distance(it), is_bystander(it)));
     outcomes
 }

@@ -276,6 +276,10 @@ impl AdapterRun<'_> {
                 self.run_one(&mut open, index).0.verdict != Verdict::Pass
             };
             if earlier.is_empty() || fails_after(&[]) {
+                lock(&self.tally)
+                    .outcomes
+                    .entry(index)
+                    .and_modify(|it| it.history = History::Alone);
                 continue;
             }
             // A replay runs its cases in the order of the suite.

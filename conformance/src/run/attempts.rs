@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::capacity::Seat;
 use super::decision::{AttemptResult, Cause, Decision, Leniency, MAX_SHORTAGES, decide};
-use super::{Omission, Outcome, OutcomeStatus};
+use super::{Circumstances, Omission, Outcome, OutcomeStatus};
 use crate::implementation::shortage::{self, Shortage};
 use crate::oracle::pattern::excerpt;
 use crate::verdict::Verdict;
@@ -40,25 +40,13 @@ impl RecordedAttempt {
                 | (AttemptResult::Void(Cause::Late), Leniency::Slowdown(_))
         )
     }
+
+    fn is_suite_error(&self) -> bool {
+        matches!(self.result, AttemptResult::Suspect { status: OutcomeStatus::Error, .. })
+    }
 }
 
 impl AttemptResult {
-    /// Classifies an attempt that is not void.
-    pub(crate) fn of(outcome: &Outcome, step: usize, is_busy: bool) -> Self {
-        match (&outcome.verdict, outcome.status()) {
-            (Verdict::Pass, _) => Self::Pass,
-            (Verdict::Skipped(_), _) => Self::Unsupported,
-            _ if outcome.is_proven() => Self::Proven,
-            (_, OutcomeStatus::Known) => Self::Expected,
-            // Longer timers do not reach a node that uses its defaults.
-            (Verdict::Fail(it), _) if it.is_about_default => Self::Expected,
-            (_, status) => {
-                let requirement = outcome.violated().first().copied();
-                Self::Suspect { status, requirement, step, is_busy }
-            }
-        }
-    }
-
     /// Returns the name that reports use.
     pub fn name(self) -> &'static str {
         match self {
@@ -105,18 +93,39 @@ impl Attempts {
         Seat::take(nodes, shortages.count() + 1 >= MAX_SHORTAGES)
     }
 
-    /// Records an attempt. A shortage in its time voids it, unless it has passed or has a proof.
-    pub(super) fn add(&mut self, seat: Seat, mut attempt: RecordedAttempt) {
-        use AttemptResult::{Pass, Proven, Suspect, Void};
-        if matches!(attempt.result, Suspect { .. } | Void(Cause::NoStart)) {
+    /// Records an attempt, and returns how it counts.
+    pub(super) fn add(
+        &mut self,
+        seat: Seat,
+        leniency: Leniency,
+        outcome: Outcome,
+        met: &Circumstances,
+    ) -> AttemptResult {
+        let is_beyond_doubt = outcome.verdict == Verdict::Pass || outcome.is_proven();
+        let is_late = matches!(met.disturbance, Some(Cause::Late | Cause::Slow));
+        // A lack of threads shows only in a test, which is too costly for each late timeline.
+        if outcome.is_problem() && !is_beyond_doubt && !is_late {
             shortage::check_threads();
         }
-        let stands = matches!(attempt.result, Pass | Proven | Void(Cause::SharedCrash));
-        if let Some(shortage) = seat.leave(stands) {
-            self.shortage = Some(shortage);
-            attempt.result = Void(Cause::Shortage);
+        let shortage = seat.leave(is_beyond_doubt);
+        self.shortage = shortage.or(self.shortage);
+        let result = AttemptResult::of(&outcome, met, shortage);
+        self.list.push(RecordedAttempt { leniency, result, outcome });
+        result
+    }
+
+    /// Returns whether the attempts speak against the node only if the case's expectations apply.
+    pub(super) fn rely_on_expectations(&self) -> bool {
+        if self.list.iter().any(|it| it.result == AttemptResult::Proven || it.is_suite_error()) {
+            return false;
         }
-        self.list.push(attempt);
+        self.list.iter().any(|it| it.is_setback() || it.result == AttemptResult::Expected)
+    }
+
+    /// Returns the outcome of a case whose expectations have turned out not to apply to the node.
+    pub(super) fn withdraw(&mut self, skipped: Outcome) -> Outcome {
+        let unsupported = |it| RecordedAttempt { result: AttemptResult::Unsupported, ..it };
+        Outcome { attempts: self.list.drain(..).map(unsupported).collect(), ..skipped }
     }
 
     /// Returns the outcome of the case. `objection` says why it gets no further attempt, if the run
@@ -145,52 +154,63 @@ impl Attempts {
     }
 
     fn result_of(&self, accepted: &RecordedAttempt) -> Outcome {
-        match self.shortage.filter(|_| accepted.result == AttemptResult::Void(Cause::Shortage)) {
-            Some(shortage) => {
+        match (accepted.result, self.shortage) {
+            (AttemptResult::Void(Cause::Shortage), Some(shortage)) => {
                 accepted.outcome.replaced_by(Verdict::Error(shortage.to_string()).into())
             }
-            None => accepted.outcome.clone(),
+            _ => accepted.outcome.clone(),
         }
     }
 
-    /// Words the last row of the table.
+    /// Returns the outcome of a case that no attempt has decided.
     fn without_result(&self, objection: Option<Outcome>) -> Outcome {
-        let mut problems = self.list.iter().map(|it| &it.outcome).filter(|it| it.is_problem());
-        let Some(last) = problems.clone().next_back() else {
+        let Some(last) = self.list.iter().rfind(|it| it.outcome.is_problem()) else {
             return objection
                 .unwrap_or_else(|| Verdict::Error("the case got no attempt".to_owned()).into());
         };
-        let is_timeline = matches!(self.first, Leniency::Patience(_));
-        // A warning does not fail the run, so the lack of its confirmation must not either.
-        if let Some(warning) = problems
-            .find(|it| !it.violated().is_empty())
-            .filter(|it| !is_timeline && it.status() == OutcomeStatus::Warning)
-        {
-            return warning.clone();
-        }
-        last.replaced_by(objection.unwrap_or_else(|| {
-            match &last.verdict {
-                Verdict::Error(why) if is_timeline => {
-                    Outcome::omitted(Omission::Unmeasured, why.clone())
-                }
-                Verdict::Inconclusive(gap) if is_timeline => {
-                    let reason =
-                        "the timeline could not be measured, because its attempts did not get";
-                    Outcome::omitted(Omission::Unmeasured, format!("{reason} {}", gap.missing))
-                }
-                _ if is_timeline => Outcome::omitted(
-                    Omission::Unmeasured,
-                    "the timeline failed, but not repeatably".to_owned(),
-                ),
-                Verdict::Inconclusive(_) | Verdict::Error(_) => last.verdict.clone().into(),
-                _ => Verdict::inconclusive(
-                    "a repeatable result",
-                    "run the case again while the machine is idle",
-                )
-                .into(),
+        if matches!(self.first, Leniency::Patience(_)) {
+            // A skipped timeline does not fail the run, so it must not hide a bug of the suite.
+            if let Some(error) = self.list.iter().find(|it| it.is_suite_error()) {
+                return error.outcome.clone();
             }
-        }))
+            return last.outcome.replaced_by(objection.unwrap_or_else(|| unmeasured(last)));
+        }
+        // A warning does not fail the run, so the lack of its confirmation must not either.
+        if let Some(first) = self.list.iter().find(|it| !it.outcome.violated().is_empty())
+            && first.outcome.status() == OutcomeStatus::Warning
+        {
+            return first.outcome.clone();
+        }
+        last.outcome.replaced_by(objection.unwrap_or_else(|| undecided(last).into()))
     }
+}
+
+/// Skips a timeline because of its last problem.
+fn unmeasured(last: &RecordedAttempt) -> Outcome {
+    let reason = match (&last.outcome.verdict, last.result) {
+        (Verdict::Error(why), _) => why.clone(),
+        (_, AttemptResult::Void(Cause::Stall)) => {
+            "the timeline could not be measured, because the suite itself stalled".to_owned()
+        }
+        (Verdict::Inconclusive(gap), _) => format!(
+            "the timeline could not be measured, because its attempts did not get {}",
+            gap.missing
+        ),
+        _ => "the timeline failed, but not repeatably".to_owned(),
+    };
+    Outcome::omitted(Omission::Unmeasured, reason)
+}
+
+/// Returns the verdict of any other case whose last problem was not confirmed.
+fn undecided(last: &RecordedAttempt) -> Verdict {
+    let missing = match (&last.outcome.verdict, last.result) {
+        (Verdict::Inconclusive(_) | Verdict::Error(_), _) => return last.outcome.verdict.clone(),
+        (_, AttemptResult::Void(Cause::Stall)) => {
+            "an attempt in which the suite itself did not stall"
+        }
+        _ => "a repeatable result",
+    };
+    Verdict::inconclusive(missing, "run the case again while the machine is idle")
 }
 
 impl Outcome {
@@ -233,7 +253,7 @@ mod tests {
             Pass => Verdict::Pass,
             Proven => Verdict::fail("MGP1-ERR-004", "x", "y"),
             Expected | WARNING => Verdict::fail("MGP1-FRM-003", "x", "y"),
-            IDLE | BUSY => Verdict::fail("MGP1-LIV-001", "x", "y"),
+            IDLE | BUSY | Void(Cause::Stall) => Verdict::fail("MGP1-LIV-001", "x", "y"),
             Suspect { .. } => Verdict::fail("MGP1-LIV-002", "x", "y"),
             Void(Cause::Shortage | Cause::NoStart) => Verdict::Error("x".to_owned()),
             Void(_) => Verdict::inconclusive("an answer in time", "run the case again"),
@@ -284,6 +304,14 @@ mod tests {
         let list = [(Leniency::Slowdown(1), Void(Cause::Late)), (Leniency::Slowdown(2), Pass)];
         let retry = finish(list[0].0, &list, None).retry.unwrap();
         assert_eq!((retry.slowdown, &*retry.first_failure), (2, "did not get an answer in time"));
+    }
+
+    #[test]
+    fn a_failure_during_a_stall_of_the_suite_is_never_held_against_the_node() {
+        let stall = (Leniency::Slowdown(1), Void(Cause::Stall));
+        let passed = finish(stall.0, &[stall, (Leniency::Slowdown(2), Pass)], None);
+        assert_eq!(exit_status(&passed, true), 0);
+        assert_eq!(exit_status(&finish(stall.0, &[stall; 7], None), true), 4);
     }
 
     #[test]

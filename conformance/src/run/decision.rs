@@ -42,6 +42,8 @@ pub enum AttemptResult {
 pub enum Cause {
     /// Delay or loss spoiled the measurement.
     Late,
+    /// The suite itself stalled for long enough to explain the problem.
+    Stall,
     /// A timeline missed an expectation, but was too slow for that expectation to apply.
     Slow,
     /// The node of a timeline did not start, for example because it refuses the settings.
@@ -144,7 +146,7 @@ fn next_leniency(first: Leniency, attempts: &[Summary]) -> Leniency {
         None => first,
         // The command may be unable to express longer timers.
         Some((Slowdown(_), _)) if has(|it| *it == Unsupported) => first,
-        Some((Slowdown(factor), Suspect { .. } | Void(Cause::Late))) => {
+        Some((Slowdown(factor), Suspect { .. } | Void(Cause::Late | Cause::Stall))) => {
             Slowdown(MAX_SLOWDOWN.min(2 * factor))
         }
         Some((Patience(is_patient), Suspect { .. })) => Patience(!is_patient),
@@ -173,7 +175,7 @@ pub(super) mod tests {
         Suspect { status: OutcomeStatus::Warning, requirement: None, step: 0, is_busy: false };
     const LATER_STEP: AttemptResult =
         Suspect { status: OutcomeStatus::Fail, requirement: None, step: 1, is_busy: false };
-    const RESULTS: [AttemptResult; 13] = [
+    const RESULTS: [AttemptResult; 14] = [
         Pass,
         Proven,
         Expected,
@@ -183,6 +185,7 @@ pub(super) mod tests {
         LATER_STEP,
         Unsupported,
         Void(Cause::Late),
+        Void(Cause::Stall),
         Void(Cause::Slow),
         Void(Cause::NoStart),
         Void(Cause::Shortage),
@@ -246,6 +249,13 @@ pub(super) mod tests {
     fn attempts_that_are_all_late_end_without_a_result() {
         assert_eq!(play(Slowdown(1), &[Void(Cause::Late); 7]).1, Undecided);
         assert_eq!(play(Patience(false), &[Void(Cause::Slow); 12]).1, Undecided);
+    }
+
+    #[test]
+    fn a_bug_fails_once_the_timers_have_outgrown_the_stalls_of_the_suite() {
+        let stall = Void(Cause::Stall);
+        let expected = ([1, 2, 4, 8].map(Slowdown).into(), Accept(3));
+        assert_eq!(play(Slowdown(1), &[stall, stall, BUSY, BUSY]), expected);
     }
 
     #[test]

@@ -14,16 +14,12 @@ use crate::implementation::adapter::diagnosis::AdapterFindings;
 use crate::implementation::command::quote;
 use crate::spec::{groups, requirements};
 use crate::text::shorten;
-use crate::udp::Attempt;
-use crate::verdict::{Basis, CaseError, LoggedDatagram, Verdict, Violation, verdict_of};
+use crate::verdict::{LoggedDatagram, Verdict, Violation};
 
 pub(super) use precondition::{blame_dependent, blame_precondition};
 
-/// Requirements about answers. A test case explains a wrong answer better than the traffic checker.
-const ANSWER_RULES: [&str; 3] = ["MGP1-LIV-001", "MGP1-LIV-002", "MGP1-DIS-007"];
-
 /// The number of characters that an outcome keeps of each message, which can quote an adapter.
-const MAX_TEXT: usize = 4_000;
+pub(super) const MAX_TEXT: usize = 4_000;
 /// The number of bytes that an outcome keeps of each datagram, twice as many as UDP can carry.
 const MAX_DATAGRAM: usize = 1 << 17;
 
@@ -64,6 +60,8 @@ pub struct Outcome {
     pub attempts: Vec<RecordedAttempt>,
     /// The failures that a control run has put down to another bug, or that a crash has displaced.
     pub excused: Vec<Outcome>,
+    /// The proven violations of other MUSTs than the verdict's, which no known failure may hide.
+    pub further_proofs: Vec<Violation>,
     /// The scenario and the evidence from its nodes, if this is an outcome of `interop`.
     pub cluster: Option<Box<ClusterEvidence>>,
     /// The reason from the implementation file, if the file lists this failure as known.
@@ -94,8 +92,10 @@ pub enum Omission {
 /// The earlier test cases on which a failure depends, because they used the same process.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum History {
-    /// The test case also fails alone, as far as the suite knows.
+    /// The suite knows of no such cases, but has not run the test case alone.
     None,
+    /// The test case has its result in a process that no other case has used.
+    Alone,
     /// The test case passes alone, but fails after these cases.
     Cases(Vec<String>),
     /// The test case passes alone, and the suite has not found the cases that it needs.
@@ -106,7 +106,7 @@ impl History {
     /// Explains the replay command of a failure that depends on other test cases.
     pub(crate) fn explanation(&self) -> Option<String> {
         let cause = match self {
-            Self::None => return None,
+            Self::None | Self::Alone => return None,
             Self::Cases(cases) => format!("it fails after {}", cases.join(", ")),
             Self::WholeRun => "its failure depends on other cases or on chance".to_owned(),
         };
@@ -149,6 +149,7 @@ impl Outcome {
             first_attempt: None,
             attempts: Vec::new(),
             excused: Vec::new(),
+            further_proofs: Vec::new(),
             cluster: None,
             known_failure: None,
             note: None,
@@ -290,7 +291,7 @@ impl Outcome {
         let select = |case: &String| format!(" --case {}", quote(case));
         let selection = match (&self.cluster, &self.history) {
             (Some(cluster), _) => format!("interop --scenario {}", cluster.scenario),
-            (None, History::None) => format!("run{}", select(&self.case)),
+            (None, History::None | History::Alone) => format!("run{}", select(&self.case)),
             (None, History::Cases(earlier)) => {
                 let cases: String = earlier.iter().chain([&self.case]).map(select).collect();
                 format!("run --jobs 1{cases}")
@@ -356,6 +357,18 @@ pub fn run_case<R: Into<Outcome>>(
         run.omission = Some(Omission::Unclaimed);
         run.verdict = Verdict::Skipped(format!("the case relies on {id}, which does not apply"));
     }
+    // A procedure that waits for nodes to start measures its own time.
+    if run.took.is_zero() {
+        run.took = began.elapsed();
+    }
+    complete(implementation, case, run)
+}
+
+/// Names the implementation and the test case in an outcome, and applies the known failures.
+pub(super) fn complete(implementation: &Implementation, case: &Case, mut run: Outcome) -> Outcome {
+    if !run.is_problem() {
+        run.log = None;
+    }
     let mut outcome = Outcome {
         implementation: implementation.name.clone(),
         arguments: implementation.arguments.clone(),
@@ -363,9 +376,6 @@ pub fn run_case<R: Into<Outcome>>(
         needs: case.needs,
         level: case.level,
         requirements: case.requirements.clone(),
-        // A procedure that waits for nodes to start measures its own time.
-        took: if run.took.is_zero() { began.elapsed() } else { run.took },
-        log: run.log.take().filter(|_| run.is_problem()),
         ..run
     };
     outcome.limit_size();
@@ -389,47 +399,6 @@ pub fn reason_to_skip(implementation: &Implementation, case: &Case) -> Option<St
 pub(super) fn needs_profile(case: &Case, profile: &str) -> bool {
     let mut listed = case.requirements.iter().filter_map(|id| requirements::find(id));
     case.profiles.contains(&profile) || listed.any(|requirement| requirement.profile == profile)
-}
-
-/// Returns the verdict of one attempt over UDP. The attempt also fails if a node crashed, logged an
-/// encryption key, or sent a datagram that violates a MUST.
-pub fn attempt_verdict(attempt: Attempt) -> Verdict {
-    if attempt.has_written_key {
-        let expected = "output of the node without its keys";
-        return Verdict::Fail(Box::new(Violation::proven("MGP1-SEA-016", expected, "a key")));
-    }
-    // Any other failure may be a consequence of the crash. Even the datagrams from the node's port
-    // may come from another process by now.
-    if let Some(exit) = attempt.ended {
-        return Verdict::Fail(Box::new(crash(exit)));
-    }
-    let Some(traffic) = attempt.violation else { return verdict_of(attempt.result) };
-    let is_detail = traffic.basis == Basis::Rate
-        || traffic.history_check.is_some()
-        || ANSWER_RULES.contains(&&*traffic.requirement);
-    match attempt.result {
-        Err(CaseError::Violated(own))
-            if own.symptom.is_some() && own.requirement == traffic.requirement =>
-        {
-            Verdict::Fail(Box::new(Violation { basis: traffic.basis, ..*own }))
-        }
-        Err(CaseError::Violated(mut own)) if is_detail && !own.is_warning() => {
-            if traffic.is_certain() && !own.is_certain() {
-                own.basis = Basis::Proof;
-                own.steps.push(format!(
-                    "this needs no retry, because the traffic shows {}",
-                    traffic.actual
-                ));
-            }
-            Verdict::Fail(own)
-        }
-        _ => Verdict::Fail(Box::new(traffic)),
-    }
-}
-
-/// Returns the violation of a node that has exited on its own. `exit` has its signal or status.
-pub(crate) fn crash(exit: String) -> Violation {
-    Violation::proven("MGP1-ERR-004", "a node that keeps running", exit)
 }
 
 #[cfg(test)]
@@ -498,44 +467,5 @@ mod tests {
     fn a_failure_of_a_profile_that_is_not_claimed_does_not_count() {
         let unclaimed = outcome(entry(), Verdict::fail("MGP1-LEG-001", "x", "y"));
         assert_eq!(unclaimed.status(), OutcomeStatus::Skipped);
-    }
-
-    fn named(result: Result<(), CaseError>, violation: Option<&str>, has_ended: bool) -> String {
-        let verdict = attempt_verdict(Attempt {
-            result,
-            checked: CheckedRequirements::default(),
-            violation: violation.map(|requirement| Violation::new(requirement, "x", "y")),
-            ended: has_ended.then(String::new),
-            has_written_key: false,
-            was_machine_busy: false,
-            datagrams: Vec::new(),
-        });
-        match verdict {
-            Verdict::Fail(failure) => failure.requirement.to_string(),
-            verdict => format!("{verdict:?}"),
-        }
-    }
-
-    #[test]
-    fn a_datagram_that_violates_another_requirement_fails_the_case() {
-        let failure = || Err(CaseError::violated("MGP1-SYN-003", "x", "y"));
-        assert_eq!(named(Ok(()), Some("MGP1-JSN-009"), false), "MGP1-JSN-009");
-        assert_eq!(named(failure(), Some("MGP1-JSN-009"), false), "MGP1-JSN-009");
-        assert_eq!(named(failure(), Some("MGP1-LIV-001"), false), "MGP1-SYN-003");
-    }
-
-    #[test]
-    fn a_violated_should_hides_neither_a_crash_nor_a_violated_must() {
-        let warning = || Err(CaseError::violated("MGP1-FRM-003", "x", "y"));
-        assert_eq!(named(warning(), None, false), "MGP1-FRM-003");
-        assert_eq!(named(warning(), None, true), "MGP1-ERR-004");
-        assert_eq!(named(warning(), Some("MGP1-LIV-001"), false), "MGP1-LIV-001");
-    }
-
-    #[test]
-    fn a_crash_is_the_failure_whatever_else_the_case_saw() {
-        assert_eq!(named(Ok(()), None, true), "MGP1-ERR-004");
-        assert_eq!(named(Ok(()), Some("MGP1-ENV-001"), true), "MGP1-ERR-004");
-        assert_eq!(named(Err(CaseError::inconclusive("x", "y")), None, true), "MGP1-ERR-004");
     }
 }

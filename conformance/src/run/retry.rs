@@ -2,9 +2,9 @@
 
 use std::time::Instant;
 
-use super::attempts::{Attempts, RecordedAttempt};
+use super::attempts::Attempts;
 use super::decision::{AttemptResult, Cause, Leniency};
-use super::{Omission, Outcome, OutcomeStatus};
+use super::{Circumstances, Omission, Outcome, OutcomeStatus};
 use crate::lock;
 pub use crate::retry_policy::RetryPolicy;
 
@@ -17,7 +17,7 @@ impl RetryPolicy {
         &self,
         slowdown: u64,
         nodes: usize,
-        mut attempt: impl FnMut(Option<u64>) -> (Outcome, AttemptResult),
+        mut attempt: impl FnMut(Option<u64>) -> (Outcome, Circumstances),
     ) -> Outcome {
         let mut attempts = Attempts::new(Leniency::Slowdown(slowdown));
         let mut turn = None;
@@ -31,11 +31,11 @@ impl RetryPolicy {
                 return attempts.finish(Some(Outcome::omitted(Omission::OutOfTime, reason)));
             }
             let seat = attempts.take_seat(nodes);
-            let (outcome, result) = attempt(is_retry.then(|| leniency.slowdown()));
+            let (outcome, met) = attempt(is_retry.then(|| leniency.slowdown()));
             if outcome.is_blocked() {
                 return attempts.finish(Some(outcome));
             }
-            attempts.add(seat, RecordedAttempt { leniency, result, outcome });
+            attempts.add(seat, leniency, outcome, &met);
         }
         let outcome = attempts.finish(None);
         if let Some(mut has_failed) = turn {

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use super::attempts::Attempts;
 use super::capacity::Seat;
-use super::{AttemptResult, Cause, Leniency, Omission, Outcome, RecordedAttempt};
+use super::{AttemptResult, Cause, Circumstances, Leniency, Omission, Outcome};
 use crate::cases::Case;
 use crate::implementation::node::start_limit::{Permit, Permits, STARTS};
 use crate::implementation::shortage;
@@ -34,7 +34,12 @@ pub(super) trait TimelineRun: Sync {
         case: &Case,
         approach: &mut Approach,
         start: Permit<'_>,
-    ) -> (Outcome, AttemptResult);
+    ) -> (Outcome, Circumstances);
+    /// Returns the outcome of any timeline whose expectations do not apply to the node. This can
+    /// wait for other cases.
+    fn exemption(&self) -> Option<Outcome> {
+        None
+    }
     /// Completes the final outcome of a timeline.
     fn finish(&self, case: &Case, outcome: Outcome) -> Outcome;
 }
@@ -55,6 +60,14 @@ enum Turn {
     Finish(Option<Box<Outcome>>),
 }
 
+/// Why a timeline stops playing.
+enum Break {
+    /// An attempt was late, so the timeline goes to the end of the queue.
+    Late,
+    /// As for [`Turn::Finish`].
+    Finish(Option<Box<Outcome>>),
+}
+
 /// A timeline, and how far it has got.
 struct Entry<'a> {
     case: &'a Case,
@@ -70,7 +83,7 @@ impl Entry<'_> {
 }
 
 fn is_late(result: AttemptResult) -> bool {
-    matches!(result, AttemptResult::Void(Cause::Late | Cause::Slow))
+    matches!(result, AttemptResult::Void(Cause::Late | Cause::Slow | Cause::Stall))
 }
 
 /// A timeline that waits for its turn. It carries the way back into the queue, so the queue stays open
@@ -101,12 +114,12 @@ impl<'a, S: TimelineRun> Schedule<'a, S> {
                 let job = self.jobs.acquire();
                 let turn = self.wait_for_turn(entry);
                 let play = move || {
-                    let outcome = self.play_until_late(entry, turn);
-                    // `finish` can wait for a written case, which needs a job too.
+                    let reason = self.play_until_late(entry, turn);
+                    // `finish` can wait for a scripted case, which needs a job too.
                     drop(job);
-                    match outcome {
-                        Some(outcome) => entry.outcome = Some(self.run.finish(entry.case, outcome)),
-                        None => _ = back.send(Waiting(entry, back.clone())),
+                    match reason {
+                        Break::Finish(objection) => self.finish(entry, objection),
+                        Break::Late => _ = back.send(Waiting(entry, back.clone())),
                     }
                 };
                 if let Err(error) = thread::Builder::new().spawn_scoped(scope, play) {
@@ -115,18 +128,26 @@ impl<'a, S: TimelineRun> Schedule<'a, S> {
             }
         });
         // A timeline without an outcome got no thread, but the other timelines have ended now.
-        let outcome = |mut entry: Entry<'_>| {
-            entry.outcome.take().unwrap_or_else(|| {
-                let outcome = loop {
-                    let turn = self.wait_for_turn(&entry);
-                    if let Some(outcome) = self.play_until_late(&mut entry, turn) {
-                        break outcome;
-                    }
-                };
-                self.run.finish(entry.case, outcome)
-            })
+        for entry in &mut entries {
+            while entry.outcome.is_none() {
+                let turn = self.wait_for_turn(entry);
+                if let Break::Finish(objection) = self.play_until_late(entry, turn) {
+                    self.finish(entry, objection);
+                }
+            }
+        }
+        entries.into_iter().filter_map(|entry| entry.outcome).collect()
+    }
+
+    fn finish(&self, entry: &mut Entry<'_>, objection: Option<Box<Outcome>>) {
+        let outcome = if entry.attempts.rely_on_expectations()
+            && let Some(skipped) = self.run.exemption()
+        {
+            entry.attempts.withdraw(skipped)
+        } else {
+            entry.attempts.finish(objection.map(|it| *it))
         };
-        entries.into_iter().map(outcome).collect()
+        entry.outcome = Some(self.run.finish(entry.case, outcome));
     }
 
     /// Waits until the timeline's node may start, unless the timeline gets no further attempt.
@@ -152,28 +173,27 @@ impl<'a, S: TimelineRun> Schedule<'a, S> {
     }
 
     /// Makes attempts until they decide, or until one is late.
-    fn play_until_late(&self, entry: &mut Entry<'_>, mut turn: Turn) -> Option<Outcome> {
+    fn play_until_late(&self, entry: &mut Entry<'_>, mut turn: Turn) -> Break {
         loop {
             let (leniency, seat, mut start) = match turn {
                 Turn::Play(leniency, seat, start) => (leniency, seat, start),
-                Turn::Finish(objection) => {
-                    return Some(entry.attempts.finish(objection.map(|it| *it)));
-                }
+                Turn::Finish(objection) => return Break::Finish(objection),
             };
             // The more often a timeline has been late, the quieter the machine is for it.
             let late = entry.late_attempts();
             let quiet = MAX_PAUSE / 2 * late.saturating_sub(1);
             start.set_pause(lock(&self.pace).next_pause(wakeups()).max(quiet));
             entry.approach.is_patient = leniency == Leniency::Patience(true);
-            let (outcome, result) = self.run.attempt(entry.case, &mut entry.approach, start);
-            entry.attempts.add(seat, RecordedAttempt { leniency, result, outcome });
-            match entry.attempts.results().next_back() {
-                Some(result) if is_late(result) => {
-                    self.late_replays_in_a_row.fetch_add(usize::from(late > 0), Ordering::Relaxed);
-                    return None;
+            let (outcome, met) = self.run.attempt(entry.case, &mut entry.approach, start);
+            let result = entry.attempts.add(seat, leniency, outcome, &met);
+            if is_late(result) {
+                if late > 0 {
+                    self.late_replays_in_a_row.fetch_add(1, Ordering::Relaxed);
                 }
-                Some(AttemptResult::Suspect { step, .. }) => entry.approach.first_step = step,
-                _ => {}
+                return Break::Late;
+            }
+            if let AttemptResult::Suspect { step, .. } = result {
+                entry.approach.first_step = step;
             }
             self.late_replays_in_a_row.store(0, Ordering::Relaxed);
             turn = self.wait_for_turn(entry);
@@ -227,14 +247,15 @@ mod tests {
             case: &Case,
             _: &mut Approach,
             mut start: Permit<'_>,
-        ) -> (Outcome, AttemptResult) {
+        ) -> (Outcome, Circumstances) {
             start.set_pause(Duration::ZERO);
             let mut attempts = lock(&self.attempts);
             attempts.push(case.id.clone());
-            match attempts.iter().filter(|id| **id == case.id).count() > self.late {
-                true => (Verdict::Pass.into(), AttemptResult::Pass),
-                false => (Verdict::inconclusive("x", "y").into(), AttemptResult::Void(Cause::Late)),
+            if attempts.iter().filter(|id| **id == case.id).count() > self.late {
+                return (Verdict::Pass.into(), Circumstances::default());
             }
+            let met = Circumstances { disturbance: Some(Cause::Late), ..Circumstances::default() };
+            (Verdict::inconclusive("x", "y").into(), met)
         }
 
         fn finish(&self, _: &Case, outcome: Outcome) -> Outcome {

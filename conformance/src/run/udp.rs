@@ -6,12 +6,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::capacity::Seat;
+use super::crashes::report_crash;
 use super::decision::MAX_SHORTAGES;
 use super::known_failures::may_be_known;
 use super::timelines::{Schedule, TimelineRun};
 use super::udp_case::UdpRunner;
 use super::{
-    AttemptResult, NotRun, Omission, Outcome, OutcomeStatus, Part, Phase, Progress, Results,
+    Circumstances, NotRun, Omission, Outcome, OutcomeStatus, Part, Phase, Progress, Results,
     Scheduler, describe_speed, missing_timing_placeholders, run_case,
 };
 use crate::cases::{Case, Level, Procedure};
@@ -174,10 +175,18 @@ impl<'a> UdpRun<'a> {
         let Batch { runner, written, .. } = batch;
         let mut outcomes = written.into_inner().unwrap_or_default();
         outcomes.extend(played);
-        runner.blame_shared_crashes(cases, &mut outcomes);
         let has_time = Instant::now() < deadline;
         if has_time && progress.needs_replay_commands() && implementation.target.is_none() {
             runner.check_replays(cases, &mut outcomes);
+        }
+        for exit in nodes.finish() {
+            report_crash(
+                &exit,
+                &runner.users_of(exit.address),
+                implementation,
+                cases,
+                &mut outcomes,
+            );
         }
         outcomes
     }
@@ -309,23 +318,21 @@ impl TimelineRun for Batch<'_> {
         case: &Case,
         approach: &mut Approach,
         start: Permit<'_>,
-    ) -> (Outcome, AttemptResult) {
+    ) -> (Outcome, Circumstances) {
         self.runner.play(case, approach, start)
     }
 
-    fn finish(&self, case: &Case, mut outcome: Outcome) -> Outcome {
-        let UdpRun { implementation, progress, .. } = *self.run;
-        let is_doubtful =
-            !outcome.is_proven() && (outcome.is_problem() || outcome.first_attempt.is_some());
-        if is_doubtful && !missing_timing_placeholders(implementation).is_empty() {
-            // The cases that check the defaults may still be running.
-            self.written.wait();
-            if let Some(skipped) = self.other_default() {
-                // The timeline's expectations never applied to this node.
-                outcome.attempts.iter_mut().for_each(|it| it.result = AttemptResult::Unsupported);
-                outcome = Outcome { attempts: outcome.attempts, ..skipped };
-            }
+    fn exemption(&self) -> Option<Outcome> {
+        if missing_timing_placeholders(self.run.implementation).is_empty() {
+            return None;
         }
+        // The cases that check the defaults may still be running.
+        self.written.wait();
+        self.other_default()
+    }
+
+    fn finish(&self, case: &Case, outcome: Outcome) -> Outcome {
+        let UdpRun { implementation, progress, .. } = *self.run;
         let outcome = run_case(implementation, case, || outcome);
         self.runner.note_result(&outcome);
         self.run.note(case, &outcome);

@@ -1,4 +1,4 @@
-//! Makes attempts at a test case against node processes, and says what each attempt has shown.
+//! Makes attempts at a test case against node processes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -6,44 +6,38 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use super::capacity::is_memory_tight;
-use super::outcome::{attempt_verdict, blame_dependent, crash};
-use super::{AttemptResult, CHECKED_REPLAYS, Cause, History, Outcome, OutcomeStatus, run_case};
+use super::crashes::{charge, seen_crash};
+use super::judgment::judge;
+use super::outcome::blame_dependent;
+use super::{
+    CHECKED_REPLAYS, Cause, Circumstances, History, Outcome, OutcomeStatus, run_case, transcript,
+};
 use crate::cases::{Case, Level, Procedure};
 use crate::implementation::Implementation;
-use crate::implementation::node::ready::swallowed_sigterm;
 use crate::implementation::node::start_limit::Permit;
 use crate::lock;
 use crate::spec::requirements::RequirementId;
-use crate::udp::blockers::Scope;
 use crate::udp::timeline::{Approach, Findings};
-use crate::udp::{Node, Nodes, Timeout, UdpHarness, timeline};
-use crate::verdict::{CaseError, LoggedDatagram, Verdict};
-
-/// How long a failed case waits for the last output of its nodes, on an idle machine.
-const LOG_DELAY: Duration = Duration::from_millis(40);
+use crate::udp::{Attempt, Nodes, Obstacle, UdpHarness, timeline};
+use crate::verdict::{CaseError, Verdict};
 
 /// Runs one written test case over UDP, with the retries that the policy of `nodes` allows.
 pub fn run_udp_case(implementation: &Implementation, case: &Case, nodes: &Nodes) -> Outcome {
     let mut outcome = UdpRunner::new(implementation, nodes).run(case);
     // No other outcome is at hand that could explain the crash of a shared node.
-    if let Some(crashed) = seen_crash(&outcome).filter(|_| !outcome.has_crashed).cloned() {
+    if !outcome.has_crashed
+        && let Some(crashed) = seen_crash(&outcome).cloned()
+    {
         charge(&mut outcome, crashed);
     }
     outcome
-}
-
-/// What an attempt has met, apart from its outcome.
-#[derive(Default)]
-struct Circumstances {
-    void: Option<Cause>,
-    was_machine_busy: bool,
 }
 
 /// Runs test cases on the nodes of one implementation.
 pub(super) struct UdpRunner<'a> {
     implementation: &'a Implementation,
     nodes: &'a Nodes,
-    /// The ids of the test cases whose first attempt used the node at each address.
+    /// The ids of the test cases that have used the node at each address.
     users: Mutex<BTreeMap<SocketAddr, Vec<String>>>,
     /// The requirements that the traffic checker has reported in each test case.
     in_traffic: Mutex<BTreeSet<(String, RequirementId)>>,
@@ -59,12 +53,7 @@ impl<'a> UdpRunner<'a> {
         let outcome = self.nodes.retries.run(self.nodes.slowdown(), 1, |slowdown| {
             let slower = slowdown.map(|factor| self.nodes.slower(factor));
             let nodes = slower.as_ref().unwrap_or(self.nodes);
-            let (outcome, met) = self.complete(case, || self.attempt(case, nodes));
-            let result = match (AttemptResult::of(&outcome, 0, met.was_machine_busy), met.void) {
-                (AttemptResult::Expected, _) => AttemptResult::Expected,
-                (result, void) => void.map_or(result, AttemptResult::Void),
-            };
-            (outcome, result)
+            self.complete(case, || self.attempt(case, nodes))
         });
         self.note_result(&outcome);
         outcome
@@ -77,28 +66,24 @@ impl<'a> UdpRunner<'a> {
         case: &Case,
         approach: &mut Approach,
         start: Permit<'_>,
-    ) -> (Outcome, AttemptResult) {
-        let mut found = Findings::default();
-        let play = |harness: &UdpHarness<'_>| match &case.procedure {
-            Procedure::Timeline(it) => {
-                timeline::attempt(harness, &it.0, *approach, start, &mut found)
-            }
-            _ => Err(CaseError::Invalid("this case is no timeline".to_owned())),
-        };
-        let (outcome, met) =
-            self.complete(case, || self.attempt_with(case, &self.nodes.for_timeline(), play));
-        approach.clock_lag += found.clock_lag;
-        let result = match (&outcome.verdict, met.void) {
-            (Verdict::Error(_), _) => AttemptResult::Void(Cause::NoStart),
-            (_, Some(_)) if found.has_failed_late => AttemptResult::Void(Cause::Slow),
-            (_, Some(cause)) => AttemptResult::Void(cause),
-            _ => AttemptResult::of(
-                &outcome,
-                found.step,
-                met.was_machine_busy || found.has_failed_late,
-            ),
-        };
-        (outcome, result)
+    ) -> (Outcome, Circumstances) {
+        self.complete(case, || {
+            let mut found = Findings::default();
+            let play = |harness: &UdpHarness<'_>| match &case.procedure {
+                Procedure::Timeline(it) => {
+                    timeline::attempt(harness, &it.0, *approach, start, &mut found)
+                }
+                _ => Err(CaseError::Invalid("this case is no timeline".to_owned())),
+            };
+            let (outcome, attempt) = self.observe(case, &self.nodes.for_timeline(), play);
+            approach.clock_lag += found.clock_lag;
+            (outcome, circumstances_of_timeline(&attempt, found))
+        })
+    }
+
+    /// Returns the ids of the cases that have used the node at this address, in the order of their ends.
+    pub(super) fn users_of(&self, node: SocketAddr) -> Vec<String> {
+        lock(&self.users).get(&node).cloned().unwrap_or_default()
     }
 
     /// Keeps other cases from repeating a violation in the traffic, once a case has ended with it.
@@ -106,7 +91,7 @@ impl<'a> UdpRunner<'a> {
         if let Verdict::Fail(it) = &outcome.verdict
             && lock(&self.in_traffic).contains(&(outcome.case.clone(), it.requirement))
         {
-            self.nodes.checkers.note_reported(it.requirement, &outcome.case);
+            self.nodes.checkers.reporters.confirm(it.requirement, &outcome.case);
         }
     }
 
@@ -128,11 +113,13 @@ impl<'a> UdpRunner<'a> {
         (outcome, met)
     }
 
+    /// Makes one attempt at a scripted case, followed by the controls that may explain its failure.
     fn attempt(&self, case: &Case, nodes: &Nodes) -> (Outcome, Circumstances) {
-        let (outcome, met) = self.attempt_with(case, nodes, |harness| match &case.procedure {
+        let (outcome, attempt) = self.observe(case, nodes, |harness| match &case.procedure {
             Procedure::Wire(procedure) => procedure(harness),
-            _ => Err(CaseError::Invalid("this is no written case over UDP".to_owned())),
+            _ => Err(CaseError::Invalid("this is no scripted case over UDP".to_owned())),
         });
+        let met = circumstances_of_script(&attempt, nodes);
         if outcome.is_proven() {
             return (outcome, met);
         }
@@ -140,18 +127,21 @@ impl<'a> UdpRunner<'a> {
         let verdict = blame_dependent(outcome.verdict.clone(), case, |control| {
             let control = self.attempt(control, nodes);
             let verdict = control.0.verdict.clone();
-            proof = proof.take().or(Some(control).filter(|(it, _)| it.is_proven()));
+            if proof.is_none() && control.0.is_proven() {
+                proof = Some(control);
+            }
             verdict
         });
         proof.unwrap_or((Outcome { verdict, ..outcome }, met))
     }
 
-    fn attempt_with(
+    /// Runs the body of a case once, and returns its outcome with the observations behind it.
+    fn observe(
         &self,
         case: &Case,
         nodes: &Nodes,
         procedure: impl FnOnce(&UdpHarness<'_>) -> Result<(), CaseError>,
-    ) -> (Outcome, Circumstances) {
+    ) -> (Outcome, Attempt) {
         let began = Instant::now();
         let mut harness = UdpHarness::new(&case.id, nodes);
         // A node that lacks something basic should not take a minute to show it.
@@ -159,72 +149,39 @@ impl<'a> UdpRunner<'a> {
             harness = harness.with_short_timeouts();
         }
         let mut attempt = harness.run(procedure);
+        let mut outcome = judge(&attempt);
         // For `run_case`, zero means that the time was not measured.
-        let took =
+        outcome.took =
             began.elapsed().saturating_sub(harness.time_for_starts()).max(Duration::from_nanos(1));
+        self.note_traffic(case, &attempt, &outcome);
+
         let used = harness.used_nodes();
-        let mut shared = self.nodes.shared_so_far();
-        shared.retain(|node| used.iter().any(|used| Arc::ptr_eq(used, node)));
-        for node in &shared {
+        for node in &used {
             lock(&self.users).entry(node.address).or_default().push(case.id.clone());
         }
+        if outcome.is_blocked() {
+            return (outcome, attempt);
+        }
+        let shared = Vec::from_iter(used.iter().filter(|node| nodes.is_shared(node)));
         if !matches!(attempt.result, Ok(()) | Err(CaseError::Skipped(_))) {
             shared.iter().for_each(|node| node.kill_if_hung(nodes.timeout()));
         }
-        let mut transcript = std::mem::take(&mut attempt.datagrams);
-        let (checked, has_crashed) = (attempt.checked.clone(), attempt.ended.is_some());
-        let has_exited = |node: &Arc<Node>| node.process().unexpected_exit().is_some();
-        let is_shared = |node: &&Arc<Node>| shared.iter().any(|it| Arc::ptr_eq(it, node));
-        let is_shared_crash = has_crashed
-            && !attempt.has_written_key
-            && shared.iter().any(has_exited)
-            && !used.iter().filter(|node| !is_shared(node)).any(has_exited);
-        // A node that the suite did not start is only presumed dead when it stops answering.
-        let is_presumed = has_crashed && self.implementation.target.is_some();
-        let void = match is_shared_crash || is_presumed {
-            true => Some(Cause::SharedCrash),
-            false => attempt.is_disturbed().then_some(Cause::Late),
-        };
-        let met = Circumstances { void, was_machine_busy: attempt.was_machine_busy };
-        let in_traffic = attempt.violation.as_ref().map(|it| it.requirement);
-        let verdict = attempt_verdict(attempt);
-        if let Some(requirement) = in_traffic {
-            lock(&self.in_traffic).insert((case.id.clone(), requirement));
-            if !matches!(&verdict, Verdict::Fail(it) if it.requirement == requirement) {
-                nodes.checkers.release(requirement, &case.id);
-            }
-        }
-        let mut moment = None;
-        if let Verdict::Fail(violation) = &verdict {
-            moment = include(&violation.evidence, &mut transcript).map(|it| began + it);
-            // Other threads read the nodes' output, and can lag behind the datagram that failed.
-            Timeout::after(LOG_DELAY).wait();
+        if shared.is_empty() && self.implementation.target.is_none() {
+            outcome.history = History::Alone;
         }
         let failure = |it| run_case(self.implementation, case, || Verdict::Fail(Box::new(it)));
-        let excused = harness.excused().into_iter().map(failure).collect();
-        let log = logs(&used, moment);
-        let crash_message =
-            used.iter().filter(|_| has_crashed).find_map(|node| node.process().crash_message());
-        let outcome = Outcome {
-            checked,
-            transcript,
-            log,
-            has_crashed,
-            crash_message,
-            took,
-            excused,
-            ..verdict.into()
-        };
-        // Once the whole run is cancelled, it has failed already, and another proof adds nothing.
-        let is_cancelled = nodes.blockers.of(Scope::All).is_some();
-        if let Some(reason) = harness.blocker().filter(|_| is_cancelled || !outcome.is_proven()) {
-            return (Outcome::blocked(reason), Circumstances::default());
-        }
-        match obstacle(&outcome, &used) {
-            Some(verdict) => {
-                (outcome.replaced_by(verdict.into()), Circumstances { void: None, ..met })
-            }
-            None => (outcome, met),
+        outcome.excused = harness.excused().into_iter().map(failure).collect();
+        outcome.checked = std::mem::take(&mut attempt.checked);
+        transcript::attach(&mut outcome, std::mem::take(&mut attempt.datagrams), &harness, began);
+        (outcome, attempt)
+    }
+
+    /// Notes a violation in the traffic, and leaves it to other cases unless this outcome shows it.
+    fn note_traffic(&self, case: &Case, attempt: &Attempt, outcome: &Outcome) {
+        let Some(violation) = &attempt.violation else { return };
+        lock(&self.in_traffic).insert((case.id.clone(), violation.requirement));
+        if !outcome.violated().contains(&violation.requirement.as_str()) {
+            self.nodes.checkers.reporters.release(violation.requirement, &case.id);
         }
     }
 
@@ -234,121 +191,103 @@ impl<'a> UdpRunner<'a> {
         let has_shared = |id: &String| {
             users.values().any(|ids| ids.contains(id) && ids.iter().any(|other| other != id))
         };
-        let unconfirmed = outcomes.iter_mut().filter(|it| {
-            it.status() == OutcomeStatus::Fail && it.attempts.is_empty() && has_shared(&it.case)
-        });
+        let unconfirmed = outcomes
+            .iter_mut()
+            .filter(|it| it.status() == OutcomeStatus::Fail && it.history == History::None);
         for outcome in unconfirmed.take(CHECKED_REPLAYS) {
             let Some(case) = cases.iter().find(|case| case.id == outcome.case) else { continue };
+            if !has_shared(&case.id) {
+                outcome.history = History::Alone;
+                continue;
+            }
             let mut nodes = self.nodes.slower(self.nodes.slowdown());
             nodes.blockers = Arc::default();
             let (alone, _) = self.attempt(case, &nodes);
             if alone.verdict == Verdict::Pass {
                 outcome.history = History::WholeRun;
+            } else if alone.violated() == outcome.violated() {
+                outcome.history = History::Alone;
             }
         }
     }
+}
 
-    /// Makes sure that every crash of a shared node fails a test case.
-    ///
-    /// All cases that see such a crash are retried alone, and usually one of them crashes its own
-    /// node again. If none does, or if the node crashed between two cases, one of its users fails.
-    pub(super) fn blame_shared_crashes(&self, cases: &[&Case], outcomes: &mut [Outcome]) {
-        for node in self.nodes.shared_so_far() {
-            let Some(exit) = node.process().unexpected_exit() else { continue };
-            let ids = lock(&self.users).get(&node.address).cloned().unwrap_or_default();
-            // The first shared node starts before any case, and a control run has no outcome.
-            let has_user = outcomes.iter().any(|outcome| ids.contains(&outcome.case));
-            let is_user = |outcome: &&mut Outcome| !has_user || ids.contains(&outcome.case);
-            let users: Vec<&mut Outcome> = outcomes.iter_mut().filter(is_user).collect();
-            // A known crash must not stand for a crash of another kind.
-            let is_same =
-                |it: &Outcome| matches!(&it.verdict, Verdict::Fail(it) if it.actual == exit);
-            let explains = |it: &Outcome| {
-                it.has_crashed && (it.status() == OutcomeStatus::Fail || is_same(it))
-            };
-            if users.iter().any(|outcome| explains(outcome)) {
-                continue;
-            }
-            let saw_crash = |it: &Outcome| seen_crash(it).is_some();
-            let finished = |it: &Outcome| ids.iter().rposition(|id| *id == it.case);
-            // A case shows only one failure, and the crash should not displace another.
-            let rank = |it: &&mut Outcome| {
-                (it.status() != OutcomeStatus::Fail, saw_crash(it), finished(it))
-            };
-            let Some(outcome) = users.into_iter().max_by_key(rank) else {
-                continue;
-            };
-            let Some(case) = cases.iter().find(|case| case.id == outcome.case) else { continue };
-            let crashed = seen_crash(outcome).cloned().unwrap_or_else(|| {
-                let crash_message = node.process().crash_message();
-                run_case(self.implementation, case, || Outcome {
-                    transcript: outcome.transcript.clone(),
-                    log: node.process().log(),
-                    has_crashed: true,
-                    crash_message,
-                    ..Verdict::Fail(Box::new(crash(exit))).into()
-                })
-            });
-            charge(outcome, crashed);
-            outcome.note.get_or_insert_with(|| {
-                "no case reproduced the crash of this shared node, so another case may be the cause".to_owned()
-            });
+fn circumstances_of_script(attempt: &Attempt, nodes: &Nodes) -> Circumstances {
+    let disturbance = if attempt.is_crash_shared && !attempt.has_written_key {
+        Some(Cause::SharedCrash)
+    } else if attempt.is_disturbed() {
+        Some(Cause::Late)
+    } else {
+        None
+    };
+    Circumstances {
+        disturbance,
+        was_machine_busy: attempt.was_machine_busy,
+        longest_stall: attempt.longest_stall,
+        gossip_interval: Some(Duration::from_millis(nodes.timing().gossip_interval)),
+        step: 0,
+    }
+}
+
+fn circumstances_of_timeline(attempt: &Attempt, found: Findings) -> Circumstances {
+    // A panic of the suite or an invalid timeline is not among these, and stays an error.
+    let lacks_setup =
+        matches!(attempt.result, Err(CaseError::Suite(_))) && attempt.violation.is_none();
+    let disturbance = if lacks_setup || matches!(attempt.obstacle, Some(Obstacle::System(_))) {
+        Some(Cause::NoStart)
+    } else if !attempt.is_disturbed() {
+        None
+    } else if found.has_failed_late {
+        Some(Cause::Slow)
+    } else {
+        Some(Cause::Late)
+    };
+    Circumstances {
+        disturbance,
+        was_machine_busy: attempt.was_machine_busy || found.has_failed_late,
+        longest_stall: attempt.longest_stall,
+        // The player measures shorter delays against its own deadlines.
+        gossip_interval: None,
+        step: found.step,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::implementation::node::start_limit::STARTS;
+    use crate::implementation::{Launcher, NodeProcess, NodeSettings, NotLaunched, Timing};
+    use crate::run::Leniency;
+    use crate::run::attempts::Attempts;
+
+    struct Panicking;
+
+    impl Launcher for Panicking {
+        fn launch(&self, _: &NodeSettings) -> Result<Box<dyn NodeProcess>, NotLaunched> {
+            // Unlike `panic!`, this prints nothing.
+            std::panic::resume_unwind(Box::new("a bug"))
+        }
+
+        fn timing(&self, settings: &NodeSettings) -> Timing {
+            Timing::scaled(settings.gossip_interval_ms)
         }
     }
-}
 
-/// Returns the verdict of an attempt in which the suite's own input did not reach a node.
-fn obstacle(outcome: &Outcome, nodes: &[Arc<Node>]) -> Option<Verdict> {
-    if outcome.is_proven() {
-        return None;
+    #[test]
+    fn a_panic_of_the_suite_in_a_timeline_is_an_error_and_no_skip() {
+        let suite = crate::cases::quick(1);
+        let case =
+            suite.iter().find(|it| it.id == "MGP1-STO-006/changes-of-kind/over-udp").unwrap();
+        let implementation = Implementation::named("n", String::new());
+        let nodes = Nodes::with_slowdown(Arc::new(Panicking), 1);
+        let runner = UdpRunner::new(&implementation, &nodes);
+        let mut attempts = Attempts::new(Leniency::Patience(false));
+        while let Some(leniency) = attempts.next() {
+            let seat = attempts.take_seat(1);
+            let (outcome, met) = runner.play(case, &mut Approach::default(), STARTS.acquire());
+            attempts.add(seat, leniency, outcome, &met);
+        }
+        let error = Verdict::Error("internal error in the suite: a bug".to_owned());
+        assert_eq!(attempts.finish(None).verdict, error);
     }
-    let has_failed = matches!(outcome.verdict, Verdict::Fail(_) | Verdict::Inconclusive(_));
-    let lacks_signal = has_failed && nodes.iter().any(|it| it.process().has_outlived_its_wrapper());
-    let lacks_keys = nodes.iter().find_map(|node| node.key_file.as_ref()?.problem());
-    lacks_keys.map(Verdict::Error).or(lacks_signal.then(|| Verdict::Skipped(swallowed_sigterm())))
-}
-
-/// Returns the attempt in which a case saw a shared node crash.
-fn seen_crash(outcome: &Outcome) -> Option<&Outcome> {
-    outcome.attempts.iter().map(|it| &it.outcome).find(|it| it.has_crashed)
-}
-
-/// Fails a case for the crash of a shared node, and keeps the case's attempts.
-fn charge(outcome: &mut Outcome, crashed: Outcome) {
-    let mut earlier = std::mem::replace(outcome, crashed);
-    outcome.attempts = std::mem::take(&mut earlier.attempts);
-    outcome.excused = std::mem::take(&mut earlier.excused);
-    outcome.excused.extend(earlier.is_problem().then_some(earlier));
-}
-
-/// Adds the evidence that a long transcript has lost with its middle. Returns the time of the most
-/// telling datagram.
-fn include(evidence: &[LoggedDatagram], transcript: &mut Vec<LoggedDatagram>) -> Option<Duration> {
-    let times = Vec::from_iter(evidence.iter().map(|datagram| {
-        // A timeline dates its evidence by its script, and not by the start of the case.
-        let kept =
-            transcript.iter().find(|it| (it.peer, &it.bytes) == (datagram.peer, &datagram.bytes));
-        kept.map(|it| it.at_ms).unwrap_or_else(|| {
-            transcript.insert(
-                transcript.partition_point(|it| it.at_ms <= datagram.at_ms),
-                datagram.clone(),
-            );
-            datagram.at_ms
-        })
-    }));
-    times.first().copied().map(Duration::from_millis)
-}
-
-/// Returns the output of the nodes. If several nodes wrote something, each part names its node.
-fn logs(nodes: &[Arc<Node>], moment: Option<Instant>) -> Option<String> {
-    let mut logs = Vec::new();
-    for node in nodes {
-        let log = node.process().log_around(moment).map(|log| (node.address, log));
-        logs.extend(log.filter(|log| !logs.contains(log)));
-    }
-    if logs.len() <= 1 {
-        return logs.pop().map(|(_, log)| log);
-    }
-    let named = logs.iter().map(|(address, log)| format!("[node {address}]\n{log}"));
-    Some(named.collect::<Vec<_>>().join("\n"))
 }

@@ -1,30 +1,29 @@
 //! What one case works with: nodes, peers, and a log of the datagrams between them.
 
+pub(super) mod attempt;
+
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, Instant};
 
-use super::datagram_log::violation_of_any_sender;
 use super::nodes::free_address;
 use super::order::InputOrder;
 use super::{DatagramLog, LOCALHOST, Node, Nodes, Pacer, ReceivedDatagram, Timeout, UdpPeer};
-use crate::checks::{self, CheckedRequirements, expect};
+use crate::checks::expect;
+use crate::implementation::node::exit::{Exit, ExitKind, Stage};
 use crate::implementation::node::ready::host_toward;
-use crate::implementation::shortage::Shortage;
 use crate::implementation::{NodeSettings, NotLaunched, Timing, shortage};
 use crate::lock;
-use crate::oracle::sealed;
 use crate::spec::message::wall_ms;
 use crate::spec::requirements;
-use crate::verdict::{CaseError, Direction, LoggedDatagram, Violation};
+use crate::verdict::{CaseError, Violation};
 use crate::warnings::warn;
 
 /// How long [`UdpHarness::join`] waits before it checks again.
 const RETRY: Duration = Duration::from_millis(50);
-/// How long a node that is silent at the end of a case gets to exit.
-const EXIT_TIME: Duration = Duration::from_millis(400);
+/// How long the peers get to read the last datagrams of a process that has exited.
+const READING_TIME: Duration = Duration::from_millis(100);
 
 /// Whether datagrams can have this source address. macOS and Wine have only one loopback address.
 pub(crate) fn can_send_from(host: IpAddr) -> io::Result<bool> {
@@ -41,12 +40,22 @@ pub(super) fn no_socket(error: &io::Error) -> CaseError {
 
 /// Skips a case whose node has failed to do something that its command need not support.
 pub(crate) fn unsupported_start(error: &NotLaunched, task: &str) -> CaseError {
-    if matches!(error, NotLaunched::Crashed(_)) {
+    if let NotLaunched::Crashed(exit) = error {
+        exit.correct_stage(Stage::Starting, Stage::OptionalStart);
+        if exit.kind() != ExitKind::ToleratedCrash {
+            return crashed_at_start(exit);
+        }
         warn(&format!(
             "the node crashes when it has to {task}; make it exit with an error instead"
         ));
     }
     CaseError::Skipped(format!("the node does not {task}"))
+}
+
+/// Ends a case whose node has crashed before it answered.
+pub(crate) fn crashed_at_start(exit: &Exit) -> CaseError {
+    let expected = "a node that starts, or that exits with an error message";
+    Violation::proven("MGP1-ERR-004", expected, exit.to_string()).into()
 }
 
 /// The host from which peers reach a node.
@@ -58,35 +67,6 @@ fn host_for(node: SocketAddr) -> IpAddr {
     }
 }
 
-/// What the suite observed in one attempt at a case.
-pub struct Attempt {
-    /// What the body of the case returned.
-    pub result: Result<(), CaseError>,
-    /// The requirements that the case and the traffic checker checked.
-    pub checked: CheckedRequirements,
-    /// A requirement that a datagram broke.
-    pub violation: Option<Violation>,
-    /// How a node exited, unless the case asked for that or accepted it as a refusal. Another case
-    /// that shares the node can be the cause.
-    pub ended: Option<String>,
-    /// Whether a node wrote one of its keys (MGP1-SEA-016).
-    pub has_written_key: bool,
-    /// Whether threads of the suite woke late.
-    pub was_machine_busy: bool,
-    /// The datagrams, oldest first.
-    pub datagrams: Vec<LoggedDatagram>,
-}
-
-impl Attempt {
-    /// Returns whether the case asked for another attempt, and nothing else went wrong.
-    pub fn is_disturbed(&self) -> bool {
-        matches!(self.result, Err(CaseError::Disturbed(_)))
-            && self.violation.is_none()
-            && self.ended.is_none()
-            && !self.has_written_key
-    }
-}
-
 /// The nodes and peers of one case.
 pub struct UdpHarness<'a> {
     case: &'a str,
@@ -94,10 +74,8 @@ pub struct UdpHarness<'a> {
     log: DatagramLog,
     order: Arc<InputOrder>,
     used: Mutex<Vec<Arc<Node>>>,
-    /// The nodes whose orderly exit the case has accepted as a refusal.
-    refused: Mutex<Vec<SocketAddr>>,
-    /// How a node crashed before it answered.
-    crash_at_start: Mutex<Option<String>>,
+    /// The exits of the processes that never answered.
+    failed_starts: Mutex<Vec<Arc<Exit>>>,
     /// The violations that a control run has put down to another bug.
     excused: Mutex<Vec<Violation>>,
     starting: Mutex<Duration>,
@@ -117,8 +95,7 @@ impl<'a> UdpHarness<'a> {
             log,
             order: Arc::new(InputOrder::new(nodes.slowdown())),
             used: Mutex::default(),
-            refused: Mutex::default(),
-            crash_at_start: Mutex::default(),
+            failed_starts: Mutex::default(),
             excused: Mutex::default(),
             starting: Mutex::default(),
             only_node: Mutex::default(),
@@ -129,88 +106,6 @@ impl<'a> UdpHarness<'a> {
     /// Shortens the time that the case waits for each event to a quarter.
     pub fn with_short_timeouts(self) -> Self {
         Self { timeout: self.timeout / 4, ..self }
-    }
-
-    /// Runs a case, and notes what else its nodes did.
-    pub fn run(&self, procedure: impl FnOnce(&Self) -> Result<(), CaseError>) -> Attempt {
-        let busy = Timeout::after(Duration::ZERO);
-        let (mut result, mut checked) = checks::record(|| procedure(self));
-        if let Err(CaseError::Violated(violation)) = &mut result
-            && violation.evidence.is_empty()
-        {
-            violation.evidence = self.log.in_focus();
-        }
-        checked.merge(&self.log.checked());
-        // The waits of a blocked attempt have ended early, so its own checks mean nothing.
-        let result = self.ensure_unblocked().and(result);
-        // If a datagram could not be sent, neither a pass nor a failure says anything about the node.
-        let result = self.log.send_error().map_or(result, |error| {
-            Err(CaseError::Suite(format!(
-                "{error}; this is a limit of the system, not of the node"
-            )))
-        });
-        self.await_late_crashes();
-        let used = lock(&self.used);
-        for answer in used.iter().filter_map(|node| node.process().invalid_answer()) {
-            violation_of_any_sender(&answer).into_iter().for_each(|it| self.log.add_violation(it));
-        }
-        let has_written_key = |node: &Arc<Node>| {
-            node.key_file.is_some() && node.process().log_tail().contains(sealed::HIDDEN_KEY)
-        };
-        let refused = lock(&self.refused);
-        let mut kept_running = used.iter().filter(|node| !refused.contains(&node.address));
-        let ended = kept_running.find_map(|node| node.process().unexpected_exit());
-        let ended = ended.or_else(|| lock(&self.crash_at_start).clone());
-        let has_written_key = used.iter().any(has_written_key);
-        let shortage = used.iter().find_map(|node| node.process().fatal_shortage());
-        // The datagrams from a lost port come from another process.
-        let has_lost_port = matches!(shortage, Some(Shortage::Port(_)));
-        let reports_traffic = ended.is_none() && !has_written_key && !has_lost_port;
-        let violation = reports_traffic.then(|| self.log.violation(self.case)).flatten();
-        let result = match (result, shortage) {
-            (_, Some(shortage)) => Err(CaseError::Suite(shortage.record().to_string())),
-            // A requirement that does not apply must not take the place of the traffic's violation.
-            (Err(CaseError::Violated(it)), _) if violation.is_some() && !self.log.judges(&it) => {
-                Ok(())
-            }
-            (Err(CaseError::Violated(it)), _) => Err(self.blame_invalid_reply(*it).into()),
-            (result, None) => result,
-        };
-        Attempt {
-            result,
-            checked,
-            violation,
-            ended,
-            has_written_key,
-            was_machine_busy: busy.was_machine_busy(),
-            datagrams: self.log.datagrams(),
-        }
-    }
-
-    /// The last input can crash a node that is killed before its exit shows. A shared node outlives
-    /// the case, so its crash shows later.
-    fn await_late_crashes(&self) {
-        let shared = if self.is_retry() { Vec::new() } else { self.nodes.shared_so_far() };
-        for node in self.used_nodes() {
-            let is_stopping = node.settings().is_stopping.load(Ordering::SeqCst);
-            if !is_stopping && !shared.iter().any(|it| Arc::ptr_eq(it, &node)) {
-                node.answers_or_exits(EXIT_TIME);
-            }
-        }
-    }
-
-    /// A case does not see an invalid datagram, and would call the reply missing.
-    fn blame_invalid_reply(&self, own: Violation) -> Violation {
-        let is_must = !own.is_warning() && self.log.judges(&own);
-        let request =
-            own.evidence.iter().rfind(|it| is_must && it.direction == Direction::Received);
-        let Some(invalid) = request.and_then(|it| self.log.invalid_reply_to(it)) else {
-            return own;
-        };
-        let steps =
-            vec![format!("peers discard this datagram; the case expected {}", own.expected)];
-        // Another case may report the datagram itself, so this case fails only if it does so again.
-        Violation { steps, symptom: Some(own.requirement), basis: own.basis, ..invalid }
     }
 
     /// Returns why the failures of other cases have ended this attempt early, if they have.
@@ -225,7 +120,9 @@ impl<'a> UdpHarness<'a> {
 
     /// Returns what the [history](crate::oracle::model::history) has found so far.
     pub fn history_violations(&self) -> Vec<Violation> {
-        self.log.history_violations()
+        let mut violations = self.log.violations();
+        violations.retain(|violation| violation.history_check.is_some());
+        violations
     }
 
     /// The factor by which the nodes' timers are longer than usual.
@@ -284,10 +181,7 @@ impl<'a> UdpHarness<'a> {
         self.log.adopt_proofs(&aside.log);
         let has_exited = |node: &Arc<Node>| node.process().has_exited_on_its_own();
         lock(&self.used).extend(aside.used_nodes().into_iter().filter(has_exited));
-        lock(&self.refused).append(&mut lock(&aside.refused));
-        if let Some(how) = lock(&aside.crash_at_start).take() {
-            self.crashed_at_start(how);
-        }
+        lock(&self.failed_starts).append(&mut lock(&aside.failed_starts));
         result
     }
 
@@ -306,13 +200,6 @@ impl<'a> UdpHarness<'a> {
     /// Returns the violations that [`Self::excuse`] has set aside.
     pub(crate) fn excused(&self) -> Vec<Violation> {
         lock(&self.excused).clone()
-    }
-
-    /// Fails the case because a node has crashed before it answered.
-    pub(crate) fn crashed_at_start(&self, how: String) -> CaseError {
-        *lock(&self.crash_at_start) = Some(how);
-        let expected = "a node that starts, or that exits with an error message";
-        Violation::proven("MGP1-ERR-004", expected, "a crash").into()
     }
 
     /// Returns whether an earlier attempt at this case did not pass.
@@ -385,8 +272,37 @@ impl<'a> UdpHarness<'a> {
     /// Sleeps until the wall clock shows that many milliseconds.
     pub fn sleep_until(&self, wall: u64) {
         while wall_ms() < wall && self.blocker().is_none() {
-            std::thread::sleep(RETRY.min(Duration::from_millis(wall.saturating_sub(wall_ms()))));
+            let pause = RETRY.min(Duration::from_millis(wall.saturating_sub(wall_ms())));
+            let due = Instant::now() + pause;
+            std::thread::sleep(pause);
+            self.log.note_delay(due.elapsed());
         }
+    }
+
+    /// Calls `action` once per `period` while `work` runs, however long `work` waits for the node.
+    pub(crate) fn repeating<T>(
+        &self,
+        period: Duration,
+        action: impl Fn() + Send,
+        work: impl FnOnce() -> T,
+    ) -> T {
+        let (working, finished) = mpsc::channel::<()>();
+        std::thread::scope(|scope| {
+            scope.spawn(move || {
+                let mut due = Instant::now();
+                loop {
+                    action();
+                    self.log.note_delay(due.elapsed());
+                    due = Instant::now() + period;
+                    if finished.recv_timeout(period) != Err(mpsc::RecvTimeoutError::Timeout) {
+                        return;
+                    }
+                }
+            });
+            let result = work();
+            drop(working);
+            result
+        })
     }
 
     /// The node that most cases share. It has no seeds: peers contact it.
@@ -449,9 +365,9 @@ impl<'a> UdpHarness<'a> {
     /// exit as the node's way to refuse its settings.
     pub fn has_refused(&self, node: &Node) -> bool {
         let mut process = node.process();
-        let has_refused = !process.is_running() && !process.has_crashed();
-        lock(&self.refused).extend(has_refused.then_some(node.address));
-        has_refused
+        let Some(exit) = process.exit() else { return false };
+        exit.correct_stage(Stage::Running, Stage::Starting);
+        !exit.is_crash()
     }
 
     /// Starts a node without the timing placeholders. Skips the case if the node needs them.
@@ -482,7 +398,19 @@ impl<'a> UdpHarness<'a> {
     }
 
     fn start(&self, settings: NodeSettings) -> Result<Arc<Node>, NotLaunched> {
-        self.timed(|| self.nodes.start(settings))
+        let (began, has_seeds) = (Instant::now(), !settings.seeds.is_empty());
+        let error = match self.timed(|| self.nodes.start(settings)) {
+            Ok(node) => return Ok(node),
+            Err(error) => error,
+        };
+        // A node can probe its seeds before it answers the launcher's PING.
+        if has_seeds && let Some(exit) = error.exit() {
+            Timeout::after(READING_TIME).wait();
+            if self.log.has_heard(exit.address, began) {
+                return Err(error.after_first_datagram());
+            }
+        }
+        Err(error)
     }
 
     fn timed(
@@ -494,6 +422,11 @@ impl<'a> UdpHarness<'a> {
         }
         let (began, started) = (Instant::now(), start());
         *lock(&self.starting) += began.elapsed();
+        if let Err(error) = &started
+            && let Some(exit) = error.exit()
+        {
+            lock(&self.failed_starts).push(Arc::clone(exit));
+        }
         started
     }
 
@@ -514,9 +447,9 @@ impl<'a> UdpHarness<'a> {
                     format!("it answers only without keys; {why}"),
                 )
             }
-            NotLaunched::Crashed(how) => self.crashed_at_start(how),
-            NotLaunched::Ended(why) | NotLaunched::Silent(why) | NotLaunched::Failed(why) => {
-                CaseError::Suite(format!("the node did not start: {why}"))
+            NotLaunched::Crashed(exit) => crashed_at_start(&exit),
+            NotLaunched::Ended(_) | NotLaunched::Silent(_) | NotLaunched::Failed(_) => {
+                CaseError::Suite(format!("the node did not start: {error}"))
             }
         })?;
         lock(&self.used).push(Arc::clone(&node));

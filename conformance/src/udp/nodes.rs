@@ -10,6 +10,7 @@ use std::time::Duration;
 use super::blockers::{Blockers, Scope};
 use super::timeouts::slowdown;
 use super::{LOCALHOST, Timeout, TrafficCheckers, checker};
+use crate::implementation::node::Exit;
 use crate::implementation::node::key_file::KeyFile;
 use crate::implementation::node::process::free_port;
 use crate::implementation::node::ready::answers_now;
@@ -25,6 +26,9 @@ const DEFAULT_NODES: [&str; 2] = ["default", "vectors"];
 /// How many nodes with keys may stay silent, while none has answered, before the suite stops
 /// starting them. Each of these starts takes the whole start timeout.
 const MAX_SILENT_STARTS: usize = 2;
+
+/// How long a node that has fallen silent gets to exit before the suite kills it.
+const EXIT_TIME: Duration = Duration::from_secs(2);
 
 /// Which kinds of nodes have answered at their start, in all attempts of a run.
 #[derive(Default)]
@@ -68,22 +72,14 @@ impl Node {
             || self.process.try_lock().is_ok_and(|mut process| process.has_exited_on_its_own())
     }
 
-    /// Waits until the node answers a PING or exits. Returns false after the timeout.
-    pub(super) fn answers_or_exits(&self, timeout: Duration) -> bool {
-        let timeout = Timeout::after(timeout);
-        while self.process().is_running() && !answers_now(&self.settings) {
-            if timeout.is_over() {
-                return false;
-            }
-            // A closed port makes the PING fail at once.
-            Timeout::after(Duration::from_millis(10)).wait();
-        }
-        true
+    /// Lets a node that is about to crash do so, because a kill would hide the crash.
+    pub(super) fn await_late_exit(&self) {
+        await_late_exit(&self.settings, || self.process().is_running());
     }
 
     /// Kills the node unless it answers a PING in time, so that no further case waits for it.
     pub(crate) fn kill_if_hung(&self, timeout: Duration) {
-        if !self.answers_or_exits(timeout) {
+        if !answers_or_exits(&self.settings, timeout, || self.process().is_running()) {
             self.has_hung.store(true, Ordering::Relaxed);
             self.process().kill();
         }
@@ -98,6 +94,28 @@ impl Node {
     pub fn exclusive(&self) -> MutexGuard<'_, ()> {
         lock(&self.exclusive)
     }
+}
+
+/// Waits for the exit of a node that no longer answers, because it may be crashing or leaving.
+pub(crate) fn await_late_exit(settings: &NodeSettings, is_running: impl FnMut() -> bool) {
+    answers_or_exits(settings, EXIT_TIME, is_running);
+}
+
+/// Waits until a node answers a PING or exits. Returns false after the timeout.
+fn answers_or_exits(
+    settings: &NodeSettings,
+    timeout: Duration,
+    mut is_running: impl FnMut() -> bool,
+) -> bool {
+    let timeout = Timeout::after(timeout);
+    while is_running() && !answers_now(settings) {
+        if timeout.is_over() {
+            return false;
+        }
+        // A closed port makes the PING fail at once.
+        Timeout::after(Duration::from_millis(10)).wait();
+    }
+    true
 }
 
 /// A node that cases share, once one of them has started it.
@@ -214,6 +232,20 @@ impl Nodes {
     /// Returns the nodes that cases have shared so far, including those that have exited.
     pub fn shared_so_far(&self) -> Vec<Arc<Node>> {
         lock(&self.ever_shared).clone()
+    }
+
+    /// Returns whether a node outlives an attempt, so that other cases can use it.
+    pub(crate) fn is_shared(&self, node: &Arc<Node>) -> bool {
+        !self.is_retry && lock(&self.ever_shared).iter().any(|shared| Arc::ptr_eq(shared, node))
+    }
+
+    /// Stops the shared nodes, and returns the crashes of all nodes, including those of retries.
+    pub(crate) fn finish(&self) -> Vec<Arc<Exit>> {
+        for node in self.shared_so_far() {
+            node.await_late_exit();
+            node.process().shut_down();
+        }
+        self.launcher.crashes()
     }
 
     /// Stops the shared nodes that no case is using. The next case that needs one starts it again.

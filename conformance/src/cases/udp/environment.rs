@@ -235,7 +235,7 @@ fn restored_key_file() -> Case {
         let settings =
             NodeSettings { key_file: Some(file.clone()), exact_timing, ..NodeSettings::default() };
         let node = harness.start_node(settings)?;
-        let (peer, load) = (harness.member("restored", &node)?, Timeout::after(Duration::ZERO));
+        let peer = harness.member("restored", &node)?;
         wait_for_gossip(&peer)?;
         let mark = peer.mark() - 1;
         harness.change_keys(&node, &[0, 2].map(key_line).concat());
@@ -253,9 +253,6 @@ fn restored_key_file() -> Case {
         .that(has_new_key, "no answer to a PING with the new key")?;
         wait_for_gossip(&peer)?;
         let gap = sorted_gaps(&peer.probes_since(mark)).pop().unwrap_or_default();
-        if gap > MAX_GAP && load.was_machine_busy() {
-            return Err(CaseError::disturbed("a node that the machine's load does not pause"));
-        }
         expect("MGP1-DIS-001", "a GOSSIP every 100 ms while the node reads its changed key file")
             .that(gap <= MAX_GAP, format!("none for {gap} ms"))
     })

@@ -231,15 +231,11 @@ fn another_partner() -> Case {
         let longest = times.suspect_timeout + 3 * times.gossip_interval / 2;
         // Without the timing placeholders, the case settles for fewer exchanges.
         let end = joined + (70 * times.gossip_interval).min(20_000).max(3 * period);
-        let (mut turns, mut last_round) = (Vec::new(), wall_ms());
+        let mut turns = Vec::new();
         while turns.len() < EXCHANGES && wall_ms() < end {
             // Both members stay ALIVE, but never respond to a request.
             keep_alive(harness, &members);
-            let now = wall_ms();
-            if now - std::mem::replace(&mut last_round, now) > times.suspect_timeout {
-                return Err(CaseError::disturbed("signs of life within suspectTimeout"));
-            }
-            harness.sleep_until(now + times.gossip_interval);
+            harness.sleep_until(wall_ms() + times.gossip_interval);
             turns = turns_since(&members, joined);
             let too_long = turns.iter().find(|(first, last)| last.sent() > first.sent() + longest);
             let expected = format!(
@@ -290,22 +286,18 @@ fn endless_exchange() -> Case {
         // Each response has a new key, so the node has to request the prefix "0" again, even if one
         // response overtakes another. Later exchanges get no response, so they never reach "0".
         let (mut keys, limit) = (keys_below("0"), 10 * times.sync_interval);
-        let (mut responded, mut longest_pause) = (wall_ms(), wall_ms() - first.sent());
+        let mut responded = wall_ms();
         while responded < first.sent() + limit + 6 * times.gossip_interval {
             harness.sleep_until(responded + times.gossip_interval / 2);
             let entries = json!({keys.next().unwrap_or_default(): entry(json!(1), responded, "w")});
             let response = json!({"prefix": "0", "localData": entries, "more": "f"});
             harness.in_any_order(|| partner.send("SYNC", response));
-            longest_pause = longest_pause.max(wall_ms() - responded);
             responded = wall_ms();
         }
         let is_further = |it: &ReceivedDatagram| is_request(it) && !prefix_of(it).is_empty();
         let last = partner.received_since(0).into_iter().rfind(is_further);
         let lasted = last.as_ref().map_or(0, |last| last.sent().saturating_sub(first.sent()));
         let is_early = lasted < limit - 6 * times.gossip_interval;
-        if is_early && longest_pause > times.suspect_timeout / 2 {
-            return Err(CaseError::disturbed("responses well within suspectTimeout"));
-        }
         let actual = format!("its last request after {lasted} ms");
         let expected = format!("an exchange to continue for {limit} ms while its partner responds");
         expect("MGP1-SYN-005", expected).showing(&first).showing(&last).that(!is_early, &actual)?;

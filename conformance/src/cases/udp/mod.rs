@@ -7,7 +7,8 @@
 //! keep their datagrams in order, even for a concurrent node, except within `in_any_order`. Check
 //! for an effect with `read_until`, and wait for that effect before you send anything that relies
 //! on it. Measure times with the timestamps in the node's messages, because a busy machine delays
-//! the suite too. If load spoils a measurement, return
+//! the suite too. The runner discards a failure if the suite itself has stalled, so a case need not
+//! look for that. If loss or a slow node spoils a measurement, return
 //! [`CaseError::Disturbed`](crate::verdict::CaseError::Disturbed) instead of trying again.
 
 mod basic_messages;

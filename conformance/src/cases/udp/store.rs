@@ -40,9 +40,6 @@ fn expiry() -> Case {
         harness.sleep_until(wall_ms() + 2 * interval);
         for key in KEYS {
             let is_held = peer.read_until(|| peer.read(key), Option::is_some)?.is_some();
-            if !is_held && wall_ms() > expires {
-                return Err(CaseError::disturbed("a SYNC response before the entries expire"));
-            }
             expect("MGP1-STO-010", format!("the entry {key:?} until it is 24 hours old"))
                 .that(is_held, "no entry")?;
         }

@@ -5,6 +5,7 @@ use std::process::{ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, Once};
 use std::time::{Duration, Instant};
 
+use super::exit::{Ending, Exit, ExitKind, ExitList, Stage, classify};
 use super::key_file::KeyFile;
 use super::placeholders::{self, not_offered, values};
 use super::ports::is_taken;
@@ -50,6 +51,7 @@ pub struct ProcessLauncher {
     shutdown: Shutdown,
     unclean_exit: Arc<Once>,
     slow_start: Once,
+    exits: Arc<ExitList>,
 }
 
 /// How the suite's signals reach the nodes of one command.
@@ -82,6 +84,7 @@ impl ProcessLauncher {
             shutdown: Shutdown::Kill,
             unclean_exit: Arc::new(Once::new()),
             slow_start: Once::new(),
+            exits: Arc::default(),
         })
     }
 
@@ -112,7 +115,8 @@ impl ProcessLauncher {
             reach: Arc::clone(&self.reach),
             shutdown: self.shutdown,
             unclean_exit: Arc::clone(&self.unclean_exit),
-            is_told_to_exit: false,
+            exits: Arc::clone(&self.exits),
+            stage: Stage::Starting,
             size: 0,
             last_seen: began,
             memory_kills,
@@ -120,34 +124,42 @@ impl ProcessLauncher {
         };
         match process.wait_until_ready(self.start_timeout, &self.slow_start) {
             Ok(()) => {
+                process.stage = Stage::Running;
                 self.setup.add_process(began.elapsed());
                 Ok(Box::new(process))
             }
-            Err(why) => {
-                let (ended, crashed) = (!process.is_running(), process.has_crashed());
-                let shortage =
-                    if ended { process.fatal_shortage() } else { shortage::check_threads() };
-                process.shut_down();
-                process.errors.settle();
-                process.output.settle();
-                let output = process.describe_output().replace('\n', "\n  ");
-                // The node's own words are the only sign of a conflict about another port.
-                let has_conflict = output.to_lowercase().contains("in use");
-                let conflict = "make the node listen only on {port}, which was free";
-                let advice =
-                    self.command.explain_exit(&words).or(has_conflict.then(|| conflict.into()));
-                let advice = advice.map(|advice| format!("\n  try: {advice}")).unwrap_or_default();
-                let line = format!("`{}` {why}\n  {output}{advice}", show(&words));
-                Err(if let Some(shortage) = shortage {
-                    NotLaunched::Failed(format!("{shortage}\n  {line}"))
-                } else if crashed {
-                    NotLaunched::Crashed(line)
-                } else if ended {
-                    NotLaunched::Ended(line)
-                } else {
-                    NotLaunched::Silent(line)
-                })
+            Err(why) => Err(self.explain_failed_start(process, &words, &why)),
+        }
+    }
+
+    fn explain_failed_start(
+        &self,
+        mut process: Process,
+        words: &[String],
+        why: &str,
+    ) -> NotLaunched {
+        let describe = |process: &Process| {
+            process.settle_output();
+            let output = process.describe_output().replace('\n', "\n  ");
+            // The node's own words are the only sign of a conflict about another port.
+            let has_conflict = output.to_lowercase().contains("in use");
+            let conflict = "make the node listen only on {port}, which was free";
+            let advice = self.command.explain_exit(words).or(has_conflict.then(|| conflict.into()));
+            let advice = advice.map(|advice| format!("\n  try: {advice}")).unwrap_or_default();
+            format!("`{}` {why}\n  {output}{advice}", show(words))
+        };
+        if let Ok(Some(status)) = process.child.try_wait() {
+            let error = NotLaunched::of(process.record_exit(status, describe));
+            if process.probe.has_heard(&process.settings) {
+                return error.after_first_datagram();
             }
+            return error;
+        }
+        let shortage = shortage::check_threads();
+        process.shut_down();
+        match shortage {
+            Some(shortage) => NotLaunched::Failed(format!("{shortage}\n  {}", describe(&process))),
+            None => NotLaunched::Silent(describe(&process)),
         }
     }
 }
@@ -178,6 +190,10 @@ impl Launcher for ProcessLauncher {
     fn has_placeholder(&self, name: &str) -> bool {
         self.command.has(name)
     }
+
+    fn crashes(&self) -> Vec<Arc<Exit>> {
+        self.exits.crashes()
+    }
 }
 
 #[cfg_attr(not(unix), allow(dead_code))]
@@ -192,23 +208,15 @@ struct Process {
     shutdown: Shutdown,
     /// Warns about the first node of the launcher that does not shut down gracefully.
     unclean_exit: Arc<Once>,
-    /// Whether the suite has sent a signal that ends the process.
-    is_told_to_exit: bool,
+    exits: Arc<ExitList>,
+    stage: Stage,
     /// The largest size that was measured while the node started, in bytes.
     size: u64,
     /// When the process was last known to run.
     last_seen: Instant,
     /// [`memory::kills`] before the start.
     memory_kills: Option<u64>,
-    exit: Option<Exit>,
-}
-
-/// Why a process has exited. That is decided once, so that no later shortage can excuse a crash.
-#[derive(Clone, Copy)]
-enum Exit {
-    Requested,
-    Starved(Shortage),
-    Unexpected(ExitStatus),
+    exit: Option<Arc<Exit>>,
 }
 
 impl Process {
@@ -231,50 +239,62 @@ impl Process {
         })
     }
 
-    /// Notes that a signal is about to end the process. Returns whether that has happened before.
-    fn note_stop(&mut self) -> bool {
+    /// Notes that a signal is about to end the process.
+    fn note_stop(&mut self, stage: Stage) {
         self.settings.is_stopping.store(true, std::sync::atomic::Ordering::SeqCst);
-        std::mem::replace(&mut self.is_told_to_exit, true)
+        self.stage = stage;
     }
 
-    /// Returns why the process has exited, unless it is still running.
-    fn exit(&mut self) -> Option<Exit> {
-        if self.exit.is_none() {
-            let Ok(Some(status)) = self.child.try_wait() else {
-                self.last_seen = Instant::now();
-                return None;
-            };
-            self.exit = Some(if self.is_told_to_exit && !is_program_fault(status) {
-                Exit::Requested
-            } else {
-                let shortage = self.shortage_behind(status).map(Shortage::record);
-                shortage.map_or(Exit::Unexpected(status), Exit::Starved)
-            });
-        }
-        self.exit
+    fn is_told_to_exit(&self) -> bool {
+        matches!(self.stage, Stage::Stopping | Stage::BeingKilled)
     }
 
-    /// Returns what this process lacked, if that explains its exit. Without its port or a thread, a
-    /// node exits or aborts, and without memory it is killed. Nothing explains any other signal.
-    fn shortage_behind(&mut self, status: ExitStatus) -> Option<Shortage> {
-        #[cfg(unix)]
-        {
-            use rustix::process::Signal;
-            if has_died_of(status, Signal::KILL) {
-                let is_out_of_memory = memory::kills()? > self.memory_kills?;
-                return is_out_of_memory.then_some(Shortage::Memory(self.size));
-            } else if is_crash(status) && !has_died_of(status, Signal::ABORT) {
-                return None;
-            }
+    /// Adds the exit to the launcher's list. Every process passes through here exactly once.
+    fn record_exit(&mut self, status: ExitStatus, describe: impl Fn(&Self) -> String) -> Arc<Exit> {
+        let ending = Ending::of(status);
+        let (mut shortage, mut log, mut message) = (None, None, None);
+        // A run asks for thousands of exits, which need no explanation.
+        if classify(self.stage, ending, None) != ExitKind::Requested {
+            shortage = self.find_shortage(ending);
+            self.settle_output();
+            log = self.log();
+            message = tail::crash_message(&self.output, &self.errors);
         }
+        let exit = self.exits.add(Exit {
+            address: self.address(),
+            node_id: self.settings.id.clone(),
+            description: describe(self),
+            log,
+            message,
+            stage: Mutex::new(self.stage),
+            ending,
+            shortage,
+        });
+        if let ExitKind::Starved(shortage) = exit.kind() {
+            shortage.record();
+        }
+        self.exit = Some(Arc::clone(&exit));
+        exit
+    }
+
+    /// Returns what this process may have lacked when it exited.
+    fn find_shortage(&mut self, ending: Ending) -> Option<Shortage> {
         let listen = self.settings.listen;
-        if !status.success() && Shortage::Threads.has_occurred_since(self.last_seen) {
+        if ending == Ending::Kill && memory::kills()? > self.memory_kills? {
+            Some(Shortage::Memory(self.size))
+        } else if ending != Ending::Success && Shortage::Threads.has_occurred_since(self.last_seen)
+        {
             Some(Shortage::Threads)
-        } else if !self.is_told_to_exit && self.child.has_exited() && is_taken(listen) {
+        } else if !self.is_told_to_exit() && self.child.has_exited() && is_taken(listen) {
             Some(Shortage::Port(listen))
         } else {
             shortage::check_threads()
         }
+    }
+
+    fn settle_output(&self) {
+        self.errors.settle();
+        self.output.settle();
     }
 
     /// Sends a signal and waits for the end.
@@ -283,7 +303,7 @@ impl Process {
         use std::os::unix::process::ExitStatusExt;
         // It may have ended before; then only its status matters.
         if self.is_running() {
-            self.note_stop();
+            self.note_stop(Stage::Stopping);
             let _ = rustix::process::kill_process(leader(&self.child), number);
         }
         let status = self.child.wait_within(deadline)?;
@@ -346,10 +366,15 @@ impl Process {
     #[cfg(unix)]
     fn exit_gracefully(&mut self) {
         // Many programs take a second signal as the order to exit at once.
-        if self.note_stop() {
+        if self.is_told_to_exit() {
             self.child.wait_within(LEAVE_TIMEOUT);
         } else {
+            self.note_stop(Stage::Stopping);
             self.child.terminate(LEAVE_TIMEOUT);
+        }
+        // A crash fails the run, so it needs no warning.
+        if self.has_crashed() {
+            return;
         }
         let problem = match self.child.try_wait() {
             Ok(Some(status)) if status.success() => return,
@@ -358,12 +383,12 @@ impl Process {
         };
         self.unclean_exit.call_once(|| {
             self.errors.settle();
-            eprintln!(
-                "warning: the node at {} got SIGTERM and {problem}\n  --graceful-stop needs a \
+            crate::warnings::warn(&format!(
+                "the node at {} got SIGTERM and {problem}\n  --graceful-stop needs a \
                  command that exits with status 0 on SIGTERM\n  {}",
                 self.address(),
-                crate::text::printable(&self.describe_output().replace('\n', "\n  "))
-            );
+                self.describe_output().replace('\n', "\n  ")
+            ));
         });
     }
 
@@ -424,11 +449,13 @@ impl NodeProcess for Process {
     fn kill(&mut self) {
         let was_running = self.is_running();
         if was_running {
-            self.note_stop();
+            self.note_stop(Stage::BeingKilled);
         }
         #[cfg(unix)]
         self.terminate_if_out_of_reach();
         self.child.kill();
+        // The process may have crashed just before the signal arrived.
+        self.exit();
         if was_running && answers_now(&self.settings) {
             *lock(&self.reach) = Reach::Relayed;
             eprintln!(
@@ -456,7 +483,7 @@ impl NodeProcess for Process {
 
     fn has_outlived_its_wrapper(&mut self) -> bool {
         const ATTEMPTS: usize = 3;
-        self.is_told_to_exit
+        self.is_told_to_exit()
             && !self.is_running()
             && (0..ATTEMPTS).any(|_| answers_now(&self.settings))
     }
@@ -471,32 +498,28 @@ impl NodeProcess for Process {
         (!written.is_empty()).then(|| written.join("\n"))
     }
 
-    fn crash_message(&mut self) -> Option<String> {
-        self.unexpected_exit().and_then(|_| tail::crash_message(&self.output, &self.errors))
-    }
-
-    fn has_crashed(&mut self) -> bool {
-        !self.is_told_to_exit && self.child.try_wait().ok().flatten().is_some_and(is_crash)
+    fn exit(&mut self) -> Option<Arc<Exit>> {
+        if self.exit.is_some() {
+            return self.exit.clone();
+        }
+        let Ok(Some(status)) = self.child.try_wait() else {
+            self.last_seen = Instant::now();
+            return None;
+        };
+        let when = if self.is_told_to_exit() { " after a stop signal" } else { "" };
+        Some(self.record_exit(status, |_| format!("the node's process exited ({status}){when}")))
     }
 
     fn has_exited_on_its_own(&mut self) -> bool {
-        !self.is_told_to_exit && !self.is_running()
+        !self.is_told_to_exit() && !self.is_running()
     }
 
     fn invalid_answer(&self) -> Option<Vec<u8>> {
         self.probe.invalid_answer.clone()
     }
 
-    fn fatal_shortage(&mut self) -> Option<Shortage> {
-        let Exit::Starved(shortage) = self.exit()? else { return None };
-        Some(shortage)
-    }
-
     fn unexpected_exit(&mut self) -> Option<String> {
-        let Exit::Unexpected(status) = self.exit()? else { return None };
-        self.errors.settle();
-        self.output.settle();
-        Some(format!("the node's process exited ({status})"))
+        self.exit().filter(|exit| exit.is_crash()).map(|exit| exit.to_string())
     }
 
     fn log_tail(&self) -> String {
@@ -508,41 +531,6 @@ impl NodeProcess for Process {
             (false, false) => format!("standard error: {errors}\nstandard output: {output}"),
         }
     }
-}
-
-/// Whether a process died of this signal. A wrapper script reports that as 128 plus the signal.
-#[cfg(unix)]
-fn has_died_of(status: ExitStatus, signal: rustix::process::Signal) -> bool {
-    let direct = std::os::unix::process::ExitStatusExt::signal(&status);
-    direct.or(status.code().map(|code| code - 128)) == Some(signal.as_raw())
-}
-
-/// Whether a process died of a signal.
-#[cfg(unix)]
-fn is_crash(status: ExitStatus) -> bool {
-    use rustix::process::Signal;
-    let fatal = [Signal::ILL, Signal::ABORT, Signal::BUS, Signal::FPE, Signal::KILL, Signal::SEGV];
-    status.code().is_none() || fatal.into_iter().any(|signal| has_died_of(status, signal))
-}
-
-/// Whether a process died of an exception, which Windows reports as a status from 0xC0000000.
-#[cfg(not(unix))]
-fn is_crash(status: ExitStatus) -> bool {
-    status.code().is_none_or(|code| code.cast_unsigned() >> 28 == 0xC)
-}
-
-/// Whether a process died of its own fault, which no signal from the suite can explain.
-#[cfg(unix)]
-fn is_program_fault(status: ExitStatus) -> bool {
-    use rustix::process::Signal;
-    let signal = std::os::unix::process::ExitStatusExt::signal(&status);
-    let faults = [Signal::ILL, Signal::ABORT, Signal::BUS, Signal::FPE, Signal::SEGV];
-    faults.iter().any(|fault| signal == Some(fault.as_raw()))
-}
-
-#[cfg(not(unix))]
-fn is_program_fault(status: ExitStatus) -> bool {
-    is_crash(status)
 }
 
 #[cfg(unix)]

@@ -28,6 +28,8 @@ pub struct ReadinessProbe {
     socket: UdpSocket,
     own: SocketAddr,
     address: SocketAddr,
+    /// Whether any datagram has come from the node.
+    has_heard: bool,
     /// Why the last datagram was no answer.
     wrong_answer: Option<String>,
     /// The last datagram from the node that receivers reject.
@@ -40,7 +42,14 @@ impl ReadinessProbe {
         let socket = bind((address.ip(), 0))
             .map_err(|error| format!("cannot open a UDP socket on {}: {error}", address.ip()))?;
         let own = socket.local_addr().map_err(|error| error.to_string())?;
-        Ok(Self { socket, own, address, wrong_answer: None, invalid_answer: None })
+        Ok(Self {
+            socket,
+            own,
+            address,
+            has_heard: false,
+            wrong_answer: None,
+            invalid_answer: None,
+        })
     }
 
     /// Sends PINGs until the node answers. Fails after the time limit, or if `ended` returns a
@@ -96,6 +105,12 @@ impl ReadinessProbe {
         ))
     }
 
+    /// Returns whether the node has sent anything to this socket, including an unread datagram.
+    pub(super) fn has_heard(&mut self, settings: &NodeSettings) -> bool {
+        self.has_answered(settings, PING_INTERVAL);
+        self.has_heard
+    }
+
     fn has_answered(&mut self, settings: &NodeSettings, within: Duration) -> bool {
         let mut buffer = vec![0; 65_536];
         let began = Instant::now();
@@ -103,6 +118,7 @@ impl ReadinessProbe {
             let Ok((length, from)) = self.socket.recv_from(&mut buffer) else {
                 continue;
             };
+            self.has_heard |= from == self.address;
             match oracle::decode(&sealed::readable(&buffer[..length])) {
                 Decoded::Accepted { message, .. } => {
                     let sender = message["senderId"].as_str().unwrap_or_default();

@@ -1,10 +1,11 @@
 //! A node that is already running. The suite neither starts nor stops it.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::ready::{identify, still_answers};
-use super::{Launcher, NodeProcess, NodeSettings, NotLaunched, Timing};
+use super::{Exit, Launcher, NodeProcess, NodeSettings, NotLaunched, Timing};
 
 /// The intervals of a node with the defaults of chapter 11, in milliseconds.
 const GOSSIP_INTERVAL: u64 = 1_000;
@@ -43,6 +44,13 @@ impl Launcher for RunningNode {
 
     fn timing(&self, _: &NodeSettings) -> Timing {
         Timing::scaled(GOSSIP_INTERVAL)
+    }
+
+    fn crashes(&self) -> Vec<Arc<Exit>> {
+        match self.clone().unexpected_exit() {
+            Some(how) => vec![Arc::new(Exit::presumed(self.address, self.id.clone(), how))],
+            None => Vec::new(),
+        }
     }
 
     fn running(&self) -> Option<(String, SocketAddr)> {

@@ -1,6 +1,5 @@
 //! Writes the failures of a run to an implementation file.
 
-use std::borrow::Cow;
 use std::path::Path;
 
 use serde::Serialize;
@@ -84,26 +83,7 @@ pub fn write_known_failures(
     let revised = Vec::from_iter(implementation.known_failures.iter().map(revise));
     let mut problems = Vec::from_iter(own.clone().filter(|it| it.is_problem()).cloned());
     settle_known_failures(&revised, &implementation.name, &mut problems, false);
-    let mut entries: Vec<KnownFailure> = problems
-        .iter()
-        .flat_map(|outcome| {
-            let further = outcome.further_findings().map(|(_, alone)| Cow::Owned(alone));
-            [Cow::Borrowed(outcome)].into_iter().chain(further)
-        })
-        .filter(|outcome| {
-            matches!(outcome.status(), OutcomeStatus::Fail | OutcomeStatus::Inconclusive)
-        })
-        .map(|outcome| KnownFailure {
-            case: outcome.case.clone(),
-            reason: outcome.summary(),
-            requirement: outcome.violated().first().map(|id| (*id).to_owned()),
-            crashes: outcome.has_crashed,
-            revision: Some(HISTORY.current()),
-            place: String::new(),
-        })
-        .collect();
-    // Several checks of the model can be about one requirement.
-    entries.dedup_by_key(|entry| (entry.case.clone(), entry.requirement.clone(), entry.crashes));
+    let entries = new_entries(&problems, &revised);
     let cannot = |error: String| format!("cannot write {}: {error}", path.display());
     let (text, encoding) = if path.exists() {
         files::read_with_encoding(path).map_err(|error| cannot(error.to_string()))?
@@ -118,6 +98,37 @@ pub fn write_known_failures(
             .map_err(|error| cannot(error.to_string()))?;
     }
     Ok(entries.len())
+}
+
+/// Returns the entries that these problems need in addition to the `existing` entries.
+fn new_entries(problems: &[Outcome], existing: &[KnownFailure]) -> Vec<KnownFailure> {
+    let entry = |outcome: &Outcome| KnownFailure {
+        case: outcome.case.clone(),
+        reason: outcome.summary(),
+        requirement: outcome.violated().first().map(|id| (*id).to_owned()),
+        crashes: outcome.has_crashed,
+        revision: Some(HISTORY.current()),
+        place: String::new(),
+    };
+    let is_new =
+        |it: &&Outcome| matches!(it.status(), OutcomeStatus::Fail | OutcomeStatus::Inconclusive);
+    let mut entries = Vec::new();
+    for outcome in problems {
+        let further = Vec::from_iter(outcome.further_findings().map(|(_, alone)| alone));
+        entries.extend([outcome].into_iter().chain(&further).filter(is_new).map(entry));
+    }
+    // Several checks of the model can be about one requirement.
+    entries.dedup_by_key(|entry| (entry.case.clone(), entry.requirement.clone(), entry.crashes));
+    for outcome in problems.iter().filter(is_new) {
+        for proof in &outcome.further_proofs {
+            let requirement = Some(proof.requirement.to_string());
+            if !existing.iter().chain(&entries).any(|it| it.requirement == requirement) {
+                let reason = format!("expected {}, got {}", proof.expected, proof.actual);
+                entries.push(KnownFailure { reason, requirement, ..entry(outcome) });
+            }
+        }
+    }
+    entries
 }
 
 fn new_file(path: &Path, implementation: &Implementation) -> Result<String, String> {

@@ -274,3 +274,24 @@ fn an_entry_covers_its_failure_after_it_was_traced_to_a_precondition() {
     assert_eq!(status("MGP1-LIV-009"), OutcomeStatus::Known);
     assert_eq!(status("MGP1-NET-002"), OutcomeStatus::Fail);
 }
+
+#[test]
+fn a_known_failure_hides_no_proof_about_a_requirement_that_no_entry_names() {
+    let settled = |requirements: &[&str], revision, is_strict| {
+        let entry = |id: &&str| KnownFailure {
+            requirement: Some((*id).to_owned()),
+            revision: Some(revision),
+            ..known(IDS[0]).remove(0)
+        };
+        let entries = Vec::from_iter(requirements.iter().map(entry));
+        let mut outcomes = [outcome(IDS[0], Verdict::fail("MGP1-FRM-010", "x", "y"))];
+        outcomes[0].further_proofs.push(Violation::proven("MGP1-LIV-001", "x", "y"));
+        let warnings = settle(&entries, "n", &mut outcomes, is_strict, &CaseRevisions::default());
+        (outcomes[0].status().name(), outcomes[0].violated()[0], warnings.len())
+    };
+    assert_eq!(settled(&["MGP1-FRM-010"], 10, false), ("fail", "MGP1-LIV-001", 0));
+    assert_eq!(settled(&["MGP1-FRM-010", "MGP1-LIV-001"], 10, true), ("known", "MGP1-FRM-010", 0));
+    // The file of an older suite keeps its exit status, with a warning.
+    assert_eq!(settled(&["MGP1-FRM-010"], 9, false), ("known", "MGP1-FRM-010", 1));
+    assert_eq!(settled(&["MGP1-FRM-010"], 9, true), ("fail", "MGP1-LIV-001", 0));
+}

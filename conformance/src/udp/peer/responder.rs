@@ -3,6 +3,7 @@
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Condvar, Mutex};
+use std::time::Instant;
 
 use serde_json::{Value, json};
 
@@ -101,7 +102,10 @@ impl PeerState {
             }
             // An error is an ICMP message about an earlier datagram.
             if let Ok((length, from)) = received {
+                let began = Instant::now();
                 self.take(buffer[..length].to_vec(), from);
+                // The node may have been waiting for an answer all that time.
+                self.log.note_delay(began.elapsed());
             }
         }
     }

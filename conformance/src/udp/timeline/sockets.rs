@@ -19,7 +19,7 @@ use crate::spec::fixtures::Vector;
 use crate::spec::message::wall_ms;
 use crate::udp::harness::no_socket;
 use crate::udp::order::barrier_address;
-use crate::udp::{DatagramLog, LOCALHOST, Node, UdpHarness, can_send_from};
+use crate::udp::{DatagramLog, LOCALHOST, Node, UdpHarness, can_send_from, crashed_at_start};
 use crate::verdict::CaseError;
 use crate::{lock, oracle};
 
@@ -60,8 +60,7 @@ pub(super) fn with_node<T>(
     }
     // Only a node that has started needs a pause after it.
     let pause = permit.set_pause(Duration::ZERO);
-    let (no_socket, not_started) =
-        (|it| no_socket(&it), |it| not_started(harness, it, &vector.data));
+    let no_socket = |error| no_socket(&error);
     let moved = choose_addresses(&vector.data)?;
     let mut sockets = Sockets::new(moved[&NODE], harness.log()).map_err(no_socket)?;
     for address in moved.values().filter(|address| **address != moved[&NODE]) {
@@ -86,25 +85,41 @@ pub(super) fn with_node<T>(
         let finish = |start: std::thread::ScopedJoinHandle<'_, _>| {
             start.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
         };
-        if sockets.early.is_none() {
-            finish(start).map_err(not_started)?;
-            return Ok(play(&layout, &script, &mut sockets));
+        if sockets.early.is_some() {
+            let result = play(&layout, &script, &mut sockets);
+            finish(start).map_err(|error| failed_after_first_datagram(error, &vector.data))?;
+            return Ok(result);
         }
-        let result = play(&layout, &script, &mut sockets);
-        finish(start).map(|()| result).map_err(not_started)
+        match finish(start) {
+            Ok(()) => Ok(play(&layout, &script, &mut sockets)),
+            Err(error) if sockets.receive(wall_ms()).is_some() => {
+                Err(failed_after_first_datagram(error, &vector.data))
+            }
+            Err(error) => Err(not_started(error, &vector.data)),
+        }
     })
 }
 
-/// The written cases report a node that does not start, and a node may refuse unusual settings.
-fn not_started(harness: &UdpHarness<'_>, error: NotLaunched, script: &Script) -> CaseError {
+/// A node that has sent a datagram has accepted its settings, so it must keep running and answer.
+fn failed_after_first_datagram(error: NotLaunched, script: &Script) -> CaseError {
+    match error.after_first_datagram() {
+        NotLaunched::Silent(how) => {
+            CaseError::violated("MGP1-LIV-001", "a PONG from a node that has probed its seeds", how)
+        }
+        error => not_started(error, script),
+    }
+}
+
+/// Other cases report a node that does not start at all, and a node may refuse unusual settings.
+fn not_started(error: NotLaunched, script: &Script) -> CaseError {
     match error {
         NotLaunched::NotOffered(reason) => CaseError::Skipped(reason),
         NotLaunched::Failed(why) => CaseError::Suite(why),
-        NotLaunched::Crashed(how) => harness.crashed_at_start(how),
-        NotLaunched::Ended(how) | NotLaunched::Silent(how) => {
+        NotLaunched::Crashed(exit) => crashed_at_start(&exit),
+        NotLaunched::Ended(_) | NotLaunched::Silent(_) => {
             let settings = script.config();
             CaseError::Suite(format!(
-                "the node does not start with the settings {settings}\n  {how}"
+                "the node does not start with the settings {settings}\n  {error}"
             ))
         }
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::implementation::node::process::free_port;
 use crate::implementation::{NodeSettings, NotLaunched, shortage};
-use crate::udp::{LOCALHOST, Node, UdpHarness, can_send_from};
+use crate::udp::{LOCALHOST, Node, UdpHarness, can_send_from, crashed_at_start};
 use crate::verdict::CaseError;
 
 /// An address for documentation (RFC 5737). The suite never sends to it, and never names it.
@@ -87,7 +87,7 @@ impl Network {
                 let expected = format!("a valid PONG from a node that has begun to {place}");
                 Err(CaseError::violated(requirement, expected, why))
             }
-            Err(NotLaunched::Crashed(how)) if has_listened => Err(harness.crashed_at_start(how)),
+            Err(NotLaunched::Crashed(exit)) if has_listened => Err(crashed_at_start(&exit)),
             Err(NotLaunched::NotOffered(reason)) => Err(CaseError::Skipped(reason)),
             Err(NotLaunched::Failed(why)) => Err(CaseError::Suite(why)),
             Err(error) => Err(crate::udp::unsupported_start(&error, &place)),

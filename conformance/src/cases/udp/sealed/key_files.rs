@@ -1,8 +1,7 @@
 //! Which key files a node starts with, and how it follows changes to its key file.
 
-use std::cell::Cell;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::json;
 
@@ -262,13 +261,11 @@ pub(super) fn unusable_key_file() -> Case {
         })?;
         // Each version of the file is valid, but the node must not use any, because no two reads
         // that are a second apart find the same text.
-        let next_version = Cell::new(Instant::now());
-        rotation.wait(KEY_CHANGE / 2, "the key file changes all the time", || {
-            if Instant::now() >= next_version.get() {
-                next_version.set(Instant::now() + LIFETIME);
-                rotation.change_keys(&format!("{}# {}", key_line(UNKNOWN), rand::random::<u64>()));
-            }
-            Ok(false)
+        let write_version = || {
+            rotation.change_keys(&format!("{}# {}", key_line(UNKNOWN), rand::random::<u64>()));
+        };
+        harness.repeating(LIFETIME, write_version, || {
+            rotation.wait(KEY_CHANGE / 2, "the key file changes all the time", || Ok(false))
         })?;
         rotation.check_recovers()
     })

@@ -1,0 +1,92 @@
+//! Makes sure that every crash in the launcher's list fails a test case.
+//!
+//! Most crashes have done so already. All cases that see a shared node crash are retried alone, and
+//! usually one of them crashes its own node again. This module handles the rest, such as a crash
+//! between two cases, in a control run, or while a shared node is stopped.
+
+use super::outcome::{MAX_TEXT, complete};
+use super::{History, Outcome, OutcomeStatus, crash};
+use crate::cases::Case;
+use crate::implementation::Implementation;
+use crate::implementation::node::Exit;
+use crate::text::shorten;
+use crate::verdict::Verdict;
+
+/// Fails a case for a crash, unless an outcome shows that crash already. `users` has the ids of the
+/// cases that used the node, in the order of their ends.
+pub(super) fn report_crash(
+    exit: &Exit,
+    users: &[String],
+    implementation: &Implementation,
+    cases: &[&Case],
+    outcomes: &mut [Outcome],
+) {
+    if outcomes.iter().any(|outcome| shows(outcome, exit, users)) {
+        return;
+    }
+    let Some(outcome) = outcomes.iter_mut().max_by_key(|it| suitability(it, users)) else { return };
+    let Some(case) = cases.iter().find(|case| case.id == outcome.case) else { return };
+    // The attempt that saw the crash has the datagrams that led to it.
+    let witness = seen_crash(outcome).unwrap_or(outcome);
+    let crashed = Outcome {
+        transcript: witness.transcript.clone(),
+        took: outcome.took,
+        log: exit.log.clone(),
+        has_crashed: true,
+        crash_message: exit.message.clone(),
+        ..Verdict::Fail(Box::new(crash(exit.to_string()))).into()
+    };
+    charge(outcome, complete(implementation, case, crashed));
+    outcome.note.get_or_insert_with(|| {
+        "no case reproduced the crash of this shared node, so another case may be the cause"
+            .to_owned()
+    });
+}
+
+fn shows(outcome: &Outcome, exit: &Exit, users: &[String]) -> bool {
+    let Verdict::Fail(violation) = &outcome.verdict else { return false };
+    if !outcome.has_crashed {
+        return false;
+    }
+    let is_user = users.is_empty() || users.contains(&outcome.case);
+    // A logged key takes the place of the exit in the verdict.
+    let is_same = violation.actual == shorten(&exit.description, MAX_TEXT)
+        || violation.requirement != "MGP1-ERR-004";
+    if outcome.status() == OutcomeStatus::Known {
+        // A known crash must not stand for a crash of another kind, or in another case.
+        return is_user && is_same;
+    }
+    is_user || is_same
+}
+
+/// Ranks the cases that could report a crash. The earlier criteria weigh more.
+fn suitability(outcome: &Outcome, users: &[String]) -> (bool, bool, bool, Option<usize>) {
+    // The first shared node starts before any case, and a control run has no outcome, so a node
+    // may have no user.
+    let last_use = users.iter().rposition(|id| *id == outcome.case);
+    // A case shows only one failure, and the crash should not displace another.
+    let has_room = outcome.status() != OutcomeStatus::Fail;
+    (last_use.is_some(), has_room, seen_crash(outcome).is_some(), last_use)
+}
+
+/// Returns the attempt in which a case saw a shared node crash.
+pub(super) fn seen_crash(outcome: &Outcome) -> Option<&Outcome> {
+    outcome.attempts.iter().map(|it| &it.outcome).find(|it| it.has_crashed)
+}
+
+/// Fails a case for a crash, and keeps the case's attempts.
+pub(super) fn charge(outcome: &mut Outcome, crashed: Outcome) {
+    // A known crash must not displace a new failure.
+    if outcome.status() == OutcomeStatus::Fail && crashed.status() == OutcomeStatus::Known {
+        return;
+    }
+    let mut earlier = std::mem::replace(outcome, crashed);
+    if earlier.verdict == Verdict::Pass && earlier.history == History::Alone {
+        outcome.history = History::WholeRun;
+    }
+    outcome.attempts = std::mem::take(&mut earlier.attempts);
+    outcome.excused = std::mem::take(&mut earlier.excused);
+    if earlier.is_problem() {
+        outcome.excused.push(earlier);
+    }
+}

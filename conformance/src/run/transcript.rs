@@ -1,0 +1,63 @@
+//! Attaches the datagrams and the nodes' output to the outcome of an attempt.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::Outcome;
+use crate::udp::{Node, Timeout, UdpHarness};
+use crate::verdict::{LoggedDatagram, Verdict};
+
+/// How long a failed case waits for the last output of its nodes, on an idle machine.
+const LOG_DELAY: Duration = Duration::from_millis(40);
+
+pub(super) fn attach(
+    outcome: &mut Outcome,
+    mut datagrams: Vec<LoggedDatagram>,
+    harness: &UdpHarness<'_>,
+    began: Instant,
+) {
+    let mut moment = None;
+    if let Verdict::Fail(violation) = &outcome.verdict {
+        moment = include(&violation.evidence, &mut datagrams).map(|it| began + it);
+        // Other threads read the nodes' output, and can lag behind the datagram that failed.
+        Timeout::after(LOG_DELAY).wait();
+    }
+    let nodes = harness.used_nodes();
+    outcome.transcript = datagrams;
+    outcome.log = logs(&nodes, moment);
+    if outcome.has_crashed {
+        outcome.crash_message = nodes.iter().find_map(|node| node.process().crash_message());
+    }
+}
+
+/// Adds the evidence that a long transcript has lost with its middle. Returns the time of the most
+/// telling datagram.
+fn include(evidence: &[LoggedDatagram], transcript: &mut Vec<LoggedDatagram>) -> Option<Duration> {
+    let times = Vec::from_iter(evidence.iter().map(|datagram| {
+        // A timeline dates its evidence by its script, and not by the start of the case.
+        let kept =
+            transcript.iter().find(|it| (it.peer, &it.bytes) == (datagram.peer, &datagram.bytes));
+        kept.map(|it| it.at_ms).unwrap_or_else(|| {
+            transcript.insert(
+                transcript.partition_point(|it| it.at_ms <= datagram.at_ms),
+                datagram.clone(),
+            );
+            datagram.at_ms
+        })
+    }));
+    times.first().copied().map(Duration::from_millis)
+}
+
+/// Returns the output of the nodes. If several nodes wrote something, each part names its node.
+fn logs(nodes: &[Arc<Node>], moment: Option<Instant>) -> Option<String> {
+    let mut logs = Vec::new();
+    for node in nodes {
+        let log = node.process().log_around(moment).map(|log| (node.address, log));
+        logs.extend(log.filter(|log| !logs.contains(log)));
+    }
+    if logs.len() <= 1 {
+        return logs.pop().map(|(_, log)| log);
+    }
+    let named = logs.iter().map(|(address, log)| format!("[node {address}]\n{log}"));
+    Some(named.collect::<Vec<_>>().join("\n"))
+}
