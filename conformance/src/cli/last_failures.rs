@@ -1,6 +1,6 @@
 //! Remembers which test cases failed when they last ran, for `run --failed`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -10,46 +10,117 @@ use sha2::{Digest, Sha256};
 
 use crate::files;
 use crate::implementation::Implementation;
-use crate::run::{History, Omission, OutcomeStatus, Results};
+use crate::run::{History, Omission, Outcome, OutcomeStatus, Results};
+
+/// The patterns of `--case` and `--skip`. Without any, all test cases are selected.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Patterns {
+    pub(super) cases: BTreeSet<String>,
+    pub(super) skipped: BTreeSet<String>,
+}
+
+impl Patterns {
+    /// Returns whether these patterns are sure to select every case that `other` selects.
+    pub(super) fn include(&self, other: &Self) -> bool {
+        let names_all = !other.cases.is_empty() && self.cases.is_superset(&other.cases);
+        (self.cases.is_empty() || names_all) && self.skipped.is_subset(&other.skipped)
+    }
+}
+
+/// Whether a failure also occurs if its test case runs alone.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Repeats {
+    Alone,
+    /// The case shared its process, and the suite checks only the first few such failures.
+    #[default]
+    Unknown,
+    AfterOtherCases,
+}
+
+/// What it takes to repeat the failure of one test case.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Failure {
+    pub(super) seed: u64,
+    pub(super) repeats: Repeats,
+    /// The selection of the run that had the failure.
+    pub(super) selection: Patterns,
+}
+
+/// Which test cases a run has covered.
+#[derive(Debug, Clone)]
+pub(super) struct Extent {
+    pub(super) selection: Patterns,
+    /// Whether `--failed` has left out some of the selected cases.
+    pub(super) is_narrowed: bool,
+}
 
 /// The record of one implementation in the user's cache directory.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct LastFailures {
-    /// The random seed of the last run that had a failure.
-    pub(super) seed: u64,
-    /// The ids of the test cases to rerun.
-    pub(super) cases: BTreeSet<String>,
+    /// The failures by the ids of their test cases.
+    pub(super) failures: BTreeMap<String, Failure>,
+}
+
+/// The record of version 0.1.9.
+#[derive(Deserialize)]
+struct SingleSeedRecord {
+    seed: u64,
+    cases: BTreeSet<String>,
 }
 
 impl LastFailures {
     /// Returns `None` if no failure is recorded, or if the record cannot be read.
     pub(super) fn read(implementation: &Implementation) -> Option<Self> {
-        serde_json::from_str(&files::read_text(&file(implementation).ok()?).ok()?).ok()
+        Self::parse(&files::read_text(&file(implementation).ok()?).ok()?)
     }
 
-    fn update(&mut self, implementation: &str, results: &Results) {
-        let mut coverage = results.coverage.iter().filter(|it| it.implementation == implementation);
-        if !results.is_selection && coverage.any(|it| it.missed() == 0) {
-            self.cases.clear();
+    fn parse(text: &str) -> Option<Self> {
+        if let Ok(SingleSeedRecord { seed, cases }) = serde_json::from_str(text) {
+            let failure = |id| (id, Failure { seed, ..Failure::default() });
+            return Some(Self { failures: cases.into_iter().map(failure).collect() });
         }
+        serde_json::from_str(text).ok()
+    }
+
+    fn update(&mut self, implementation: &str, results: &Results, extent: &Extent) {
         let own = results.outcomes.iter().filter(|it| it.implementation == implementation);
-        for outcome in
-            own.clone().filter(|it| matches!(it.omission, None | Some(Omission::Unclaimed)))
-        {
-            self.cases.remove(&outcome.case);
-        }
-        let failing = [OutcomeStatus::Fail, OutcomeStatus::Inconclusive, OutcomeStatus::Error];
-        for outcome in own.filter(|it| failing.contains(&it.status())) {
-            self.seed = results.seed;
-            self.cases.insert(outcome.case.clone());
-            if let History::Cases(earlier) = &outcome.history {
-                self.cases.extend(earlier.iter().cloned());
+        let outcomes = BTreeMap::from_iter(own.map(|outcome| (&outcome.case, outcome)));
+        // An interrupted run has no coverage.
+        let coverage = results.coverage.iter().find(|it| it.implementation == implementation);
+        let is_cut_short = coverage.is_none_or(|it| it.not_started > 0)
+            || outcomes.values().any(|outcome| outcome.is_blocked());
+        let has_run_selection = !extent.is_narrowed && !is_cut_short;
+
+        let is_refuted = |id: &String, failure: &Failure| {
+            if failure.seed != results.seed {
+                return false;
             }
+            let has_run_same_cases =
+                has_run_selection && extent.selection.include(&failure.selection);
+            match outcomes.get(id) {
+                Some(outcome) if is_failure(outcome) || is_missed(outcome) => false,
+                Some(_) => failure.repeats == Repeats::Alone || has_run_same_cases,
+                // The case no longer exists, or no longer applies.
+                None => has_run_same_cases,
+            }
+        };
+        self.failures.retain(|id, failure| !is_refuted(id, failure));
+
+        for outcome in outcomes.into_values().filter(|outcome| is_failure(outcome)) {
+            let repeats = match outcome.history {
+                History::Alone => Repeats::Alone,
+                History::None => Repeats::Unknown,
+                History::Cases(_) | History::WholeRun => Repeats::AfterOtherCases,
+            };
+            let failure =
+                Failure { seed: results.seed, repeats, selection: extent.selection.clone() };
+            self.failures.insert(outcome.case.clone(), failure);
         }
     }
 
     fn write(&self, file: &Path) -> io::Result<()> {
-        if self.cases.is_empty() {
+        if self.failures.is_empty() {
             return fs::remove_file(file);
         }
         file.parent().map_or(Ok(()), fs::create_dir_all)?;
@@ -57,14 +128,25 @@ impl LastFailures {
     }
 }
 
+fn is_failure(outcome: &Outcome) -> bool {
+    matches!(
+        outcome.status(),
+        OutcomeStatus::Fail | OutcomeStatus::Inconclusive | OutcomeStatus::Error
+    )
+}
+
+fn is_missed(outcome: &Outcome) -> bool {
+    outcome.omission.is_some_and(|omission| omission != Omission::Unclaimed)
+}
+
 /// Updates the records, and notes in `results` how to rerun the failures. A record that cannot be
 /// written only costs that offer.
-pub(super) fn record(implementations: &[Implementation], results: &mut Results) {
+pub(super) fn record(implementations: &[Implementation], results: &mut Results, extent: &Extent) {
     for implementation in implementations {
         let mut last = LastFailures::read(implementation).unwrap_or_default();
-        last.update(&implementation.name, results);
+        last.update(&implementation.name, results, extent);
         let is_saved = file(implementation).and_then(|file| last.write(&file)).is_ok();
-        if is_saved && !last.cases.is_empty() {
+        if is_saved && !last.failures.is_empty() {
             results.reruns.push(format!("run --failed {}", implementation.arguments));
         }
     }
@@ -84,24 +166,55 @@ fn file(implementation: &Implementation) -> io::Result<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::run::{Coverage, Outcome};
+    use crate::run::Coverage;
     use crate::verdict::Verdict;
 
+    /// Records a failure in a whole run with seed 7, and returns whether a later run forgets it.
+    fn is_forgotten(history: &History, later: Option<Outcome>, seed: u64, extent: &Extent) -> bool {
+        let run = |outcomes, seed| Results {
+            outcomes,
+            seed,
+            coverage: vec![Coverage::default()],
+            ..Results::default()
+        };
+        let failure = Verdict::fail("MGP1-JSN-004", "x", "y").into();
+        let mut last = LastFailures::default();
+        last.update("", &run(vec![Outcome { history: history.clone(), ..failure }], 7), &whole());
+        last.update("", &run(Vec::from_iter(later), seed), extent);
+        last.failures.is_empty()
+    }
+
+    fn whole() -> Extent {
+        Extent { selection: Patterns::default(), is_narrowed: false }
+    }
+
     #[test]
-    fn a_failure_stays_until_its_case_has_another_result_or_a_whole_run_is_complete() {
-        let outcome =
-            |case: &str, verdict: Verdict| Outcome { case: case.into(), ..verdict.into() };
-        let blocked = outcome("blocked", Verdict::Skipped(String::new()));
-        let outcomes = vec![
-            outcome("fixed", Verdict::Pass),
-            outcome("new", Verdict::fail("MGP1-JSN-004", "x", "y")),
-            Outcome { omission: Some(Omission::Blocked), ..blocked },
-        ];
-        let cases = ["blocked", "fixed", "unselected"].map(str::to_owned).into();
-        let mut last = LastFailures { seed: 1, cases };
-        last.update("", &Results { outcomes, ..Results::default() });
-        assert_eq!(Vec::from_iter(&last.cases), ["blocked", "new", "unselected"]);
-        last.update("", &Results { coverage: vec![Coverage::default()], ..Results::default() });
-        assert!(last.cases.is_empty());
+    fn a_pass_clears_a_failure_only_in_a_run_that_could_have_repeated_it() {
+        let pass = || Some(Verdict::Pass.into());
+        let narrowed = Extent { is_narrowed: true, ..whole() };
+        let mut selected = whole();
+        selected.selection.cases.insert("one".to_owned());
+        for history in [History::Alone, History::None, History::WholeRun] {
+            assert!(is_forgotten(&history, pass(), 7, &whole()));
+            assert!(!is_forgotten(&history, pass(), 1, &whole()));
+            for part in [&narrowed, &selected] {
+                assert_eq!(is_forgotten(&history, pass(), 7, part), history == History::Alone);
+                assert!(!is_forgotten(&history, None, 7, part));
+            }
+        }
+    }
+
+    #[test]
+    fn a_whole_run_forgets_a_case_that_is_gone_but_not_a_case_that_was_blocked() {
+        let skipped = Verdict::Skipped(String::new()).into();
+        let blocked = Outcome { omission: Some(Omission::Blocked), ..skipped };
+        assert!(is_forgotten(&History::Alone, None, 7, &whole()));
+        assert!(!is_forgotten(&History::Alone, Some(blocked), 7, &whole()));
+    }
+
+    #[test]
+    fn a_record_with_a_single_seed_still_opens() {
+        let failures = LastFailures::parse(r#"{"seed":7,"cases":["a"]}"#).unwrap().failures;
+        assert_eq!((failures["a"].seed, failures["a"].repeats), (7, Repeats::Unknown));
     }
 }

@@ -5,9 +5,10 @@ use std::sync::{Arc, LazyLock};
 
 use super::about_this_run;
 use super::implementations::ImplementationOptions;
-use super::last_failures::{self, LastFailures};
+use super::last_failures::{self, Extent, LastFailures, Patterns, Repeats};
 use super::output::Output;
 use super::recorder::{Recorder, print_interrupted};
+use super::reruns::{self, Rerun};
 use crate::cases::glob::matches;
 use crate::cases::{self, Case, Level, Needs, OVER_UDP};
 use crate::implementation::Implementation;
@@ -17,14 +18,15 @@ use crate::run::{
     self, Coverage, Mode, NotRun, Outcome, OutcomeStatus, Part, Results, stale_failures,
 };
 use crate::spec::requirements;
+use crate::warnings::warn;
 
 /// Selects test cases and implementations.
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct Selection {
     #[command(flatten)]
     pub(super) cases: CaseOptions,
-    /// Run only the test cases that failed when they last ran on this implementation, with the same
-    /// random seed. If no failure is recorded, run all selected cases
+    /// Rerun the selected test cases that failed when they last ran on this implementation, each with
+    /// its random seed. If there are none, or if a failure may need other cases, run all selected cases
     #[arg(long)]
     failed: bool,
     #[command(flatten)]
@@ -48,6 +50,9 @@ pub(super) struct CaseOptions {
     /// The ids to which `--failed` narrows the selection, if any.
     #[arg(skip)]
     failures: BTreeSet<String>,
+    /// The ids and patterns in the record of `--failed`, which can name single vectors.
+    #[arg(skip)]
+    recorded: BTreeSet<String>,
 }
 
 impl CaseOptions {
@@ -55,14 +60,10 @@ impl CaseOptions {
         self.seed.unwrap_or(cases::seed::DEFAULT)
     }
 
-    fn narrow_to_failures(&mut self, implementations: &[Implementation]) {
-        for last in implementations.iter().filter_map(LastFailures::read) {
-            self.seed.get_or_insert(last.seed);
-            self.failures.extend(last.cases);
-        }
-        if self.failures.is_empty() {
-            eprintln!("--failed: no failure is recorded, so all selected test cases run");
-        }
+    fn extent(&self) -> Extent {
+        let cases = self.cases.iter().cloned().collect();
+        let skipped = self.skipped.iter().cloned().collect();
+        Extent { selection: Patterns { cases, skipped }, is_narrowed: !self.failures.is_empty() }
     }
 
     fn focus(&self) -> Focus {
@@ -75,7 +76,7 @@ impl CaseOptions {
         let mut suite = cases::all(self.seed());
         // Other cases send the same vectors, so a single vector joins the suite only by its full
         // id.
-        let named = self.cases.iter().chain(&self.failures);
+        let named = self.cases.iter().chain(&self.recorded);
         let named = Vec::from_iter(named.filter(|id| id.ends_with(OVER_UDP)));
         if !named.is_empty() {
             suite.extend(cases::single_vectors().into_iter().filter(|it| named.contains(&&it.id)));
@@ -124,24 +125,89 @@ pub(super) fn main(mut selection: Selection, output: &Output) -> Result<u8, Stri
         selection.implementations.expect_failures();
     }
     let (implementations, _) = selection.implementations.select()?;
-    if selection.failed {
-        selection.cases.narrow_to_failures(&selection.implementations()?.0);
-    }
     selection.cases.adapt_to(&implementations);
-    let suite = selection.cases.suite()?;
-    output.check(&implementations)?;
-    let about = about_this_run(selection.cases.seed());
-    let results = selection.run(&suite, output.strict)?;
-    Ok(output.report(results, selection.cases.focus(), &about, &suite, &implementations))
+    let mut reruns = if selection.failed { selection.plan_reruns()? } else { Vec::new() };
+    loop {
+        if !reruns.is_empty() {
+            let Rerun { seed, only, explanation } = reruns.remove(0);
+            eprintln!("--failed: {explanation}");
+            if let Some(next) = reruns.first() {
+                eprintln!("--failed: if they pass, another run follows with seed {}", next.seed);
+            }
+            selection.cases.seed = Some(seed);
+            selection.cases.failures = only;
+        }
+        let suite = selection.cases.suite()?;
+        output.check(&implementations)?;
+        let about = about_this_run(selection.cases.seed());
+        let mut results = selection.run(&suite, output.strict)?;
+        (results.fails_on_retry, results.is_strict) = (output.fail_on_retry, output.strict);
+        if reruns.is_empty() || results.exit_status() != 0 {
+            return Ok(output.report(
+                results,
+                selection.cases.focus(),
+                &about,
+                &suite,
+                &implementations,
+            ));
+        }
+    }
+}
+
+/// Returns whether the report needs a basic case that ran without being selected.
+fn has_seen_violation(outcome: &Outcome) -> bool {
+    if outcome.is_problem() {
+        return outcome.status() == OutcomeStatus::Fail;
+    }
+    outcome.first_attempt.as_ref().is_some_and(|first| !first.violated().is_empty())
 }
 
 impl Selection {
+    /// Returns the runs of `--failed`, of which there is at least one.
+    fn plan_reruns(&mut self) -> Result<Vec<Rerun>, String> {
+        let mut failures = Vec::new();
+        for implementation in self.implementations()?.0 {
+            let Some(mut last) = LastFailures::read(&implementation) else { continue };
+            for (id, failure) in &last.failures {
+                self.cases.recorded.insert(id.clone());
+                self.cases.recorded.extend(failure.selection.cases.iter().cloned());
+            }
+            for case in self.cases.suite()? {
+                // An adapter can still add to the default profiles.
+                let may_apply =
+                    !implementation.has_given_profiles || case.applies_to(&implementation.profiles);
+                if self.selects(&case) && implementation.offers(case.needs) && may_apply {
+                    failures.extend(last.failures.remove_entry(&case.id));
+                }
+            }
+        }
+        if self.cases.recorded.is_empty() {
+            return Ok(vec![Rerun::of_all(self.cases.seed(), "no failure is recorded")]);
+        }
+        if failures.is_empty() {
+            return Ok(vec![Rerun::of_all(self.cases.seed(), "no recorded failure is selected")]);
+        }
+        let selection = self.cases.extent().selection;
+        for (id, failure) in &failures {
+            if failure.repeats == Repeats::AfterOtherCases && !selection.include(&failure.selection)
+            {
+                warn(&format!(
+                    "{id} failed only after other cases, which this selection may leave out; run \
+                     --failed without --case and --skip to check it"
+                ));
+            }
+        }
+        Ok(reruns::plan(&failures, self.cases.seed))
+    }
+
     /// Returns the implementations to test, and the reference nodes that are missing here.
     fn implementations(&self) -> Result<(Vec<Implementation>, Vec<NotRun>), String> {
         let (mut implementations, missing) = self.implementations.select()?;
-        for implementation in implementations.iter_mut().filter(|_| self.sealed) {
-            implementation.is_sealed = true;
-            implementation.arguments.insert_str(0, "--sealed ");
+        if self.sealed {
+            for implementation in &mut implementations {
+                implementation.is_sealed = true;
+                implementation.arguments.insert_str(0, "--sealed ");
+            }
         }
         Ok((implementations, missing))
     }
@@ -154,10 +220,10 @@ impl Selection {
         let recorder = Arc::new(Recorder::describing(self.cases.seed()));
         let print_failures = {
             let (recorder, seed) = (Arc::clone(&recorder), self.cases.seed());
-            let implementations = implementations.clone();
+            let (implementations, extent) = (implementations.clone(), self.cases.extent());
             move || {
                 if let Some(mut results) = recorder.interrupted(Mode::Run, seed) {
-                    last_failures::record(&implementations, &mut results);
+                    last_failures::record(&implementations, &mut results, &extent);
                     print_interrupted(&results);
                 }
             }
@@ -165,15 +231,7 @@ impl Selection {
         let mut results = unless_interrupted(print_failures, || {
             run::run(&implementations, &self.plan(suite), jobs, &*recorder)
         });
-        // Drop the basic cases that the plan added, unless they have seen a violation.
-        let is_added =
-            |it: &Outcome| it.status() != OutcomeStatus::Fail && !self.cases.selects(&it.case);
-        let added = Vec::from_iter(results.outcomes.extract_if(.., |it| is_added(it)));
-        let has_failed_once =
-            |it: &Outcome| it.first_attempt.as_ref().is_some_and(|it| !it.violated().is_empty());
-        results
-            .outcomes
-            .extend(added.into_iter().filter(|it| !it.is_problem() && has_failed_once(it)));
+        results.outcomes.retain(|it| self.cases.selects(&it.case) || has_seen_violation(it));
         results.announced = recorder.announced();
         results.not_run.extend(missing);
         results.seed = self.cases.seed();
@@ -194,7 +252,7 @@ impl Selection {
         let selected = Vec::from_iter(suite.iter().filter(|case| self.selects(case)));
         let coverage = implementations.iter().map(|it| Coverage::of(it, &selected, &results));
         results.coverage = coverage.collect();
-        last_failures::record(&implementations, &mut results);
+        last_failures::record(&implementations, &mut results, &self.cases.extent());
         Ok(results)
     }
 
