@@ -8,7 +8,7 @@ use serde_json::Value;
 /// The Python node. Each message that it sends passes through `sent`, and each datagram that it
 /// receives through `got`. `once` is true for one call among all processes of a run.
 const NODE: &str = "
-import json, os, resource, runpy, socket, sys, time, zlib
+import atexit, json, os, resource, runpy, socket, sys, time, zlib
 resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
 def crash(): os.kill(os.getpid(), 11)
 def once(): return not os.path.exists('struck') and bool(open('struck', 'w'))
@@ -27,26 +27,39 @@ socket.socket.sendto, socket.socket.recvfrom = sendto, recvfrom
 runpy.run_module('mumbai_gossip', run_name='__main__')
 ";
 const TIMELINE: &str = "MGP1-STO-006/changes-of-kind/over-udp";
+const LEAVE: &str = "MGP1-LIV-019/leave/over-udp";
+const PING: &str = "MGP1-LIV-001/plain-ping";
+/// The manual's wrapper script, which reports a signal as an exit status.
+const WRAPPER: &str =
+    "\"$@\" & node=$!; trap 'kill -TERM $node' INT TERM; wait $node || wait $node";
 
-/// Runs these cases on the node with a bug, requires exit status 1, and returns their outcomes.
-fn fails<const N: usize>(bug: &str, before: &str, options: &str, cases: [&str; N]) -> [Value; N] {
+/// Runs the suite on the node with a bug, requires an exit status, and returns the JSON report.
+/// `before` is a shell command, which can set `wrapper` to the start of the node's command.
+fn report(bug: &str, before: &str, arguments: &str, status: i32) -> Value {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("node.py"), NODE).unwrap();
+    std::fs::write(directory.path().join("wrapper.sh"), WRAPPER).unwrap();
     let script = format!(
-        "{before}\nexec \"$0\" run --json - {options} --case {} -- python3 node.py run --id {{id}} \
+        "{before}\nexec \"$0\" {arguments} --json - -- $wrapper python3 node.py run --id {{id}} \
          --host {{host}} --port {{port}} --advertise {{advertise}} --seed {{seed}} \
-         --gossip-interval-ms {{gossip_interval_ms}}",
-        cases.join(" --case ")
+         --gossip-interval-ms {{gossip_interval_ms}}"
     );
     let output = Command::new("sh")
         .args(["-c", &script, env!("CARGO_BIN_EXE_mumbai-conformance")])
         .env("PYTHONPATH", concat!(env!("CARGO_MANIFEST_DIR"), "/../python-node"))
+        .env("XDG_CACHE_HOME", directory.path())
         .env("BUG", bug)
         .current_dir(&directory)
         .output()
         .unwrap();
-    assert_eq!(output.status.code(), Some(1), "{}", String::from_utf8_lossy(&output.stderr));
-    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(output.status.code(), Some(status), "{}", String::from_utf8_lossy(&output.stderr));
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+/// Runs these cases on the node with a bug, requires exit status 1, and returns their outcomes.
+fn fails<const N: usize>(bug: &str, before: &str, options: &str, cases: [&str; N]) -> [Value; N] {
+    let report =
+        report(bug, before, &format!("run {options} --case {}", cases.join(" --case ")), 1);
     let outcomes = report["outcomes"].as_array().unwrap();
     cases.map(|id| outcomes.iter().find(|it| it["case"] == id).expect(id).clone())
 }
@@ -56,7 +69,7 @@ fn one_invalid_message_of_a_python_node_fails_the_run() {
     // The first PONG answers the PING with which the suite waits for the start.
     for mark in ["PONG", "peer-"] {
         let bug = format!("def sent(it): '{mark}' in str(it) and once() and it.pop('senderId')");
-        let [ping] = fails(&bug, "", "", ["MGP1-LIV-001/plain-ping"]);
+        let [ping] = fails(&bug, "", "", [PING]);
         assert_eq!(ping["broken"], "MGP1-ENV-001");
     }
 }
@@ -80,19 +93,18 @@ fn without_a_shortage_a_killed_or_aborted_python_node_fails_the_run() {
 
 #[test]
 fn a_python_node_that_crashes_after_it_listens_on_all_addresses_is_not_skipped() {
-    // The node stays for a second, so that the suite can see its open port.
-    let bug = "def got(it): return time.sleep(1) or crash() if '0.0.0.0' in sys.argv else it";
+    // The node answers nothing, and crashes on the byte with which the suite finds its open port.
+    let bug = "if '0.0.0.0' in sys.argv: got = lambda it: crash() if it == bytes(1) else b''";
     let [wildcard] = fails(bug, "", "--profile core", ["MGP1-ENV-002/wildcard"]);
     assert_eq!(wildcard["broken"], "MGP1-ERR-004");
 }
 
 #[test]
 fn a_python_node_that_is_dying_as_its_timeline_ends_fails_the_run() {
-    // The timeline ends when it has read the value 2.
-    let bug = "import threading\n\
-               dying = threading.Timer(0.25, crash)\n\
-               def got(it): return b'' if dying.ident else it\n\
-               def sent(it): it['type'] == 'SYNC' and \"'value': 2\" in str(it) and dying.start()";
+    // The timeline ends when it has read the value 2. The next PING of `probe` comes after that.
+    let bug = "ended = []\n\
+               def got(it): return crash() if ended and b'\"probe\"' in it else it\n\
+               def sent(it): it['type'] == 'SYNC' and \"'value': 2\" in str(it) and ended.append(it)";
     let [timeline] = fails(bug, "", "", [TIMELINE]);
     assert_eq!(timeline["broken"], "MGP1-ERR-004");
 }
@@ -112,7 +124,7 @@ fn another_default_of_a_python_node_excuses_a_failed_timeline_but_not_a_crash() 
     let bug = "sys.argv += ['--sync-interval-ms', '5000']\n\
                def got(it): return crash() if b'older' in it else it\n\
                def sent(it): it['type'] == 'MEMBERSHIP' and os._exit(0)";
-    let cases = ["MGP1-SYN-001/default-interval", TIMELINE, "MGP1-LIV-019/leave/over-udp"];
+    let cases = ["MGP1-SYN-001/default-interval", TIMELINE, LEAVE];
     let [default, crash, leave] = fails(bug, "", "--profile core,membership,anti-entropy", cases);
     assert_eq!([&default["verdict"], &crash["broken"]], ["warning", "MGP1-ERR-004"]);
     assert_eq!(leave["verdict"], "skipped");
@@ -143,4 +155,86 @@ fn the_limit_on_failures_cancels_the_running_cases_of_a_python_node() {
     let [failed, cancelled] =
         fails(bug, "", "--max-failures 1 --profile core,membership,anti-entropy", cases);
     assert_eq!([&failed["verdict"], &cancelled["verdict"]], ["fail", "skipped"]);
+}
+
+/// The first node with a seed ignores the suite's PINGs, and panics on its seed's answer.
+const PANICS_ON_FIRST_ANSWER: &str = "if '--seed' in sys.argv and once(): \
+    got = lambda it: b'' if b'\"probe\"' in it else os._exit(101)";
+
+#[test]
+fn one_panic_of_a_python_node_after_its_first_datagram_fails_the_run() {
+    let [timeline] = fails(PANICS_ON_FIRST_ANSWER, "", "", [TIMELINE]);
+    assert_eq!(timeline["broken"], "MGP1-ERR-004");
+}
+
+#[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+fn one_panic_of_a_python_node_right_after_it_probes_a_silent_seed_fails_the_run() {
+    let bug = "if '--seed' in sys.argv and once(): \
+               probes = []; got = lambda it: b''; \
+               sent = lambda it: os._exit(1) if probes else probes.append(it)";
+    let [case] = fails(bug, "", "", ["MGP1-LIV-020/before-joining"]);
+    assert_eq!(case["broken"], "MGP1-ERR-004");
+}
+
+#[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+fn a_python_node_that_exits_before_its_first_datagram_has_only_refused_a_timeline() {
+    let arguments = format!("run --case {PING} --case {TIMELINE}");
+    let report = report("'--seed' in sys.argv and os._exit(101)", "", &arguments, 0);
+    assert_eq!(report["counts"]["skipped"], 1);
+}
+
+#[test]
+fn a_crash_of_a_shared_python_node_in_the_last_cleanup_fails_the_run() {
+    let arguments = format!("run --graceful-stop --case {PING}");
+    let report = report("atexit.register(crash)", "", &arguments, 1);
+    assert_eq!(report["profiles"][0]["violated"][0], "MGP1-ERR-004");
+}
+
+#[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+fn the_exit_of_a_python_node_after_it_leaves_counts_even_behind_a_wrapper() {
+    let wrapper = "wrapper='sh wrapper.sh'";
+    for (exit, requirement) in [
+        ("crash", "MGP1-ERR-004"),
+        ("os._exit, 101", "MGP1-ERR-004"),
+        ("os._exit, 1", "MGP1-LIV-020"),
+    ] {
+        let [leave] = fails(&format!("atexit.register({exit})"), wrapper, "", [LEAVE]);
+        assert_eq!(leave["broken"], requirement, "{exit}");
+    }
+    let arguments = format!("run --graceful-stop --case {PING} --case {LEAVE}");
+    report("atexit.register(os._exit, 143)", wrapper, &arguments, 0);
+}
+
+#[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+fn one_invalid_message_or_crash_of_a_python_node_fails_an_interop_scenario() {
+    let arguments = "interop --impl rust --scenario join --graceful-stop --bundle bundles";
+    for (bug, requirement) in [
+        ("def sent(it): it['type'] == 'GOSSIP' and once() and it.pop('senderId')", "MGP1-ENV-001"),
+        (PANICS_ON_FIRST_ANSWER, "MGP1-ERR-004"),
+        ("'--seed' in sys.argv and atexit.register(crash)", "MGP1-ERR-004"),
+        ("once() and atexit.register(crash)", "MGP1-ERR-004"),
+    ] {
+        let report = report(bug, "", arguments, 1);
+        assert_eq!(report["cells"][0]["findings"][0]["requirement"], requirement, "{bug}");
+    }
+}
+
+#[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+fn a_python_node_is_not_blamed_for_an_attempt_in_which_the_suite_stalled() {
+    // The first process ignores the case's peer, and pauses the suite, which is its parent.
+    let bug = "import signal\n\
+               paused = []\n\
+               def pause(): os.kill(os.getppid(), signal.SIGSTOP); time.sleep(1); \
+                   os.kill(os.getppid(), signal.SIGCONT); paused.append(1)\n\
+               def ignore(): paused or pause(); return b''\n\
+               if once(): got = lambda it: it if b'\"probe\"' in it else ignore()";
+    let arguments = format!("run --case {PING}");
+    let report = report(bug, "", &arguments, 0);
+    assert_eq!(report["outcomes"][0]["attempts"][0]["result"], "void");
+    assert_eq!(report["outcomes"][0]["retry"], Value::Null);
 }
