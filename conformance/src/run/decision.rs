@@ -1,6 +1,6 @@
 //! Turns the attempts at a written case, a timeline or an interop scenario into one decision.
 //!
-//! [`decide`] is the table in `docs/reports.md`, row by row. It does no I/O and reads no clock.
+//! [`decide`] is the table in `docs/results.md`, row by row. It does no I/O and reads no clock.
 
 use super::OutcomeStatus;
 
@@ -8,6 +8,12 @@ use super::OutcomeStatus;
 const MAX_SLOWDOWN: u64 = 8;
 /// How often a problem must occur if the machine's load can explain it.
 const REPEATS_UNDER_LOAD: usize = 4;
+/// The most attempts at a scripted case or a scenario, not counting those with a shortage.
+const MAX_ATTEMPTS: usize = 7;
+/// A timeline gets more attempts, because its deadlines cannot grow.
+const MAX_TIMELINE_ATTEMPTS: usize = 12;
+/// A node that refuses a timeline's settings this often will keep refusing them.
+const MAX_REFUSALS: usize = 2;
 /// How many attempts may meet a shortage. The last of them runs alone.
 pub(super) const MAX_SHORTAGES: usize = 4;
 
@@ -37,7 +43,7 @@ pub enum AttemptResult {
     Unsupported,
 }
 
-/// Why an attempt is void.
+/// Why an attempt does not count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cause {
     /// Delay or loss spoiled the measurement.
@@ -87,35 +93,84 @@ pub(super) enum Decision {
 
 /// Decides about a case. `first` is the leniency of its first attempt.
 pub(super) fn decide(first: Leniency, attempts: &[Summary], may_continue: bool) -> Decision {
-    use AttemptResult::{Expected, Pass, Proven, Suspect, Unsupported, Void};
-    let results = Vec::from_iter(attempts.iter().map(|(_, result)| *result));
-    let count = |result| results.iter().filter(|it| **it == result).count();
-    let latest = |result| results.iter().rposition(|it| *it == result);
-    let suspects =
-        Vec::from_iter((0..results.len()).filter(|it| matches!(results[*it], Suspect { .. })));
-
-    // Load did not cause a problem on an idle machine, so the node may fail intermittently.
-    let was_idle = results.iter().any(|it| matches!(it, Suspect { is_busy: false, .. }));
-    let since_suspect = &results[suspects.last().map_or(0, |it| it + 1)..];
-    let passes = since_suspect.iter().filter(|it| **it == Pass).count();
-    let max_attempts = if matches!(first, Leniency::Patience(_)) { 12 } else { 7 };
-    let may_continue = may_continue
-        && results.len() - count(Void(Cause::Shortage)) < max_attempts
-        && count(Void(Cause::NoStart)) < 2;
-
-    let accepted =
-        latest(Proven)
-            .or(latest(Expected))
-            .or(suspects.iter().copied().find(|index| is_confirmed(&attempts[..=*index])))
-            .or(latest(Pass).filter(|_| passes > usize::from(was_idle && may_continue)))
-            .or(latest(Unsupported).filter(|_| count(Unsupported) > suspects.len()))
-            .or(latest(Void(Cause::Shortage))
-                .filter(|_| count(Void(Cause::Shortage)) >= MAX_SHORTAGES));
+    let may_continue = may_continue && has_attempts_left(first, attempts);
+    let accepted = proof(attempts)
+        .or_else(|| expected_problem(attempts))
+        .or_else(|| repeated_problem(attempts))
+        .or_else(|| pass_after_last_problem(attempts, may_continue))
+        .or_else(|| missing_feature(attempts))
+        .or_else(|| lasting_shortage(attempts));
     match accepted {
         Some(index) => Decision::Accept(index),
         None if may_continue => Decision::Again(next_leniency(first, attempts)),
         None => Decision::Undecided,
     }
+}
+
+/// No delay explains a proof, so no other attempt outweighs it.
+fn proof(attempts: &[Summary]) -> Option<usize> {
+    latest(attempts, AttemptResult::Proven)
+}
+
+/// A known failure or another default does not fail the run, so it needs no confirmation.
+fn expected_problem(attempts: &[Summary]) -> Option<usize> {
+    latest(attempts, AttemptResult::Expected)
+}
+
+/// Delay and loss rarely cause the same problem again.
+fn repeated_problem(attempts: &[Summary]) -> Option<usize> {
+    (0..attempts.len()).find(|index| is_confirmed(&attempts[..=*index]))
+}
+
+fn pass_after_last_problem(attempts: &[Summary], may_continue: bool) -> Option<usize> {
+    // Load did not cause a problem on an idle machine, so the node may fail intermittently.
+    let was_idle =
+        attempts.iter().any(|(_, it)| matches!(it, AttemptResult::Suspect { is_busy: false, .. }));
+    let needed = if was_idle && may_continue { 2 } else { 1 };
+    let after_problem = attempts.iter().rposition(is_suspect).map_or(0, |index| index + 1);
+    if count(&attempts[after_problem..], AttemptResult::Pass) < needed {
+        return None;
+    }
+    latest(attempts, AttemptResult::Pass)
+}
+
+/// A retry can be skipped only because of its longer timers, so one skip must not erase a problem.
+fn missing_feature(attempts: &[Summary]) -> Option<usize> {
+    let problems = attempts.iter().filter(|attempt| is_suspect(attempt)).count();
+    if count(attempts, AttemptResult::Unsupported) <= problems {
+        return None;
+    }
+    latest(attempts, AttemptResult::Unsupported)
+}
+
+/// The last of these attempts ran alone, so the machine cannot run the case at all.
+fn lasting_shortage(attempts: &[Summary]) -> Option<usize> {
+    let shortage = AttemptResult::Void(Cause::Shortage);
+    if count(attempts, shortage) < MAX_SHORTAGES {
+        return None;
+    }
+    latest(attempts, shortage)
+}
+
+fn has_attempts_left(first: Leniency, attempts: &[Summary]) -> bool {
+    let limit = match first {
+        Leniency::Slowdown(_) => MAX_ATTEMPTS,
+        Leniency::Patience(_) => MAX_TIMELINE_ATTEMPTS,
+    };
+    let used = attempts.len() - count(attempts, AttemptResult::Void(Cause::Shortage));
+    used < limit && count(attempts, AttemptResult::Void(Cause::NoStart)) < MAX_REFUSALS
+}
+
+fn count(attempts: &[Summary], wanted: AttemptResult) -> usize {
+    attempts.iter().filter(|(_, result)| *result == wanted).count()
+}
+
+fn latest(attempts: &[Summary], wanted: AttemptResult) -> Option<usize> {
+    attempts.iter().rposition(|(_, result)| *result == wanted)
+}
+
+fn is_suspect((_, result): &Summary) -> bool {
+    matches!(result, AttemptResult::Suspect { .. })
 }
 
 /// Returns whether the problem of the last attempt has occurred often enough.
@@ -135,25 +190,23 @@ fn is_confirmed(attempts: &[Summary]) -> bool {
         Leniency::Patience(_) => same.iter().any(|(other, _)| *other != leniency),
     };
     let may_be_load = is_busy && leniency.slowdown() < MAX_SLOWDOWN;
-    has_both_modes && same.len() >= if may_be_load { REPEATS_UNDER_LOAD } else { 2 }
+    let needed = if may_be_load { REPEATS_UNDER_LOAD } else { 2 };
+    has_both_modes && same.len() >= needed
 }
 
 fn next_leniency(first: Leniency, attempts: &[Summary]) -> Leniency {
     use AttemptResult::{Suspect, Unsupported, Void};
     use Leniency::{Patience, Slowdown};
-    let has = |is_it: fn(&AttemptResult) -> bool| attempts.iter().any(|(_, it)| is_it(it));
     match attempts.last().copied() {
         None => first,
         // The command may be unable to express longer timers.
-        Some((Slowdown(_), _)) if has(|it| *it == Unsupported) => first,
+        Some((Slowdown(_), _)) if count(attempts, Unsupported) > 0 => first,
         Some((Slowdown(factor), Suspect { .. } | Void(Cause::Late | Cause::Stall))) => {
             Slowdown(MAX_SLOWDOWN.min(2 * factor))
         }
         Some((Patience(is_patient), Suspect { .. })) => Patience(!is_patient),
         // A slow node may pass in only one mode, but a problem needs the mode that can confirm it.
-        Some((Patience(is_patient), Void(Cause::Slow)))
-            if !has(|it| matches!(it, Suspect { .. })) =>
-        {
+        Some((Patience(is_patient), Void(Cause::Slow))) if !attempts.iter().any(is_suspect) => {
             Patience(!is_patient)
         }
         Some((leniency, _)) => leniency,
