@@ -32,7 +32,7 @@ pub struct RecordedAttempt {
 
 impl RecordedAttempt {
     /// Returns whether a pass after this attempt counts as a pass after a retry. A late timeline is
-    /// routine, whereas a written case is disturbed only rarely.
+    /// routine, whereas a scripted case is disturbed only rarely.
     fn is_setback(&self) -> bool {
         matches!(
             (self.result, self.leniency),
@@ -216,13 +216,17 @@ fn undecided(last: &RecordedAttempt) -> Verdict {
 impl Outcome {
     /// Returns the violations that were seen, but that neither the result nor `retry` shows.
     pub fn unconfirmed(&self) -> Vec<&Outcome> {
-        let shown = self.first_attempt.as_deref().filter(|_| self.retry.is_some()).unwrap_or(self);
+        let shown = match self.first_attempt.as_deref() {
+            Some(first) if self.retry.is_some() => first,
+            _ => self,
+        };
         let is_failure =
             |it: &&Outcome| matches!(it.verdict, Verdict::Fail(_) | Verdict::ClusterFailed(_));
         let suspects = self.attempts.iter().filter(|it| it.is_setback()).map(|it| &it.outcome);
-        let mut seen = std::collections::BTreeSet::from_iter(
-            Some(shown).filter(is_failure).map(Outcome::violated),
-        );
+        let mut seen = std::collections::BTreeSet::new();
+        if is_failure(&shown) {
+            seen.insert(shown.violated());
+        }
         suspects
             .chain(&self.excused)
             .filter(is_failure)
@@ -280,7 +284,8 @@ mod tests {
     fn every_violation_is_reported_and_lateness_alone_fails_no_timeline() {
         for_all_lists(4, |first, list| {
             let outcome = finish(first, list, None);
-            let retried = outcome.first_attempt.as_deref().filter(|_| outcome.retry.is_some());
+            let retried =
+                if outcome.retry.is_some() { outcome.first_attempt.as_deref() } else { None };
             let shown =
                 Vec::from_iter(outcome.unconfirmed().into_iter().chain([&outcome]).chain(retried));
             for (_, result) in list.iter().filter(|it| matches!(it.1, Proven | Suspect { .. })) {

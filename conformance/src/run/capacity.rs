@@ -81,7 +81,9 @@ impl Seat {
     /// Waits until the machine has room for an attempt with this many nodes.
     pub(super) fn take(nodes: usize, is_alone: bool) -> Self {
         let mut usage = lock(&USAGE);
-        usage.loners += usize::from(is_alone);
+        if is_alone {
+            usage.loners += 1;
+        }
         let is_full = |usage: &mut Usage| {
             usage.running > 0
                 && (usage.loners > 0
@@ -100,7 +102,7 @@ impl Seat {
 
     /// Ends an attempt, and returns the shortage that may have kept it from succeeding.
     pub(super) fn leave(self, has_succeeded: bool) -> Option<Shortage> {
-        let shortage = Shortage::since(self.began).filter(|_| !has_succeeded);
+        let shortage = if has_succeeded { None } else { Shortage::since(self.began) };
         lock(&USAGE).adapt(shortage);
         shortage
     }
@@ -111,7 +113,9 @@ impl Drop for Seat {
         let mut usage = lock(&USAGE);
         usage.running -= 1;
         usage.reserved -= self.nodes;
-        usage.loners -= usize::from(self.is_alone);
+        if self.is_alone {
+            usage.loners -= 1;
+        }
         RELEASED.notify_all();
     }
 }

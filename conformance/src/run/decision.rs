@@ -1,4 +1,4 @@
-//! Turns the attempts at a written case, a timeline or an interop scenario into one decision.
+//! Turns the attempts at a scripted case, a timeline or an interop scenario into one decision.
 //!
 //! [`decide`] is the table in `docs/results.md`, row by row. It does no I/O and reads no clock.
 
@@ -63,7 +63,7 @@ pub enum Cause {
 /// How much an attempt allows the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Leniency {
-    /// The timers of a written case or a scenario are longer by this factor.
+    /// The timers of a scripted case or a scenario are longer by this factor.
     Slowdown(u64),
     /// A timeline cannot be slowed down, but its player can be patient. Patience delays later
     /// inputs, so a problem has to occur both with and without it.

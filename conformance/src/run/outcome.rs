@@ -171,7 +171,7 @@ impl Outcome {
 
     /// Returns the outcome of the same case with the verdict of `other`.
     pub(super) fn replaced_by(&self, other: Self) -> Self {
-        let log = self.log.clone().filter(|_| other.is_problem());
+        let log = if other.is_problem() { self.log.clone() } else { None };
         let Self { verdict, omission, has_crashed, known_failure, note, .. } = other;
         let crash_message = other.crash_message;
         Self {
@@ -239,7 +239,9 @@ impl Outcome {
                 let mut ids = vec![violation.requirement.as_str()];
                 for finding in &self.checked.model.findings {
                     let id = finding.violation.requirement.as_str();
-                    ids.extend((!ids.contains(&id)).then_some(id));
+                    if !ids.contains(&id) {
+                        ids.push(id);
+                    }
                 }
                 ids
             }
@@ -390,10 +392,14 @@ pub fn applies(case: &Case, profiles: &[String]) -> bool {
 
 /// Returns why a test case does not apply to the implementation, or cannot run on this machine.
 pub fn reason_to_skip(implementation: &Implementation, case: &Case) -> Option<String> {
-    case.reason_not_to_apply(&implementation.profiles).or_else(|| {
-        let unavailable = implementation.unavailable_profile()?;
-        needs_profile(case, unavailable.profile).then(|| unavailable.reason.to_string())
-    })
+    if let Some(reason) = case.reason_not_to_apply(&implementation.profiles) {
+        return Some(reason);
+    }
+    let unavailable = implementation.unavailable_profile()?;
+    if !needs_profile(case, unavailable.profile) {
+        return None;
+    }
+    Some(unavailable.reason.to_string())
 }
 
 pub(super) fn needs_profile(case: &Case, profile: &str) -> bool {

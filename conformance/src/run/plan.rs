@@ -89,5 +89,8 @@ fn unavailable_profile(implementation: &Implementation, cases: &[&Case]) -> Opti
             && implementation.offers(case.needs)
             && needs_profile(case, unavailable.profile)
     });
-    is_needed.then(|| NotRun::failed(&implementation.name, Part::Profile, unavailable.advice))
+    if !is_needed {
+        return None;
+    }
+    Some(NotRun::failed(&implementation.name, Part::Profile, unavailable.advice))
 }

@@ -408,7 +408,7 @@ impl Remedy {
         if let Some(reason) = by_frequency(undecided).first() {
             return Self { means: None, obstacle: Some((*reason).to_owned()) };
         }
-        let means = (!parts.is_empty()).then(|| by_frequency(parts).join(" and "));
+        let means = if parts.is_empty() { None } else { Some(by_frequency(parts).join(" and ")) };
         let obstacle = match by_frequency(skipped)[..] {
             [] if means.is_some() => None,
             [] => {

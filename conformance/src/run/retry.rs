@@ -1,4 +1,4 @@
-//! Makes the attempts at a written case or an interop scenario, one after the other.
+//! Makes the attempts at a scripted case or an interop scenario, one after the other.
 
 use std::time::Instant;
 
@@ -24,14 +24,19 @@ impl RetryPolicy {
         while let Some(leniency) = attempts.next() {
             let is_retry = attempts.results().any(|it| it != AttemptResult::Void(Cause::Shortage));
             if is_retry && turn.is_none() {
-                turn = Some(lock(&self.has_failed)).filter(|has_failed| !**has_failed);
+                // Retries take turns until one of them has confirmed a failure.
+                let has_failed = lock(&self.has_failed);
+                if !*has_failed {
+                    turn = Some(has_failed);
+                }
             }
             if is_retry && self.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
                 let reason = "--run-timeout left no time for a retry".to_owned();
                 return attempts.finish(Some(Outcome::omitted(Omission::OutOfTime, reason)));
             }
             let seat = attempts.take_seat(nodes);
-            let (outcome, met) = attempt(is_retry.then(|| leniency.slowdown()));
+            let new_slowdown = if is_retry { Some(leniency.slowdown()) } else { None };
+            let (outcome, met) = attempt(new_slowdown);
             if outcome.is_blocked() {
                 return attempts.finish(Some(outcome));
             }

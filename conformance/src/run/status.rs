@@ -62,14 +62,14 @@ impl StatusCounts {
 
     /// Counts one outcome with this status.
     pub fn add(&mut self, status: OutcomeStatus) {
-        *match status {
-            OutcomeStatus::Pass => &mut self.pass,
-            OutcomeStatus::Fail => &mut self.fail,
-            OutcomeStatus::Warning => &mut self.warning,
-            OutcomeStatus::Inconclusive => &mut self.inconclusive,
-            OutcomeStatus::Error => &mut self.error,
-            OutcomeStatus::Known => &mut self.known,
-            OutcomeStatus::Skipped => &mut self.skipped,
-        } += 1;
+        match status {
+            OutcomeStatus::Pass => self.pass += 1,
+            OutcomeStatus::Fail => self.fail += 1,
+            OutcomeStatus::Warning => self.warning += 1,
+            OutcomeStatus::Inconclusive => self.inconclusive += 1,
+            OutcomeStatus::Error => self.error += 1,
+            OutcomeStatus::Known => self.known += 1,
+            OutcomeStatus::Skipped => self.skipped += 1,
+        }
     }
 }

@@ -78,7 +78,8 @@ struct Entry<'a> {
 
 impl Entry<'_> {
     fn late_attempts(&self) -> u32 {
-        self.attempts.results().map(|it| u32::from(is_late(it))).sum()
+        let late = self.attempts.results().filter(|result| is_late(*result));
+        u32::try_from(late.count()).unwrap_or(u32::MAX)
     }
 }
 
@@ -154,22 +155,30 @@ impl<'a, S: TimelineRun> Schedule<'a, S> {
     fn wait_for_turn(&self, entry: &Entry<'_>) -> Turn {
         let is_hopeless = self.late_replays_in_a_row.load(Ordering::Relaxed) >= HOPELESS
             && entry.attempts.results().next_back().is_some_and(is_late);
-        let Some(leniency) = entry.attempts.next().filter(|_| !is_hopeless) else {
+        if is_hopeless {
             return Turn::Finish(None);
-        };
-        let objection = || {
-            let is_too_late = Instant::now() + entry.case.timeline_duration() >= self.deadline;
-            let reason = || "the timeline did not fit into --run-timeout".to_owned();
-            let out_of_time = is_too_late.then(|| Outcome::omitted(Omission::OutOfTime, reason()));
-            self.run
-                .objection(entry.case)
-                .or(out_of_time)
-                .map(|it| Turn::Finish(Some(Box::new(it))))
-        };
-        objection().unwrap_or_else(|| {
-            let turn = Turn::Play(leniency, entry.attempts.take_seat(1), STARTS.acquire());
-            objection().unwrap_or(turn)
-        })
+        }
+        let Some(leniency) = entry.attempts.next() else { return Turn::Finish(None) };
+        if let Some(objection) = self.objection(entry.case) {
+            return Turn::Finish(Some(Box::new(objection)));
+        }
+        let (seat, start) = (entry.attempts.take_seat(1), STARTS.acquire());
+        // The run may have failed or used up its time during that wait.
+        match self.objection(entry.case) {
+            Some(objection) => Turn::Finish(Some(Box::new(objection))),
+            None => Turn::Play(leniency, seat, start),
+        }
+    }
+
+    fn objection(&self, case: &Case) -> Option<Outcome> {
+        if let Some(objection) = self.run.objection(case) {
+            return Some(objection);
+        }
+        if Instant::now() + case.timeline_duration() < self.deadline {
+            return None;
+        }
+        let reason = "the timeline did not fit into --run-timeout".to_owned();
+        Some(Outcome::omitted(Omission::OutOfTime, reason))
     }
 
     /// Makes attempts until they decide, or until one is late.
@@ -213,9 +222,10 @@ impl Pace {
         let (all, late) = (now.all - self.seen.all, now.late - self.seen.late);
         if all >= 10 {
             self.seen = now;
-            self.pause = match 10 * late > all {
-                true => MAX_PAUSE.min(self.pause * 5 / 4 + Duration::from_millis(5)),
-                false => self.pause * 7 / 8,
+            self.pause = if 10 * late > all {
+                MAX_PAUSE.min(self.pause * 5 / 4 + Duration::from_millis(5))
+            } else {
+                self.pause * 7 / 8
             };
         }
         self.pause

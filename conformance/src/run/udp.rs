@@ -1,4 +1,6 @@
 //! Runs test cases against node processes. The cases mostly wait, so many run at once.
+//!
+//! A *scripted* case is a function in `cases::udp`, whereas a timeline comes from the fixtures.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, mpsc};
@@ -27,8 +29,8 @@ use crate::verdict::Verdict;
 
 /// After this many failures the remaining cases are cancelled, so that a broken node takes seconds.
 const MAX_FAILURES: usize = 20;
-/// The most written cases that run at once. They share nodes, and their timers are fast.
-const MAX_WRITTEN_JOBS: usize = 64;
+/// The most scripted cases that run at once. They share nodes, and their timers are fast.
+const MAX_SCRIPTED_JOBS: usize = 64;
 
 /// The test cases over UDP of one implementation. They can run in several batches, and no node runs
 /// between two batches.
@@ -41,7 +43,7 @@ pub(super) struct UdpRun<'a> {
     outcomes: Vec<Outcome>,
     /// Why the shared node did not start, if it did not.
     start_error: Option<NotRun>,
-    /// The number of written cases that had not started at the deadline.
+    /// The number of scripted cases that had not started at the deadline.
     missed: usize,
     /// Whether the node has a default that differs from chapter 11, and that its command cannot set.
     has_other_default: AtomicBool,
@@ -75,14 +77,15 @@ impl<'a> UdpRun<'a> {
         }
     }
 
-    /// Runs a batch of test cases on new nodes. Calls `work` between the written cases and the timelines.
+    /// Runs a batch of test cases on new nodes. Calls `work` between the scripted cases and the timelines.
     ///
-    /// The CPU load of `work` and of the timelines would disturb most written cases, but not those that
+    /// The CPU load of `work` and of the timelines would disturb most scripted cases, but not those that
     /// only watch slow timers, so those may still be running.
     pub(super) fn run(&mut self, cases: &[&Case], work: impl FnOnce()) {
         if cases.is_empty() || self.start_error.is_some() {
             return work();
-        } else if let Some(blocked) = self.blocked(Scope::All) {
+        }
+        if let Some(blocked) = self.blocked(Scope::All) {
             let skip = |case: &&Case| run_case(self.implementation, case, || blocked.clone());
             self.outcomes.extend(cases.iter().map(skip));
             return work();
@@ -90,7 +93,8 @@ impl<'a> UdpRun<'a> {
         let began = Instant::now();
         let mut worked = Duration::ZERO;
         let work = || {
-            let (began, ()) = (Instant::now(), work());
+            let began = Instant::now();
+            work();
             worked = began.elapsed();
         };
         match self.start() {
@@ -147,23 +151,23 @@ impl<'a> UdpRun<'a> {
 
     fn run_on(&self, nodes: &Nodes, cases: &[&Case], work: impl FnOnce()) -> Vec<Outcome> {
         let Self { implementation, progress, deadline, .. } = *self;
-        let (timelines, written): (Vec<&Case>, Vec<&Case>) =
+        let (timelines, scripted): (Vec<&Case>, Vec<&Case>) =
             cases.iter().partition(|case| case.timeline().is_some());
         let runner = UdpRunner::new(implementation, nodes);
         let jobs = Permits::new(implementation.limits.jobs);
-        let batch = Batch { run: self, runner, jobs, written: OnceLock::new() };
-        if !written.is_empty() {
+        let batch = Batch { run: self, runner, jobs, scripted: OnceLock::new() };
+        if !scripted.is_empty() {
             let speed = describe_speed(&[implementation], nodes.slowdown());
-            progress.begin(&implementation.name, &format!("UDP{speed}"), written.len());
+            progress.begin(&implementation.name, &format!("UDP{speed}"), scripted.len());
         }
         let (finished, reports) = mpsc::channel();
         let played = thread::scope(|scope| {
             scope.spawn(|| {
                 let finished = finished;
                 let notify = |case: &Case| _ = finished.send(case.watches_slow_timers);
-                batch.written.get_or_init(|| batch.run_written(&written, &notify));
+                batch.scripted.get_or_init(|| batch.run_scripted(&scripted, &notify));
             });
-            let sensitive = written.iter().filter(|case| !case.watches_slow_timers).count();
+            let sensitive = scripted.iter().filter(|case| !case.watches_slow_timers).count();
             // The channel closes early if the batch runs out of time.
             reports.iter().filter(|is_slow| !is_slow).take(sensitive).for_each(drop);
             work();
@@ -172,8 +176,8 @@ impl<'a> UdpRun<'a> {
             }
             Schedule::new(&batch, &batch.jobs, deadline).play(&timelines)
         });
-        let Batch { runner, written, .. } = batch;
-        let mut outcomes = written.into_inner().unwrap_or_default();
+        let Batch { runner, scripted, .. } = batch;
+        let mut outcomes = scripted.into_inner().unwrap_or_default();
         outcomes.extend(played);
         let has_time = Instant::now() < deadline;
         if has_time && progress.needs_replay_commands() && implementation.target.is_none() {
@@ -201,7 +205,8 @@ impl<'a> UdpRun<'a> {
         let Implementation { limits, known_failures, .. } = self.implementation;
         if outcome.status() != OutcomeStatus::Fail {
             return outcome.status();
-        } else if may_be_known(outcome, known_failures) {
+        }
+        if may_be_known(outcome, known_failures) {
             return OutcomeStatus::Known;
         }
         let limit = limits.failures.unwrap_or(MAX_FAILURES);
@@ -239,17 +244,20 @@ impl<'a> UdpRun<'a> {
             let all = self.outcomes.iter().filter(|it| it.omission == Some(Omission::OutOfTime));
             all.filter(|it| (it.level == Level::Timeline) == is_timeline).count()
         };
-        if let left @ 1.. = self.missed + out_of_time(false) {
+        let left = self.missed + out_of_time(false);
+        if left > 0 {
             not_run.push(NotRun::out_of_time(name, Part::Udp, limits.run, left));
         }
-        if let left @ 1.. = out_of_time(true) {
-            // A time limit that was enough for the written cases must not fail a run.
+        let left = out_of_time(true);
+        if left > 0 {
+            // A time limit that was enough for the scripted cases must not fail a run.
             let limit = limits.run.as_secs();
             let why = format!("{left} timelines did not run within {limit} s (--run-timeout)");
             not_run.push(NotRun::by_choice(name, Part::Udp, why));
         }
         let blocked = self.outcomes.iter().filter(|outcome| outcome.is_blocked()).count();
-        if let Some((basic, OutcomeStatus::Known)) = self.failed_basic.get().filter(|_| blocked > 0)
+        if blocked > 0
+            && let Some((basic, OutcomeStatus::Known)) = self.failed_basic.get()
         {
             let why =
                 format!("{blocked} cases need {basic}, which is a known failure; fix it first");
@@ -270,14 +278,14 @@ impl<'a> UdpRun<'a> {
 struct Batch<'a> {
     run: &'a UdpRun<'a>,
     runner: UdpRunner<'a>,
-    /// Written cases and timelines can run together, and `--jobs` limits their sum.
+    /// Scripted cases and timelines can run together, and `--jobs` limits their sum.
     jobs: Permits,
-    /// The outcomes of the written cases, once all of them have finished.
-    written: OnceLock<Vec<Outcome>>,
+    /// The outcomes of the scripted cases, once all of them have finished.
+    scripted: OnceLock<Vec<Outcome>>,
 }
 
 impl Batch<'_> {
-    fn run_written(&self, cases: &[&Case], notify: &(dyn Fn(&Case) + Sync)) -> Vec<Outcome> {
+    fn run_scripted(&self, cases: &[&Case], notify: &(dyn Fn(&Case) + Sync)) -> Vec<Outcome> {
         let UdpRun { implementation, progress, deadline, .. } = *self.run;
         let phase = |case: &&Case| match case.level {
             Level::Basic => Phase::Prerequisite,
@@ -285,11 +293,14 @@ impl Batch<'_> {
             _ if case.runs_last && implementation.target.is_some() => Phase::Last,
             _ => Phase::Main,
         };
-        let jobs = [1, implementation.limits.jobs.min(MAX_WRITTEN_JOBS), 1];
+        let jobs = [1, implementation.limits.jobs.min(MAX_SCRIPTED_JOBS), 1];
         Scheduler { jobs, deadline: Some(deadline), progress }.run(cases, phase, |case| {
             let outcome = match self.run.blocked(Scope::All) {
                 Some(blocked) => run_case(implementation, case, || blocked),
-                None => (self.jobs.acquire(), self.runner.run(case)).1,
+                None => {
+                    let _job = self.jobs.acquire();
+                    self.runner.run(case)
+                }
             };
             self.run.note(case, &outcome);
             notify(case);
@@ -300,8 +311,10 @@ impl Batch<'_> {
     /// Timelines rely on the node's defaults wherever a timing placeholder is missing.
     fn other_default(&self) -> Option<Outcome> {
         let reason = "the node has other defaults than chapter 11, and lacks a timing placeholder";
-        let has_other_default = self.run.has_other_default.load(Ordering::Relaxed);
-        has_other_default.then(|| Verdict::Skipped(reason.to_owned()).into())
+        if !self.run.has_other_default.load(Ordering::Relaxed) {
+            return None;
+        }
+        Some(Verdict::Skipped(reason.to_owned()).into())
     }
 }
 
@@ -327,7 +340,7 @@ impl TimelineRun for Batch<'_> {
             return None;
         }
         // The cases that check the defaults may still be running.
-        self.written.wait();
+        self.scripted.wait();
         self.other_default()
     }
 

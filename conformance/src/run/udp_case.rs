@@ -21,7 +21,7 @@ use crate::udp::timeline::{Approach, Findings};
 use crate::udp::{Attempt, Nodes, Obstacle, UdpHarness, timeline};
 use crate::verdict::{CaseError, Verdict};
 
-/// Runs one written test case over UDP, with the retries that the policy of `nodes` allows.
+/// Runs one scripted test case over UDP, with the retries that the policy of `nodes` allows.
 pub fn run_udp_case(implementation: &Implementation, case: &Case, nodes: &Nodes) -> Outcome {
     let mut outcome = UdpRunner::new(implementation, nodes).run(case);
     // No other outcome is at hand that could explain the crash of a shared node.
@@ -48,7 +48,7 @@ impl<'a> UdpRunner<'a> {
         Self { implementation, nodes, users: Mutex::default(), in_traffic: Mutex::default() }
     }
 
-    /// Runs a written case, with the retries that the policy of the nodes allows.
+    /// Runs a scripted case, with the retries that the policy of the nodes allows.
     pub(super) fn run(&self, case: &Case) -> Outcome {
         let outcome = self.nodes.retries.run(self.nodes.slowdown(), 1, |slowdown| {
             let slower = slowdown.map(|factor| self.nodes.slower(factor));
@@ -117,7 +117,7 @@ impl<'a> UdpRunner<'a> {
     fn attempt(&self, case: &Case, nodes: &Nodes) -> (Outcome, Circumstances) {
         let (outcome, attempt) = self.observe(case, nodes, |harness| match &case.procedure {
             Procedure::Wire(procedure) => procedure(harness),
-            _ => Err(CaseError::Invalid("this is no scripted case over UDP".to_owned())),
+            _ => Err(CaseError::Invalid("this case is a timeline or needs an adapter".to_owned())),
         });
         let met = circumstances_of_script(&attempt, nodes);
         if outcome.is_proven() {

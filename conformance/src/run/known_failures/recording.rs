@@ -77,8 +77,10 @@ pub fn write_known_failures(
                 && entry.names(&it.case)
                 && it.status() != OutcomeStatus::Skipped
         });
-        let revision = entry.revision.max(has_run.then(|| HISTORY.current()));
-        KnownFailure { revision, ..entry.clone() }
+        if !has_run {
+            return entry.clone();
+        }
+        KnownFailure { revision: entry.revision.max(Some(HISTORY.current())), ..entry.clone() }
     };
     let revised = Vec::from_iter(implementation.known_failures.iter().map(revise));
     let mut problems = Vec::from_iter(own.clone().filter(|it| it.is_problem()).cloned());
@@ -136,7 +138,11 @@ fn new_file(path: &Path, implementation: &Implementation) -> Result<String, Stri
     let command = |command: &Option<CommandLine>| command.as_ref().map(|line| show(line.words()));
     let fields = NewFile {
         name: &implementation.name,
-        profiles: implementation.has_given_profiles.then_some(&implementation.profiles),
+        profiles: if implementation.has_given_profiles {
+            Some(&implementation.profiles)
+        } else {
+            None
+        },
         directory: directory.map_err(|error| error.to_string())?,
         wire: command(&implementation.wire_command),
         adapter: command(&implementation.adapter_command),

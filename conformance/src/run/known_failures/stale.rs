@@ -48,15 +48,20 @@ pub(super) fn stale<'a>(
     let passed: BTreeSet<&str> = passed.map(|outcome| outcome.case.as_str()).collect();
     let problem = |entry: &KnownFailure| {
         // The third part of an interop id names a cluster, which another run may have.
-        let cluster = entry.case.match_indices('/').nth(1).filter(|_| is_interop);
-        let case = cluster.map_or(&*entry.case, |(slash, _)| &entry.case[..slash]);
+        let case = match entry.case.match_indices('/').nth(1) {
+            Some((slash, _)) if is_interop => &entry.case[..slash],
+            _ => &entry.case,
+        };
         if matching(&ids, case).next().is_none() {
             return Some("matches no case".to_owned());
         }
         let pattern = entry.pattern();
         let passing = matching(&passed, &pattern).filter(|id| entry.is_refuted_by(id, history));
         let passing: Vec<&str> = passing.take(SHOWN).collect();
-        (!passing.is_empty()).then(|| format!("passes: {}", passing.join(", ")))
+        if passing.is_empty() {
+            return None;
+        }
+        Some(format!("passes: {}", passing.join(", ")))
     };
     let relevant = known.iter().filter(|entry| entry.is_for_interop() == is_interop);
     relevant.filter_map(|entry| Some(entry.stale(problem(entry)?))).collect()

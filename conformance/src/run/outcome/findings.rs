@@ -51,8 +51,11 @@ impl Outcome {
                 self.verdict = Verdict::Error(why.clone());
             }
             _ => {
-                let is_known = worst.known_failure.is_some();
-                self.note = worst.note.or(notes.into_iter().find(|_| is_known));
+                self.note = worst.note;
+                // All findings are known, and the entry of another finding may need an update.
+                if self.note.is_none() && worst.known_failure.is_some() {
+                    self.note = notes.into_iter().next();
+                }
                 (self.verdict, self.known_failure) = (worst.verdict, worst.known_failure);
                 self.has_crashed = worst.has_crashed;
             }

@@ -106,6 +106,7 @@ pub(in crate::run) fn blame_precondition(
     let cause = if is_final { None } else { cause(case, profiles, adapter) };
     match cause.filter(|cause| cause.requirement != symptom.requirement) {
         None => verdict,
+        // The precondition is a MUST, so blaming it would turn this warning into a failure.
         Some(Violation { requirement, .. }) if symptom.is_warning() => {
             let mut warning = symptom.clone();
             warning
@@ -113,6 +114,7 @@ pub(in crate::run) fn blame_precondition(
                 .push(format!("the case relies on {requirement}, which the node violates"));
             Verdict::Fail(warning)
         }
+        // The model and a control agree, so the case has only seen a consequence.
         Some(mut cause) => {
             cause.steps.push(format!(
                 "the case relies on this rule, so its check of {} failed too: expected {}, got {}",
@@ -142,6 +144,7 @@ pub(in crate::run) fn blame_dependent(
             let blamed = match run(control) {
                 // A warning keeps its own evidence, and changes only its requirement.
                 Verdict::Fail(_) if symptom.is_warning() => Violation { requirement, ..*symptom },
+                // The control shows the bug with nothing else involved, so its evidence is clearer.
                 Verdict::Fail(cause) if cause.requirement == requirement => {
                     Violation { symptom: Some(symptom.requirement), ..*cause }
                 }
@@ -192,10 +195,10 @@ fn confirmed(seen: &Replay, adapter: &mut dyn Adapter) -> Option<Violation> {
     let requirement = check.requirement();
     let precondition = musts().find(|it| requirement == it.requirement)?;
     let fails = |control| matches!(run(control, adapter), Verdict::Fail(_));
-    precondition
-        .controls(Part::Adapter)
-        .any(fails)
-        .then(|| Violation::new(&requirement, expected, actual))
+    if !precondition.controls(Part::Adapter).any(fails) {
+        return None;
+    }
+    Some(Violation::new(&requirement, expected, actual))
 }
 
 /// Runs a case without giving the calling case credit for its checks.

@@ -84,7 +84,6 @@ pub(super) fn play(
         requirement,
         first_read: approach.first_step,
         untimed_steps: script.untimed_steps(),
-        has_failed_regardless: false,
         postponed: 0,
         drift: 0,
         last_input: 0,
@@ -94,12 +93,15 @@ pub(super) fn play(
         step: 0,
         failed_window: None,
     };
-    let result = player.run(warm_up, approach.is_patient).map_err(|error| player.explain(error));
+    let played = player.run(warm_up, approach.is_patient);
+    let has_failed_regardless = matches!(played, Err(Halt::DespiteDelays(_)));
+    let result = played
+        .map_err(|(Halt::Ordinary(error) | Halt::DespiteDelays(error))| player.explain(error));
     Play {
         result,
         step: player.step,
         punctuality: player.stage.clock().punctuality(),
-        has_failed_regardless: player.has_failed_regardless,
+        has_failed_regardless,
         checks: player.checks,
         clock_lag: player.stage.further_lag.unwrap_or_default(),
     }
@@ -123,6 +125,20 @@ fn first_datagram(layout: &Layout, link: &mut dyn Link) -> Result<SentDatagram, 
     Err(CaseError::Suite("the node sent nothing to its seeds".to_owned()))
 }
 
+/// Why the player has stopped before the end of the timeline.
+enum Halt {
+    /// If this is a violation, it counts only if the attempt was on time.
+    Ordinary(CaseError),
+    /// An entry was still wrong after the node had time to catch up.
+    DespiteDelays(CaseError),
+}
+
+impl From<CaseError> for Halt {
+    fn from(error: CaseError) -> Self {
+        Self::Ordinary(error)
+    }
+}
+
 /// The datagrams that the patterns of one step are about.
 struct Window {
     step: usize,
@@ -140,7 +156,6 @@ struct Player<'a> {
     first_read: usize,
     /// Up to this step, no delay excuses a wrong entry.
     untimed_steps: usize,
-    has_failed_regardless: bool,
     /// How long the steps with `within` have waited.
     postponed: u64,
     /// The most that an input has been behind its time, because earlier inputs had to settle.
@@ -160,7 +175,7 @@ struct Player<'a> {
 }
 
 impl Player<'_> {
-    fn run(&mut self, warm_up: u64, is_patient: bool) -> Result<(), CaseError> {
+    fn run(&mut self, warm_up: u64, is_patient: bool) -> Result<(), Halt> {
         let seeds = &self.stage.layout.seeds;
         let are_probed =
             |stage: &Stage<'_>| seeds.iter().all(|seed| stage.peers.probed().any(|to| to == *seed));
@@ -188,7 +203,7 @@ impl Player<'_> {
             // A node that has been paused must first send what is overdue.
             self.stage.settle()?;
         }
-        self.check_windows()
+        Ok(self.check_windows()?)
     }
 
     fn is_on_time(&self) -> bool {

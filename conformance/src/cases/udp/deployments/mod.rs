@@ -204,7 +204,7 @@ impl Deployment {
 fn run(case: &Case, harness: &UdpHarness<'_>) -> Result<(), CaseError> {
     match &case.procedure {
         Procedure::Wire(body) => body(harness),
-        _ => Err(CaseError::Invalid(format!("{} is not a written case over UDP", case.id))),
+        _ => Err(CaseError::Invalid(format!("{} is a timeline or needs an adapter", case.id))),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{Player, SLACK};
+use super::{Halt, Player, SLACK};
 use crate::udp::timeline::reading::{self, Intrusion, Observation, Subject};
 use crate::verdict::{CaseError, Violation};
 
@@ -11,8 +11,9 @@ const CATCH_UP_TIMEOUT: u64 = 5_000;
 
 impl Player<'_> {
     /// Plays what is left of the untimed steps at the node's own pace.
-    pub(super) fn play_untimed(&mut self, first: usize) -> Result<(), CaseError> {
+    pub(super) fn play_untimed(&mut self, first: usize) -> Result<(), Halt> {
         for (index, step) in self.vector.timeline.steps.iter().enumerate().skip(first) {
+            // An input can end the untimed steps early.
             if index >= self.untimed_steps {
                 break;
             }
@@ -24,8 +25,8 @@ impl Player<'_> {
         Ok(())
     }
 
-    /// Keeps a node from voiding a wrong entry by being slow.
-    pub(super) fn check_entries_once_caught_up(&mut self) -> Result<(), CaseError> {
+    /// Checks the entries of this step without its deadline, so that being slow hides no wrong entry.
+    pub(super) fn check_entries_once_caught_up(&mut self) -> Result<(), Halt> {
         let expect = self.vector.timeline.steps[self.step].expect.iter();
         let mut entries = Vec::from_iter(expect.flat_map(reading::expectations));
         entries.retain(|(subject, _)| matches!(subject, Subject::StoredEntry(_)));
@@ -34,15 +35,15 @@ impl Player<'_> {
         }
         for observation in self.read_once_caught_up(&entries)? {
             if let Observation::Contradicts { expected, actual, evidence } = observation {
-                self.has_failed_regardless = true;
                 let actual = format!("{actual}, even after the node had time to catch up");
                 let violation = Violation::new(self.requirement_of(self.step), expected, actual);
-                return Err(Violation { evidence, ..violation }.into());
+                return Err(Halt::DespiteDelays(Violation { evidence, ..violation }.into()));
             }
         }
         Ok(())
     }
 
+    /// Reads the state until it is as wanted, or until the node has had time to catch up.
     pub(super) fn read_once_caught_up(
         &mut self,
         wanted: &[(Subject, Value)],
