@@ -6,7 +6,9 @@ use std::path::Path;
 use conformance::audit::{self, Copy};
 use conformance::cases::{self, Procedure};
 use conformance::oracle::model::history::CHECKS;
+use conformance::run::{attempt_verdict, in_parallel};
 use conformance::udp::{Nodes, UdpHarness};
+use conformance::verdict::Verdict;
 
 use crate::assert_none;
 
@@ -45,37 +47,37 @@ fn every_check_names_a_fault_of_the_audit() {
     }
 }
 
+/// Plays the case once, and returns its verdict and the checks that have found something.
+fn play(node: &Copy, seed: u64) -> (Verdict, BTreeSet<&'static str>) {
+    let case = cases::all(seed).into_iter().find(|it| it.id == CASE).unwrap();
+    let Procedure::Wire(body) = case.procedure else { unreachable!() };
+    let nodes = Nodes::with_slowdown(node.implementation.launcher().unwrap().into(), 1);
+    let harness = UdpHarness::new(CASE, &nodes);
+    let verdict = attempt_verdict(harness.run(body));
+    let found = harness.history_violations().into_iter().filter_map(|it| it.history_check);
+    (verdict, found.map(|index| CHECKS[usize::from(index)]).collect())
+}
+
 #[test]
 #[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run audit`"]
 fn every_check_finds_its_fault() {
     let faults = audit::read(repository()).unwrap();
     let miss = |(check, name): &(&str, &str)| {
-        let copy = Copy::new(repository(), faults.iter().find(|it| it.name == *name)).unwrap();
-        // Another symptom of the fault can end the case first.
-        let finds = |seed| {
-            let case = cases::all(seed).into_iter().find(|it| it.id == CASE).unwrap();
-            let Procedure::Wire(body) = case.procedure else { unreachable!() };
-            let nodes = Nodes::with_slowdown(copy.implementation.launcher().unwrap().into(), 1);
-            let harness = UdpHarness::new(CASE, &nodes);
-            harness.run(body);
-            let checks = BTreeSet::from_iter(
-                harness
-                    .history_violations()
-                    .iter()
-                    .filter_map(|it| CHECKS.get(usize::from(it.history_check?))),
-            );
+        let node = Copy::new(repository(), faults.iter().find(|it| it.name == *name)).unwrap();
+        // Every seed must fail the node. A further seed is needed only if another symptom of the
+        // fault has ended the case before this check could find it.
+        for seed in 1..=3 {
+            let (verdict, checks) = play(&node, seed);
             println!("{check}, seed {seed}: {checks:?}");
-            checks.contains(check)
-        };
-        (!(1..=3).any(finds)).then(|| format!("{check}: {name}"))
+            if !matches!(verdict, Verdict::Fail(_)) {
+                return Some(format!("{check}: with seed {seed}, {verdict:?} for `{name}`"));
+            }
+            if checks.contains(check) {
+                return None;
+            }
+        }
+        Some(format!("{check}: only other checks find `{name}`"))
     };
-    let misses = std::thread::scope(|scope| {
-        let spawn = |first| {
-            scope.spawn(move || {
-                Vec::from_iter(FAULTS.iter().skip(first).step_by(3).filter_map(miss))
-            })
-        };
-        [0, 1, 2].map(spawn).map(|it| it.join().unwrap()).concat()
-    });
+    let misses = Vec::from_iter(in_parallel(&FAULTS, 3, miss).into_iter().flatten());
     assert_none("checks do not find their faults", &misses);
 }
