@@ -16,14 +16,17 @@ use crate::lock;
 
 /// What a process was doing when it exited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[cfg_attr(not(unix), allow(dead_code, reason = "only Unix has signals"))]
 pub(crate) enum Stage {
     /// It had sent no datagram yet, and its settings are ones that no command has to support.
     OptionalStart,
     /// It had sent no datagram yet, or it could still refuse the writes of its command line.
     Starting,
     Running,
-    /// The suite had sent SIGTERM or SIGINT, so that the node would leave.
+    /// The suite had sent SIGTERM, so that the node would leave.
     Stopping,
+    /// The suite had sent SIGINT instead.
+    Interrupting,
     /// The suite was getting rid of the process, without giving it time to leave.
     BeingKilled,
 }
@@ -71,7 +74,7 @@ pub(crate) enum ExitKind {
 /// Classifies an exit. `shortage` is what the machine lacked when the process exited.
 pub(super) fn classify(stage: Stage, ending: Ending, shortage: Option<Shortage>) -> ExitKind {
     use Ending::{Abort, Error, Fault, Interrupted, Kill, Panic, Signal, Success};
-    use Stage::{BeingKilled, OptionalStart, Running, Starting, Stopping};
+    use Stage::{BeingKilled, Interrupting, OptionalStart, Running, Starting, Stopping};
 
     let kind = match (stage, ending) {
         // Many programs panic on a flag that they cannot parse, so any status is a refusal.
@@ -81,10 +84,14 @@ pub(super) fn classify(stage: Stage, ending: Ending, shortage: Option<Shortage>)
         // A node must keep running, so even status 0 is a violation.
         (Running, _) => ExitKind::Crash,
         // No signal from the suite explains these endings.
-        (Stopping, Fault | Abort | Panic) | (BeingKilled, Fault | Abort) => ExitKind::Crash,
+        (Stopping, Fault | Abort | Panic) | (Interrupting | BeingKilled, Fault | Abort) => {
+            ExitKind::Crash
+        }
         // The status cannot tell an uncaught exception from a deliberate `exit(1)`.
-        (Stopping, Error) => ExitKind::FailedStop,
-        (Stopping | BeingKilled, _) => return ExitKind::Requested,
+        (Stopping | Interrupting, Error) => ExitKind::FailedStop,
+        // Some handlers exit with the number of their signal, which is 2 for SIGINT.
+        (Interrupting, Panic) => ExitKind::FailedStop,
+        (Stopping | Interrupting | BeingKilled, _) => return ExitKind::Requested,
     };
     match (shortage, ending) {
         // Without memory, a process is killed.
@@ -242,12 +249,12 @@ mod tests {
 
     #[test]
     fn every_way_to_exit_has_one_meaning_at_each_stage() {
-        let stages = [OptionalStart, Starting, Running, Stopping, BeingKilled];
-        let orderly = [Refusal, Refusal, Crash, Requested, Requested];
-        let error = [Refusal, Refusal, Crash, FailedStop, Requested];
-        let panic = [Refusal, Refusal, Crash, Crash, Requested];
-        let from_outside = [ToleratedCrash, Crash, Crash, Requested, Requested];
-        let fault = [ToleratedCrash, Crash, Crash, Crash, Crash];
+        let stages = [OptionalStart, Starting, Running, Stopping, Interrupting, BeingKilled];
+        let orderly = [Refusal, Refusal, Crash, Requested, Requested, Requested];
+        let error = [Refusal, Refusal, Crash, FailedStop, FailedStop, Requested];
+        let panic = [Refusal, Refusal, Crash, Crash, FailedStop, Requested];
+        let from_outside = [ToleratedCrash, Crash, Crash, Requested, Requested, Requested];
+        let fault = [ToleratedCrash, Crash, Crash, Crash, Crash, Crash];
         for (way, ending, expected) in [
             ("status 0", status(0), orderly),
             ("a JVM after SIGTERM", status(143), orderly),

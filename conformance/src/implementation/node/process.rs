@@ -246,7 +246,7 @@ impl Process {
     }
 
     fn is_told_to_exit(&self) -> bool {
-        matches!(self.stage, Stage::Stopping | Stage::BeingKilled)
+        matches!(self.stage, Stage::Stopping | Stage::Interrupting | Stage::BeingKilled)
     }
 
     /// Adds the exit to the launcher's list. Every process passes through here exactly once.
@@ -303,7 +303,8 @@ impl Process {
         use std::os::unix::process::ExitStatusExt;
         // It may have ended before; then only its status matters.
         if self.is_running() {
-            self.note_stop(Stage::Stopping);
+            let is_sigint = number == rustix::process::Signal::INT;
+            self.note_stop(if is_sigint { Stage::Interrupting } else { Stage::Stopping });
             let _ = rustix::process::kill_process(leader(&self.child), number);
         }
         let status = self.child.wait_within(deadline)?;
@@ -383,12 +384,14 @@ impl Process {
         };
         self.unclean_exit.call_once(|| {
             self.errors.settle();
-            crate::warnings::warn(&format!(
-                "the node at {} got SIGTERM and {problem}\n  --graceful-stop needs a \
-                 command that exits with status 0 on SIGTERM\n  {}",
+            crate::warnings::warn(
+                "--graceful-stop needs a command that exits with status 0 on SIGTERM",
+            );
+            eprintln!(
+                "  the node at {} got SIGTERM and {problem}\n  {}",
                 self.address(),
-                self.describe_output().replace('\n', "\n  ")
-            ));
+                crate::text::printable(&self.describe_output().replace('\n', "\n  "))
+            );
         });
     }
 
