@@ -90,6 +90,23 @@ class Witnesses(unittest.TestCase):
             self.assertFalse(has_warned(cluster, number), case)
         self.assertEqual(len(cluster.contents(survivor)), writes, case)
 
+    def test_the_departure_of_the_only_witness_does_not_hash_the_store(self) -> None:
+        cluster = joined(2)
+        write(cluster, "k", 500)
+        cluster.run(4_000)
+        # The new node loads the store from node 0, and then hears only outdated digests from node 1.
+        node = cluster.add(2)
+        cluster.run(15_000)
+        cluster.is_cut = lambda source, to: (source, to) == (address(0), address(2))
+        request = {"prefix": "", "digests": {"0": node.store.digest("0")}}
+        cluster.forge(address(1), address(2), type="SYNC", updated=cluster[1].updated, data=request)
+        cluster.forge(address(0), address(2), type="MEMBERSHIP", updated=cluster[0].updated)
+        cluster.run(1)
+        with mock.patch("mumbai_gossip._protocol.witnesses.path", wraps=path) as hashed:
+            begin_stop(cluster, 2)
+        self.assertTrue(node.has_unsent_entries)
+        self.assertEqual(hashed.call_count, 0)
+
     def test_a_node_hands_off_the_writes_of_a_peer_that_has_left(self) -> None:
         cluster = joined(3)
         cluster.is_cut = lambda _source, to: to == address(2)

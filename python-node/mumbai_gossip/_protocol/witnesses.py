@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator
+from dataclasses import dataclass
 from enum import Enum, auto
 from functools import lru_cache
 from itertools import count, islice
@@ -28,6 +29,8 @@ from .store import HEX, Store, path
 _SAMPLE = 32
 # The number of witnesses that are kept for an entry. With several, a departure rarely leaves none.
 _MAX_HOLDERS = 4
+# Every possible `_Unconfirmed.prefix`, in the order of the store.
+_PREFIXES = [first + second for first in HEX for second in HEX]
 
 
 class Doubt(Enum):
@@ -43,10 +46,18 @@ class Doubt(Enum):
     SKIPPED = auto()
 
 
-class _Unconfirmed(NamedTuple):
+@dataclass(slots=True)
+class _Unconfirmed:
     entry: Entry
     doubt: Doubt
     since: Mono
+    # The first two digits of the entry's path. A whole store can be unconfirmed, and hashing it would stall the node.
+    prefix: str
+
+    def digits(self, length: int) -> str:
+        """Returns the first digits of the entry's path."""
+        known = self.prefix if length <= len(self.prefix) else path(self.entry.key)
+        return known[:length]
 
 
 class _Comparison(NamedTuple):
@@ -77,7 +88,7 @@ class Witnesses:
     def doubt(self, entry: Entry, doubt: Doubt, mono: Mono) -> None:
         """Marks an entry as unconfirmed, unless the store has dropped it."""
         if self._store.get(entry.key) is entry:
-            self._unconfirmed[entry.key] = _Unconfirmed(entry, doubt, mono)
+            self._unconfirmed[entry.key] = _Unconfirmed(entry, doubt, mono, path(entry.key)[:2])
 
     def forget(self, key: str) -> None:
         """Forgets an entry that the store has replaced or dropped."""
@@ -90,7 +101,7 @@ class Witnesses:
 
     def unconfirmed(self, *doubts: Doubt) -> Iterator[Entry]:
         """Returns the entries that are unconfirmed for one of these reasons."""
-        return (entry for entry, doubt, _ in self._unconfirmed.values() if doubt in doubts)
+        return (item.entry for item in self._unconfirmed.values() if item.doubt in doubts)
 
     def awaited(self) -> Iterator[Entry]:
         """Returns the entries that a peer may still confirm."""
@@ -101,12 +112,12 @@ class Witnesses:
 
         Once a peer has shown one entry below a digit, a comparison can confirm the rest.
         """
-        by_path = {path(entry.key): entry for entry in self.awaited()}
+        awaited = [item for item in self._unconfirmed.values() if item.doubt is not Doubt.SKIPPED]
         chosen: dict[str, Entry] = {}
         length = 0
-        while len(chosen) < min(_SAMPLE, len(by_path)):
+        while len(chosen) < min(_SAMPLE, len(awaited)):
             length += 1
-            by_prefix = {digits[:length]: entry for digits, entry in by_path.items()}
+            by_prefix = {item.digits(length): item.entry for item in awaited}
             chosen.update((entry.key, entry) for entry in by_prefix.values())
         return list(islice(chosen.values(), _SAMPLE))
 
@@ -120,11 +131,20 @@ class Witnesses:
             self._digests.pop(peer, None)
             self._comparisons.pop(peer, None)
         staying = set(self._peers.values())
-        for entry in self._store:
-            if entry.key in self._holders and staying.isdisjoint(self._holders[entry.key]):
-                self._unconfirmed.setdefault(entry.key, _Unconfirmed(entry, Doubt.ORPHANED, mono))
+        # Each digit gets its new witness first, so that the entries are visited once, however many peers there are.
+        witnesses: dict[str, int] = {}
         for peer, digests in self._digests.items():
-            self._confirm_equal("", digests, peer)
+            for digit in self._equal_digits("", digests):
+                witnesses.setdefault(digit, peer)
+        for prefix in _PREFIXES:
+            witness = witnesses.get(prefix[0])
+            for entry in self._store.below(prefix):
+                holders = self._holders.get(entry.key)
+                is_orphaned = holders is not None and staying.isdisjoint(holders)
+                if witness is not None and (is_orphaned or entry.key in self._unconfirmed):
+                    self._confirm(entry.key, witness)
+                elif is_orphaned and entry.key not in self._unconfirmed:
+                    self._unconfirmed[entry.key] = _Unconfirmed(entry, Doubt.ORPHANED, mono, prefix)
 
     def on_message(self, m: Message) -> None:
         """Confirms what a verified sender shows in a message whose entries have been merged."""
@@ -172,22 +192,27 @@ class Witnesses:
         for digit in HEX:
             keys = [entry.key for entry in self._store.below(prefix + digit)]
             is_equal = digit not in differing and not comparison.shown.isdisjoint(keys)
-            for entry, doubt, since in filter(None, map(self._unconfirmed.get, keys)):
-                if is_equal and since <= comparison.asked:
-                    self._confirm(entry.key, peer)
-                elif digit in differing and doubt is Doubt.ORPHANED:
-                    self._unconfirmed[entry.key] = _Unconfirmed(entry, Doubt.MISSING, since)
+            for item in filter(None, map(self._unconfirmed.get, keys)):
+                if is_equal and item.since <= comparison.asked:
+                    self._confirm(item.entry.key, peer)
+                elif digit in differing and item.doubt is Doubt.ORPHANED:
+                    item.doubt = Doubt.MISSING
+
+    def _equal_digits(self, prefix: str, theirs: dict[str, str]) -> set[str]:
+        return {digit for digit, _ in self._store.digests(prefix).items() & theirs.items()}
 
     def _confirm_equal(self, prefix: str, theirs: dict[str, str], peer: int) -> None:
         """Confirms the entries below each digit for which a peer has this node's digest."""
         if not self._unconfirmed:
             return
-        equal = {digit for digit, _ in self._store.digests(prefix).items() & theirs.items()}
+        equal = self._equal_digits(prefix, theirs)
+        if not equal:
+            return
         # A steady writer always has an unconfirmed entry, which must not cause a scan of the whole store.
         keys = [entry.key for entry in self._store.below(prefix)] if prefix else list(self._unconfirmed)
-        for key in keys:
-            if key in self._unconfirmed and path(key)[len(prefix)] in equal:
-                self._confirm(key, peer)
+        for item in filter(None, map(self._unconfirmed.get, keys)):
+            if item.digits(len(prefix) + 1)[-1] in equal:
+                self._confirm(item.entry.key, peer)
 
     def _confirm(self, key: str, peer: int) -> None:
         self._holders[key] = _with_holder(self._holders.get(key, ()), peer)

@@ -1,9 +1,9 @@
 package mumbai.gossip.protocol;
 
+import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.HashMap;
 import java.util.HashSet;
-import java.util.HexFormat;
 import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
@@ -54,7 +54,18 @@ final class Witnesses {
         SKIPPED
     }
 
-    private record Unconfirmed(Entry entry, Doubt doubt, Mono since) {}
+    /** It keeps the entry's path, because a whole store can be unconfirmed, and hashing it would stall the node. */
+    @SuppressWarnings("ArrayRecordComponent") // These records are never compared.
+    private record Unconfirmed(Entry entry, byte[] path, Doubt doubt, Mono since) {
+        /** Returns the first digits of the path. */
+        String digits(int length) {
+            String digits = Store.digit(path, 0);
+            for (int at = 1; at < length; at++) {
+                digits = digits.concat(Store.digit(path, at));
+            }
+            return digits;
+        }
+    }
 
     /** One run of a peer. A restart changes {@code updated}, and may empty the peer's store. */
     private record Peer(String address, long updated) {}
@@ -82,7 +93,7 @@ final class Witnesses {
     /** Marks an entry as unconfirmed, unless the store has dropped it. */
     void doubt(Entry entry, Doubt doubt, Mono since) {
         if (isHeld(entry)) {
-            unconfirmed.put(entry.key(), new Unconfirmed(entry, doubt, since));
+            unconfirmed.put(entry.key(), new Unconfirmed(entry, Sha256.of(entry.key()), doubt, since));
         }
     }
 
@@ -114,13 +125,15 @@ final class Witnesses {
      * below a digit, a comparison can confirm the rest.
      */
     List<Entry> sample() {
-        List<Entry> awaited = awaited().toList();
+        List<Unconfirmed> awaited = unconfirmed.values().stream()
+                .filter(it -> it.doubt() != Doubt.SKIPPED)
+                .toList();
         Set<Entry> chosen = new LinkedHashSet<>();
         for (int length = 1; chosen.size() < Math.min(SAMPLE, awaited.size()); length++) {
             Set<String> prefixes = new HashSet<>();
-            for (Entry entry : awaited) {
-                if (chosen.size() < SAMPLE && prefixes.add(path(entry).substring(0, length))) {
-                    chosen.add(entry);
+            for (Unconfirmed open : awaited) {
+                if (chosen.size() < SAMPLE && prefixes.add(open.digits(length))) {
+                    chosen.add(open.entry());
                 }
             }
         }
@@ -133,14 +146,31 @@ final class Witnesses {
             return;
         }
         Set<Witness> staying = new HashSet<>(peers.values());
-        for (Entry entry : store.all()) {
+        // Each digit gets its new witness first, so that the entries are visited once, however many peers there are.
+        Map<String, Witness> byDigit = new HashMap<>();
+        for (Witness peer : peers.values()) {
+            equalDigits("", peer.digests).forEach(digit -> byDigit.putIfAbsent(digit, peer));
+        }
+        store.forEach((path, entry) -> {
+            Witness witness = byDigit.get(Store.digit(path, 0));
             Witness[] known = holders.get(entry.key());
-            if (known != null && Arrays.stream(known).noneMatch(staying::contains)) {
+            boolean isOrphaned = known != null && areGone(known, staying);
+            if (witness != null && (isOrphaned || isUnconfirmed(entry))) {
+                addHolder(entry.key(), witness);
+            } else if (isOrphaned) {
                 holders.remove(entry.key());
-                doubt(entry, Doubt.ORPHANED, now);
+                unconfirmed.put(entry.key(), new Unconfirmed(entry, path, Doubt.ORPHANED, now));
+            }
+        });
+    }
+
+    private static boolean areGone(Witness[] known, Set<Witness> staying) {
+        for (Witness peer : known) {
+            if (peer != null && staying.contains(peer)) {
+                return false;
             }
         }
-        peers.values().forEach(peer -> confirmEqual("", peer.digests, peer));
+        return true;
     }
 
     /** Confirms what a verified sender shows in a message whose entries have been merged. */
@@ -181,8 +211,12 @@ final class Witnesses {
      */
     void beginComparison(Message answer, Mono asked) {
         Witness peer = sender(answer);
-        Set<String> shown = new HashSet<>(holders.keySet());
-        shown.removeIf(key -> !Arrays.asList(holders.get(key)).contains(peer));
+        Set<String> shown = new HashSet<>();
+        holders.forEach((key, known) -> {
+            if (Arrays.asList(known).contains(peer)) {
+                shown.add(key);
+            }
+        });
         peer.comparison = new Comparison(asked, answer.timestamp(), shown);
     }
 
@@ -199,7 +233,8 @@ final class Witnesses {
         String prefix = response.prefix();
         StringBuilder differing = new StringBuilder(response.more());
         if (response.localData() != null) {
-            response.localData().forEach(entry -> differing.append(path(entry).charAt(prefix.length())));
+            response.localData()
+                    .forEach(entry -> differing.append(Store.digit(Sha256.of(entry.key()), prefix.length())));
         }
         for (String digit : store.belowEachDigit(prefix).keySet()) {
             List<Entry> below = store.entriesBelow(prefix + digit);
@@ -208,12 +243,22 @@ final class Witnesses {
             for (Entry entry : below) {
                 Unconfirmed open = unconfirmed.get(entry.key());
                 if (open != null && isEqual && current.asked().hasReached(open.since())) {
-                    confirm(entry, peer);
+                    addHolder(entry.key(), peer);
                 } else if (open != null && differs && open.doubt() == Doubt.ORPHANED) {
-                    doubt(entry, Doubt.MISSING, open.since());
+                    unconfirmed.put(entry.key(), new Unconfirmed(entry, open.path(), Doubt.MISSING, open.since()));
                 }
             }
         }
+    }
+
+    private Set<String> equalDigits(String prefix, Map<String, String> theirs) {
+        Set<String> equal = new HashSet<>();
+        store.belowEachDigit(prefix).forEach((digit, below) -> {
+            if (below.hexDigest().equals(theirs.get(digit))) {
+                equal.add(digit);
+            }
+        });
+        return equal;
     }
 
     /** Confirms the entries below each digit for which a peer has this node's digest. */
@@ -221,30 +266,46 @@ final class Witnesses {
         if (unconfirmed.isEmpty()) {
             return;
         }
-        var ours = store.belowEachDigit(prefix);
-        // A steady writer always has an unconfirmed entry, which must not cause a scan of the whole store.
-        var entries = prefix.isEmpty()
-                ? unconfirmed.values().stream().map(Unconfirmed::entry)
-                : store.entriesBelow(prefix).stream().filter(this::isUnconfirmed);
-        for (Entry entry : entries.toList()) {
-            String digit = path(entry).substring(prefix.length(), prefix.length() + 1);
-            var below = ours.get(digit);
-            if (below != null && below.hexDigest().equals(theirs.get(digit))) {
-                confirm(entry, peer);
+        Set<String> equal = equalDigits(prefix, theirs);
+        if (equal.isEmpty()) {
+            return;
+        }
+        for (Unconfirmed open : unconfirmedBelow(prefix)) {
+            if (equal.contains(Store.digit(open.path(), prefix.length()))) {
+                addHolder(open.entry().key(), peer);
             }
         }
+    }
+
+    private List<Unconfirmed> unconfirmedBelow(String prefix) {
+        // A steady writer always has an unconfirmed entry, which must not cause a scan of the whole store.
+        if (prefix.isEmpty()) {
+            return new ArrayList<>(unconfirmed.values());
+        }
+        List<Unconfirmed> below = new ArrayList<>();
+        for (Entry entry : store.entriesBelow(prefix)) {
+            Unconfirmed open = unconfirmed.get(entry.key());
+            if (open != null) {
+                below.add(open);
+            }
+        }
+        return below;
     }
 
     /** Records a witness of an entry, if the store holds that version. */
     private void confirm(Entry entry, Witness peer) {
         if (isHeld(entry)) {
-            Witness[] known = holders.computeIfAbsent(entry.key(), key -> new Witness[MAX_HOLDERS]);
-            if (!Arrays.asList(known).contains(peer)) {
-                System.arraycopy(known, 0, known, 1, MAX_HOLDERS - 1);
-                known[0] = peer;
-            }
-            unconfirmed.remove(entry.key());
+            addHolder(entry.key(), peer);
         }
+    }
+
+    private void addHolder(String key, Witness peer) {
+        Witness[] known = holders.computeIfAbsent(key, absent -> new Witness[MAX_HOLDERS]);
+        if (!Arrays.asList(known).contains(peer)) {
+            System.arraycopy(known, 0, known, 1, MAX_HOLDERS - 1);
+            known[0] = peer;
+        }
+        unconfirmed.remove(key);
     }
 
     private Witness sender(Message message) {
@@ -254,9 +315,5 @@ final class Witnesses {
     private boolean isHeld(Entry entry) {
         Entry held = store.get(entry.key());
         return held != null && held.digest() == entry.digest();
-    }
-
-    private static String path(Entry entry) {
-        return HexFormat.of().formatHex(Sha256.of(entry.key()));
     }
 }
