@@ -10,12 +10,13 @@ import pytest
 from support import eventually
 
 from mumbai_gossip import ProductionGossipProtocol
-from mumbai_gossip._runtime.inbox import Inbox
+from mumbai_gossip._runtime.inbox import Inbox, Priority
 from mumbai_gossip._runtime.sockets import Datagram
-from mumbai_gossip._wire.message import mentions_ping_id
+from mumbai_gossip._wire.message import mentions_ping_id, mentions_sync
 
 PROBE = zlib.compress(b'{"data":{"pingId":"1"}}')
 ENTRIES = zlib.compress(b'{"data":{"localData":{}}}')
+LEAVE = b'{"type":"MEMBERSHIP"}'
 
 
 class SlowNode:
@@ -23,11 +24,14 @@ class SlowNode:
 
     def __init__(self) -> None:
         self.now = 0.0
-        self.inbox = Inbox(lambda: self.now, lambda source: source in ("busy", "quiet"), self._is_urgent)
+        self.members = {"busy", "quiet"}
+        self.inbox = Inbox(lambda: self.now, lambda source: source in self.members, self._priority)
 
-    def _is_urgent(self, datagram: Datagram) -> bool:
+    def _priority(self, datagram: Datagram) -> Priority:
         self.now += 0.001
-        return mentions_ping_id(datagram.payload)
+        if mentions_ping_id(datagram.payload):
+            return Priority.URGENT
+        return Priority.INITIAL_SYNC if mentions_sync(datagram.payload) else Priority.DEFERRED
 
     def add(self, source: str, payload: bytes, count: int = 1) -> None:
         datagrams = iter([Datagram(payload, source, self.now, False)] * count)
@@ -53,7 +57,7 @@ def test_a_late_burst_loses_nothing_and_the_next_burst_keeps_its_order() -> None
 
 
 @pytest.mark.parametrize(("prober", "per_round"), [("busy", 10), ("quiet", 500)])
-def test_an_overloaded_node_handles_each_probe_and_fresh_entries(prober: str, per_round: int) -> None:
+def test_an_overloaded_node_handles_each_probe_and_some_entries(prober: str, per_round: int) -> None:
     node = SlowNode()
     node.add("busy", ENTRIES)
     node.now += 2
@@ -62,20 +66,51 @@ def test_an_overloaded_node_handles_each_probe_and_fresh_entries(prober: str, pe
         node.add("busy", ENTRIES, per_round)
         assert node.handle().payload == PROBE
         node.add("busy", ENTRIES, per_round)
-        assert node.handle().arrived > node.now - 3
+        assert node.handle().payload == ENTRIES
     assert node.inbox.take_dropped() > 0
     node.now += 11
     assert node.inbox.take() is None
     assert node.inbox.is_empty()
 
 
-def test_a_node_that_is_behind_handles_the_newest_datagram_of_each_member_first() -> None:
+def test_members_take_turns_at_a_node_that_is_behind() -> None:
     node = SlowNode()
-    for _ in range(2):
-        node.now += 2
-        node.add("quiet", ENTRIES)
-        node.add("busy", ENTRIES, 20)
-    assert {(it.source, it.arrived) for it in (node.handle(), node.handle())} == {("quiet", 4), ("busy", 4)}
+    node.add("busy", ENTRIES, 20)
+    node.add("quiet", ENTRIES)
+    node.now += 2
+    assert {node.handle().source, node.handle().source} == {"quiet", "busy"}
+
+
+@pytest.mark.parametrize("writer", ["busy", "newcomer"])
+def test_a_leave_message_does_not_overtake_the_writes_of_an_old_or_a_new_member(writer: str) -> None:
+    node = SlowNode()
+    # One search cannot examine this many datagrams.
+    writes = [b'{"write":%d}' % number for number in range(500)]
+    for write in writes:
+        node.add(writer, write)
+    node.now += 2
+    assert node.handle().payload == writes[0]
+    node.members.add("newcomer")
+    node.add(writer, LEAVE)
+    assert [datagram.payload for datagram in iter(node.inbox.take, None)] == [*writes[1:], LEAVE]
+
+
+def test_the_initial_sync_comes_after_probes_and_begins_with_its_newest_response() -> None:
+    node = SlowNode()
+    old, new = b'{"type":"SYNC","timestamp":1}', b'{"type":"SYNC","timestamp":2}'
+    for payload in (ENTRIES, PROBE, old, new, LEAVE):
+        node.add("busy", payload)
+    node.now += 2
+    assert [node.handle().payload for _ in range(5)] == [PROBE, new, old, ENTRIES, LEAVE]
+
+
+def test_duplicates_from_the_initial_sync_expire_without_a_warning() -> None:
+    node = SlowNode()
+    node.add("busy", b'{"type":"SYNC"}', 3)
+    node.now += 2
+    node.handle()
+    node.now += 10
+    assert (node.inbox.take(), node.inbox.is_empty(), node.inbox.take_dropped()) == (None, True, 0)
 
 
 def test_a_flood_from_many_non_members_does_not_displace_a_member() -> None:

@@ -95,8 +95,7 @@ class EventLog:
     def overloaded(self) -> None:
         """Logs, once per minute, that the inbox has dropped datagrams."""
         self.warn(
-            "this node is overloaded and is dropping datagrams, so its entries may be stale; "
-            "give it more CPU time, or write less often"
+            "this node is overloaded and is dropping datagrams, so its entries may be stale; give it more CPU time"
         )
 
     def cannot_send(self, to: str, why: OSError, remedy: str) -> None:

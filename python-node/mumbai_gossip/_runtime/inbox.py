@@ -2,9 +2,7 @@
 
 A sign of life is dated by its sender's clock. A node that worked through a long backlog in order
 would see only old signs of life, and mark healthy members DEAD. So once a datagram has waited too
-long, the node is behind until its inbox is empty. It then handles probes and answers first, and
-the other datagrams newest first. To the protocol, that is a network that reorders and
-loses datagrams, and anti-entropy repairs the loss.
+long, the node is behind until its inbox is empty. It then handles datagrams by their `Priority`.
 """
 
 from __future__ import annotations
@@ -12,6 +10,9 @@ from __future__ import annotations
 import bisect
 from collections import deque
 from collections.abc import Callable
+from enum import Enum, auto
+from itertools import count
+from typing import NamedTuple
 
 from .sockets import Datagram
 
@@ -27,44 +28,69 @@ _CAPACITY = 4 << 20
 _READ_AT_ONCE = 1 << 20
 # Added to the size of each datagram, so that empty datagrams fill the inbox too.
 _OVERHEAD = 512
+# All non-members count as this one sender.
+_NON_MEMBERS = ""
+
+
+class Priority(Enum):
+    """The order in which a node that is behind handles datagrams."""
+
+    # A probe or an answer.
+    URGENT = auto()
+    # A SYNC message while the node loads the store. The newest goes first, because the node repeats
+    # each request whose response is waiting, and would otherwise spend its time on duplicates.
+    INITIAL_SYNC = auto()
+    # Each sender's other datagrams keep their order, because a node ignores entries after a leave message.
+    DEFERRED = auto()
+
+
+class _Queued(NamedTuple):
+    # The position in the order of arrival. A coarse clock gives many datagrams the same time.
+    number: int
+    sender: str
+    datagram: Datagram
 
 
 class _Turns:
     """A queue for each sender. Senders take turns, so that a busy sender cannot hide a quiet one."""
 
-    def __init__(self, is_member: Callable[[str], bool]) -> None:
-        self._is_member = is_member
-        # Each queue is ordered by arrival. Non-members share the key None.
-        self.queues: dict[str | None, deque[Datagram]] = {}
+    def __init__(self) -> None:
+        # Each queue is ordered by arrival, and is not empty.
+        self.queues: dict[str, deque[_Queued]] = {}
 
-    def add(self, datagram: Datagram) -> None:
-        sender = datagram.source if self._is_member(datagram.source) else None
-        bisect.insort(self.queues.setdefault(sender, deque()), datagram, key=lambda queued: queued.arrived)
+    def add(self, queued: _Queued) -> None:
+        bisect.insort(self.queues.setdefault(queued.sender, deque()), queued)
 
-    def take(self) -> Datagram | None:
-        """Removes and returns the newest datagram of the next sender."""
-        while self.queues:
-            sender = next(iter(self.queues))
-            queue = self.queues.pop(sender)
-            if len(queue) > 1:
-                self.queues[sender] = queue
-            if queue:
-                return queue.pop()
-        return None
+    def next_sender(self) -> str:
+        """Returns the sender whose turn it is. There must be a queue."""
+        sender = next(iter(self.queues))
+        self.queues[sender] = self.queues.pop(sender)
+        return sender
+
+    def take_newest(self) -> _Queued:
+        """Removes and returns the newest datagram of the next sender. There must be a queue."""
+        sender = self.next_sender()
+        newest = self.queues[sender].pop()
+        if not self.queues[sender]:
+            del self.queues[sender]
+        return newest
 
 
 class Inbox:
     """Decides which datagram is handled next, and which datagrams are dropped."""
 
     def __init__(
-        self, clock: Callable[[], float], is_member: Callable[[str], bool], is_urgent: Callable[[Datagram], bool]
+        self, clock: Callable[[], float], is_member: Callable[[str], bool], priority: Callable[[Datagram], Priority]
     ) -> None:
         self._clock = clock
-        self._is_urgent = is_urgent
+        self._is_member = is_member
+        self._priority = priority
         self._in_order: deque[Datagram] = deque()
-        self._unexamined = _Turns(is_member)
-        # Datagrams that turned out not to be urgent.
-        self._deferred = _Turns(is_member)
+        self._unexamined = _Turns()
+        self._initial_sync = _Turns()
+        self._deferred = _Turns()
+        self._backlog = self._deferred, self._initial_sync, self._unexamined
+        self._numbers = count()
         self._size = 0
         self._dropped = 0
 
@@ -84,9 +110,9 @@ class Inbox:
         now = self._clock()
         if self._is_behind(now):
             while self._in_order:
-                self._unexamined.add(self._in_order.popleft())
+                self._queue_by_sender(self._in_order.popleft())
             self._shed(now)
-            datagram = self._find_urgent(now) or self._deferred.take()
+            datagram = self._find_urgent(now) or self._take_sync() or self._take_oldest()
         else:
             datagram = self._in_order.popleft() if self._in_order else None
         if datagram is not None:
@@ -99,36 +125,70 @@ class Inbox:
         return dropped
 
     def _is_behind(self, now: float) -> bool:
-        if self._unexamined.queues or self._deferred.queues or self._size > _CAPACITY:
+        if any(turns.queues for turns in self._backlog) or self._size > _CAPACITY:
             return True
         return bool(self._in_order) and now - self._in_order[0].arrived > _BEHIND_SECONDS
 
+    def _queue_by_sender(self, datagram: Datagram) -> None:
+        sender = datagram.source if self._is_member(datagram.source) else _NON_MEMBERS
+        self._unexamined.add(_Queued(next(self._numbers), sender, datagram))
+
     def _shed(self, now: float) -> None:
         """Drops expired datagrams, and then the oldest of the longest queue until the rest fits."""
-        queues = [*self._deferred.queues.values(), *self._unexamined.queues.values()]
-        for queue in queues:
-            while queue and now - queue[0].arrived > _EXPIRY_SECONDS:
-                self._drop_oldest(queue)
+        self._dropped += self._expire(self._unexamined, now) + self._expire(self._deferred, now)
+        # Expired SYNC messages do not count as dropped, because their requests have been repeated.
+        self._expire(self._initial_sync, now)
+        queues = [queue for turns in self._backlog for queue in turns.queues.values()]
         while self._size > _CAPACITY:
-            self._drop_oldest(max(queues, key=len))
+            self._size -= _size_of(max(queues, key=len).popleft().datagram)
+            self._dropped += 1
+        self._remove_empty_queues()
 
-    def _drop_oldest(self, queue: deque[Datagram]) -> None:
-        self._size -= _size_of(queue.popleft())
-        self._dropped += 1
+    def _expire(self, turns: _Turns, now: float) -> int:
+        """Removes the datagrams that have waited too long, and returns their number."""
+        expired = 0
+        for queue in turns.queues.values():
+            while queue and now - queue[0].datagram.arrived > _EXPIRY_SECONDS:
+                self._size -= _size_of(queue.popleft().datagram)
+                expired += 1
+        return expired
+
+    def _remove_empty_queues(self) -> None:
+        for turns in self._backlog:
+            turns.queues = {sender: queue for sender, queue in turns.queues.items() if queue}
 
     def _find_urgent(self, begin: float) -> Datagram | None:
-        """Examines each sender's newest datagram in turn, and defers those that are not urgent."""
-        while (datagram := self._unexamined.take()) is not None:
+        """Examines each sender's newest datagram in turn, and sets aside those that are not urgent."""
+        while self._unexamined.queues:
+            queued = self._unexamined.take_newest()
             try:
-                if self._is_urgent(datagram):
-                    return datagram
+                priority = self._priority(queued.datagram)
             except Exception:
-                self._size -= _size_of(datagram)
+                self._size -= _size_of(queued.datagram)
                 raise
-            self._deferred.add(datagram)
+            if priority is Priority.URGENT:
+                return queued.datagram
+            turns = self._initial_sync if priority is Priority.INITIAL_SYNC else self._deferred
+            turns.add(queued)
             if self._clock() - begin > _SEARCH_SECONDS:
                 break
         return None
+
+    def _take_sync(self) -> Datagram | None:
+        return self._initial_sync.take_newest().datagram if self._initial_sync.queues else None
+
+    def _take_oldest(self) -> Datagram | None:
+        """Removes and returns the oldest datagram that can be from the next sender.
+
+        That datagram may be unexamined, or may have been queued before its sender became a member.
+        """
+        if not self._deferred.queues:
+            return None
+        senders = self._deferred.next_sender(), _NON_MEMBERS
+        queues = [turns.queues.get(sender) for turns in (self._deferred, self._unexamined) for sender in senders]
+        oldest = min(filter(None, queues), key=lambda queue: queue[0].number).popleft()
+        self._remove_empty_queues()
+        return oldest.datagram
 
 
 def _size_of(datagram: Datagram) -> int:

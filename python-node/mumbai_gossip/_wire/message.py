@@ -101,6 +101,11 @@ def mentions_ping_id(frame: bytes) -> bool:
     return b'"pingId"' in inflate(frame)
 
 
+def mentions_sync(frame: bytes) -> bool:
+    """Like `mentions_ping_id`, for a SYNC message."""
+    return b'"SYNC"' in inflate(frame)
+
+
 def read(text: Object, skipped: list[Skip], own_cluster: str | None = None) -> Message:
     """Reads a message; raises Rejected with the first check of chapter 10 that fails."""
     version, cluster = text.get("protocolVersion"), text.get("cluster")

@@ -2,14 +2,15 @@
 //!
 //! A sign of life is dated by its sender's clock. A node that worked through a long backlog in
 //! order would see only old signs of life, and mark healthy members DEAD. So once a datagram has
-//! waited too long, the node is behind until its inbox is empty. It then handles probes and answers
-//! first, and the other datagrams newest first. To the protocol, that is a network that reorders
-//! and loses datagrams, and anti-entropy repairs the loss.
+//! waited too long, the node is behind until its inbox is empty. It then handles datagrams by
+//! their [`Priority`].
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::ops::Bound;
 use std::time::{Duration, Instant};
+
+use mumbai_gossip_proto::internal::{mentions_ping_id, mentions_sync};
 
 use super::socket::Datagram;
 
@@ -26,41 +27,94 @@ const READ_AT_ONCE: usize = 1 << 20;
 /// Added to the size of each datagram, so that empty datagrams fill the inbox too.
 const OVERHEAD: usize = 512;
 
+/// The order in which a node that is behind handles datagrams.
+#[derive(Clone, Copy)]
+pub(super) enum Priority {
+    /// A probe or an answer.
+    Urgent,
+    /// A SYNC message while the node loads the store. The newest goes first, because the node repeats
+    /// each request whose response is waiting, and would otherwise spend its time on duplicates.
+    InitialSync,
+    /// Each sender's other datagrams keep their order, because a node ignores entries after a leave
+    /// message.
+    Deferred,
+}
+
+impl Priority {
+    pub(super) fn of(frame: &[u8], is_loaded: bool) -> Self {
+        if mentions_ping_id(frame) {
+            Self::Urgent
+        } else if !is_loaded && mentions_sync(frame) {
+            Self::InitialSync
+        } else {
+            Self::Deferred
+        }
+    }
+}
+
 /// What the inbox asks in order to choose a datagram.
 pub(super) trait Triage {
     fn now(&self) -> Instant;
     fn is_member(&self, source: SocketAddr) -> bool;
-    fn is_urgent(&mut self, datagram: &Datagram) -> bool;
+    fn priority(&mut self, datagram: &Datagram) -> Priority;
 }
 
-/// A member's address, or `None` for all non-members together.
-type Sender = Option<SocketAddr>;
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Sender {
+    /// All non-members count as one sender.
+    #[default]
+    NonMembers,
+    Member(SocketAddr),
+}
+
+struct Queued {
+    /// The position in the order of arrival. A coarse clock gives many datagrams the same time.
+    number: u64,
+    sender: Sender,
+    datagram: Datagram,
+}
 
 /// A queue for each sender. Senders take turns, so that a busy sender cannot hide a quiet one.
 #[derive(Default)]
 struct Turns {
     /// Each queue is ordered by arrival, and is not empty.
-    queues: BTreeMap<Sender, VecDeque<Datagram>>,
+    queues: BTreeMap<Sender, VecDeque<Queued>>,
     last_turn: Sender,
 }
 
 impl Turns {
-    fn add(&mut self, datagram: Datagram, triage: &impl Triage) {
-        let sender = triage.is_member(datagram.source).then_some(datagram.source);
-        let queue = self.queues.entry(sender).or_default();
-        queue.insert(queue.partition_point(|queued| queued.arrived <= datagram.arrived), datagram);
+    fn add(&mut self, queued: Queued) {
+        let queue = self.queues.entry(queued.sender).or_default();
+        queue.insert(queue.partition_point(|other| other.number < queued.number), queued);
+    }
+
+    /// Returns the sender whose turn it is.
+    fn next_sender(&mut self) -> Option<Sender> {
+        let later = self.queues.range((Bound::Excluded(self.last_turn), Bound::Unbounded));
+        self.last_turn = *later.chain(&self.queues).next()?.0;
+        Some(self.last_turn)
     }
 
     /// Removes and returns the newest datagram of the next sender.
-    fn take(&mut self) -> Option<Datagram> {
-        let later = self.queues.range((Bound::Excluded(self.last_turn), Bound::Unbounded));
-        self.last_turn = *later.chain(&self.queues).next()?.0;
-        let queue = self.queues.get_mut(&self.last_turn)?;
+    fn take_newest(&mut self) -> Option<Queued> {
+        let sender = self.next_sender()?;
+        let queue = self.queues.get_mut(&sender)?;
         let newest = queue.pop_back();
         if queue.is_empty() {
-            self.queues.remove(&self.last_turn);
+            self.queues.remove(&sender);
         }
         newest
+    }
+
+    /// Removes and returns the datagrams that have waited too long. This can leave a queue empty.
+    fn take_expired(&mut self, now: Instant) -> Vec<Datagram> {
+        let mut expired = Vec::new();
+        for queue in self.queues.values_mut() {
+            while let Some(oldest) = queue.pop_front_if(|it| now - it.datagram.arrived > EXPIRY) {
+                expired.push(oldest.datagram);
+            }
+        }
+        expired
     }
 }
 
@@ -69,8 +123,9 @@ impl Turns {
 pub(super) struct Inbox {
     in_order: VecDeque<Datagram>,
     unexamined: Turns,
-    /// Datagrams that turned out not to be urgent.
+    initial_sync: Turns,
     deferred: Turns,
+    next_number: u64,
     size: usize,
     dropped: usize,
 }
@@ -98,9 +153,11 @@ impl Inbox {
     pub(super) fn take(&mut self, triage: &mut impl Triage) -> Option<Datagram> {
         let now = triage.now();
         let datagram = if self.is_behind(now) {
-            self.in_order.drain(..).for_each(|datagram| self.unexamined.add(datagram, triage));
+            self.queue_by_sender(triage);
             self.shed(now);
-            self.find_urgent(triage, now).or_else(|| self.deferred.take())
+            self.find_urgent(triage, now)
+                .or_else(|| self.initial_sync.take_newest().map(|newest| newest.datagram))
+                .or_else(|| self.take_oldest())
         } else {
             self.in_order.pop_front()
         };
@@ -114,44 +171,76 @@ impl Inbox {
 
     fn is_behind(&self, now: Instant) -> bool {
         !self.unexamined.queues.is_empty()
+            || !self.initial_sync.queues.is_empty()
             || !self.deferred.queues.is_empty()
             || self.size > CAPACITY
             || self.in_order.front().is_some_and(|oldest| now - oldest.arrived > BEHIND)
     }
 
+    fn queue_by_sender(&mut self, triage: &impl Triage) {
+        for datagram in self.in_order.drain(..) {
+            let source = datagram.source;
+            let sender =
+                if triage.is_member(source) { Sender::Member(source) } else { Sender::NonMembers };
+            self.unexamined.add(Queued { number: self.next_number, sender, datagram });
+            self.next_number += 1;
+        }
+    }
+
     /// Drops expired datagrams, and then the oldest of the longest queue until the rest fits.
     fn shed(&mut self, now: Instant) {
+        let mut expired = self.unexamined.take_expired(now);
+        expired.extend(self.deferred.take_expired(now));
+        self.dropped += expired.len();
+        // Expired SYNC messages do not count as dropped, because their requests have been repeated.
+        expired.extend(self.initial_sync.take_expired(now));
+        self.size -= expired.iter().map(size).sum::<usize>();
+
+        let backlog = [&mut self.unexamined, &mut self.initial_sync, &mut self.deferred];
         let mut queues: Vec<_> =
-            self.unexamined.queues.values_mut().chain(self.deferred.queues.values_mut()).collect();
-        for queue in &mut queues {
-            while let Some(expired) = queue.pop_front_if(|oldest| now - oldest.arrived > EXPIRY) {
-                self.size -= size(&expired);
-                self.dropped += 1;
-            }
-        }
+            backlog.into_iter().flat_map(|turns| turns.queues.values_mut()).collect();
         while self.size > CAPACITY
             && let Some(longest) = queues.iter_mut().max_by_key(|queue| queue.len())
             && let Some(oldest) = longest.pop_front()
         {
-            self.size -= size(&oldest);
+            self.size -= size(&oldest.datagram);
             self.dropped += 1;
         }
-        self.deferred.queues.retain(|_, queue| !queue.is_empty());
-        self.unexamined.queues.retain(|_, queue| !queue.is_empty());
+        self.remove_empty_queues();
     }
 
-    /// Examines each sender's newest datagram in turn, and defers those that are not urgent.
+    fn remove_empty_queues(&mut self) {
+        for turns in [&mut self.unexamined, &mut self.initial_sync, &mut self.deferred] {
+            turns.queues.retain(|_, queue| !queue.is_empty());
+        }
+    }
+
+    /// Examines each sender's newest datagram in turn, and sets aside those that are not urgent.
     fn find_urgent(&mut self, triage: &mut impl Triage, begin: Instant) -> Option<Datagram> {
         loop {
-            let datagram = self.unexamined.take()?;
-            if triage.is_urgent(&datagram) {
-                return Some(datagram);
+            let queued = self.unexamined.take_newest()?;
+            match triage.priority(&queued.datagram) {
+                Priority::Urgent => return Some(queued.datagram),
+                Priority::InitialSync => self.initial_sync.add(queued),
+                Priority::Deferred => self.deferred.add(queued),
             }
-            self.deferred.add(datagram, triage);
             if triage.now() - begin > SEARCH {
                 return None;
             }
         }
+    }
+
+    /// Removes and returns the oldest datagram that can be from the next sender. That datagram may
+    /// be unexamined, or may have been queued before its sender became a member.
+    fn take_oldest(&mut self) -> Option<Datagram> {
+        let senders = [self.deferred.next_sender()?, Sender::NonMembers];
+        let queues = self.deferred.queues.iter_mut().chain(&mut self.unexamined.queues);
+        let (_, queue) = queues
+            .filter(|(sender, _)| senders.contains(sender))
+            .min_by_key(|(_, queue)| queue.front().map(|oldest| oldest.number))?;
+        let oldest = queue.pop_front()?;
+        self.remove_empty_queues();
+        Some(oldest.datagram)
     }
 }
 
@@ -161,41 +250,48 @@ fn size(datagram: &Datagram) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use mumbai_gossip_proto::internal::mentions_ping_id;
-
     use super::*;
 
     const PROBE: &[u8] = br#"{"data":{"pingId":"1"}}"#;
     const ENTRIES: &[u8] = br#"{"data":{"localData":{}}}"#;
-    /// The ports of the two members.
+    const LEAVE: &[u8] = br#"{"type":"MEMBERSHIP"}"#;
+    /// The ports of the two members, and of a node that can become a member.
     const BUSY: u16 = 1;
     const QUIET: u16 = 2;
+    const NEWCOMER: u16 = 3;
 
     /// Virtual time, in which examining a datagram takes 1 ms, and handling it takes 100 ms.
-    struct SlowNode(Instant);
+    struct SlowNode {
+        now: Instant,
+        members: Vec<u16>,
+    }
 
     impl Triage for SlowNode {
         fn now(&self) -> Instant {
-            self.0
+            self.now
         }
 
         fn is_member(&self, source: SocketAddr) -> bool {
-            [BUSY, QUIET].contains(&source.port())
+            self.members.contains(&source.port())
         }
 
-        fn is_urgent(&mut self, datagram: &Datagram) -> bool {
-            self.0 += Duration::from_millis(1);
-            mentions_ping_id(&datagram.payload)
+        fn priority(&mut self, datagram: &Datagram) -> Priority {
+            self.now += Duration::from_millis(1);
+            Priority::of(&datagram.payload, false)
         }
     }
 
     impl SlowNode {
+        fn new() -> Self {
+            Self { now: Instant::now(), members: vec![BUSY, QUIET] }
+        }
+
         fn add(&self, inbox: &mut Inbox, port: u16, payload: &[u8], count: usize) {
             let source = SocketAddr::from(([127, 0, 0, 1], port));
             let mut datagrams = (0..count).map(|_| Datagram {
                 payload: payload.to_vec(),
                 source,
-                arrived: self.0,
+                arrived: self.now,
                 is_for_other: false,
             });
             assert_eq!(inbox.fill(|| datagrams.next().ok_or("all read")), Err("all read"));
@@ -203,60 +299,101 @@ mod tests {
 
         fn handle(&mut self, inbox: &mut Inbox) -> Datagram {
             let datagram = inbox.take(self).unwrap();
-            self.0 += Duration::from_millis(100);
+            self.now += Duration::from_millis(100);
             datagram
         }
     }
 
     #[test]
     fn a_late_burst_loses_nothing_and_the_next_burst_keeps_its_order() {
-        let (mut node, mut inbox) = (SlowNode(Instant::now()), Inbox::default());
+        let (mut node, mut inbox) = (SlowNode::new(), Inbox::default());
         let burst = [ENTRIES, PROBE, ENTRIES];
         for (wait, expected) in [(2, [PROBE, ENTRIES, ENTRIES]), (0, burst)] {
             for payload in burst {
                 node.add(&mut inbox, BUSY, payload, 1);
             }
-            node.0 += Duration::from_secs(wait);
+            node.now += Duration::from_secs(wait);
             assert_eq!(burst.map(|_| node.handle(&mut inbox).payload), expected);
         }
         assert_eq!(inbox.take_dropped(), 0);
     }
 
     #[test]
-    fn an_overloaded_node_handles_each_probe_and_fresh_entries() {
+    fn an_overloaded_node_handles_each_probe_and_some_entries() {
         for (prober, per_round) in [(BUSY, 10), (QUIET, 500)] {
-            let (mut node, mut inbox) = (SlowNode(Instant::now()), Inbox::default());
+            let (mut node, mut inbox) = (SlowNode::new(), Inbox::default());
             node.add(&mut inbox, BUSY, ENTRIES, 1);
-            node.0 += Duration::from_secs(2);
+            node.now += Duration::from_secs(2);
             for _ in 0..60 {
                 node.add(&mut inbox, prober, PROBE, 1);
                 node.add(&mut inbox, BUSY, ENTRIES, per_round);
                 assert_eq!(node.handle(&mut inbox).payload, PROBE);
                 node.add(&mut inbox, BUSY, ENTRIES, per_round);
-                assert!(node.handle(&mut inbox).arrived + Duration::from_secs(3) > node.0);
+                assert_eq!(node.handle(&mut inbox).payload, ENTRIES);
             }
             assert!(inbox.take_dropped() > 0);
-            node.0 += Duration::from_secs(11);
+            node.now += Duration::from_secs(11);
             assert!(inbox.take(&mut node).is_none() && inbox.is_empty());
         }
     }
 
     #[test]
-    fn a_node_that_is_behind_handles_the_newest_datagram_of_each_member_first() {
-        let (mut node, mut inbox) = (SlowNode(Instant::now()), Inbox::default());
-        for _ in 0..2 {
-            node.0 += Duration::from_secs(2);
-            node.add(&mut inbox, QUIET, ENTRIES, 1);
-            node.add(&mut inbox, BUSY, ENTRIES, 20);
+    fn members_take_turns_at_a_node_that_is_behind() {
+        let (mut node, mut inbox) = (SlowNode::new(), Inbox::default());
+        node.add(&mut inbox, BUSY, ENTRIES, 20);
+        node.add(&mut inbox, QUIET, ENTRIES, 1);
+        node.now += Duration::from_secs(2);
+        assert_ne!(node.handle(&mut inbox).source, node.handle(&mut inbox).source);
+    }
+
+    #[test]
+    fn a_leave_message_does_not_overtake_the_writes_of_an_old_or_a_new_member() {
+        // One search cannot examine this many datagrams.
+        let writes: Vec<_> = (0..500).map(|n| format!(r#"{{"write":{n}}}"#).into_bytes()).collect();
+        for writer in [BUSY, NEWCOMER] {
+            let (mut node, mut inbox) = (SlowNode::new(), Inbox::default());
+            for write in &writes {
+                node.add(&mut inbox, writer, write, 1);
+            }
+            node.now += Duration::from_secs(2);
+            assert_eq!(node.handle(&mut inbox).payload, writes[0]);
+            node.members.push(NEWCOMER);
+            node.add(&mut inbox, writer, LEAVE, 1);
+            for write in &writes[1..] {
+                assert_eq!(inbox.take(&mut node).unwrap().payload, *write);
+            }
+            assert_eq!(node.handle(&mut inbox).payload, LEAVE);
         }
-        let (newest, first, second) = (node.0, node.handle(&mut inbox), node.handle(&mut inbox));
-        assert_ne!(first.source, second.source);
-        assert_eq!([first.arrived, second.arrived], [newest; 2]);
+    }
+
+    #[test]
+    fn the_initial_sync_comes_after_probes_and_begins_with_its_newest_response() {
+        const OLD: &[u8] = br#"{"type":"SYNC","timestamp":1}"#;
+        const NEW: &[u8] = br#"{"type":"SYNC","timestamp":2}"#;
+        let (mut node, mut inbox) = (SlowNode::new(), Inbox::default());
+        for payload in [ENTRIES, PROBE, OLD, NEW, LEAVE] {
+            node.add(&mut inbox, BUSY, payload, 1);
+        }
+        node.now += Duration::from_secs(2);
+        for payload in [PROBE, NEW, OLD, ENTRIES, LEAVE] {
+            assert_eq!(node.handle(&mut inbox).payload, payload);
+        }
+    }
+
+    #[test]
+    fn duplicates_from_the_initial_sync_expire_without_a_warning() {
+        let (mut node, mut inbox) = (SlowNode::new(), Inbox::default());
+        node.add(&mut inbox, BUSY, br#"{"type":"SYNC"}"#, 3);
+        node.now += Duration::from_secs(2);
+        node.handle(&mut inbox);
+        node.now += EXPIRY;
+        assert!(inbox.take(&mut node).is_none() && inbox.is_empty());
+        assert_eq!(inbox.take_dropped(), 0);
     }
 
     #[test]
     fn a_flood_from_many_non_members_does_not_displace_a_member() {
-        let (mut node, mut inbox) = (SlowNode(Instant::now()), Inbox::default());
+        let (mut node, mut inbox) = (SlowNode::new(), Inbox::default());
         node.add(&mut inbox, QUIET, PROBE, 1);
         (10_000..20_000).for_each(|port| node.add(&mut inbox, port, PROBE, 1));
         assert!((0..2).any(|_| node.handle(&mut inbox).source.port() == QUIET));

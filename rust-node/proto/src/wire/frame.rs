@@ -59,8 +59,17 @@ pub(super) fn with_text<T>(
 /// It looks for the name `pingId` without parsing, which an overloaded node has no time for. An entry
 /// can contain that name too, so use the result only to choose the order of datagrams.
 pub fn mentions_ping_id(frame: &[u8]) -> bool {
-    let mentions = |text: &str| text.contains("\"pingId\"");
-    with_text(frame, |text| Ok(str::from_utf8(text).is_ok_and(mentions))).unwrap_or(false)
+    mentions(frame, "\"pingId\"")
+}
+
+/// Like [`mentions_ping_id`], for a SYNC message.
+pub fn mentions_sync(frame: &[u8]) -> bool {
+    mentions(frame, "\"SYNC\"")
+}
+
+fn mentions(frame: &[u8], string: &str) -> bool {
+    let has_string = |text: &str| text.contains(string);
+    with_text(frame, |text| Ok(str::from_utf8(text).is_ok_and(has_string))).unwrap_or(false)
 }
 
 /// The zlib stream of a text of at most `MAX_TEXT` bytes.

@@ -17,9 +17,7 @@ import java.util.function.LongSupplier;
  *
  * <p>A sign of life is dated by its sender's clock. A node that worked through a long backlog in order
  * would see only old signs of life, and mark healthy members DEAD. So once a datagram has waited too
- * long, the node is behind until its inbox is empty. It then handles probes and answers first, and
- * the other datagrams newest first. To the protocol, that is a network that reorders and
- * loses datagrams, and anti-entropy repairs the loss.
+ * long, the node is behind until its inbox is empty. It then handles datagrams by their {@link Priority}.
  */
 final class Inbox {
     /** The wait after which the node is behind. Ordinary bursts take less, and keep their order. */
@@ -41,17 +39,32 @@ final class Inbox {
     private final Triage triage;
     private final Deque<Datagram> inOrder = new ArrayDeque<>();
     private final Turns unexamined = new Turns();
-    /** Datagrams that turned out not to be urgent. */
+    private final Turns initialSync = new Turns();
     private final Turns deferred = new Turns();
+    private final List<Turns> backlog = List.of(deferred, initialSync, unexamined);
 
+    private long nextNumber;
     private int size;
     private int dropped;
+
+    /** The order in which a node that is behind handles datagrams. */
+    enum Priority {
+        /** A probe or an answer. */
+        URGENT,
+        /**
+         * A SYNC message while the node loads the store. The newest goes first, because the node repeats
+         * each request whose response is waiting, and would otherwise spend its time on duplicates.
+         */
+        INITIAL_SYNC,
+        /** Each sender's other datagrams keep their order, because a node ignores entries after a leave message. */
+        DEFERRED
+    }
 
     /** What the inbox asks about datagrams while the node is behind. */
     interface Triage {
         boolean isMember(String source);
 
-        boolean isUrgent(Datagram datagram);
+        Priority priority(Datagram datagram);
     }
 
     /** Where datagrams come from. */
@@ -61,31 +74,35 @@ final class Inbox {
         Datagram read() throws IOException;
     }
 
-    /** A queue for each sender. Senders take turns, so that a busy sender cannot hide a quiet one. */
-    private final class Turns {
-        /** Each queue is ordered by arrival. */
-        final Map<String, List<Datagram>> queues = new LinkedHashMap<>();
+    /** {@code number} is the position in the order of arrival. A coarse clock gives many datagrams the same time. */
+    private record Queued(long number, String sender, Datagram datagram) {}
 
-        void add(Datagram datagram) {
-            String sender = triage.isMember(datagram.source()) ? datagram.source() : NON_MEMBERS;
-            List<Datagram> queue = queues.computeIfAbsent(sender, absent -> new ArrayList<>());
-            int found = Collections.binarySearch(queue, datagram, Comparator.comparingLong(Datagram::arrived));
-            queue.add(found < 0 ? -found - 1 : found + 1, datagram);
+    /** A queue for each sender. Senders take turns, so that a busy sender cannot hide a quiet one. */
+    private static final class Turns {
+        /** Each queue is ordered by arrival, and is not empty. */
+        final Map<String, List<Queued>> queues = new LinkedHashMap<>();
+
+        void add(Queued queued) {
+            List<Queued> queue = queues.computeIfAbsent(queued.sender(), absent -> new ArrayList<>());
+            int notFound = Collections.binarySearch(queue, queued, Comparator.comparingLong(Queued::number));
+            queue.add(-notFound - 1, queued);
         }
 
-        /** Removes and returns the newest datagram of the next sender, or null if there is none. */
-        Datagram take() {
-            while (!queues.isEmpty()) {
-                String sender = queues.keySet().iterator().next();
-                List<Datagram> queue = queues.remove(sender);
-                if (queue.size() > 1) {
-                    queues.put(sender, queue);
-                }
-                if (!queue.isEmpty()) {
-                    return queue.remove(queue.size() - 1);
-                }
+        /** Returns the sender whose turn it is. There must be a queue. */
+        String nextSender() {
+            String sender = queues.keySet().iterator().next();
+            queues.put(sender, queues.remove(sender));
+            return sender;
+        }
+
+        /** Removes and returns the newest datagram of the next sender. There must be a queue. */
+        Queued takeNewest() {
+            String sender = nextSender();
+            List<Queued> queue = queues.get(sender);
+            if (queue.size() == 1) {
+                queues.remove(sender);
             }
-            return null;
+            return queue.remove(queue.size() - 1);
         }
     }
 
@@ -117,11 +134,15 @@ final class Inbox {
         Datagram datagram;
         if (isBehind(now)) {
             while (!inOrder.isEmpty()) {
-                unexamined.add(inOrder.remove());
+                queueBySender(inOrder.remove());
             }
             shed(now);
-            Datagram urgent = findUrgent(now);
-            datagram = urgent != null ? urgent : deferred.take();
+            datagram = findUrgent(now);
+            if (datagram == null) {
+                datagram = initialSync.queues.isEmpty()
+                        ? takeOldest()
+                        : initialSync.takeNewest().datagram();
+            }
         } else {
             datagram = inOrder.poll();
         }
@@ -140,47 +161,93 @@ final class Inbox {
 
     private boolean isBehind(long now) {
         return !unexamined.queues.isEmpty()
+                || !initialSync.queues.isEmpty()
                 || !deferred.queues.isEmpty()
                 || size > CAPACITY
                 || (!inOrder.isEmpty() && now - inOrder.getFirst().arrived() > BEHIND);
     }
 
+    private void queueBySender(Datagram datagram) {
+        String sender = triage.isMember(datagram.source()) ? datagram.source() : NON_MEMBERS;
+        unexamined.add(new Queued(nextNumber++, sender, datagram));
+    }
+
     /** Drops expired datagrams, and then the oldest of the longest queue until the rest fits. */
     private void shed(long now) {
-        List<List<Datagram>> queues = new ArrayList<>(deferred.queues.values());
-        queues.addAll(unexamined.queues.values());
-        for (List<Datagram> queue : queues) {
-            while (!queue.isEmpty() && now - queue.get(0).arrived() > EXPIRY) {
-                dropOldest(queue);
+        dropped += expire(unexamined, now) + expire(deferred, now);
+        // Expired SYNC messages do not count as dropped, because their requests have been repeated.
+        expire(initialSync, now);
+        List<List<Queued>> queues = new ArrayList<>();
+        backlog.forEach(turns -> queues.addAll(turns.queues.values()));
+        while (size > CAPACITY) {
+            List<Queued> longest = Collections.max(queues, Comparator.comparingInt(List::size));
+            size -= sizeOf(longest.remove(0).datagram());
+            dropped++;
+        }
+        removeEmptyQueues();
+    }
+
+    /** Removes the datagrams that have waited too long, and returns their number. */
+    private int expire(Turns turns, long now) {
+        int expired = 0;
+        for (List<Queued> queue : turns.queues.values()) {
+            while (!queue.isEmpty() && now - queue.get(0).datagram().arrived() > EXPIRY) {
+                size -= sizeOf(queue.remove(0).datagram());
+                expired++;
             }
         }
-        while (size > CAPACITY) {
-            dropOldest(Collections.max(queues, Comparator.comparingInt(List::size)));
-        }
+        return expired;
     }
 
-    private void dropOldest(List<Datagram> queue) {
-        size -= sizeOf(queue.remove(0));
-        dropped++;
+    private void removeEmptyQueues() {
+        backlog.forEach(turns -> turns.queues.values().removeIf(List::isEmpty));
     }
 
-    /** Examines each sender's newest datagram in turn, and defers those that are not urgent. */
+    /** Examines each sender's newest datagram in turn, and sets aside those that are not urgent. */
     private Datagram findUrgent(long begin) {
-        for (Datagram datagram = unexamined.take(); datagram != null; datagram = unexamined.take()) {
+        while (!unexamined.queues.isEmpty()) {
+            Queued queued = unexamined.takeNewest();
+            Datagram datagram = queued.datagram();
+            Priority priority;
             try {
-                if (triage.isUrgent(datagram)) {
-                    return datagram;
-                }
+                priority = triage.priority(datagram);
             } catch (RuntimeException e) {
                 size -= sizeOf(datagram);
                 throw e;
             }
-            deferred.add(datagram);
+            if (priority == Priority.URGENT) {
+                return datagram;
+            }
+            Turns turns = priority == Priority.INITIAL_SYNC ? initialSync : deferred;
+            turns.add(queued);
             if (nanoTime.getAsLong() - begin > SEARCH) {
                 break;
             }
         }
         return null;
+    }
+
+    /**
+     * Removes and returns the oldest datagram that can be from the next sender, or null if there is none.
+     * That datagram may be unexamined, or may have been queued before its sender became a member.
+     */
+    private Datagram takeOldest() {
+        if (deferred.queues.isEmpty()) {
+            return null;
+        }
+        String next = deferred.nextSender();
+        List<Queued> oldest = deferred.queues.get(next);
+        for (Turns turns : List.of(deferred, unexamined)) {
+            for (String sender : List.of(next, NON_MEMBERS)) {
+                List<Queued> queue = turns.queues.get(sender);
+                if (queue != null && queue.get(0).number() < oldest.get(0).number()) {
+                    oldest = queue;
+                }
+            }
+        }
+        Datagram datagram = oldest.remove(0).datagram();
+        removeEmptyQueues();
+        return datagram;
     }
 
     private static int sizeOf(Datagram datagram) {

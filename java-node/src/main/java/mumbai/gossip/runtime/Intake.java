@@ -3,6 +3,7 @@ package mumbai.gossip.runtime;
 import mumbai.gossip.protocol.Machine;
 import mumbai.gossip.protocol.Now;
 import mumbai.gossip.protocol.Outcome;
+import mumbai.gossip.runtime.Inbox.Priority;
 import mumbai.gossip.wire.Codec;
 import mumbai.gossip.wire.Keyring;
 import mumbai.gossip.wire.RefusedException;
@@ -43,22 +44,25 @@ final class Intake implements Inbox.Triage {
     }
 
     @Override
-    public boolean isUrgent(Datagram datagram) {
+    public Priority priority(Datagram datagram) {
         boolean nonMember = !isMember(datagram.source());
         long begin = System.nanoTime();
         // Once non-members have used up their time, their datagrams are passed on to be dropped unread.
         if (nonMember && !nonMembers.isLeft(begin)) {
-            return true;
+            return Priority.URGENT;
         }
         try {
             byte[] payload = datagram.payload();
             // The machine checks the sender's clock later.
-            return Codec.mentionsPingId(
-                    keyring == null
-                            ? payload
-                            : keyring.open(payload, 0, Long.MAX_VALUE).frame());
+            byte[] frame = keyring == null
+                    ? payload
+                    : keyring.open(payload, 0, Long.MAX_VALUE).frame();
+            if (Codec.mentionsPingId(frame)) {
+                return Priority.URGENT;
+            }
+            return !machine.isLoaded() && Codec.mentionsSync(frame) ? Priority.INITIAL_SYNC : Priority.DEFERRED;
         } catch (RefusedException e) {
-            return false;
+            return Priority.DEFERRED;
         } finally {
             nonMembers.spend(nonMember ? System.nanoTime() - begin : 0);
         }

@@ -9,29 +9,39 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
 import java.util.ArrayDeque;
+import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
+import mumbai.gossip.runtime.Inbox.Priority;
 import mumbai.gossip.wire.Codec;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 
 /** Runs in virtual time. Examining a datagram takes 1 ms, and handling it takes 100 ms. */
 class InboxTest implements Inbox.Triage {
     private static final long SECOND = 1_000_000_000;
     private static final byte[] PROBE = "{\"data\":{\"pingId\":\"1\"}}".getBytes(UTF_8);
     private static final byte[] ENTRIES = "{\"data\":{\"localData\":{}}}".getBytes(UTF_8);
+    private static final byte[] LEAVE = "{\"type\":\"MEMBERSHIP\"}".getBytes(UTF_8);
 
+    private final List<String> members = new ArrayList<>(List.of("busy", "quiet"));
     private long now;
     private final Inbox inbox = new Inbox(() -> now, this);
 
     @Override
     public boolean isMember(String source) {
-        return source.equals("busy") || source.equals("quiet");
+        return members.contains(source);
     }
 
     @Override
-    public boolean isUrgent(Datagram datagram) {
+    public Priority priority(Datagram datagram) {
         now += SECOND / 1_000;
-        return assertDoesNotThrow(() -> Codec.mentionsPingId(datagram.payload()));
+        if (assertDoesNotThrow(() -> Codec.mentionsPingId(datagram.payload()))) {
+            return Priority.URGENT;
+        }
+        boolean isSync = assertDoesNotThrow(() -> Codec.mentionsSync(datagram.payload()));
+        return isSync ? Priority.INITIAL_SYNC : Priority.DEFERRED;
     }
 
     private void add(String source, byte[] payload, int count) throws IOException {
@@ -60,7 +70,7 @@ class InboxTest implements Inbox.Triage {
     }
 
     @Test
-    void anOverloadedNodeHandlesEachProbeAndFreshEntries() throws IOException {
+    void anOverloadedNodeHandlesEachProbeAndSomeEntries() throws IOException {
         assertKeepsUpWithProbes("busy", 10);
         assertKeepsUpWithProbes("quiet", 500);
     }
@@ -73,7 +83,7 @@ class InboxTest implements Inbox.Triage {
             add("busy", ENTRIES, perRound);
             assertSame(PROBE, handle().payload());
             add("busy", ENTRIES, perRound);
-            assertTrue(handle().arrived() > now - 3 * SECOND);
+            assertSame(ENTRIES, handle().payload());
         }
         assertTrue(inbox.takeDropped() > 0);
         now += 11 * SECOND;
@@ -82,17 +92,54 @@ class InboxTest implements Inbox.Triage {
     }
 
     @Test
-    void aNodeThatIsBehindHandlesTheNewestDatagramOfEachMemberFirst() throws IOException {
-        for (int round = 0; round < 2; round++) {
-            now += 2 * SECOND;
-            add("quiet", ENTRIES, 1);
-            add("busy", ENTRIES, 20);
+    void membersTakeTurnsAtANodeThatIsBehind() throws IOException {
+        add("busy", ENTRIES, 20);
+        add("quiet", ENTRIES, 1);
+        now += 2 * SECOND;
+        assertEquals(List.of("busy", "quiet"), List.of(handle().source(), handle().source()));
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"busy", "newcomer"})
+    void aLeaveMessageDoesNotOvertakeTheWritesOfAnOldOrANewMember(String writer) throws IOException {
+        List<byte[]> writes = new ArrayList<>();
+        // One search cannot examine this many datagrams.
+        for (int number = 0; number < 500; number++) {
+            writes.add(ENTRIES.clone());
+            add(writer, writes.get(number), 1);
         }
-        for (String member : List.of("quiet", "busy")) {
-            Datagram datagram = handle();
-            assertEquals(member, datagram.source());
-            assertEquals(4 * SECOND, datagram.arrived());
+        now += 2 * SECOND;
+        assertSame(writes.remove(0), handle().payload());
+        members.add("newcomer");
+        add(writer, LEAVE, 1);
+        for (byte[] write : writes) {
+            assertSame(write, inbox.take().payload());
         }
+        assertSame(LEAVE, handle().payload());
+    }
+
+    @Test
+    void theInitialSyncComesAfterProbesAndBeginsWithItsNewestResponse() throws IOException {
+        byte[] older = "{\"type\":\"SYNC\"}".getBytes(UTF_8);
+        byte[] newer = older.clone();
+        for (byte[] payload : List.of(ENTRIES, PROBE, older, newer, LEAVE)) {
+            add("busy", payload, 1);
+        }
+        now += 2 * SECOND;
+        for (byte[] payload : List.of(PROBE, newer, older, ENTRIES, LEAVE)) {
+            assertSame(payload, handle().payload());
+        }
+    }
+
+    @Test
+    void duplicatesFromTheInitialSyncExpireWithoutAWarning() throws IOException {
+        add("busy", "{\"type\":\"SYNC\"}".getBytes(UTF_8), 3);
+        now += 2 * SECOND;
+        handle();
+        now += 10 * SECOND;
+        assertNull(inbox.take());
+        assertTrue(inbox.isEmpty());
+        assertEquals(0, inbox.takeDropped());
     }
 
     @Test
