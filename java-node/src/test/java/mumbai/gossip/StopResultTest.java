@@ -9,9 +9,12 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
+import java.util.logging.Level;
 import java.util.logging.Logger;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 
 /** How an application learns whether a stop may have lost writes. */
 class StopResultTest {
@@ -38,8 +41,10 @@ class StopResultTest {
         }
     }
 
-    @Test
-    void aStopInAShutdownHookReportsLostWrites(@TempDir Path directory) throws Exception {
+    @ParameterizedTest
+    @CsvSource({"WARNING, 1", "OFF, 0"})
+    void aStopInAShutdownHookReportsLostWritesUnlessTheLoggerIsOff(String level, int warnings, @TempDir Path directory)
+            throws Exception {
         Path output = directory.resolve("output");
         String java = Path.of(System.getProperty("java.home"), "bin", "java").toString();
         Process process = new ProcessBuilder(
@@ -47,7 +52,8 @@ class StopResultTest {
                         "-XX:TieredStopAtLevel=1",
                         "-cp",
                         System.getProperty("java.class.path"),
-                        Application.class.getName())
+                        Application.class.getName(),
+                        level)
                 .redirectErrorStream(true)
                 .redirectOutput(output.toFile())
                 .start();
@@ -55,7 +61,7 @@ class StopResultTest {
             assertTrue(process.waitFor(PATIENCE.toSeconds(), TimeUnit.SECONDS), "the application did not exit");
             String text = Files.readString(output);
             assertEquals(
-                    1,
+                    warnings,
                     text.lines()
                             .filter(line -> line.contains("recent writes may be lost"))
                             .count(),
@@ -66,8 +72,10 @@ class StopResultTest {
         }
     }
 
-    /** Writes after its only peer has crashed, and stops once the JVM has removed the log handlers. */
+    /** Writes after its only peer has crashed, and stops once the JVM has reset the loggers. */
     static final class Application {
+        private static final Logger LIBRARY = Logger.getLogger("mumbai.gossip");
+
         private Application() {}
 
         public static void main(String[] arguments) throws Exception {
@@ -77,9 +85,10 @@ class StopResultTest {
             node.addNode("peer", "127.0.0.1", peer.getLocalAddress().getPort());
             peer.kill();
             node.start();
+            LIBRARY.setLevel(Level.parse(arguments[0]));
             node.setLocalData("order", "paid");
             Runtime.getRuntime().addShutdownHook(new Thread(() -> {
-                while (Logger.getLogger("").getHandlers().length > 0) {
+                while (Logger.getLogger("").getHandlers().length > 0 || LIBRARY.getLevel() != null) {
                     LockSupport.parkNanos(1_000_000);
                 }
                 node.stop(Duration.ZERO);

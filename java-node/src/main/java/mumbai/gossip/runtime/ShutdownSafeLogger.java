@@ -1,20 +1,61 @@
 package mumbai.gossip.runtime;
 
 import java.text.MessageFormat;
+import java.util.Map;
 import java.util.ResourceBundle;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.logging.Logger;
 
 /**
  * A log whose warnings and errors survive the JVM's shutdown. {@code java.util.logging} removes its
  * handlers in a shutdown hook, which runs concurrently with the hook that stops a node. From then on,
  * this log also writes to standard error.
+ *
+ * <p>The same hook resets all levels, so this log remembers the level that the application had chosen.
  */
 public final class ShutdownSafeLogger implements System.Logger {
+    private static final String LIBRARY = "mumbai.gossip";
+    /** Stands in for a logger that is first used during the shutdown. */
+    private static final Threshold OF_LIBRARY = new Threshold(LIBRARY, Level.WARNING);
+
+    private static final Map<String, Threshold> THRESHOLDS = new ConcurrentHashMap<>(Map.of(LIBRARY, OF_LIBRARY));
+
     private final System.Logger logger;
+    private final Threshold threshold;
+
+    /** The lowest level, from WARNING up, that a logger accepted before the shutdown. */
+    private static final class Threshold {
+        final System.Logger logger;
+        volatile Level level;
+
+        Threshold(String name, Level inherited) {
+            logger = System.getLogger(name);
+            level = inherited;
+            update();
+        }
+
+        void update() {
+            Level current = Level.OFF;
+            if (logger.isLoggable(Level.WARNING)) {
+                current = Level.WARNING;
+            } else if (logger.isLoggable(Level.ERROR)) {
+                current = Level.ERROR;
+            }
+            if (current != level && !isShuttingDown()) {
+                level = current;
+            }
+        }
+    }
 
     /** A log with the name of a class. */
     public ShutdownSafeLogger(Class<?> of) {
-        logger = System.getLogger(of.getName());
+        threshold = THRESHOLDS.computeIfAbsent(of.getName(), name -> new Threshold(name, OF_LIBRARY.level));
+        logger = threshold.logger;
+    }
+
+    /** Notes the current levels. A running node calls this regularly, because loggers do not announce a change. */
+    static void rememberLevels() {
+        THRESHOLDS.values().forEach(Threshold::update);
     }
 
     @Override
@@ -51,7 +92,7 @@ public final class ShutdownSafeLogger implements System.Logger {
 
     /** Call this after logging, so that a race with the removal of the handlers repeats a line instead of losing it. */
     private boolean needsStandardError(Level level) {
-        return level.getSeverity() >= Level.WARNING.getSeverity() && isShuttingDown() && !hasHandler();
+        return level.getSeverity() >= threshold.level.getSeverity() && isShuttingDown() && !hasHandler();
     }
 
     private boolean hasHandler() {
