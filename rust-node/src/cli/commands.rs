@@ -9,7 +9,7 @@ use super::arguments::host_and_port;
 use super::error::CliError;
 use super::{follow, register, table, watch};
 use crate::client::{Client, ClientError, NO_TLS, encoded, is_https, path};
-use crate::services::Retirement;
+use crate::services::{Address, Retirement};
 use crate::terminal::{printable, report};
 use crate::text::json_or_text;
 use crate::token::Token;
@@ -88,7 +88,7 @@ enum Action {
 // The node that a command uses. A documentation comment would replace each command's own help.
 #[derive(Debug, Args)]
 struct Server {
-    /// Port or HOST:PORT of the node's HTTP API; repeat the flag to fail over between nodes
+    /// Port, HOST:PORT or http:// URL of the node's HTTP API; repeat the flag to fail over between nodes
     #[arg(long, value_name = "ADDRESS", default_value = "7100", value_parser = agent_address)]
     http: Vec<String>,
     /// File that contains the node's token [default: the value of MUMBAI_GOSSIP_HTTP_TOKEN]
@@ -184,6 +184,12 @@ async fn retire(client: &mut Client, host: &str) -> Result<String, CliError> {
 
 /// An `https://` address with a port fails only when it is used, so that its fallbacks still work.
 fn agent_address(text: &str) -> Result<String, String> {
+    // A URL without a port stands for port 80.
+    if let Some(host) = text.strip_prefix("http://")
+        && let Some(address) = Address::parse(&format!("{}:80", host.trim_end_matches('/')))
+    {
+        return Ok(address.to_string());
+    }
     host_and_port(text).map_err(|why| if is_https(text) { NO_TLS.to_owned() } else { why })
 }
 
@@ -193,4 +199,24 @@ fn or_missing<T>(result: Result<T, ClientError>, status: Option<u8>) -> Result<T
         (ClientError::UnknownKey(_), Some(status)) => CliError::silent(status),
         (error, _) => error.into(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_url_may_leave_out_the_port() {
+        for (text, address) in [
+            ("http://gossip.test/", "gossip.test:80"),
+            ("http://[::1]", "[::1]:80"),
+            ("http://gossip.test:81", "gossip.test:81"),
+            ("http://7100", "127.0.0.1:7100"),
+        ] {
+            assert_eq!(agent_address(text).as_deref(), Ok(address));
+        }
+        for text in ["gossip.test", "http://", "http://gossip.test:x", "http://gossip.test/keys"] {
+            assert!(agent_address(text).is_err(), "{text}");
+        }
+    }
 }

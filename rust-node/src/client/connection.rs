@@ -16,6 +16,7 @@ pub(crate) struct Connection {
     address: String,
     peer: SocketAddr,
     sender: SendRequest<Body>,
+    has_responded: bool,
     /// Drives the connection, and finishes when it closes.
     task: JoinHandle<hyper::Result<()>>,
 }
@@ -29,7 +30,13 @@ impl Connection {
         let stream = TcpStream::connect(&addresses[..]).await?;
         let peer = stream.peer_addr()?;
         let (sender, driver) = handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-        Ok(Self { address: address.to_owned(), peer, sender, task: tokio::spawn(driver) })
+        Ok(Self {
+            address: address.to_owned(),
+            peer,
+            sender,
+            has_responded: false,
+            task: tokio::spawn(driver),
+        })
     }
 
     pub(super) fn address(&self) -> &str {
@@ -40,9 +47,16 @@ impl Connection {
         self.peer
     }
 
+    /// Whether the server has responded on this connection.
+    pub(super) fn has_responded(&self) -> bool {
+        self.has_responded
+    }
+
     pub(crate) async fn send(&mut self, request: Request<Body>) -> io::Result<Response<Incoming>> {
         self.sender.ready().await.map_err(io::Error::other)?;
-        self.sender.send_request(request).await.map_err(io::Error::other)
+        let response = self.sender.send_request(request).await.map_err(io::Error::other)?;
+        self.has_responded = true;
+        Ok(response)
     }
 
     /// Waits until the connection closes.

@@ -1,6 +1,7 @@
 //! A client of the HTTP API that keeps its connection open and fails over between agents.
 
 mod connection;
+mod host;
 mod keys;
 mod lines;
 mod selection;
@@ -16,11 +17,13 @@ use serde_json::Value;
 use thiserror::Error;
 use tokio::time::timeout;
 
+use self::host::Fallback;
 use crate::secrets;
 use crate::token::Token;
 use mumbai_gossip::wire::Reason;
 
 pub(crate) use connection::Connection;
+pub(crate) use host::host_header;
 pub(crate) use keys::as_stored;
 pub(crate) use lines::Lines;
 pub(crate) use selection::CONNECTED;
@@ -163,7 +166,12 @@ impl Client {
         session: Session,
         response: Response<Incoming>,
     ) -> Result<Bytes, ClientError> {
+        let is_fallback = response.extensions().get::<Fallback>().is_some();
         let result = self.read(response).await;
+        // If the IP address has failed too, the next request must try the name again.
+        if is_fallback && matches!(result, Err(ClientError::Failed(_))) {
+            return result;
+        }
         self.session = Some(session);
         result
     }
@@ -239,8 +247,7 @@ impl Client {
         })
     }
 
-    /// Sends the host's name in `Host`, because a proxy may route by it. An agent without a token
-    /// refuses names, and a proxy may know only the IP address, so that address is the fallback.
+    /// Sends a request, and waits a limited time for its response.
     async fn send_on(
         &self,
         connection: &mut Connection,
@@ -249,28 +256,7 @@ impl Client {
         body: &str,
     ) -> std::io::Result<Response<Incoming>> {
         let limit = if self.can_fail_over() { FAILOVER_TIMEOUT } else { RESPONSE_TIMEOUT };
-        let exchange = async {
-            let response = self.send_once(connection, method, path, body).await?;
-            let ip_address = connection.peer().to_string();
-            let refusals =
-                [StatusCode::FORBIDDEN, StatusCode::NOT_FOUND, StatusCode::MISDIRECTED_REQUEST];
-            let is_name_refused = refusals.contains(&response.status())
-                && connection.address() != ip_address
-                && self.status_of_a_read().await? == response.status();
-            if !is_name_refused {
-                return Ok(response);
-            }
-            *connection = Connection::open(&ip_address).await?;
-            self.send_once(connection, method, path, body).await
-        };
-        timeout(limit, exchange).await?
-    }
-
-    /// Tells a refused name from a read-only token or a missing key, which get the same statuses.
-    async fn status_of_a_read(&self) -> std::io::Result<StatusCode> {
-        let mut connection = Connection::open(self.agent()).await?;
-        let response = self.send_once(&mut connection, &Method::GET, "/members", "").await?;
-        Ok(response.status())
+        timeout(limit, self.send_with_fallback(connection, method, path, body)).await?
     }
 
     async fn send_once(
@@ -280,7 +266,7 @@ impl Client {
         path: &str,
         body: &str,
     ) -> std::io::Result<Response<Incoming>> {
-        let host = connection.address();
+        let host = host_header(connection.address());
         let mut request = Request::builder().method(method).uri(path).header(header::HOST, host);
         request = request.header(header::USER_AGENT, "mumbai-gossip");
         if let Some(token) = &self.token {
@@ -293,6 +279,7 @@ impl Client {
     /// Reads the whole body, and turns an error status into an error.
     async fn read(&self, response: Response<Incoming>) -> Result<Bytes, ClientError> {
         let status = response.status();
+        let fallback = response.extensions().get::<Fallback>().cloned();
         let body = timeout(RESPONSE_TIMEOUT, response.into_body().collect()).await;
         let body = body.map_err(|_| self.failure("the response is incomplete"))?;
         let body = body.map_err(|error| self.failure(error))?.to_bytes();
@@ -300,7 +287,12 @@ impl Client {
             return Ok(body);
         }
         let error: Value = serde_json::from_slice(&body).unwrap_or_default();
-        let message = error["error"].as_str().map_or_else(|| status.to_string(), str::to_owned);
+        let message = match (error["error"].as_str(), fallback) {
+            // The request has reached an agent, so the host is not the problem.
+            (Some(message), _) => message.to_owned(),
+            (None, Some(fallback)) => fallback.explain(status),
+            (None, None) => status.to_string(),
+        };
         let message = match error["detail"].as_str() {
             Some(detail) => format!("{message}; {detail}"),
             None => message,

@@ -2,6 +2,7 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
+use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 
 use crate::agent::Agent;
@@ -19,21 +20,11 @@ fn says(address: &str, arguments: &[&str]) -> String {
 }
 
 /// Returns the address of a proxy that routes only this host, and allows only reads.
-fn read_only_proxy(routed: &str) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = format!("{NAME}:{}", listener.local_addr().unwrap().port());
-    let host = format!("host: {}", address.replace(NAME, routed));
-    thread::spawn(move || {
-        for mut stream in listener.incoming().map(Result::unwrap) {
-            let lines = BufReader::new(&stream).lines().map(Result::unwrap);
-            let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
-            let status = match head.contains(&host) {
-                true if head[0].starts_with("GET") => "200 OK",
-                true => "403 Forbidden",
-                false => "404 Not Found",
-            };
-            let _ = write!(stream, "HTTP/1.0 {status}\r\n\r\n1");
-        }
+fn read_only_proxy(routed: &'static str) -> String {
+    let (address, _) = proxy(move |host, method| match (host == routed, method) {
+        (true, "GET") => Some("200 OK"),
+        (true, _) => Some("403 Forbidden"),
+        (false, _) => Some("404 Not Found"),
     });
     address
 }
@@ -48,6 +39,67 @@ fn a_proxy_gets_the_name_and_its_refusal_of_a_write_is_reported() {
 #[test]
 fn a_proxy_that_routes_only_the_ip_address_still_works() {
     assert_eq!(says(&read_only_proxy("127.0.0.1"), &["get", "k"]), "1\n");
+}
+
+/// A status line, or `None` to close the connection without a response.
+type Reply = Option<&'static str>;
+
+/// Starts a proxy that replies according to the host and the method. Returns its address, and the
+/// host of each deletion that it gets.
+fn proxy(reply: impl Fn(&str, &str) -> Reply + Send + 'static) -> (String, Receiver<String>) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = format!("{NAME}:{}", listener.local_addr().unwrap().port());
+    let (record, deletions) = channel();
+    thread::spawn(move || {
+        for mut stream in listener.incoming().map(Result::unwrap) {
+            let lines = BufReader::new(&stream).lines().map(Result::unwrap);
+            let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
+            let (method, _) = head[0].split_once(' ').unwrap();
+            let header = head.iter().find_map(|line| line.strip_prefix("host: ")).unwrap();
+            let (host, _) = header.split_once(':').unwrap();
+            if method == "DELETE" {
+                let _ = record.send(host.to_owned());
+            }
+            if let Some(status) = reply(host, method) {
+                let _ = write!(stream, "HTTP/1.0 {status}\r\n\r\n1");
+            }
+        }
+    });
+    (address, deletions)
+}
+
+#[test]
+fn a_proxy_that_redirects_or_drops_the_name_gets_a_write_once_by_address() {
+    for refusal in [Some("301 Moved Permanently"), None] {
+        let (address, deletions) =
+            proxy(move |host, _| if host == NAME { refusal } else { Some("200 OK") });
+        assert_eq!(says(&address, &["get", "k"]), "1\n");
+        assert_eq!(says(&address, &["delete", "k"]), "");
+        assert_eq!(deletions.try_iter().filter(|host| host != NAME).count(), 1);
+    }
+}
+
+#[test]
+fn a_write_that_may_have_been_applied_is_not_repeated_by_address() {
+    for reply in [Some("303 See Other"), Some("502 Bad Gateway"), None] {
+        let (address, deletions) =
+            proxy(move |_, method| if method == "GET" { Some("200 OK") } else { reply });
+        assert_ne!(says(&address, &["delete", "k"]), "");
+        assert_eq!(Vec::from_iter(deletions.try_iter()), [NAME]);
+    }
+}
+
+#[test]
+fn both_answers_are_reported_if_the_name_and_the_address_fail() {
+    for refusal in [Some("301 Moved Permanently"), None] {
+        let (address, _) =
+            proxy(move |host, _| if host == NAME { refusal } else { Some("404 Not Found") });
+        for command in ["get", "delete"] {
+            let said = says(&address, &[command, "k"]);
+            assert!(said.contains(refusal.unwrap_or("connection closed")), "{said}");
+            assert!(said.contains("404 Not Found"), "{said}");
+        }
+    }
 }
 
 #[tokio::test]

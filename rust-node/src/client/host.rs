@@ -1,0 +1,157 @@
+//! Chooses between the name and the IP address of an agent for the `Host` header.
+//!
+//! The name comes first, because a proxy may route by it. The IP address is the fallback, because an
+//! agent without a token refuses names, and a proxy may know only the address. A server refuses a
+//! name with a status, or by closing the connection, as nginx does for `return 444`.
+
+use std::io;
+
+use hyper::body::Incoming;
+use hyper::{Method, Response, StatusCode};
+
+use super::{Client, Connection};
+use crate::secrets;
+
+/// Why a request was sent with the IP address. The response carries this as an extension.
+#[derive(Clone)]
+pub(super) struct Fallback {
+    name: String,
+    /// What the server did with the name.
+    refusal: String,
+    ip_address: String,
+}
+
+impl Fallback {
+    fn new(connection: &Connection, refusal: impl std::fmt::Display) -> Self {
+        Self {
+            name: secrets::hide(host_header(connection.address())),
+            refusal: refusal.to_string(),
+            ip_address: connection.peer().to_string(),
+        }
+    }
+
+    /// The message for a request that has failed with the IP address too.
+    pub(super) fn explain(&self, failure: impl std::fmt::Display) -> String {
+        format!(
+            "with `Host: {}`: {}; with `Host: {}`: {failure}; check that the server routes one of \
+             these hosts to an agent",
+            self.name,
+            self.refusal,
+            host_header(&self.ip_address)
+        )
+    }
+}
+
+/// Whether a server closes the connections that carry the name.
+enum Finding {
+    RespondsToName,
+    RespondsToAddress,
+    /// It closes them, and the IP address fails for this reason.
+    RefusesBoth(String),
+}
+
+impl Client {
+    /// Sends a request with a host that the server accepts, and may replace the connection to do so.
+    pub(super) async fn send_with_fallback(
+        &self,
+        connection: &mut Connection,
+        method: &Method,
+        path: &str,
+        body: &str,
+    ) -> io::Result<Response<Incoming>> {
+        let ip_address = connection.peer().to_string();
+        if connection.address() == ip_address {
+            return self.send_once(connection, method, path, body).await;
+        }
+        let is_new = !connection.has_responded();
+        let mut failure_by_address = None;
+        if is_new && !method.is_safe() {
+            match self.try_hosts(connection).await? {
+                Finding::RespondsToName => {}
+                Finding::RespondsToAddress => {
+                    *connection = Connection::open(&ip_address).await?;
+                    return self.send_once(connection, method, path, body).await;
+                }
+                // A proxy may forward only some routes, so the write still tries the name.
+                Finding::RefusesBoth(reason) => failure_by_address = Some(reason),
+            }
+            *connection = Connection::open(self.agent()).await?;
+        }
+        let fallback = match self.send_once(connection, method, path, body).await {
+            Ok(response) => {
+                if !self.is_name_refused(response.status()).await {
+                    return Ok(response);
+                }
+                Fallback::new(connection, self.error_in(response).await)
+            }
+            Err(error) if is_new && method.is_safe() => Fallback::new(connection, error),
+            Err(error) => {
+                let Some(failure) = failure_by_address else { return Err(error) };
+                return Err(io::Error::other(Fallback::new(connection, error).explain(failure)));
+            }
+        };
+        let explain = |error| io::Error::other(fallback.explain(error));
+        *connection = Connection::open(&ip_address).await.map_err(explain)?;
+        let mut response = self.send_once(connection, method, path, body).await.map_err(explain)?;
+        response.extensions_mut().insert(fallback);
+        Ok(response)
+    }
+
+    /// Tries the hosts with reads, ahead of a write. If the connection closed during the write
+    /// itself, an agent might have applied the write, so it could not be sent again.
+    async fn try_hosts(&self, by_name: &mut Connection) -> io::Result<Finding> {
+        // Unlike most reads, `/ready` does not wait for the agent's initial sync.
+        if self.status_of(by_name, "/ready").await.is_ok() {
+            return Ok(Finding::RespondsToName);
+        }
+        let mut by_address = Connection::open(&by_name.peer().to_string()).await?;
+        Ok(match self.status_of(&mut by_address, "/ready").await {
+            Ok(status) if may_refuse_host(status) => Finding::RefusesBoth(status.to_string()),
+            Ok(_) => Finding::RespondsToAddress,
+            Err(error) => Finding::RefusesBoth(error.to_string()),
+        })
+    }
+
+    /// Tells a refused name from a read-only token or a missing key, which get the same statuses.
+    async fn is_name_refused(&self, status: StatusCode) -> bool {
+        if !may_refuse_host(status) {
+            return false;
+        }
+        let Ok(mut connection) = Connection::open(self.agent()).await else { return false };
+        self.status_of(&mut connection, "/members").await.is_ok_and(|of_read| of_read == status)
+    }
+
+    /// Reads only the status of a path, so the connection cannot be used afterward.
+    async fn status_of(&self, connection: &mut Connection, path: &str) -> io::Result<StatusCode> {
+        Ok(self.send_once(connection, &Method::GET, path, "").await?.status())
+    }
+}
+
+/// Whether servers use this status for an unknown host. An agent never sends such a status for a
+/// request that it has applied.
+fn may_refuse_host(status: StatusCode) -> bool {
+    let refusals = [
+        StatusCode::BAD_REQUEST,
+        StatusCode::FORBIDDEN,
+        StatusCode::NOT_FOUND,
+        StatusCode::MISDIRECTED_REQUEST,
+    ];
+    status.is_redirection() || refusals.contains(&status)
+}
+
+/// The `Host` header for `HOST:PORT`. It leaves out the default port, as curl and browsers do,
+/// because some proxies compare the whole header with a name.
+pub(crate) fn host_header(address: &str) -> &str {
+    address.strip_suffix(":80").unwrap_or(address)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_host_header_omits_only_the_default_port() {
+        let headers = ["a:80", "[::80]:80", "a:8080", "a:180"].map(host_header);
+        assert_eq!(headers, ["a", "[::80]", "a:8080", "a:180"]);
+    }
+}
