@@ -413,7 +413,9 @@ mod tests {
     fn token(text: &str) -> Token {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, text).unwrap();
-        Token::read(file.path().to_str(), "", |_| {}).unwrap().unwrap()
+        Token::read(file.path().to_str(), "", crate::token::TokenFormat::Any, |_| {})
+            .unwrap()
+            .unwrap()
     }
 
     #[tokio::test]

@@ -1,6 +1,7 @@
 //! The token that authenticates clients of the HTTP API.
 
 mod flaws;
+mod format;
 mod parse;
 mod reload;
 
@@ -12,6 +13,7 @@ use mumbai_gossip_proto::internal::shell_advice;
 use tokio::sync::watch;
 
 use crate::terminal::report;
+pub(crate) use format::TokenFormat;
 pub(crate) use reload::follow;
 
 pub(crate) const VARIABLE: &str = "MUMBAI_GOSSIP_HTTP_TOKEN";
@@ -37,6 +39,7 @@ pub(crate) struct Token {
 
 struct Source {
     path: String,
+    format: TokenFormat,
     /// The text at startup, whose warnings have been given.
     first_text: String,
 }
@@ -45,7 +48,7 @@ impl Token {
     /// The token of a client command. It follows its file, so that `register` and `follow` keep
     /// working when their agent reloads the same file.
     pub(crate) fn find(file: Option<&str>) -> Result<Option<Self>, String> {
-        let token = Self::read(file, VARIABLE, report)?;
+        let token = Self::read(file, VARIABLE, TokenFormat::Any, report)?;
         follow(token.iter().cloned().collect(), report);
         Ok(token)
     }
@@ -54,6 +57,7 @@ impl Token {
     pub(crate) fn read(
         file: Option<&str>,
         variable: &str,
+        format: TokenFormat,
         warn: Warn,
     ) -> Result<Option<Self>, String> {
         let (text, source) = match file {
@@ -65,9 +69,11 @@ impl Token {
         };
         let contents = parse::parse(&text).map_err(|why| format!("{source}: {why}"))?;
         let (secrets, warnings) = contents.at_startup();
+        format.check(&secrets).map_err(|why| format!("{source}: {why}"))?;
         warnings.iter().for_each(|warning| warn(&format!("{source}: {warning}")));
         let file = file.filter(|path| Path::new(path).is_file());
-        let file = file.map(|path| Arc::new(Source { path: path.to_owned(), first_text: text }));
+        let file =
+            file.map(|path| Arc::new(Source { path: path.to_owned(), format, first_text: text }));
         Ok(Some(Self { secrets: watch::Sender::new(secrets.into()), file }))
     }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+use super::format::warning_about_change;
 use super::parse::parse;
 use super::{Source, Token, Warn};
 
@@ -31,6 +32,8 @@ pub(crate) fn follow(tokens: Vec<Token>, warn: Warn) {
 struct TokenFile {
     source: Arc<Source>,
     token: Token,
+    /// The text in use, whose warnings have been given.
+    adopted: String,
     last_read: Option<Result<String, String>>,
     last_warning: Option<String>,
 }
@@ -38,7 +41,8 @@ struct TokenFile {
 impl TokenFile {
     fn of(token: &Token) -> Option<Self> {
         let source = token.file.clone()?;
-        Some(Self { source, token: token.clone(), last_read: None, last_warning: None })
+        let adopted = source.first_text.clone();
+        Some(Self { source, token: token.clone(), adopted, last_read: None, last_warning: None })
     }
 
     /// Reads the file, and returns a warning if there is a new one. A text counts once two reads in
@@ -48,7 +52,7 @@ impl TokenFile {
         if self.last_read.replace(read.clone())? != read {
             return None;
         }
-        let path = &self.source.path;
+        let path = self.source.path.clone();
         let adopt = |text: String| self.adopt(&text, all).map_err(|why| format!("{path}: {why}"));
         let warning = match read.and_then(adopt) {
             Ok(warning) => warning.map(|warning| format!("{path}: {warning}")),
@@ -59,14 +63,28 @@ impl TokenFile {
     }
 
     /// Returns a warning about a text that was adopted.
-    fn adopt(&self, text: &str, all: &[Token]) -> Result<Option<String>, String> {
+    fn adopt(&mut self, text: &str, all: &[Token]) -> Result<Option<String>, String> {
         let current = self.token.accepted();
-        let (secrets, warnings) =
+        let (secrets, mut warnings) =
             parse(text).map_err(|why| why.to_string())?.at_reload(&current)?;
-        let warning = (!warnings.is_empty()).then(|| warnings.join("; "));
-        if secrets == *current {
-            return Ok(warning.filter(|_| text != self.source.first_text));
+        self.source.format.check(&secrets)?;
+        if text == self.adopted {
+            return Ok(None);
         }
+        if let Some(warning) = warning_about_change(&current, &secrets) {
+            warnings.push(warning.to_owned());
+        }
+        if secrets != *current {
+            self.replace(secrets, all)?;
+        }
+        text.clone_into(&mut self.adopted);
+        if warnings.is_empty() {
+            return Ok(None);
+        }
+        Ok(Some(warnings.join("; ")))
+    }
+
+    fn replace(&self, secrets: Vec<String>, all: &[Token]) -> Result<(), String> {
         let mut others = all.iter().filter(|it| !it.secrets.same_channel(&self.token.secrets));
         if others.any(|other| other.accepts_any(&secrets)) {
             return Err("the read-only token must differ from the token for writing".to_owned());
@@ -74,7 +92,7 @@ impl TokenFile {
         let accepted = secrets.len();
         self.token.secrets.send_replace(secrets.into());
         tracing::info!(file = %self.source.path, accepted, "loaded a new token");
-        Ok(warning)
+        Ok(())
     }
 }
 
@@ -85,6 +103,7 @@ mod tests {
     use tempfile::NamedTempFile;
 
     use super::*;
+    use crate::token::{TokenFormat, first_word};
 
     const OLD: &str = "the-old-token-of-ours";
     const NEW: &str = "the-new-token-of-ours";
@@ -92,7 +111,8 @@ mod tests {
     fn file_with(secret: &str) -> (NamedTempFile, TokenFile) {
         let path = NamedTempFile::new().unwrap();
         fs::write(&path, secret).unwrap();
-        let token = Token::read(path.path().to_str(), "", |_| {}).unwrap().unwrap();
+        let token =
+            Token::read(path.path().to_str(), "", TokenFormat::Any, |_| {}).unwrap().unwrap();
         (path, TokenFile::of(&token).unwrap())
     }
 
@@ -112,6 +132,21 @@ mod tests {
             fs::write(&path, format!("{OLD}{appended}")).unwrap();
             let warnings = (0..4).filter_map(|_| file.check(&[])).count();
             assert_eq!((warnings, &*file.token.current()), (1, OLD));
+        }
+    }
+
+    #[test]
+    fn other_text_replaces_a_generated_token_with_one_warning() {
+        for (text, expected) in [
+            ("AccessDeniedException", 1),
+            ("$ANSIBLE_VAULT;1.1;AES256\n6231336539666234", 1),
+            (&format!("{} also-accept=AccessDeniedException", "1f".repeat(32)), 1),
+            (&"2e".repeat(32), 0),
+        ] {
+            let (path, mut file) = file_with(&"1f".repeat(32));
+            fs::write(&path, text).unwrap();
+            let warnings = (0..4).filter_map(|_| file.check(&[])).count();
+            assert_eq!((warnings, &*file.token.current()), (expected, first_word(text)));
         }
     }
 

@@ -172,3 +172,34 @@ async fn watch_waits_for_its_file_to_get_the_new_token_but_exits_if_it_has_no_fi
     at_client.write(new);
     until("it has reconnected", async || output.read("with").contains("later")).await;
 }
+
+#[test]
+fn with_strict_tokens_a_reload_takes_only_a_generated_token() {
+    const ERROR: &str = "AccessDeniedException";
+    let generate = || String::from_utf8(program(&["token"]).output().unwrap().stdout).unwrap();
+    let (old, new) = (generate(), generate());
+    let (agent, file) = (Agent::new(), TokenFile::new(&old));
+    let flags = ["--id=a", "--http-strict-tokens", "--http-token-file", file.path()];
+    let node = Running::start(agent.command("run", &flags));
+    node.told("synchronized");
+    file.write(ERROR);
+    node.told("the old token is still valid");
+    assert!(accepts(&agent, &old) && !accepts(&agent, ERROR));
+    file.write(&new);
+    node.told("loaded a new token");
+    assert!(accepts(&agent, &new) && !accepts(&agent, &old));
+}
+
+#[test]
+fn with_strict_tokens_any_other_token_is_a_usage_error_at_startup() {
+    let (first, second, other) = ("1f".repeat(32), "2e".repeat(32), "a-token-of-our-own");
+    let both = format!("{first} also-accept={other}");
+    for (full, read_only, status) in
+        [(&*first, &*second, 0), (other, &second, 2), (&first, other, 2), (&both, &second, 2)]
+    {
+        let mut command = program(&["validate", "--id=a", "--http=0", "--http-strict-tokens"]);
+        command.env("MUMBAI_GOSSIP_HTTP_TOKEN", full);
+        command.env("MUMBAI_GOSSIP_HTTP_READ_TOKEN", read_only);
+        assert_eq!(command.output().unwrap().status.code(), Some(status), "{full}, {read_only}");
+    }
+}

@@ -21,7 +21,7 @@ use super::log::{Format, warn};
 use crate::client::is_https;
 use crate::http::Access;
 use crate::text::json_or_text;
-use crate::token::{READ_VARIABLE, Token, VARIABLE};
+use crate::token::{READ_VARIABLE, Token, TokenFormat, VARIABLE};
 use mumbai_gossip::protocol::{Config, ParameterError, Parameters};
 use mumbai_gossip::sealed::Keyring;
 use mumbai_gossip::wire::CanonicalJson;
@@ -85,6 +85,10 @@ pub(super) struct Settings {
     /// [default: the value of MUMBAI_GOSSIP_HTTP_READ_TOKEN]
     #[arg(long, value_name = "FILE")]
     http_read_token_file: Option<String>,
+    /// Accept only tokens in the format of `token`, so that an error message in a token file never
+    /// becomes a token
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    http_strict_tokens: Option<bool>,
     /// Seconds to keep serving HTTP after SIGTERM, while `/ready` turns load balancers away
     /// [default: wait up to 1 second for services to deregister]
     #[arg(long, value_name = "SECONDS")]
@@ -242,6 +246,7 @@ impl Settings {
             http: self.http.or(file.http),
             http_token_file: self.http_token_file.or(file.http_token_file),
             http_read_token_file: self.http_read_token_file.or(file.http_read_token_file),
+            http_strict_tokens: self.http_strict_tokens.or(file.http_strict_tokens),
             http_drain: self.http_drain.or(file.http_drain),
             lease_ms: self.lease_ms.or(file.lease_ms),
             dns: self.dns.or(file.dns),
@@ -268,7 +273,11 @@ impl Settings {
         let Some(http) = &self.http else {
             return Ok(None);
         };
-        let token = Token::read(self.http_token_file.as_deref(), VARIABLE, warn)
+        let format = match self.http_strict_tokens {
+            Some(true) => TokenFormat::Generated,
+            Some(false) | None => TokenFormat::Any,
+        };
+        let token = Token::read(self.http_token_file.as_deref(), VARIABLE, format, warn)
             .map_err(CliError::usage)?;
         let address = listen_address(http)?;
         if token.is_none() && !address.ip().is_loopback() {
@@ -276,7 +285,8 @@ impl Settings {
                 "other hosts can connect to {address}; set a token with --http-token-file"
             )));
         }
-        let read_only = Token::read(self.http_read_token_file.as_deref(), READ_VARIABLE, warn);
+        let read_only =
+            Token::read(self.http_read_token_file.as_deref(), READ_VARIABLE, format, warn);
         let access =
             read_only.and_then(|read_only| Access::new(token.as_ref(), read_only.as_ref()));
         Ok(Some((address, access.map_err(CliError::usage)?)))
