@@ -1,4 +1,4 @@
-"""Runs the recipes of docs/service-reference.md, and stops each service while it answers slow requests.
+"""Runs the recipes of docs/service-recipes.md, and stops each service while it answers slow requests.
 
 An agent on loopback lists the services. No request to a service may fail, even just after it has left the list.
 """
@@ -28,14 +28,14 @@ REQUESTS = 8
 
 def recipes() -> dict[str, str]:
     """The whole command for each framework, as the page shows it."""
-    page = (ROOT / "docs/service-reference.md").read_text()
-    section = page.split("\n## Recipes\n")[1].split("\n## ")[0]
+    page = (ROOT / "docs/service-recipes.md").read_text()
+    section = page.split("\n## With `register`\n")[1].split("\n## ")[0]
     register = section.split("```\n")[1].strip()
     rows = re.findall(r"^\| ([^|`]+) \| `([^`]+)` \|(.*)\|$", section, re.MULTILINE)
     for name, _, note in rows:
         for code, file in re.findall(r"\[`(.+?)`\]\(\.\./(.+?)\)", note):
             if code not in (ROOT / file).read_text():
-                raise AssertionError(f"docs/service-reference.md shows `{code}` for {name}, and {file} lacks it")
+                raise AssertionError(f"docs/service-recipes.md shows `{code}` for {name}, and {file} lacks it")
     return {name: register.replace("COMMAND", command) for name, command, _ in rows}
 
 
@@ -60,7 +60,7 @@ def start(site: Site, name: str, recipe: str, key: str) -> None:
 
 def start_with_library(site: Site) -> str:
     """Runs gunicorn with the hooks that the page shows. Returns its address."""
-    section = (ROOT / "docs/service-reference.md").read_text().split("\n### A node in each worker\n")[1]
+    section = (ROOT / "docs/service-recipes.md").read_text().split("\n## A node in each worker\n")[1]
     hooks = section.split("```python\n")[1].split("```")[0]
     address = f"127.0.0.1:{free_port()}"
     seed = f'"127.0.0.1", {site.agents[0][0]}'
@@ -82,7 +82,7 @@ def test_services_started_by_the_recipes_stop_without_failing_a_request(
     monkeypatch.setenv("SERVER_ADDRESS", "127.0.0.1")
     monkeypatch.setenv("XDG_RUNTIME_DIR", str(site.directory))
     commands = recipes()
-    assert commands, "docs/service-reference.md has a table of recipes"
+    assert commands, "docs/service-recipes.md has a table of recipes"
     site.start_agent(0)
     build(site.directory)
     wait_until("the agent is ready", lambda: site.keys(0) == {})
