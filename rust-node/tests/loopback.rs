@@ -209,7 +209,7 @@ async fn busy_readers_do_not_keep_a_node_from_its_members() {
     for key in 0..5_000 {
         node.set(key.to_string(), json!(key)).await.unwrap();
     }
-    // The node needs longer for such a call than its caller: calls always wait.
+    // These tasks request the status faster than the node builds it, so calls are always queued.
     for _ in 0..100 {
         let node = Arc::clone(&node);
         tokio::spawn(async move { while node.status().await.is_ok() {} });

@@ -157,7 +157,7 @@ impl Network {
                 self.sequence += 1;
                 self.flying.insert((node.paused, self.sequence), (from, to, datagram));
             } else {
-                // TimeBudget are rejected all the time.
+                // Rejected datagrams, such as late answers, are normal.
                 let _ = self.call(to, |machine, now| machine.receive(now, from, &datagram));
             }
         }

@@ -442,7 +442,7 @@ class MumbaiGossipProtocolTest {
     }
 
     @Test
-    void anOldDatagramFromTheAddressOfAnAliveMemberIsNoWrongClock(@TempDir Path folder) throws Exception {
+    void aReplayFromAnAliveMembersAddressCausesNoClockSkewWarning(@TempDir Path folder) throws Exception {
         String key = Keyring.generate();
         GossipConfig config = GossipConfig.builder()
                 .keyFile(Files.writeString(folder.resolve("keys"), key))
