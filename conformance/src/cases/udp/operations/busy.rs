@@ -147,7 +147,8 @@ impl<'a> BusyNode<'a> {
                 return self.check_rejections().and(Err(violation.into()));
             } else if began.elapsed() > limit {
                 warn(
-                    "a `busy-node` case reached its time limit before its last step, because the node or the machine is slow",
+                    "a `busy-node` case reached its time limit before its last step, because the node or the machine is slow; \
+                     to check the remaining steps, run `--case '*/busy-node'` on an idle machine",
                 );
                 break;
             }
