@@ -11,12 +11,16 @@ use hyper_util::rt::TokioIo;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinHandle;
 
+use super::default_port;
+
 pub(crate) struct Connection {
     /// The `HOST:PORT` with which the connection was opened.
     address: String,
     peer: SocketAddr,
     sender: SendRequest<Body>,
     has_responded: bool,
+    /// The `Host` header, once it has been chosen.
+    host: Option<String>,
     /// Drives the connection, and finishes when it closes.
     task: JoinHandle<hyper::Result<()>>,
 }
@@ -35,6 +39,7 @@ impl Connection {
             peer,
             sender,
             has_responded: false,
+            host: None,
             task: tokio::spawn(driver),
         })
     }
@@ -45,6 +50,15 @@ impl Connection {
 
     pub(super) fn peer(&self) -> SocketAddr {
         self.peer
+    }
+
+    /// The `Host` header for requests to an agent on this connection.
+    pub(super) async fn host(&mut self) -> String {
+        if let Some(host) = &self.host {
+            return host.clone();
+        }
+        let host = default_port::choose_host(self.peer, &self.address).await;
+        self.host.insert(host.to_owned()).clone()
     }
 
     /// Whether the server has responded on this connection.

@@ -9,6 +9,7 @@ use std::io;
 use hyper::body::Incoming;
 use hyper::{Method, Response, StatusCode};
 
+use super::default_port::without_default_port;
 use super::{Client, Connection};
 use crate::secrets;
 
@@ -24,7 +25,7 @@ pub(super) struct Fallback {
 impl Fallback {
     fn new(connection: &Connection, refusal: impl std::fmt::Display) -> Self {
         Self {
-            name: secrets::hide(host_header(connection.address())),
+            name: secrets::hide(without_default_port(connection.address())),
             refusal: refusal.to_string(),
             ip_address: connection.peer().to_string(),
         }
@@ -37,7 +38,7 @@ impl Fallback {
              these hosts to an agent",
             self.name,
             self.refusal,
-            host_header(&self.ip_address)
+            without_default_port(&self.ip_address)
         )
     }
 }
@@ -137,21 +138,4 @@ fn may_refuse_host(status: StatusCode) -> bool {
         StatusCode::MISDIRECTED_REQUEST,
     ];
     status.is_redirection() || refusals.contains(&status)
-}
-
-/// The `Host` header for `HOST:PORT`. It leaves out the default port, as curl and browsers do,
-/// because some proxies compare the whole header with a name.
-pub(crate) fn host_header(address: &str) -> &str {
-    address.strip_suffix(":80").unwrap_or(address)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_host_header_omits_only_the_default_port() {
-        let headers = ["a:80", "[::80]:80", "a:8080", "a:180"].map(host_header);
-        assert_eq!(headers, ["a", "[::80]", "a:8080", "a:180"]);
-    }
 }

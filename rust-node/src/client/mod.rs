@@ -1,6 +1,7 @@
 //! A client of the HTTP API that keeps its connection open and fails over between agents.
 
 mod connection;
+mod default_port;
 mod host;
 mod keys;
 mod lines;
@@ -23,7 +24,6 @@ use crate::token::Token;
 use mumbai_gossip::wire::Reason;
 
 pub(crate) use connection::Connection;
-pub(crate) use host::host_header;
 pub(crate) use keys::as_stored;
 pub(crate) use lines::Lines;
 pub(crate) use selection::CONNECTED;
@@ -266,7 +266,7 @@ impl Client {
         path: &str,
         body: &str,
     ) -> std::io::Result<Response<Incoming>> {
-        let host = host_header(connection.address());
+        let host = connection.host().await;
         let mut request = Request::builder().method(method).uri(path).header(header::HOST, host);
         request = request.header(header::USER_AGENT, "mumbai-gossip");
         if let Some(token) = &self.token {

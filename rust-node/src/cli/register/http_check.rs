@@ -11,7 +11,7 @@ use hyper::{Request, Uri};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 use crate::cli::shell::Capture;
-use crate::client::{Connection, host_header};
+use crate::client::Connection;
 use crate::services::Address;
 use crate::terminal::report;
 
@@ -84,8 +84,7 @@ impl Url {
         output: Option<&mut Capture>,
     ) -> io::Result<()> {
         let host = self.address.to_string();
-        let mut request =
-            Request::builder().uri(&self.path).header(header::HOST, host_header(&host));
+        let mut request = Request::builder().uri(&self.path).header(header::HOST, &host);
         if let Some(credentials) = &self.credentials {
             request = request.header(header::AUTHORIZATION, credentials);
         }
