@@ -48,8 +48,8 @@ fn every_check_names_a_fault_of_the_audit() {
 }
 
 /// Plays the case once, and returns its verdict and the checks that have found something.
-fn play(node: &Copy, seed: u64) -> (Verdict, BTreeSet<&'static str>) {
-    let case = cases::all(seed).into_iter().find(|it| it.id == CASE).unwrap();
+fn play(node: &Copy) -> (Verdict, BTreeSet<&'static str>) {
+    let case = cases::all(cases::seed::DEFAULT).into_iter().find(|it| it.id == CASE).unwrap();
     let Procedure::Wire(body) = case.procedure else { unreachable!() };
     let nodes = Nodes::with_slowdown(node.implementation.launcher().unwrap().into(), 1);
     let harness = UdpHarness::new(CASE, &nodes);
@@ -64,19 +64,11 @@ fn every_check_finds_its_fault() {
     let faults = audit::read(repository()).unwrap();
     let miss = |(check, name): &(&str, &str)| {
         let node = Copy::new(repository(), faults.iter().find(|it| it.name == *name)).unwrap();
-        // Every seed must fail the node. A further seed is needed only if another symptom of the
-        // fault has ended the case before this check could find it.
-        for seed in 1..=3 {
-            let (verdict, checks) = play(&node, seed);
-            println!("{check}, seed {seed}: {checks:?}");
-            if !matches!(verdict, Verdict::Fail(_)) {
-                return Some(format!("{check}: with seed {seed}, {verdict:?} for `{name}`"));
-            }
-            if checks.contains(check) {
-                return None;
-            }
+        let (verdict, checks) = play(&node);
+        if matches!(verdict, Verdict::Fail(_)) && checks.contains(check) {
+            return None;
         }
-        Some(format!("{check}: only other checks find `{name}`"))
+        Some(format!("{check}: `{name}` is found by {checks:?}, with the verdict {verdict:?}"))
     };
     let misses = Vec::from_iter(in_parallel(&FAULTS, 3, miss).into_iter().flatten());
     assert_none("checks do not find their faults", &misses);
