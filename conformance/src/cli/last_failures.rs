@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use crate::files;
-use crate::implementation::Implementation;
+use crate::implementation::{Implementation, Shutdown};
 use crate::run::{History, Omission, Outcome, OutcomeStatus, Results};
 
 /// The patterns of `--case` and `--skip`. Without any, all test cases are selected.
@@ -45,6 +45,8 @@ pub(super) struct Failure {
     pub(super) repeats: Repeats,
     /// The selection of the run that had the failure.
     pub(super) selection: Patterns,
+    /// Whether the failure is a crash under `--graceful-stop`, which a killed node may not have.
+    pub(super) needs_graceful_stop: bool,
 }
 
 /// Which test cases a run has covered.
@@ -83,17 +85,18 @@ impl LastFailures {
         serde_json::from_str(text).ok()
     }
 
-    fn update(&mut self, implementation: &str, results: &Results, extent: &Extent) {
-        let own = results.outcomes.iter().filter(|it| it.implementation == implementation);
+    fn update(&mut self, implementation: &Implementation, results: &Results, extent: &Extent) {
+        let is_graceful = implementation.limits.shutdown == Shutdown::Graceful;
+        let own = results.outcomes.iter().filter(|it| it.implementation == implementation.name);
         let outcomes = BTreeMap::from_iter(own.map(|outcome| (&outcome.case, outcome)));
         // An interrupted run has no coverage.
-        let coverage = results.coverage.iter().find(|it| it.implementation == implementation);
+        let coverage = results.coverage.iter().find(|it| it.implementation == implementation.name);
         let is_cut_short = coverage.is_none_or(|it| it.not_started > 0)
             || outcomes.values().any(|outcome| outcome.is_blocked());
         let has_run_selection = !extent.is_narrowed && !is_cut_short;
 
         let is_refuted = |id: &String, failure: &Failure| {
-            if failure.seed != results.seed {
+            if failure.seed != results.seed || failure.needs_graceful_stop && !is_graceful {
                 return false;
             }
             let has_run_same_cases =
@@ -113,8 +116,12 @@ impl LastFailures {
                 History::None => Repeats::Unknown,
                 History::Cases(_) | History::WholeRun => Repeats::AfterOtherCases,
             };
-            let failure =
-                Failure { seed: results.seed, repeats, selection: extent.selection.clone() };
+            let failure = Failure {
+                seed: results.seed,
+                repeats,
+                selection: extent.selection.clone(),
+                needs_graceful_stop: is_graceful && outcome.has_crashed,
+            };
             self.failures.insert(outcome.case.clone(), failure);
         }
     }
@@ -144,7 +151,7 @@ fn is_missed(outcome: &Outcome) -> bool {
 pub(super) fn record(implementations: &[Implementation], results: &mut Results, extent: &Extent) {
     for implementation in implementations {
         let mut last = LastFailures::read(implementation).unwrap_or_default();
-        last.update(&implementation.name, results, extent);
+        last.update(implementation, results, extent);
         let is_saved = file(implementation).and_then(|file| last.write(&file)).is_ok();
         if is_saved && !last.failures.is_empty() {
             results.reruns.push(format!("run --failed {}", implementation.arguments));
@@ -178,9 +185,13 @@ mod tests {
             ..Results::default()
         };
         let failure = Verdict::fail("MGP1-JSN-004", "x", "y").into();
-        let mut last = LastFailures::default();
-        last.update("", &run(vec![Outcome { history: history.clone(), ..failure }], 7), &whole());
-        last.update("", &run(Vec::from_iter(later), seed), extent);
+        let (mut last, node) = (LastFailures::default(), Implementation::named("", String::new()));
+        last.update(
+            &node,
+            &run(vec![Outcome { history: history.clone(), ..failure }], 7),
+            &whole(),
+        );
+        last.update(&node, &run(Vec::from_iter(later), seed), extent);
         last.failures.is_empty()
     }
 

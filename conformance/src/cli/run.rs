@@ -11,8 +11,8 @@ use super::recorder::{Recorder, print_interrupted};
 use super::reruns::{self, Rerun};
 use crate::cases::glob::matches;
 use crate::cases::{self, Case, Level, Needs, OVER_UDP};
-use crate::implementation::Implementation;
 use crate::implementation::command::process_group::unless_interrupted;
+use crate::implementation::{Implementation, Shutdown};
 use crate::report::console::Focus;
 use crate::run::{
     self, Coverage, Mode, NotRun, Outcome, OutcomeStatus, Part, Results, stale_failures,
@@ -34,6 +34,9 @@ pub(super) struct Selection {
     /// Run only the test cases over UDP, with encryption enabled on every node (profile sealed)
     #[arg(long)]
     sealed: bool,
+    /// Whether `--failed` reruns a crash that has occurred under `--graceful-stop`.
+    #[arg(skip)]
+    needs_graceful_stop: bool,
 }
 
 #[derive(Debug, Clone, clap::Args)]
@@ -187,6 +190,7 @@ impl Selection {
         if failures.is_empty() {
             return Ok(vec![Rerun::of_all(self.cases.seed(), "no recorded failure is selected")]);
         }
+        self.needs_graceful_stop = failures.iter().any(|(_, it)| it.needs_graceful_stop);
         let selection = self.cases.extent().selection;
         for (id, failure) in &failures {
             if failure.repeats == Repeats::AfterOtherCases && !selection.include(&failure.selection)
@@ -203,8 +207,15 @@ impl Selection {
     /// Returns the implementations to test, and the reference nodes that are missing here.
     fn implementations(&self) -> Result<(Vec<Implementation>, Vec<NotRun>), String> {
         let (mut implementations, missing) = self.implementations.select()?;
-        if self.sealed {
-            for implementation in &mut implementations {
+        for implementation in &mut implementations {
+            if self.needs_graceful_stop {
+                implementation.limits.shutdown = Shutdown::Graceful;
+            }
+            // A replay without this option would miss a crash during the stop.
+            if implementation.limits.shutdown == Shutdown::Graceful {
+                implementation.arguments.insert_str(0, "--graceful-stop ");
+            }
+            if self.sealed {
                 implementation.is_sealed = true;
                 implementation.arguments.insert_str(0, "--sealed ");
             }

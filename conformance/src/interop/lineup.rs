@@ -7,8 +7,8 @@ use super::cluster::{ProcessCluster, ScenarioError};
 use super::failure::StepFailure;
 use super::{ClusterEvidence, ID_PREFIX, InteropScenario, Participant, evidence};
 use crate::cases::{Level, Needs};
-use crate::implementation::Limits;
 use crate::implementation::command::quote;
+use crate::implementation::{Limits, Shutdown};
 use crate::run::{
     Circumstances, Outcome, Phase, RetryPolicy, apply_known_failures, describe_speed,
 };
@@ -143,6 +143,13 @@ impl<'a> Lineup<'a> {
     /// Returns the options that select this lineup again, quoted for a shell.
     fn arguments(&self) -> String {
         let mut words = vec![format!("--nodes {}", quote(&self.names().join(",")))];
+        if self
+            .participants
+            .iter()
+            .any(|it| it.implementation.limits.shutdown == Shutdown::Graceful)
+        {
+            words.push("--graceful-stop".to_owned());
+        }
         for participant in &self.participants {
             let timeout = participant.implementation.limits.start;
             let timeout = (timeout != Limits::default().start)

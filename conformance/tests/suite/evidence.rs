@@ -238,3 +238,15 @@ fn a_python_node_is_not_blamed_for_an_attempt_in_which_the_suite_stalled() {
     assert_eq!(report["outcomes"][0]["attempts"][0]["result"], "void");
     assert_eq!(report["outcomes"][0]["retry"], Value::Null);
 }
+
+#[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+fn a_rerun_stops_a_python_node_gracefully_if_that_has_crashed_it() {
+    let first_run = format!(
+        "\"$0\" run --graceful-stop --case {TIMELINE} -- python3 node.py run \
+         --id {{id}} --host {{host}} --port {{port}} --seed {{seed}} >&2"
+    );
+    let bug = "'--seed' in sys.argv and atexit.register(crash)";
+    let [timeline] = fails(bug, &first_run, "--failed", [TIMELINE]);
+    assert_eq!(timeline["broken"], "MGP1-ERR-004");
+}
