@@ -7,7 +7,9 @@ import java.io.File;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.List;
 import java.util.spi.ToolProvider;
 import java.util.stream.Collectors;
 import mumbai.gossip.adapter.Adapter;
@@ -59,21 +61,20 @@ class ModuleTest {
                 folder.resolve("module-info.java"), "module consumer {\n    requires mumbai.gossip;\n}\n");
         Path program = Files.writeString(
                 Files.createDirectory(folder.resolve("consumer")).resolve("Consumer.java"), PROGRAM);
-        assertEquals(
-                0,
-                ToolProvider.findFirst("javac")
-                        .orElseThrow()
-                        .run(
-                                System.out,
-                                System.err,
-                                "-Werror",
-                                "-Xlint:all",
-                                "--module-path",
-                                modulePath(),
-                                "-d",
-                                folder.resolve("out").toString(),
-                                module.toString(),
-                                program.toString()));
+        List<String> arguments = new ArrayList<>(List.of(
+                "-Xlint:all",
+                "--module-path",
+                modulePath(),
+                "-d",
+                folder.resolve("out").toString(),
+                module.toString(),
+                program.toString()));
+        // Only CI sets this property, so that a lint of a future JDK cannot break a user's build.
+        if (Boolean.getBoolean("mumbai.failOnWarnings")) {
+            arguments.add("-Werror");
+        }
+        ToolProvider javac = ToolProvider.findFirst("javac").orElseThrow();
+        assertEquals(0, javac.run(System.out, System.err, arguments.toArray(String[]::new)));
         Process process = new ProcessBuilder(
                         Path.of(System.getProperty("java.home"), "bin", "java").toString(),
                         "--module-path",
