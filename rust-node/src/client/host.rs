@@ -6,16 +6,25 @@
 
 use std::io;
 
+use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use hyper::{Method, Response, StatusCode};
+use tokio::time::timeout;
 
 use super::default_port::without_default_port;
-use super::{Client, Connection};
+use super::{CONNECT_TIMEOUT, Client, Connection};
 use crate::secrets;
 
-/// Why a request was sent with the IP address. The response carries this as an extension.
+/// The bytes to read from `/health`. An agent sends far fewer.
+const MAX_HEALTH: usize = 1024;
+
+/// The message to show if a response is an error and both hosts were tried. The response carries
+/// this as an extension.
 #[derive(Clone)]
-pub(super) struct Fallback {
+pub(super) struct BothResults(pub(super) String);
+
+/// Why the IP address is tried.
+struct Fallback {
     name: String,
     /// What the server did with the name.
     refusal: String,
@@ -32,7 +41,7 @@ impl Fallback {
     }
 
     /// The message for a request that has failed with the IP address too.
-    pub(super) fn explain(&self, failure: impl std::fmt::Display) -> String {
+    fn explain(&self, failure: impl std::fmt::Display) -> String {
         format!(
             "with `Host: {}`: {}; with `Host: {}`: {failure}; check that the server routes one of \
              these hosts to an agent",
@@ -67,7 +76,7 @@ impl Client {
         let is_new = !connection.has_responded();
         let mut failure_by_address = None;
         if is_new && !method.is_safe() {
-            match self.try_hosts(connection).await? {
+            match self.try_hosts(connection).await {
                 Finding::RespondsToName => {}
                 Finding::RespondsToAddress => {
                     *connection = Connection::open(&ip_address).await?;
@@ -79,13 +88,27 @@ impl Client {
             *connection = Connection::open(self.agent()).await?;
         }
         let fallback = match self.send_once(connection, method, path, body).await {
-            Ok(response) => {
-                if !self.is_name_refused(response.status()).await {
+            Ok(mut response) => {
+                let status = response.status();
+                if !self.is_name_refused(status).await {
+                    return Ok(response);
+                }
+                if needs_proof_of_agent(status)
+                    && let Err(failure) = self.find_agent(&ip_address).await
+                {
+                    let message = Fallback::new(connection, status).explain(failure);
+                    response.extensions_mut().insert(BothResults(message));
                     return Ok(response);
                 }
                 Fallback::new(connection, self.error_in(response).await)
             }
-            Err(error) if is_new && method.is_safe() => Fallback::new(connection, error),
+            Err(error) if is_new && method.is_safe() => {
+                let fallback = Fallback::new(connection, error);
+                if let Err(failure) = self.find_agent(&ip_address).await {
+                    return Err(io::Error::other(fallback.explain(failure)));
+                }
+                fallback
+            }
             Err(error) => {
                 let Some(failure) = failure_by_address else { return Err(error) };
                 return Err(io::Error::other(Fallback::new(connection, error).explain(failure)));
@@ -94,23 +117,40 @@ impl Client {
         let explain = |error| io::Error::other(fallback.explain(error));
         *connection = Connection::open(&ip_address).await.map_err(explain)?;
         let mut response = self.send_once(connection, method, path, body).await.map_err(explain)?;
-        response.extensions_mut().insert(fallback);
+        let message = fallback.explain(response.status());
+        response.extensions_mut().insert(BothResults(message));
         Ok(response)
     }
 
     /// Tries the hosts with reads, ahead of a write. If the connection closed during the write
     /// itself, an agent might have applied the write, so it could not be sent again.
-    async fn try_hosts(&self, by_name: &mut Connection) -> io::Result<Finding> {
+    async fn try_hosts(&self, by_name: &mut Connection) -> Finding {
         // Unlike most reads, `/ready` does not wait for the agent's initial sync.
         if self.status_of(by_name, "/ready").await.is_ok() {
-            return Ok(Finding::RespondsToName);
+            return Finding::RespondsToName;
         }
-        let mut by_address = Connection::open(&by_name.peer().to_string()).await?;
-        Ok(match self.status_of(&mut by_address, "/ready").await {
-            Ok(status) if may_refuse_host(status) => Finding::RefusesBoth(status.to_string()),
-            Ok(_) => Finding::RespondsToAddress,
+        match self.find_agent(&by_name.peer().to_string()).await {
+            Ok(()) => Finding::RespondsToAddress,
             Err(error) => Finding::RefusesBoth(error.to_string()),
-        })
+        }
+    }
+
+    /// Fails unless an agent responds at the IP address. A status proves nothing, because a proxy's
+    /// default site may accept any request.
+    async fn find_agent(&self, ip_address: &str) -> io::Result<()> {
+        let check = async {
+            let mut connection = Connection::open(ip_address).await?;
+            let response = self.send_once(&mut connection, &Method::GET, "/health", "").await?;
+            let status = response.status();
+            let body = Limited::new(response.into_body(), MAX_HEALTH).collect().await;
+            if status.is_success()
+                && body.is_ok_and(|body| body.to_bytes().trim_ascii() == br#""healthy""#)
+            {
+                return Ok(());
+            }
+            Err(io::Error::other(format!("no agent responds to /health ({status})")))
+        };
+        timeout(CONNECT_TIMEOUT, check).await?
     }
 
     /// Tells a refused name from a read-only token or a missing key, which get the same statuses.
@@ -126,6 +166,12 @@ impl Client {
     async fn status_of(&self, connection: &mut Connection, path: &str) -> io::Result<StatusCode> {
         Ok(self.send_once(connection, &Method::GET, path, "").await?.status())
     }
+}
+
+/// Whether the fallback after this refusal needs an agent's `/health` at the IP address. After the
+/// other refusals it does not, because released clients work with proxies that lack that route.
+fn needs_proof_of_agent(refusal: StatusCode) -> bool {
+    refusal.is_redirection() || refusal == StatusCode::BAD_REQUEST
 }
 
 /// Whether servers use this status for an unknown host. An agent never sends such a status for a

@@ -18,7 +18,7 @@ use serde_json::Value;
 use thiserror::Error;
 use tokio::time::timeout;
 
-use self::host::Fallback;
+use self::host::BothResults;
 use crate::secrets;
 use crate::token::Token;
 use mumbai_gossip::wire::Reason;
@@ -166,7 +166,7 @@ impl Client {
         session: Session,
         response: Response<Incoming>,
     ) -> Result<Bytes, ClientError> {
-        let is_fallback = response.extensions().get::<Fallback>().is_some();
+        let is_fallback = response.extensions().get::<BothResults>().is_some();
         let result = self.read(response).await;
         // If the IP address has failed too, the next request must try the name again.
         if is_fallback && matches!(result, Err(ClientError::Failed(_))) {
@@ -279,7 +279,7 @@ impl Client {
     /// Reads the whole body, and turns an error status into an error.
     async fn read(&self, response: Response<Incoming>) -> Result<Bytes, ClientError> {
         let status = response.status();
-        let fallback = response.extensions().get::<Fallback>().cloned();
+        let both_results = response.extensions().get::<BothResults>().cloned();
         let body = timeout(RESPONSE_TIMEOUT, response.into_body().collect()).await;
         let body = body.map_err(|_| self.failure("the response is incomplete"))?;
         let body = body.map_err(|error| self.failure(error))?.to_bytes();
@@ -287,10 +287,10 @@ impl Client {
             return Ok(body);
         }
         let error: Value = serde_json::from_slice(&body).unwrap_or_default();
-        let message = match (error["error"].as_str(), fallback) {
+        let message = match (error["error"].as_str(), both_results) {
             // The request has reached an agent, so the host is not the problem.
             (Some(message), _) => message.to_owned(),
-            (None, Some(fallback)) => fallback.explain(status),
+            (None, Some(BothResults(message))) => message,
             (None, None) => status.to_string(),
         };
         let message = match error["detail"].as_str() {

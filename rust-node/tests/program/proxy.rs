@@ -47,6 +47,14 @@ type Reply = Option<&'static str>;
 /// Starts a proxy that replies according to the host and the method. Returns its address, and the
 /// host of each deletion that it gets.
 fn proxy(reply: impl Fn(&str, &str) -> Reply + Send + 'static) -> (String, Receiver<String>) {
+    server(r#""healthy""#, reply)
+}
+
+/// Like [`proxy`], with this body for `/health`.
+fn server(
+    health: &'static str,
+    reply: impl Fn(&str, &str) -> Reply + Send + 'static,
+) -> (String, Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("{NAME}:{}", listener.local_addr().unwrap().port());
     let (record, deletions) = channel();
@@ -54,14 +62,15 @@ fn proxy(reply: impl Fn(&str, &str) -> Reply + Send + 'static) -> (String, Recei
         for mut stream in listener.incoming().map(Result::unwrap) {
             let lines = BufReader::new(&stream).lines().map(Result::unwrap);
             let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
-            let (method, _) = head[0].split_once(' ').unwrap();
+            let (method, target) = head[0].split_once(' ').unwrap();
             let header = head.iter().find_map(|line| line.strip_prefix("host: ")).unwrap();
             let (host, _) = header.split_once(':').unwrap();
             if method == "DELETE" {
                 let _ = record.send(host.to_owned());
             }
             if let Some(status) = reply(host, method) {
-                let _ = write!(stream, "HTTP/1.0 {status}\r\n\r\n1");
+                let body = if target.starts_with("/health ") { health } else { "1" };
+                let _ = write!(stream, "HTTP/1.0 {status}\r\n\r\n{body}");
             }
         }
     });
@@ -77,6 +86,35 @@ fn a_proxy_that_redirects_or_drops_the_name_gets_a_write_once_by_address() {
         assert_eq!(says(&address, &["delete", "k"]), "");
         assert_eq!(deletions.try_iter().filter(|host| host != NAME).count(), 1);
     }
+}
+
+#[test]
+fn a_default_site_at_the_ip_address_is_not_taken_for_an_agent() {
+    let agent = Agent::new();
+    let _node = agent.start(&[]);
+    for refusal in [Some("301 Moved Permanently"), Some("400 Bad Request"), None] {
+        let (address, deletions) =
+            server("{}", move |host, _| if host == NAME { refusal } else { Some("200 OK") });
+        for command in ["get", "delete"] {
+            let said = says(&address, &[command, "k"]);
+            assert!(said.contains("no agent responds"), "{said}");
+        }
+        assert_eq!(says(&agent.port, &["set", "k", "1"]), "");
+        says(&agent.port, &["delete", "k", "--http", &address]);
+        assert_ne!(says(&agent.port, &["get", "k"]), "1\n");
+        assert!(deletions.try_iter().all(|host| host == NAME));
+    }
+}
+
+#[test]
+fn a_proxy_that_forwards_only_the_write_gets_it_by_name() {
+    let (address, deletions) = server("", |host, method| match (host, method) {
+        (NAME, "DELETE") => Some("200 OK"),
+        (NAME, _) => None,
+        _ => Some("401 Unauthorized"),
+    });
+    assert_eq!(says(&address, &["delete", "k"]), "");
+    assert_eq!(Vec::from_iter(deletions.try_iter()), [NAME]);
 }
 
 #[test]
