@@ -8,11 +8,11 @@ from unittest import mock
 
 import pytest
 from support import eventually
+from virtual import Cluster, address
 
 from mumbai_gossip import ProductionGossipProtocol
 from mumbai_gossip._runtime.inbox import Inbox, Priority
 from mumbai_gossip._runtime.sockets import Datagram
-from mumbai_gossip._wire.message import mentions_ping_id, mentions_sync
 
 PROBE = zlib.compress(b'{"data":{"pingId":"1"}}')
 ENTRIES = zlib.compress(b'{"data":{"localData":{}}}')
@@ -25,13 +25,12 @@ class SlowNode:
     def __init__(self) -> None:
         self.now = 0.0
         self.members = {"busy", "quiet"}
+        self.verified_run: str | None = None
         self.inbox = Inbox(lambda: self.now, lambda source: source in self.members, self._priority)
 
     def _priority(self, datagram: Datagram) -> Priority:
         self.now += 0.001
-        if mentions_ping_id(datagram.payload):
-            return Priority.URGENT
-        return Priority.INITIAL_SYNC if mentions_sync(datagram.payload) else Priority.DEFERRED
+        return Priority.of(datagram.payload, self.verified_run, is_loaded=False)
 
     def add(self, source: str, payload: bytes, count: int = 1) -> None:
         datagrams = iter([Datagram(payload, source, self.now, False)] * count)
@@ -95,13 +94,35 @@ def test_a_leave_message_does_not_overtake_the_writes_of_an_old_or_a_new_member(
     assert [datagram.payload for datagram in iter(node.inbox.take, None)] == [*writes[1:], LEAVE]
 
 
-def test_the_initial_sync_comes_after_probes_and_begins_with_its_newest_response() -> None:
+def test_the_initial_sync_alternates_with_entries_and_begins_with_its_newest_response() -> None:
     node = SlowNode()
     old, new = b'{"type":"SYNC","timestamp":1}', b'{"type":"SYNC","timestamp":2}'
     for payload in (ENTRIES, PROBE, old, new, LEAVE):
         node.add("busy", payload)
     node.now += 2
-    assert [node.handle().payload for _ in range(5)] == [PROBE, new, old, ENTRIES, LEAVE]
+    assert [node.handle().payload for _ in range(5)] == [PROBE, new, ENTRIES, old, LEAVE]
+
+
+def test_a_probe_overtakes_writes_after_a_change_of_metadata_but_not_after_a_restart() -> None:
+    changed = b'{"run":"first","updated":2,"data":{"pingId":"1"}}'
+    restarted = b'{"run":"second","updated":3,"data":{"pingId":"2"}}'
+    node = SlowNode()
+    node.verified_run = "first"
+    for payload in (ENTRIES, changed, restarted):
+        node.add("busy", payload)
+    node.now += 2
+    assert [node.handle().payload for _ in range(3)] == [changed, ENTRIES, restarted]
+
+
+def test_a_new_run_does_not_wait_once_its_member_is_unverified() -> None:
+    cluster = Cluster(2)
+    cluster.run(3000)
+    members = cluster[0].members
+    previous = members.verified_run(address(1))
+    assert previous is not None
+    cluster.add(1)
+    cluster.run(3000, lambda: members.verified_run(address(1)) != previous)
+    assert members.verified_run(address(1)) is None
 
 
 def test_duplicates_from_the_initial_sync_expire_without_a_warning() -> None:

@@ -338,6 +338,11 @@ class Members:
         peer = self._members.get(address)
         return peer is not None and peer.state != DEAD and peer.unverified_since is None and peer.updated == updated
 
+    def verified_run(self, address: str) -> str | None:
+        """Returns the `run` of the live, verified member at an address, if that member sends a `run`."""
+        peer = self._members.get(address)
+        return peer.run if peer is not None and self.is_staying(address, peer.updated) else None
+
     def has_staying_live_member(self) -> bool:
         """Returns whether a live member has not announced its departure."""
         return any(not self._members[address].has_departed for address in self.live())

@@ -14,6 +14,7 @@ from enum import Enum, auto
 from itertools import count
 from typing import NamedTuple
 
+from .._wire.message import mentions_ping_id, mentions_run, mentions_sync
 from .sockets import Datagram
 
 # The wait after which the node is behind. Ordinary bursts take less, and keep their order.
@@ -42,6 +43,20 @@ class Priority(Enum):
     INITIAL_SYNC = auto()
     # Each sender's other datagrams keep their order, because a node ignores entries after a leave message.
     DEFERRED = auto()
+
+    @classmethod
+    def of(cls, frame: bytes, verified_run: str | None, *, is_loaded: bool) -> Priority:
+        """Classifies a frame, given the `run` of the verified member at its source. Raises Rejected."""
+        if mentions_ping_id(frame):
+            priority = cls.URGENT
+        elif not is_loaded and mentions_sync(frame):
+            priority = cls.INITIAL_SYNC
+        else:
+            return cls.DEFERRED
+        # Once a node learns of a restart, it ignores the previous run's entries, so those must go first.
+        if verified_run is not None and not mentions_run(frame, verified_run):
+            return cls.DEFERRED
+        return priority
 
 
 class _Queued(NamedTuple):
@@ -90,6 +105,7 @@ class Inbox:
         self._initial_sync = _Turns()
         self._deferred = _Turns()
         self._backlog = self._deferred, self._initial_sync, self._unexamined
+        self._last_turn = Priority.DEFERRED
         self._numbers = count()
         self._size = 0
         self._dropped = 0
@@ -112,7 +128,7 @@ class Inbox:
             while self._in_order:
                 self._queue_by_sender(self._in_order.popleft())
             self._shed(now)
-            datagram = self._find_urgent(now) or self._take_sync() or self._take_oldest()
+            datagram = self._find_urgent(now) or self._take_in_turn()
         else:
             datagram = self._in_order.popleft() if self._in_order else None
         if datagram is not None:
@@ -174,8 +190,14 @@ class Inbox:
                 break
         return None
 
-    def _take_sync(self) -> Datagram | None:
-        return self._initial_sync.take_newest().datagram if self._initial_sync.queues else None
+    def _take_in_turn(self) -> Datagram | None:
+        """Alternates between the initial sync and deferred datagrams, so that neither starves the other."""
+        is_deferred_due = self._last_turn is Priority.INITIAL_SYNC and bool(self._deferred.queues)
+        if is_deferred_due or not self._initial_sync.queues:
+            self._last_turn = Priority.DEFERRED
+            return self._take_oldest()
+        self._last_turn = Priority.INITIAL_SYNC
+        return self._initial_sync.take_newest().datagram
 
     def _take_oldest(self) -> Datagram | None:
         """Removes and returns the oldest datagram that can be from the next sender.

@@ -106,6 +106,11 @@ def mentions_sync(frame: bytes) -> bool:
     return b'"SYNC"' in inflate(frame)
 
 
+def mentions_run(frame: bytes, run: str) -> bool:
+    """Like `mentions_ping_id`, for a message with this `run`."""
+    return run.encode() in inflate(frame)
+
+
 def read(text: Object, skipped: list[Skip], own_cluster: str | None = None) -> Message:
     """Reads a message; raises Rejected with the first check of chapter 10 that fails."""
     version, cluster = text.get("protocolVersion"), text.get("cluster")

@@ -31,7 +31,7 @@ pub mod internal {
     pub use crate::sealed::{is_sealed, key_line, sent_at};
     pub use crate::wire::address::{canonical_address, is_usable, read_address};
     pub use crate::wire::constants::MAX_DATAGRAM;
-    pub use crate::wire::frame::{mentions_ping_id, mentions_sync};
+    pub use crate::wire::frame::{mentions_ping_id, mentions_run, mentions_sync};
     pub use crate::wire::json::{Json, parse_value, parts};
 
     pub fn is_node_id(text: &str) -> bool {

@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use std::ops::Bound;
 use std::time::{Duration, Instant};
 
-use mumbai_gossip_proto::internal::{mentions_ping_id, mentions_sync};
+use mumbai_gossip_proto::internal::{mentions_ping_id, mentions_run, mentions_sync};
 
 use super::socket::Datagram;
 
@@ -28,7 +28,7 @@ const READ_AT_ONCE: usize = 1 << 20;
 const OVERHEAD: usize = 512;
 
 /// The order in which a node that is behind handles datagrams.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Priority {
     /// A probe or an answer.
     Urgent,
@@ -37,18 +37,26 @@ pub(super) enum Priority {
     InitialSync,
     /// Each sender's other datagrams keep their order, because a node ignores entries after a leave
     /// message.
+    #[default]
     Deferred,
 }
 
 impl Priority {
-    pub(super) fn of(frame: &[u8], is_loaded: bool) -> Self {
-        if mentions_ping_id(frame) {
+    /// Classifies a frame, given the `run` of the verified member at its source.
+    pub(super) fn of(frame: &[u8], verified_run: Option<&str>, is_loaded: bool) -> Self {
+        let priority = if mentions_ping_id(frame) {
             Self::Urgent
         } else if !is_loaded && mentions_sync(frame) {
             Self::InitialSync
         } else {
-            Self::Deferred
+            return Self::Deferred;
+        };
+        // Once a node learns of a restart, it ignores the previous run's entries, so those must go
+        // first.
+        if verified_run.is_some_and(|run| !mentions_run(frame, run)) {
+            return Self::Deferred;
         }
+        priority
     }
 }
 
@@ -125,6 +133,7 @@ pub(super) struct Inbox {
     unexamined: Turns,
     initial_sync: Turns,
     deferred: Turns,
+    last_turn: Priority,
     next_number: u64,
     size: usize,
     dropped: usize,
@@ -155,9 +164,7 @@ impl Inbox {
         let datagram = if self.is_behind(now) {
             self.queue_by_sender(triage);
             self.shed(now);
-            self.find_urgent(triage, now)
-                .or_else(|| self.initial_sync.take_newest().map(|newest| newest.datagram))
-                .or_else(|| self.take_oldest())
+            self.find_urgent(triage, now).or_else(|| self.take_in_turn())
         } else {
             self.in_order.pop_front()
         };
@@ -230,6 +237,18 @@ impl Inbox {
         }
     }
 
+    /// Alternates between the initial sync and deferred datagrams, so that neither starves the other.
+    fn take_in_turn(&mut self) -> Option<Datagram> {
+        let is_deferred_due =
+            self.last_turn == Priority::InitialSync && !self.deferred.queues.is_empty();
+        if is_deferred_due || self.initial_sync.queues.is_empty() {
+            self.last_turn = Priority::Deferred;
+            return self.take_oldest();
+        }
+        self.last_turn = Priority::InitialSync;
+        self.initial_sync.take_newest().map(|newest| newest.datagram)
+    }
+
     /// Removes and returns the oldest datagram that can be from the next sender. That datagram may
     /// be unexamined, or may have been queued before its sender became a member.
     fn take_oldest(&mut self) -> Option<Datagram> {
@@ -264,6 +283,7 @@ mod tests {
     struct SlowNode {
         now: Instant,
         members: Vec<u16>,
+        verified_run: Option<&'static str>,
     }
 
     impl Triage for SlowNode {
@@ -277,13 +297,13 @@ mod tests {
 
         fn priority(&mut self, datagram: &Datagram) -> Priority {
             self.now += Duration::from_millis(1);
-            Priority::of(&datagram.payload, false)
+            Priority::of(&datagram.payload, self.verified_run, false)
         }
     }
 
     impl SlowNode {
         fn new() -> Self {
-            Self { now: Instant::now(), members: vec![BUSY, QUIET] }
+            Self { now: Instant::now(), members: vec![BUSY, QUIET], verified_run: None }
         }
 
         fn add(&self, inbox: &mut Inbox, port: u16, payload: &[u8], count: usize) {
@@ -367,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn the_initial_sync_comes_after_probes_and_begins_with_its_newest_response() {
+    fn the_initial_sync_alternates_with_entries_and_begins_with_its_newest_response() {
         const OLD: &[u8] = br#"{"type":"SYNC","timestamp":1}"#;
         const NEW: &[u8] = br#"{"type":"SYNC","timestamp":2}"#;
         let (mut node, mut inbox) = (SlowNode::new(), Inbox::default());
@@ -375,7 +395,22 @@ mod tests {
             node.add(&mut inbox, BUSY, payload, 1);
         }
         node.now += Duration::from_secs(2);
-        for payload in [PROBE, NEW, OLD, ENTRIES, LEAVE] {
+        for payload in [PROBE, NEW, ENTRIES, OLD, LEAVE] {
+            assert_eq!(node.handle(&mut inbox).payload, payload);
+        }
+    }
+
+    #[test]
+    fn a_probe_overtakes_writes_after_a_change_of_metadata_but_not_after_a_restart() {
+        const CHANGED: &[u8] = br#"{"run":"first","updated":2,"data":{"pingId":"1"}}"#;
+        const RESTARTED: &[u8] = br#"{"run":"second","updated":3,"data":{"pingId":"2"}}"#;
+        let (mut node, mut inbox) = (SlowNode::new(), Inbox::default());
+        node.verified_run = Some("first");
+        for payload in [ENTRIES, CHANGED, RESTARTED] {
+            node.add(&mut inbox, BUSY, payload, 1);
+        }
+        node.now += Duration::from_secs(2);
+        for payload in [CHANGED, ENTRIES, RESTARTED] {
             assert_eq!(node.handle(&mut inbox).payload, payload);
         }
     }

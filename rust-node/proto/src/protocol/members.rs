@@ -352,6 +352,12 @@ impl Members {
         m.kind != Type::Membership && self.is_staying(m.address, Wall(m.updated))
     }
 
+    /// The `run` of the live, verified member at an address.
+    pub(super) fn verified_run(&self, address: SocketAddr) -> Option<&str> {
+        let member = self.members.get(&address).filter(|x| x.is_live() && x.is_verified())?;
+        member.identity.run.as_deref()
+    }
+
     /// Whether `run` belongs to the live member at an address.
     pub(super) fn has_run(&self, address: SocketAddr, run: &str) -> bool {
         self.members

@@ -67,6 +67,11 @@ pub fn mentions_sync(frame: &[u8]) -> bool {
     mentions(frame, "\"SYNC\"")
 }
 
+/// Like [`mentions_ping_id`], for a message with this `run`.
+pub fn mentions_run(frame: &[u8], run: &str) -> bool {
+    mentions(frame, run)
+}
+
 fn mentions(frame: &[u8], string: &str) -> bool {
     let has_string = |text: &str| text.contains(string);
     with_text(frame, |text| Ok(str::from_utf8(text).is_ok_and(has_string))).unwrap_or(false)

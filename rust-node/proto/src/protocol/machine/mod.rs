@@ -421,6 +421,12 @@ impl Machine {
         self.members.holds_own_id(self.run.updated)
     }
 
+    /// Returns the `run` of the live, verified member at `address`, if that member sends a `run`.
+    #[doc(hidden)]
+    pub fn verified_run(&self, address: SocketAddr) -> Option<&str> {
+        self.members.verified_run(wire::canonical_address(address))
+    }
+
     /// Returns whether `source` belongs to a member or a seed node. Under overload, drop datagrams
     /// from other sources first.
     pub fn expects(&self, source: SocketAddr) -> bool {

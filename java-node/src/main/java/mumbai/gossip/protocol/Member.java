@@ -77,6 +77,12 @@ final class Member {
                 && message.type() != Message.Type.MEMBERSHIP;
     }
 
+    /** Returns the {@code run} of the last answer while the member is live and verified, or null. */
+    @Nullable
+    String verifiedRun() {
+        return isLive() && !isUnverified() ? run : null;
+    }
+
     /** Returns whether the member is live and sent this {@code run} in its last answer. */
     boolean hasRun(@Nullable String token) {
         return isLive() && run != null && run.equals(token);

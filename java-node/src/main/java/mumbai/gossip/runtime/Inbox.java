@@ -11,6 +11,8 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.TimeUnit;
 import java.util.function.LongSupplier;
+import mumbai.gossip.wire.Codec;
+import mumbai.gossip.wire.RefusedException;
 
 /**
  * Datagrams that have been read from the socket and wait to be handled.
@@ -43,6 +45,7 @@ final class Inbox {
     private final Turns deferred = new Turns();
     private final List<Turns> backlog = List.of(deferred, initialSync, unexamined);
 
+    private Priority lastTurn = Priority.DEFERRED;
     private long nextNumber;
     private int size;
     private int dropped;
@@ -57,7 +60,24 @@ final class Inbox {
          */
         INITIAL_SYNC,
         /** Each sender's other datagrams keep their order, because a node ignores entries after a leave message. */
-        DEFERRED
+        DEFERRED;
+
+        /** Classifies a frame, given the {@code run} of the verified member at its source, or null. */
+        static Priority of(byte[] frame, String verifiedRun, boolean isLoaded) throws RefusedException {
+            Priority priority;
+            if (Codec.mentionsPingId(frame)) {
+                priority = URGENT;
+            } else if (!isLoaded && Codec.mentionsSync(frame)) {
+                priority = INITIAL_SYNC;
+            } else {
+                return DEFERRED;
+            }
+            // Once a node learns of a restart, it ignores the previous run's entries, so those must go first.
+            if (verifiedRun != null && !Codec.mentionsRun(frame, verifiedRun)) {
+                return DEFERRED;
+            }
+            return priority;
+        }
     }
 
     /** What the inbox asks about datagrams while the node is behind. */
@@ -139,9 +159,7 @@ final class Inbox {
             shed(now);
             datagram = findUrgent(now);
             if (datagram == null) {
-                datagram = initialSync.queues.isEmpty()
-                        ? takeOldest()
-                        : initialSync.takeNewest().datagram();
+                datagram = takeInTurn();
             }
         } else {
             datagram = inOrder.poll();
@@ -225,6 +243,17 @@ final class Inbox {
             }
         }
         return null;
+    }
+
+    /** Alternates between the initial sync and deferred datagrams, so that neither starves the other. */
+    private Datagram takeInTurn() {
+        boolean isDeferredDue = lastTurn == Priority.INITIAL_SYNC && !deferred.queues.isEmpty();
+        if (isDeferredDue || initialSync.queues.isEmpty()) {
+            lastTurn = Priority.DEFERRED;
+            return takeOldest();
+        }
+        lastTurn = Priority.INITIAL_SYNC;
+        return initialSync.takeNewest().datagram();
     }
 
     /**

@@ -4,7 +4,6 @@ import mumbai.gossip.protocol.Machine;
 import mumbai.gossip.protocol.Now;
 import mumbai.gossip.protocol.Outcome;
 import mumbai.gossip.runtime.Inbox.Priority;
-import mumbai.gossip.wire.Codec;
 import mumbai.gossip.wire.Keyring;
 import mumbai.gossip.wire.RefusedException;
 
@@ -57,10 +56,7 @@ final class Intake implements Inbox.Triage {
             byte[] frame = keyring == null
                     ? payload
                     : keyring.open(payload, 0, Long.MAX_VALUE).frame();
-            if (Codec.mentionsPingId(frame)) {
-                return Priority.URGENT;
-            }
-            return !machine.isLoaded() && Codec.mentionsSync(frame) ? Priority.INITIAL_SYNC : Priority.DEFERRED;
+            return Priority.of(frame, machine.verifiedRun(datagram.source()), machine.isLoaded());
         } catch (RefusedException e) {
             return Priority.DEFERRED;
         } finally {

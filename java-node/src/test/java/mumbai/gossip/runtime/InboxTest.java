@@ -13,7 +13,6 @@ import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
 import mumbai.gossip.runtime.Inbox.Priority;
-import mumbai.gossip.wire.Codec;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
@@ -26,6 +25,7 @@ class InboxTest implements Inbox.Triage {
     private static final byte[] LEAVE = "{\"type\":\"MEMBERSHIP\"}".getBytes(UTF_8);
 
     private final List<String> members = new ArrayList<>(List.of("busy", "quiet"));
+    private String verifiedRun;
     private long now;
     private final Inbox inbox = new Inbox(() -> now, this);
 
@@ -37,11 +37,7 @@ class InboxTest implements Inbox.Triage {
     @Override
     public Priority priority(Datagram datagram) {
         now += SECOND / 1_000;
-        if (assertDoesNotThrow(() -> Codec.mentionsPingId(datagram.payload()))) {
-            return Priority.URGENT;
-        }
-        boolean isSync = assertDoesNotThrow(() -> Codec.mentionsSync(datagram.payload()));
-        return isSync ? Priority.INITIAL_SYNC : Priority.DEFERRED;
+        return assertDoesNotThrow(() -> Priority.of(datagram.payload(), verifiedRun, false));
     }
 
     private void add(String source, byte[] payload, int count) throws IOException {
@@ -119,14 +115,28 @@ class InboxTest implements Inbox.Triage {
     }
 
     @Test
-    void theInitialSyncComesAfterProbesAndBeginsWithItsNewestResponse() throws IOException {
+    void theInitialSyncAlternatesWithEntriesAndBeginsWithItsNewestResponse() throws IOException {
         byte[] older = "{\"type\":\"SYNC\"}".getBytes(UTF_8);
         byte[] newer = older.clone();
         for (byte[] payload : List.of(ENTRIES, PROBE, older, newer, LEAVE)) {
             add("busy", payload, 1);
         }
         now += 2 * SECOND;
-        for (byte[] payload : List.of(PROBE, newer, older, ENTRIES, LEAVE)) {
+        for (byte[] payload : List.of(PROBE, newer, ENTRIES, older, LEAVE)) {
+            assertSame(payload, handle().payload());
+        }
+    }
+
+    @Test
+    void aProbeOvertakesWritesAfterAChangeOfMetadataButNotAfterARestart() throws IOException {
+        byte[] changed = "{\"run\":\"first\",\"updated\":2,\"data\":{\"pingId\":\"1\"}}".getBytes(UTF_8);
+        byte[] restarted = "{\"run\":\"second\",\"updated\":3,\"data\":{\"pingId\":\"2\"}}".getBytes(UTF_8);
+        verifiedRun = "first";
+        for (byte[] payload : List.of(ENTRIES, changed, restarted)) {
+            add("busy", payload, 1);
+        }
+        now += 2 * SECOND;
+        for (byte[] payload : List.of(changed, ENTRIES, restarted)) {
             assertSame(payload, handle().payload());
         }
     }
