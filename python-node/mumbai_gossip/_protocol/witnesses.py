@@ -173,7 +173,8 @@ class Witnesses:
     def begin_comparison(self, answer: Message, asked: Mono) -> None:
         """Lets the SYNC responses of a peer confirm entries.
 
-        The peer has answered a probe from the time `asked`, so its responses from now on are to later requests.
+        The peer has answered a probe from the time `asked`, so its responses from now on are to later requests,
+        unless the probe overtook a request. docs/guarantees.md describes that risk.
         """
         peer = self._peers[answer.address, answer.updated]
         shown = {key for key, holders in self._holders.items() if peer in holders}

@@ -112,7 +112,8 @@ impl Witnesses {
     }
 
     /// Lets the SYNC responses of a peer confirm entries. The peer has answered a probe from the
-    /// time `asked`, so its responses from now on are to later requests.
+    /// time `asked`, so its responses from now on are to later requests, unless the probe overtook
+    /// a request. `docs/guarantees.md` describes that risk.
     pub(super) fn begin_comparison(&mut self, store: &Store, answer: &Message, asked: Mono) {
         let peer = self.sender(answer);
         let shown = store.shown_by(peer.id).collect();

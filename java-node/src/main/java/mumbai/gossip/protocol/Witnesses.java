@@ -207,7 +207,8 @@ final class Witnesses {
 
     /**
      * Lets the SYNC responses of a peer confirm entries. The peer has answered a probe from the time
-     * {@code asked}, so its responses from now on are to later requests.
+     * {@code asked}, so its responses from now on are to later requests, unless the probe overtook a
+     * request. docs/guarantees.md describes that risk.
      */
     void beginComparison(Message answer, Mono asked) {
         Witness peer = sender(answer);
