@@ -76,6 +76,10 @@ fn strings() -> Vec<String> {
 fn values() -> Vec<Value> {
     let types = json!([null, true, false, [], [1], ["PING"], [[]], {}, {"0": 1}, {"a": null}, -1, 1.5, 1e30]);
     let integers = [0, 1, 256, 1 << 16, 1 << 31, 1 << 32, oracle::MAX_INTEGER, 1 << 53, 1 << 63];
+    // The least milliseconds that overflow signed and unsigned 64-bit nanoseconds. As tenths of a
+    // second, the third value overflows microseconds.
+    let times = [(1 << 63) / 1_000_000 + 1, u64::MAX / 1_000_000 + 1, (1 << 63) / 100_000 + 1];
+    let integers = integers.into_iter().chain(times);
     let types = types.as_array().into_iter().flatten().cloned();
     types.chain(integers.map(Value::from)).chain(strings().into_iter().map(Value::from)).collect()
 }
