@@ -20,6 +20,8 @@ pub(super) const SENDER: &str = "sender";
 /// A writer need not be a member. The node's own id is missing, because the node rewrites such
 /// entries.
 const WRITERS: [&str; 6] = [AGENT, AGENT, SENDER, "0", "0.a_b:c-d", "IUT"];
+/// The times in transit of broadcasts, in milliseconds.
+const DELAYS: [u64; 4] = [0, 30, 0, 1_000];
 
 /// The kind of message in which entries reach the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,6 +72,8 @@ pub(super) struct Operation {
     pub(super) entries: Map<String, Value>,
     /// Whether the text has its fields in reverse order, and is compressed.
     pub(super) is_scrambled: bool,
+    /// For how many milliseconds the message was in transit, while later messages overtook it.
+    pub(super) delay: u64,
     /// The length of the prefix whose digests are compared afterwards.
     pub(super) depth: usize,
 }
@@ -150,7 +154,11 @@ impl Generator {
 
     fn operation(&mut self, carrier: Carrier, entries: Map<String, Value>) -> Operation {
         let depth = self.pick(&[0, 0, 0, 1, 1, 2, 3, 4, 8, 63]);
-        Operation { carrier, entries, is_scrambled: self.random.random_ratio(1, 3), depth }
+        let delay = match carrier {
+            Carrier::Broadcast => DELAYS[self.history.len() % DELAYS.len()],
+            _ => 0,
+        };
+        Operation { carrier, entries, is_scrambled: self.random.random_ratio(1, 3), delay, depth }
     }
 
     /// Draws an entry that often competes with one of the last few entries.

@@ -13,6 +13,13 @@ use crate::verdict::{CaseError, LoggedDatagram};
 /// The lease that the agent announces.
 pub(super) const LEASE: u64 = HOUR;
 
+/// Returns the message as it was sent this many milliseconds ago, or at its sender's start.
+fn delayed(message: Value, ms: u64) -> Value {
+    let [now, start] = ["timestamp", "updated"].map(|name| message[name].as_u64().unwrap_or(0));
+    let uptime = now.saturating_sub(start);
+    with(message, "timestamp", json!(now - ms.min(uptime)))
+}
+
 pub(super) struct Senders {
     /// A member that also reads the store.
     pub(super) member: UdpPeer,
@@ -65,7 +72,11 @@ impl Senders {
                 (&self.answerer, self.answerer.message("PONG", data))
             }
         };
-        let message = with(message, "data/localData", Value::Object(operation.entries.clone()));
+        let message = with(
+            delayed(message, operation.delay),
+            "data/localData",
+            Value::Object(operation.entries.clone()),
+        );
         if operation.is_scrambled {
             sender.send_bytes(&frame::deflate(REVERSED.text(&message).as_bytes(), 6));
         } else {
