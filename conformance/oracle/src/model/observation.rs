@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use super::spelling::is_indented;
 use super::stored::{Entries, Stored};
@@ -96,14 +96,33 @@ impl State {
     pub fn read(response: Value) -> Result<Self, String> {
         serde_json::from_value(response).map_err(|error| error.to_string())
     }
+
+    /// Reads the response like [`State::read`], but does not hash the `known` entries again. In a
+    /// large store, that would take most of each step.
+    ///
+    /// # Errors
+    /// What is wrong with its form.
+    pub fn read_with(mut response: Value, known: &Entries) -> Result<Self, String> {
+        let listed = response.get_mut("entries").and_then(Value::as_object_mut).map(std::mem::take);
+        let state = Self::read(response)?;
+        Ok(Self { entries: stored_entries(listed.unwrap_or_default(), known)?, ..state })
+    }
 }
 
 fn read_entries<'de, D: serde::Deserializer<'de>>(input: D) -> Result<Entries, D::Error> {
-    let read = |(key, value): (String, Value)| match Entry::read(&value) {
-        Some(entry) => Ok((key.clone(), Stored::new(&key, entry))),
-        None => Err(serde::de::Error::custom(format!("the entry {key:?} is invalid"))),
+    stored_entries(Map::deserialize(input)?, &Entries::new()).map_err(serde::de::Error::custom)
+}
+
+fn stored_entries(listed: Map<String, Value>, known: &Entries) -> Result<Entries, String> {
+    let read = |(key, value): (String, Value)| {
+        let entry = Entry::read(&value).ok_or_else(|| format!("the entry {key:?} is invalid"))?;
+        let stored = match known.get(&key) {
+            Some(stored) if **stored == entry => stored.clone(),
+            _ => Stored::new(&key, entry),
+        };
+        Ok((key, stored))
     };
-    BTreeMap::<String, Value>::deserialize(input)?.into_iter().map(read).collect()
+    listed.into_iter().map(read).collect()
 }
 
 /// The type of a message.

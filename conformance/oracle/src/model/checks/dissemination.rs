@@ -133,8 +133,9 @@ fn recent_entry(ledger: &Ledger, node: &Node, entry: &Stored, is_answer: bool) -
     let (held, recent) = (store.get(key), node.gossip.recent().get(key));
     let is_known = [held, store.before().get(key), store.merged(key)].contains(&Some(entry))
         || recent.is_none_or(|it| OLD_VERSIONS.allows(&it.versions).contains(&entry.digest));
-    let holds = describe(held);
-    require!(ledger, "JSN-014/relayed" => is_known, expected "{key:?} as {holds}", got "{entry}");
+    ledger.check("JSN-014/relayed", is_known, || {
+        (format!("{key:?} as {}", describe(held)), entry.to_string())
+    })?;
     let limit = 3 * config.gossip_interval + config.half_interval();
     let is_recent = recent.is_some_and(|it| node.now() - node.me.resumed().max(it.since) <= limit);
     let name = match recent {

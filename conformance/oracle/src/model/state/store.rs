@@ -184,7 +184,9 @@ impl Store {
     }
 
     pub fn begin_step(&mut self) {
-        self.before.clone_from(&self.entries);
+        if self.has_changed() {
+            self.before.clone_from(&self.entries);
+        }
         self.changes = Changes::default();
     }
 
@@ -273,6 +275,8 @@ impl Store {
     }
 
     pub fn adopt(&mut self, actual: &Entries) {
-        self.entries.clone_from(actual);
+        if self.entries != *actual {
+            self.entries.clone_from(actual);
+        }
     }
 }
