@@ -67,6 +67,7 @@ granted! {
     PROBE_EACH_SEED = "A node may instead continue with each seed until that seed has sent such an answer.";
     PROBE_FROM_GOSSIP = "A node may also probe an unknown address in the heartbeats of a verified sender's \
         GOSSIP, once for each message";
+    CANDIDATE_TURNS = "If there are more than 32 candidates, they take turns, in any order";
     CANDIDATE_TIMEOUT = "The `failureTimeout` of a candidate may count from the first or the last answer \
         that named it, or from its first probe.";
     ANY_LOST_ADDRESS = "one random address that is DEAD or remembered";

@@ -13,7 +13,7 @@ use super::observation::Message;
 use super::stored::Stored;
 
 /// The longest text of a message (MGP1-FRM-002).
-const MAX_TEXT: usize = 16_384;
+pub(super) const MAX_TEXT: usize = 16_384;
 /// The digits of the greatest integer (MGP1-JSN-013).
 const INTEGER: usize = 16;
 /// The optional fields of an entry, which the canonical form omits if they are false.

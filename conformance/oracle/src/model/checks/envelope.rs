@@ -4,6 +4,7 @@ use crate::beginning;
 use crate::model::finding::{Checked, Finding};
 use crate::model::ledger::{Ledger, require};
 use crate::model::observation::Message;
+use crate::model::room::MAX_TEXT;
 use crate::model::state::node::Node;
 
 /// Checks the size and the envelope of a datagram that the node sent, and returns its message.
@@ -16,7 +17,15 @@ pub fn datagram(ledger: &Ledger, node: &Node, datagram: &[u8]) -> Checked<Messag
         let actual = format!("{reason} in {}", beginning(datagram));
         Finding::new("JSN-009/valid", "a message that every node accepts in full", actual)
     };
-    let message = Message::read(datagram, &config.cluster).map_err(invalid)?;
+    let message = Message::read(datagram, &config.cluster);
+    let is_too_long = match &message {
+        Ok(message) => message.length > MAX_TEXT,
+        // A receiver rejects such a text, but the sender's mistake is its size and not its JSON.
+        Err(reason) => *reason == "inflate.too-big",
+    };
+    require!(ledger, "FRM-002/size" => !is_too_long,
+        expected "a text of at most {MAX_TEXT} bytes", got "a longer text");
+    let message = message.map_err(invalid)?;
     if let Some((_, reason)) = message.invalid.first() {
         return Err(invalid(reason));
     }

@@ -247,8 +247,11 @@ pub fn leaving(ledger: &Ledger, node: &Node, sent: &[Sent]) -> Checked {
     let wanted: BTreeSet<&String> = node.members.live().map(|(address, _)| address).collect();
     let is_told =
         |(address, member): (_, &Member)| actual.contains(address) || member.may_die(&node.me);
+    let (live, told) = (wanted.len(), actual.len());
+    let wrong = Vec::from_iter(wanted.symmetric_difference(&actual));
     require!(ledger, "LIV-019/members" => actual.is_subset(&wanted) && node.members.live().all(is_told),
-        expected "a MEMBERSHIP message to each of {wanted:?}", got "messages to {actual:?}");
+        expected "a MEMBERSHIP message to each of the {live} live members",
+        got "messages to {told} addresses; missing or surplus: {wrong:?}");
     Ok(())
 }
 

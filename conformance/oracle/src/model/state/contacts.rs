@@ -7,8 +7,8 @@ use super::members::Members;
 use crate::model::duty::Duty;
 use crate::model::finding::Name;
 use crate::model::freedoms::{
-    ANSWER_WITHOUT_ROOM, CANDIDATE_TIMEOUT, FORGET_ADDRESS, IGNORE_CANDIDATES, POSTPONED_PROBE,
-    PROBE_EACH_SEED,
+    ANSWER_WITHOUT_ROOM, CANDIDATE_TIMEOUT, CANDIDATE_TURNS, FORGET_ADDRESS, IGNORE_CANDIDATES,
+    POSTPONED_PROBE, PROBE_EACH_SEED,
 };
 use crate::model::observation::Message;
 use crate::model::time::{NEVER, Time};
@@ -19,11 +19,16 @@ pub const PROBE_OF_SENDER: Name = "LIV-005/at-once";
 pub const PROBE_OF_CANDIDATE: Name = "LIV-015/at-once";
 pub const PROBE_OF_DEAD: Name = "LIV-024/probes";
 
+/// How many candidates a node probes at a time (MGP1-LIV-015).
+const CANDIDATES_AT_ONCE: usize = 32;
+
 #[derive(Clone, Default)]
 pub struct Contacts {
     /// The probes that a message asked for and that the node has not sent yet, by address.
     wanted: BTreeMap<String, Wanted>,
     candidates: BTreeMap<String, Candidate>,
+    /// Until when a candidate may have to wait for its turn.
+    turns_until: Option<Time>,
     remembered: BTreeMap<String, Remembered>,
     /// The members that sent an answer with `heartbeats`.
     joined_through: BTreeSet<String>,
@@ -109,12 +114,16 @@ impl Contacts {
         self.wanted.iter().filter_map(|(address, it)| Some((it.demand?, address)))
     }
 
-    /// The candidates that the node still has to probe.
+    fn are_taking_turns(&self, me: &Me) -> bool {
+        CANDIDATE_TURNS.allows(self.turns_until.is_some_and(|until| me.now() <= until))
+    }
+
+    /// The candidates that the node has to probe every half `gossipInterval`.
     pub fn candidates(&self, me: &Me) -> impl Iterator<Item = &String> {
-        let now = me.now();
+        let (now, are_taking_turns) = (me.now(), self.are_taking_turns(me));
         self.candidates
             .iter()
-            .filter(move |(_, it)| now < it.must_until)
+            .filter(move |(_, it)| now < it.must_until && !are_taking_turns)
             .map(|(address, _)| address)
     }
 
@@ -181,8 +190,14 @@ impl Contacts {
         self.want_probe(me, address, Some(PROBE_OF_CANDIDATE));
     }
 
-    /// Stops demanding probes of the addresses for which the node may have no room (MGP1-LIV-007).
+    /// Stops demanding probes of the addresses for which the node may have no room (MGP1-LIV-007),
+    /// or that have to take turns.
     pub fn apply_limits(&mut self, me: &Me, members: &Members) {
+        if self.candidates.len() > CANDIDATES_AT_ONCE {
+            // The current turn can last for half a `gossipInterval`, even if all of it is answered.
+            let turn = me.config().half_interval() + me.config().tick();
+            self.turns_until = Some(me.now() + turn);
+        }
         let count = self.candidates.len() + self.remembered.len();
         let is_crowded = FORGET_ADDRESS.allows(count > me.config().max_members);
         self.remembered.values_mut().for_each(|it| it.is_certain &= !is_crowded);
@@ -192,10 +207,12 @@ impl Contacts {
     }
 
     /// Makes each demanded probe optional if its reason is gone, or if the address `is_limited`.
-    pub fn waive_demands(&mut self, members: &Members, is_limited: impl Fn(&str) -> bool) {
+    pub fn waive_demands(&mut self, me: &Me, members: &Members, is_limited: impl Fn(&str) -> bool) {
+        let are_taking_turns = self.are_taking_turns(me);
         for (address, wanted) in &mut self.wanted {
             wanted.demand.take_if(|check| {
                 let has_reason = match *check {
+                    PROBE_OF_CANDIDATE if are_taking_turns => false,
                     PROBE_OF_CANDIDATE => {
                         self.candidates.get(address).is_some_and(|it| it.must_until > NEVER)
                     }

@@ -46,7 +46,7 @@ pub fn messages(node: &mut Node, ledger: &Ledger, sent: &[Sent]) -> Checked {
     sent.iter().filter(|it| it.message.is_probe()).try_for_each(|it| probe(node, ledger, it))?;
 
     let (me, members) = (&node.me, &node.members);
-    node.contacts.waive_demands(members, |address| {
+    node.contacts.waive_demands(me, members, |address| {
         me.now() - node.rates.last_limiting_probe(me, members, address)
             <= me.config().half_interval()
     });
