@@ -12,7 +12,7 @@ use crate::implementation::adapter::in_process::RustInProcess;
 use crate::implementation::adapter::prefetch::StatePrefetcher;
 use crate::run;
 use crate::sequences::{
-    Detail, End, FIXED_SEQUENCES, Sequence, Subject, can_fail_requirement, generate,
+    Detail, End, Sequence, Subject, can_fail_requirement, fixed_small_sequences,
 };
 use crate::spec::requirements::RequirementId;
 
@@ -27,8 +27,9 @@ const NOT_TRIED: &str = "-";
 const NOTHING: &str = "none";
 
 /// To save time, a fault that an adapter case catches gets only this many sequences, unless its row
-/// would lose a check. No fault gets more once `FAILED_SEQUENCES` have failed.
-const MAX_SEQUENCES: usize = 30;
+/// would lose a check. No fault gets more once `FAILED_SEQUENCES` have failed, or once its row is
+/// confirmed.
+const MAX_SEQUENCES: usize = 14;
 const FAILED_SEQUENCES: usize = 2;
 
 /// What catches one fault.
@@ -62,8 +63,8 @@ impl Row {
         let mut broken = std::iter::once(&fault.breaks).chain(&fault.also);
         let is_modeled = broken.any(|id| can_fail_requirement(id));
         let cases = failed_cases(node, suite, fault)?;
-        let play = |count| failed_checks(node, sequences.ordered_for(fault).take(count));
         let recorded = committed.and_then(Self::checks).unwrap_or_default();
+        let play = |count| failed_checks(node, sequences.ordered_for(fault).take(count), recorded);
         let checks = match (is_modeled, cases.is_empty()) {
             (false, _) => None,
             (true, true) => Some(play(usize::MAX)?),
@@ -126,7 +127,7 @@ impl Row {
             || suite.iter().find(is_named).is_some_and(|case| case.needs == Needs::Wire)
     }
 
-    /// The model does not count, because a change to its generator can lose a rare situation.
+    /// The model's checks do not count, because a change to its generator can lose a rare situation.
     pub(crate) fn is_caught(&self) -> bool {
         !self.cases.is_empty() || self.other_case.is_some()
     }
@@ -203,7 +204,7 @@ fn failed_cases(
     Ok(names)
 }
 
-/// The fixed sequences, each with the requirements that it exercises on the Rust node.
+/// The fixed small sequences, each with the requirements that it exercises on the Rust node.
 pub(crate) struct Sequences(Vec<(Sequence, BTreeSet<RequirementId>)>);
 
 impl Sequences {
@@ -214,7 +215,7 @@ impl Sequences {
             let reached = subject.trial(&sequence, Detail::None).played.reached;
             (sequence, reached.iter().map(|check| check.requirement()).collect())
         };
-        Ok(Self((0..FIXED_SEQUENCES).map(generate).map(with_requirements).collect()))
+        Ok(Self(fixed_small_sequences().map(with_requirements).collect()))
     }
 
     /// Returns the sequences, starting with those that exercise the fault's requirement.
@@ -229,6 +230,7 @@ impl Sequences {
 fn failed_checks<'a>(
     node: &Implementation,
     sequences: impl Iterator<Item = &'a Sequence>,
+    recorded: &[String],
 ) -> Result<Vec<String>, String> {
     let mut adapter = node.adapter()?;
     let mut adapter = StatePrefetcher::new(adapter.as_mut());
@@ -244,7 +246,7 @@ fn failed_checks<'a>(
             checks.push(name);
         }
         failed += 1;
-        if failed == FAILED_SEQUENCES {
+        if failed == FAILED_SEQUENCES || checks == recorded {
             break;
         }
     }

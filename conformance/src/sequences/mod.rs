@@ -5,10 +5,12 @@
 //! "the peer answers its last probe", so any part of a sequence is a sequence too. That is why
 //! shrinking needs only deletion, and does not use proptest.
 
+mod excerpt;
 mod generator;
 mod peers;
 mod player;
 mod replay;
+mod selection;
 mod sequence;
 mod shrinking;
 mod spelling;
@@ -18,10 +20,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
+use self::excerpt::{abridge, clip};
 pub use self::generator::generate;
 pub use self::player::{Detail, Played};
 pub(crate) use self::player::{End, Trial};
 pub(crate) use self::replay::{Replay, replay_under_model};
+pub use self::selection::fixed_small_sequences;
+pub(crate) use self::selection::{Batch, fresh_sequence};
 pub use self::sequence::Sequence;
 pub(crate) use self::shrinking::MAX_ATTEMPTS;
 use crate::implementation::Adapter;
@@ -31,9 +36,6 @@ use crate::verdict::{CaseError, Violation};
 
 /// The beginning of the id of each test case that plays generated sequences.
 pub(crate) const CASE_PREFIX: &str = "MGP1-ERR-004/sequences-";
-
-/// The number of sequences that those test cases play together. Their random seeds count from 0.
-pub(crate) const FIXED_SEQUENCES: u64 = 120;
 
 /// The id of the requirement behind the name of a check, such as `LIV-009/late`.
 pub(crate) fn requirement_of(check: &str) -> String {
@@ -167,7 +169,7 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// Plays the sequence that has this random seed.
+    /// Plays the small sequence that has this random seed.
     pub fn play(&mut self, subject: &mut Subject<'_>, seed: u64) -> Result<(), CaseError> {
         let sequence = generate(seed);
         self.add(&sequence, &subject.play(&sequence, Detail::Actions)?);
@@ -175,7 +177,7 @@ impl Tally {
     }
 
     /// Counts a sequence that was played.
-    pub(crate) fn add(&mut self, sequence: &Sequence, played: &Played) {
+    pub fn add(&mut self, sequence: &Sequence, played: &Played) {
         self.sequences += 1;
         for check in &played.reached {
             *self.checks.entry(*check).or_default() += 1;
@@ -198,7 +200,7 @@ pub struct Counterexample {
     pub finding: Finding,
     /// The sequence.
     pub sequence: Sequence,
-    /// The sequence in words, one line per action.
+    /// The sequence in words, one line per action. The middle of a long sequence is left out.
     pub steps: Vec<String>,
 }
 
@@ -207,7 +209,9 @@ impl Counterexample {
     pub(crate) fn new(finding: &Finding, sequence: &Sequence, played: &Played) -> Self {
         let mut sequence = sequence.clone();
         sequence.actions.truncate(played.actions);
-        Self { finding: finding.clone(), sequence, steps: played.steps.clone() }
+        let steps = abridge(&played.steps, &sequence.actions);
+        let (expected, actual) = (clip(&finding.expected), clip(&finding.actual));
+        Self { finding: Finding { expected, actual, ..finding.clone() }, sequence, steps }
     }
 
     /// Writes the sequence to a file in the directory, and returns the path of that file.

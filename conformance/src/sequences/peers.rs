@@ -43,8 +43,15 @@ pub(super) struct Running {
     probes: Vec<String>,
 }
 
-fn run_of(peer: usize, start: usize) -> String {
-    format!("run-{start}-of-peer-{peer}")
+/// A description counts the items of a field that has more than this many.
+const MAX_LISTED: usize = 6;
+
+/// Replaces an object that has many fields with their number.
+fn summary(items: &Value) -> Value {
+    match items.as_object() {
+        Some(items) if items.len() > MAX_LISTED => json!(format!("… {} items", items.len())),
+        _ => items.clone(),
+    }
 }
 
 fn other_port(address: &str) -> String {
@@ -90,6 +97,16 @@ impl Peers {
         peer.map_or(&self.node, |peer| &self.get(peer).peer.address)
     }
 
+    /// The padding comes first, so that a node that truncates tokens confuses them.
+    fn token(&self, peer: usize, text: &str) -> String {
+        let length = usize::from(self.get(peer).peer.token_length.unwrap_or(0));
+        format!("{text:_>length$}")
+    }
+
+    fn run_of(&self, peer: usize, start: usize) -> String {
+        self.token(peer, &format!("run-{start}-of-peer-{peer}"))
+    }
+
     /// Delivers a message of the node, and returns the reply of a peer that is up.
     pub fn receive(&mut self, Sent { to, message }: &Sent) -> Option<Datagram> {
         let peer = self.all.iter().position(|running| running.peer.address == *to)?;
@@ -116,7 +133,7 @@ impl Peers {
         let mut message = json!({
             "protocolVersion": 1, "cluster": self.cluster, "type": kind, "senderId": peer.id,
             "address": peer.address, "updated": updated, "timestamp": self.time + peer.clock,
-            "run": peer.has_run.then(|| run_of(number, *starts)),
+            "run": peer.has_run.then(|| self.run_of(number, *starts)),
             "lease": if kind == "PONG" { peer.lease.clone() } else { Value::Null },
         });
         message["data"] = data;
@@ -132,9 +149,9 @@ impl Peers {
     pub fn plain(&self, peer: usize, body: &Body, model: &Model) -> Datagram {
         let last_request = self.request.as_ref();
         let (peer, kind, data) = match body {
-            Body::Ping => (peer, "PING", json!({"pingId": "x"})),
+            Body::Ping => (peer, "PING", json!({"pingId": self.token(peer, "x")})),
             Body::Gossip => (peer, "GOSSIP", json!({})),
-            Body::Probe => (peer, "GOSSIP", json!({"pingId": "x"})),
+            Body::Probe => (peer, "GOSSIP", json!({"pingId": self.token(peer, "x")})),
             Body::Membership => (peer, "MEMBERSHIP", json!({})),
             Body::Pong { ago, of } => {
                 let probes = &self.get(of.unwrap_or(peer)).probes;
@@ -186,7 +203,7 @@ impl Peers {
             Some(Oddity::OtherPort) => from = other_port(&from),
             Some(Oddity::SourceOf(peer)) => from = self.address(Some(*peer)).to_owned(),
             Some(Oddity::RunOf(peer)) => {
-                (from, message["run"]) = (other_port(&from), json!(run_of(*peer, 0)))
+                (from, message["run"]) = (other_port(&from), json!(self.run_of(*peer, 0)))
             }
             Some(Oddity::AddressOf(peer)) => message["address"] = json!(self.address(*peer)),
             Some(Oddity::Field(name, value)) => message[name] = value.clone(),
@@ -274,6 +291,16 @@ impl Datagram {
     /// orders in which such a node could handle entries and its overdue timers.
     pub fn may_precede_tick(&self) -> bool {
         self.message["type"] != "SYNC" && self.message["data"]["localData"].is_null()
+    }
+
+    /// Returns the datagram with counts in place of long lists, for a description of one line.
+    pub fn summarized(mut self) -> Self {
+        for field in ["/data/localData", "/data/heartbeats", "/leases"] {
+            if let Some(items) = self.message.pointer_mut(field) {
+                *items = summary(items);
+            }
+        }
+        self
     }
 
     /// The datagram in words. Of the envelope, it shows only what can be unusual.

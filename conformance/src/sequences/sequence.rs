@@ -19,6 +19,10 @@ pub struct Sequence {
     pub(super) config: Map<String, Value>,
     pub(super) peers: Vec<Peer>,
     pub(super) actions: Vec<Action>,
+    /// A wait ends early after this many ticks. A node may tick at a fixed rate, and would then
+    /// never get through a wait of days.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) max_ticks: Option<usize>,
 }
 
 impl Sequence {
@@ -103,6 +107,9 @@ pub(super) struct Peer {
     /// How it writes its messages.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub spelling: Vec<Spelling>,
+    /// Its `run` and its `pingId`s are padded to this length.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub token_length: Option<u8>,
 }
 
 /// One thing that happens. A `peer` is an index into the peers, which wraps around.

@@ -1,15 +1,26 @@
 //! Makes a failing sequence as short and as ordinary as possible.
 
+use std::mem::{Discriminant, discriminant};
+
 use serde_json::{Map, Value, json};
 
 use super::sequence::{Action, Peer, Sequence, SymbolicMessage};
 use super::spelling::Spelling;
-use super::{Counterexample, Detail, Subject};
+use super::{Counterexample, Detail, Played, Subject};
 use crate::oracle::model::Check;
+use crate::spec::parameters;
 use crate::verdict::CaseError;
 
 /// The number of sequences that shrinking may play. A count keeps the result repeatable.
 pub(crate) const MAX_ATTEMPTS: usize = 300;
+
+/// The average [work](super::Played::work) that an attempt may take. A small sequence takes less,
+/// and a large sequence gets fewer attempts.
+const WORK_PER_ATTEMPT: usize = 3_000;
+
+/// With more actions, or more items in a message, removing them one by one takes too many attempts.
+const MANY_ACTIONS: usize = 100;
+const MANY_ITEMS: usize = 6;
 
 /// The settings that can return to their defaults, in groups whose ranges depend on each other.
 const SETTINGS: [&[&str]; 15] = [
@@ -20,27 +31,43 @@ const SETTINGS: [&[&str]; 15] = [
     &["maxEntries"],
     &["maxTombstones"],
     &["maxPacketSize", "fanout"],
-    &["maxFutureSkew"],
+    &["maxFutureSkew", "clockWarning"],
     &["tombstoneRetention"],
     &["broadcastInterval"],
     &["deadRetention", "rememberedRetention"],
     &["syncInterval"],
     &["reconnectInterval"],
     &["suspectTimeout", "failureTimeout", "verifyTimeout"],
-    &[
-        "gossipInterval",
-        "suspectTimeout",
-        "failureTimeout",
-        "verifyTimeout",
-        "reconnectInterval",
-        "syncInterval",
-    ],
+    TIMERS,
+];
+
+/// `gossipInterval`, and the settings that must not be shorter.
+const TIMERS: &[&str] = &[
+    "gossipInterval",
+    "suspectTimeout",
+    "failureTimeout",
+    "verifyTimeout",
+    "reconnectInterval",
+    "syncInterval",
 ];
 
 struct Shrinker<'a, 'b> {
     subject: &'a mut Subject<'b>,
     best: &'a mut Counterexample,
     attempts_left: usize,
+    work_left: usize,
+}
+
+fn violation_of(check: Check, sequence: &Sequence, played: &Played) -> Option<Counterexample> {
+    let finding = played.findings.iter().find(|finding| finding.check == check)?;
+    Some(Counterexample::new(finding, sequence, played))
+}
+
+/// Keeps this many eighths of a long list.
+fn shorten<T>(items: &mut Vec<T>, eighths: usize) {
+    if items.len() > MANY_ITEMS {
+        items.truncate(items.len() * eighths / 8);
+    }
 }
 
 impl Subject<'_> {
@@ -65,8 +92,7 @@ impl Subject<'_> {
         check: Check,
     ) -> Result<Option<Counterexample>, CaseError> {
         let played = self.play(sequence, Detail::Actions)?;
-        let finding = played.findings.iter().find(|finding| finding.check == check);
-        Ok(finding.map(|finding| Counterexample::new(finding, sequence, &played)))
+        Ok(violation_of(check, sequence, &played))
     }
 
     /// Plays up to `attempts` simpler sequences. After an error, `found` is the simplest so far.
@@ -75,8 +101,16 @@ impl Subject<'_> {
         found: &mut Counterexample,
         attempts: usize,
     ) -> Result<(), CaseError> {
-        let mut shrinker = Shrinker { subject: self, best: found, attempts_left: attempts };
+        let mut shrinker = Shrinker {
+            subject: self,
+            best: found,
+            attempts_left: attempts,
+            work_left: attempts * WORK_PER_ATTEMPT,
+        };
+        shrinker.remove_kinds_of_action()?;
+        shrinker.shorten_messages(4)?;
         shrinker.remove_actions()?;
+        shrinker.shorten_messages(7)?;
         shrinker.simplify()?;
         shrinker.remove_actions()
     }
@@ -85,13 +119,18 @@ impl Subject<'_> {
 impl Shrinker<'_, '_> {
     /// Keeps a change if the sequence still fails, without the actions after the failure.
     fn attempt(&mut self, change: impl FnOnce(&mut Sequence)) -> Result<bool, CaseError> {
+        if self.attempts_left == 0 || self.work_left == 0 {
+            return Ok(false);
+        }
         let mut candidate = self.best.sequence.clone();
         change(&mut candidate);
-        if self.attempts_left == 0 || candidate == self.best.sequence {
+        if candidate == self.best.sequence {
             return Ok(false);
         }
         self.attempts_left -= 1;
-        let Some(mut found) = self.subject.find(&candidate, self.best.finding.check)? else {
+        let played = self.subject.play(&candidate, Detail::Actions)?;
+        self.work_left = self.work_left.saturating_sub(played.work);
+        let Some(mut found) = violation_of(self.best.finding.check, &candidate, &played) else {
             return Ok(false);
         };
         // Keep the check that failed first in the original sequence. A known failure may name that
@@ -99,6 +138,42 @@ impl Shrinker<'_, '_> {
         found.finding.symptom = self.best.finding.symptom;
         *self.best = found;
         Ok(true)
+    }
+
+    /// Removes all actions of one kind at a time, except for the action that fails.
+    fn remove_kinds_of_action(&mut self) -> Result<(), CaseError> {
+        if self.best.sequence.length() <= MANY_ACTIONS {
+            return Ok(());
+        }
+        let mut kinds: Vec<Discriminant<Action>> = Vec::new();
+        for kind in self.best.sequence.actions.iter().map(discriminant) {
+            if !kinds.contains(&kind) {
+                kinds.push(kind);
+            }
+        }
+        for kind in kinds.into_iter().rev() {
+            self.attempt(|it| {
+                let last = it.actions.pop();
+                it.actions.retain(|action| discriminant(action) != kind);
+                it.actions.extend(last);
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Cuts the long lists of all messages to this many eighths, for as long as the sequence fails.
+    fn shorten_messages(&mut self, eighths: usize) -> Result<(), CaseError> {
+        let change = |sequence: &mut Sequence| {
+            for action in &mut sequence.actions {
+                if let Action::Send(message) = action {
+                    shorten(&mut message.entries, eighths);
+                    shorten(&mut message.leases, eighths);
+                    message.heartbeats.iter_mut().for_each(|it| shorten(it, eighths));
+                }
+            }
+        };
+        while self.attempt(change)? {}
+        Ok(())
     }
 
     fn remove_actions(&mut self) -> Result<(), CaseError> {
@@ -128,7 +203,13 @@ impl Shrinker<'_, '_> {
                 _ => false,
             })
         })?;
+        let interval = self.best.sequence.config.get("gossipInterval").and_then(Value::as_u64);
+        let is_slow = interval.is_some_and(|it| it > parameters::default("gossipInterval"));
         for names in SETTINGS {
+            // Beside a long `gossipInterval`, the default of another timer can be out of range.
+            if is_slow && names != TIMERS && names.iter().any(|name| TIMERS.contains(name)) {
+                continue;
+            }
             self.attempt(|it| it.config.retain(|name, _| !names.contains(&name.as_str())))?;
         }
         let changes: [fn(&mut Peer); 5] = [

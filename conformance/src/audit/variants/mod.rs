@@ -19,7 +19,7 @@ use crate::cases::seed::Seed;
 use crate::cases::{Case, Needs, declare};
 use crate::checks::expect;
 use crate::implementation::Adapter;
-use crate::sequences::{Subject, Tally};
+use crate::sequences::{Detail, Sequence, Subject, Tally, fresh_sequence};
 use crate::spec::requirements::{self, Keyword};
 use crate::verdict::CaseError;
 
@@ -235,7 +235,9 @@ pub(crate) fn sequence_cases(seed: u64, count: u64) -> impl Iterator<Item = Case
         let seed = Seed(seed).number(&format!("sequence {number}"));
         declare(&format!("{SEQUENCE_PREFIX}{number}"), "departs from the model")
             .optional()
-            .through_adapter(Needs::Core, move |adapter| play(adapter, seed))
+            .through_adapter(Needs::Core, move |adapter| {
+                play(adapter, &fresh_sequence(number, seed))
+            })
     })
 }
 
@@ -243,9 +245,9 @@ fn sequence_number(case: &Case) -> Option<u64> {
     case.id.strip_prefix(SEQUENCE_PREFIX)?.parse().ok()
 }
 
-fn play(adapter: &mut dyn Adapter, seed: u64) -> Result<(), CaseError> {
+fn play(adapter: &mut dyn Adapter, sequence: &Sequence) -> Result<(), CaseError> {
     let mut tally = Tally::default();
-    tally.play(&mut Subject::new(adapter)?, seed)?;
+    tally.add(sequence, &Subject::new(adapter)?.play(sequence, Detail::Actions)?);
     let findings = tally.failed.into_values().map(|(found, _)| found);
     match findings.min_by_key(|found| !found.finding.check.is_absolute()) {
         Some(found) => Err(found.violation().into()),

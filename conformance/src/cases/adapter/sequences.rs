@@ -5,14 +5,9 @@ use crate::checks::{self, ModelFinding, ModelReport, Shortfall, expect};
 use crate::implementation::adapter::prefetch::StatePrefetcher;
 use crate::implementation::{Adapter, AdapterError};
 use crate::sequences::{
-    CASE_PREFIX, Counterexample, Detail, End, FIXED_SEQUENCES, MAX_ATTEMPTS, Sequence, Subject,
-    Tally, Trial, generate,
+    Batch, Counterexample, Detail, End, MAX_ATTEMPTS, Sequence, Subject, Tally, Trial,
 };
 use crate::verdict::CaseError;
-
-/// Each case has its own time limit.
-const CASES: u64 = 4;
-const SEQUENCES_PER_CASE: u64 = FIXED_SEQUENCES / CASES;
 
 /// The attempts to shrink each finding but the first, because one bug can have many symptoms.
 const FURTHER_ATTEMPTS: usize = 50;
@@ -22,20 +17,19 @@ const REPLAY_HINT: &str = "for every datagram, add `--bundle DIR`, and give the 
 
 /// The cases ignore the run's random seed, so that a verdict never depends on luck.
 pub(super) fn cases() -> impl Iterator<Item = Case> {
-    (0..CASES).map(|number| {
-        let id = format!("{CASE_PREFIX}{}", number + 1);
+    Batch::all().map(|batch| {
+        let id = batch.case_id();
         let fault = "departs from the model of the specification in a generated sequence of inputs";
-        let first = number * SEQUENCES_PER_CASE;
         // A warning of the model must not keep a profile from being conformant.
-        declare(&id, fault).optional().through_adapter(Needs::Core, move |it| check(it, first))
+        declare(&id, fault).optional().through_adapter(Needs::Core, move |it| check(it, batch))
     })
 }
 
 /// Records every finding, and returns the most serious problem.
-fn check(adapter: &mut dyn Adapter, first: u64) -> Result<(), CaseError> {
+fn check(adapter: &mut dyn Adapter, batch: Batch) -> Result<(), CaseError> {
     let mut adapter = StatePrefetcher::new(adapter);
     let (mut subject, mut tally) = (Subject::new(&mut adapter)?, Tally::default());
-    let mut report = play(&mut subject, &mut tally, first);
+    let mut report = play(&mut subject, &mut tally, batch);
     let mut findings = Vec::from_iter(tally.failed.into_values());
     findings.sort_by_key(|(it, _)| (!it.finding.check.can_fail(), !it.finding.check.is_absolute()));
     for (mut found, sequences) in findings {
@@ -63,9 +57,9 @@ fn check(adapter: &mut dyn Adapter, first: u64) -> Result<(), CaseError> {
 }
 
 /// Plays the sequences of a case. The report says why some of them were not checked to their end.
-fn play(subject: &mut Subject<'_>, tally: &mut Tally, first: u64) -> ModelReport {
+fn play(subject: &mut Subject<'_>, tally: &mut Tally, batch: Batch) -> ModelReport {
     let mut report = ModelReport::default();
-    for sequence in (first..first + SEQUENCES_PER_CASE).map(generate) {
+    for sequence in batch.sequences() {
         let Trial { played, end } = subject.trial(&sequence, Detail::Actions);
         match end {
             End::Failed(error) if is_out_of_time(&error) => {

@@ -12,7 +12,8 @@ use crate::implementation::command::quote;
 use crate::oracle::model::Check;
 use crate::report::printable;
 use crate::sequences::{
-    Counterexample, Detail, End, MAX_ATTEMPTS, Sequence, Subject, Tally, Trial, describe, generate,
+    Counterexample, Detail, End, MAX_ATTEMPTS, Sequence, Subject, Tally, Trial, describe,
+    fresh_sequence,
 };
 
 /// The time between two progress lines grows with the length of the search, within these limits.
@@ -56,7 +57,7 @@ impl<'a> Search<'a> {
             && spent < limit
             && consecutive_errors < MAX_CONSECUTIVE_ERRORS
         {
-            let sequence = generate(Seed(seed).number(&format!("sequence {number}")));
+            let sequence = fresh_sequence(number, Seed(seed).number(&format!("sequence {number}")));
             let began = Instant::now();
             let Trial { played, end } = self.subject.trial(&sequence, Detail::Actions);
             spent += began.elapsed();

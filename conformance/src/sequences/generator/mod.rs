@@ -5,6 +5,8 @@
 //! action out, which reaches states that a uniform mix would keep disturbing. Some rules need four
 //! or five particular actions in a row, so sequences also contain [`motifs`], and most sequences
 //! have a [`Theme`] that repeats one of them.
+//!
+//! The bugs that need a large count, length or duration are left to the [`large`] sequences.
 
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
@@ -21,7 +23,7 @@ use crate::oracle::store::path;
 use crate::spec::parameters;
 
 /// The id of the node under test.
-pub(super) const NODE_ID: &str = "iut";
+const NODE_ID: &str = "iut";
 
 /// The greatest size of metadata in canonical form (MGP1-MSG-004).
 const MAX_METADATA: usize = 512;
@@ -54,7 +56,8 @@ macro_rules! pick {
     }};
 }
 
-// Declared here because it uses the macro.
+// Declared here because they use the macro.
+pub(super) mod large;
 mod motifs;
 
 /// Makes one kind of action.
@@ -87,23 +90,24 @@ struct Generator {
     clock_warning: Time,
     /// The number of peers that join. Two more are strangers.
     peers: usize,
-    ids: Vec<&'static str>,
+    node_id: String,
+    ids: Vec<String>,
     keys: Vec<String>,
     kinds: Vec<EntryKind>,
     /// `None` stands for the sender.
-    writers: Vec<Option<&'static str>>,
+    writers: Vec<Option<String>>,
     has_large_values: bool,
     /// The probabilities that a peer has a lease, and that something is odd about a message.
     leased: f64,
     odd: f64,
 }
 
-/// Generates the sequence that has this random seed.
+/// Generates the small sequence that has this random seed.
 pub fn generate(seed: u64) -> Sequence {
     let mut generator = Generator::new(seed);
     let peers = generator.peers();
     let config = generator.config(seed, &peers);
-    Sequence { config, peers, actions: generator.actions() }
+    Sequence { config, peers, actions: generator.actions(), max_ticks: None }
 }
 
 impl Generator {
@@ -120,6 +124,7 @@ impl Generator {
             verify_timeout: 0,
             clock_warning: parameters::default("clockWarning").cast_signed(),
             peers: 0,
+            node_id: NODE_ID.to_owned(),
             ids: Vec::new(),
             keys: Vec::new(),
             kinds: Vec::new(),
@@ -135,7 +140,7 @@ impl Generator {
         it.failure_timeout = it.interval * pick!(it; 4, 6);
         it.verify_timeout = it.interval * pick!(it; 1, 2);
         it.peers = pick!(it; 1, 1, 2, 2, 2, 3, 3, 4, 7);
-        it.ids = match it.peers {
+        let mut ids = match it.peers {
             7 => vec!["Z", "b", "p", "q", "9", "10"],
             _ => {
                 pick!(it; vec!["p"], vec!["p", "q"], vec!["p", "q", "a", "Z"], vec!["p", "p", "q", NODE_ID],
@@ -148,9 +153,9 @@ impl Generator {
         it.kinds = pick!(it; vec![Value, Tombstone, Registration], vec![Value, Tombstone, Registration],
             vec![Registration], vec![Registration, Registration, Registration, Tombstone],
             vec![Tombstone, Tombstone, Value], vec![Value]);
-        let ids: Vec<_> = it.ids.iter().copied().map(Some).collect();
+        let members: Vec<_> = ids.iter().copied().map(Some).collect();
         let (own, away) = (Some(NODE_ID), Some("away"));
-        it.writers = pick!(it; [&ids[..], &[own, away]].concat(), ids, vec![own, own, None], vec![None],
+        let mut writers = pick!(it; [&members[..], &[own, away]].concat(), members, vec![own, own, None], vec![None],
             vec![None, None, away]);
         it.leased = pick!(it; 0.0, 0.7, 1.0);
         it.odd = pick!(it; 0.0, 0.1, 0.3);
@@ -161,17 +166,19 @@ impl Generator {
                 (it.leased, it.kinds) = (pick!(it; 0.7, 1.0), vec![Registration]);
                 (it.retention, it.peers) =
                     (it.interval * pick!(it; 20, 1_000, 1_000), it.peers.min(3));
-                it.ids = pick!(it; vec!["p"], vec!["p", "q"]);
-                it.writers = vec![Some("p"), Some("p"), None, away];
+                ids = pick!(it; vec!["p"], vec!["p", "q"]);
+                writers = vec![Some("p"), Some("p"), None, away];
             }
             Theme::OwnRegistrations => {
                 it.kinds = vec![Registration, Registration, Registration, Tombstone, Value];
-                it.ids = pick!(it; vec!["p"], vec!["p", NODE_ID]);
-                it.writers = vec![own, own, own, Some("p")];
+                ids = pick!(it; vec!["p"], vec!["p", NODE_ID]);
+                writers = vec![own, own, own, Some("p")];
             }
             Theme::LostMembers => it.peers = it.peers.clamp(2, 4),
             Theme::None | Theme::Clocks => {}
         }
+        it.ids = ids.into_iter().map(str::to_owned).collect();
+        it.writers = writers.into_iter().map(|writer| writer.map(str::to_owned)).collect();
         it
     }
 
@@ -215,7 +222,7 @@ impl Generator {
 
     fn id(&mut self) -> String {
         let place = self.below(self.ids.len());
-        self.ids[place].to_owned()
+        self.ids[place].clone()
     }
 
     fn key(&mut self) -> String {
@@ -248,6 +255,7 @@ impl Generator {
                 is_behind_nat: self.chance(self.odd / 2.0),
                 metadata: self.peer_metadata(),
                 spelling: Spelling::ALL.into_iter().filter(|_| self.chance(0.4)).collect(),
+                token_length: None,
             }
         };
         numbers.map(peer).collect()
@@ -265,7 +273,7 @@ impl Generator {
             false => pick!(self; json!({}), json!({"z": [1]})),
         };
         let config = json!({
-            "nodeId": NODE_ID, "host": host, "port": 9_000, "randomSeed": seed % (1 << 53), "seeds": seeds,
+            "nodeId": self.node_id, "host": host, "port": 9_000, "randomSeed": seed % (1 << 53), "seeds": seeds,
             "cluster": pick!(self; "", "", "0"),
             "metadata": metadata,
             "lease": interval * pick!(self; 0, 0, 3, 10),
@@ -466,7 +474,7 @@ impl Generator {
     }
 
     fn lease_item(&mut self) -> (String, Time, Moment) {
-        let writer = pick!(self; self.id(), self.id(), "away".to_owned(), NODE_ID.to_owned());
+        let writer = pick!(self; self.id(), self.id(), "away".to_owned(), self.node_id.clone());
         let cutoff = pick!(self; Moment::Zero, Moment::NodeStart, Moment::Now, Moment::WriterStart,
             Moment::AfterRegistration(pick!(self; -1, 0, 1)), Moment::AfterRegistration(pick!(self; 0, 1)));
         (writer, self.interval * pick!(self; 0, 1, 4, 4, 99, -1), cutoff)
@@ -510,7 +518,7 @@ impl Generator {
         SymbolicEntry {
             key: self.key(),
             kind: kind.unwrap_or(EntryKind::Echo),
-            writer: self.writers.choose(&mut self.random).copied().flatten().map(str::to_owned),
+            writer: self.writers.choose(&mut self.random).cloned().flatten(),
             value: self.value(),
             dated,
             overrides: overrides.as_object().cloned().unwrap_or_default(),

@@ -12,12 +12,12 @@ use crate::sequences::sequence::{
 const REPORT_INTERVAL: Time = 60_000;
 
 /// A message without entries or anything unusual.
-fn bare(peer: usize, body: Body) -> SymbolicMessage {
+pub(super) fn bare(peer: usize, body: Body) -> SymbolicMessage {
     let (entries, leases) = (Vec::new(), Vec::new());
     SymbolicMessage { peer, body, entries, heartbeats: None, leases, oddity: None }
 }
 
-fn answer(peer: usize) -> SymbolicMessage {
+pub(super) fn answer(peer: usize) -> SymbolicMessage {
     bare(peer, Body::Pong { ago: 0, of: None })
 }
 
@@ -27,7 +27,7 @@ fn last_response(entries: Vec<SymbolicEntry>) -> Action {
     Action::Send(SymbolicMessage { entries, ..bare(0, body) })
 }
 
-fn step(ms: Time, with_peers: bool) -> Action {
+pub(super) fn step(ms: Time, with_peers: bool) -> Action {
     Action::StepClock { ms: Some(ms), with_peers }
 }
 
@@ -188,7 +188,7 @@ impl Generator {
             motif.extend([Action::SetPeerClock { peer, ahead: sign * ms }, self.restart_of(peer)]);
         }
         // A pause lets the minute pass without hundreds of ticks.
-        let ms = REPORT_INTERVAL - pick!(self; 0, 2 * self.interval);
+        let ms = (REPORT_INTERVAL - pick!(self; 0, 2 * self.interval)).max(0);
         motif.extend([Action::Pause { ms, ticks: true }, self.intervals(2)]);
         motif.push(Action::SetPeerClock { peer, ahead: 0 });
         motif

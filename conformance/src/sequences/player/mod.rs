@@ -2,18 +2,17 @@
 
 mod narration;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use serde_json::{Value, json};
 
 pub use self::narration::Detail;
 use super::Subject;
-use super::generator::NODE_ID;
 use super::peers::{Datagram, Peers};
 use super::sequence::{Action, Body, Sequence};
 use crate::implementation::AdapterError;
-use crate::oracle::model::{Check, Finding, Input, Model, Response, State, Stored, Time};
+use crate::oracle::model::{Changes, Check, Finding, Input, Model, Reads, Response, State, Time};
 use crate::oracle::pattern;
 use crate::oracle::store::Entry;
 use crate::verdict::CaseError;
@@ -29,6 +28,12 @@ const MAX_CALLS: usize = 100_000;
 const MAX_VALUE: usize = 5_000;
 /// How often replies of peers can cause further replies within one millisecond.
 const MAX_DEPTH: usize = 4;
+/// If a step changes more values and tombstones, only a sample of this size is read.
+const MAX_READS: usize = 32;
+/// How many unchanged registrations are read after an action. If there are more, they take turns.
+const MAX_REREADS: usize = 16;
+/// A request takes about as long as this many members or entries in the node's state do.
+const WORK_PER_CALL: usize = 20;
 
 /// The result of one sequence.
 #[derive(Debug, Clone)]
@@ -41,6 +46,8 @@ pub struct Played {
     pub actions: usize,
     /// The number of requests that the model checked.
     pub calls: usize,
+    /// A repeatable measure of the time that it took, from the requests and the sizes of the states.
+    pub(super) work: usize,
     /// What happened, in words.
     pub steps: Vec<String>,
 }
@@ -116,6 +123,8 @@ type Flow<T = ()> = Result<T, End>;
 struct Player<'a, 'b> {
     subject: &'a mut Subject<'b>,
     node: AdapterNode,
+    node_id: String,
+    max_ticks: usize,
     model: Model,
     peers: Peers,
     mono: Time,
@@ -125,9 +134,10 @@ struct Player<'a, 'b> {
     is_paused: bool,
     stopped: Option<Time>,
     calls: usize,
+    work: usize,
+    rereads: usize,
     delivered: Vec<Datagram>,
-    /// For each key that was read: the entry at that time, and whether readers had to see it.
-    read: BTreeMap<String, (Option<Stored>, Option<bool>)>,
+    reads: Reads,
     has_digest: bool,
     detail: Detail,
     steps: Vec<String>,
@@ -146,6 +156,7 @@ impl Subject<'_> {
             reached: BTreeSet::new(),
             actions: 0,
             calls: 0,
+            work: 0,
             steps: Vec::new(),
         };
         let end =
@@ -184,13 +195,17 @@ impl Subject<'_> {
             peers: Peers::new(&sequence.peers, address, config["cluster"].clone(), wall),
             subject: self,
             node,
+            node_id: config["nodeId"].as_str().unwrap_or_default().to_owned(),
+            max_ticks: sequence.max_ticks.unwrap_or(usize::MAX),
             mono: START,
             clock: 0,
             is_paused: false,
             stopped: None,
             calls: 0,
+            work: 0,
+            rereads: 0,
             delivered: Vec::new(),
-            read: BTreeMap::new(),
+            reads: Reads::default(),
             has_digest: true,
             detail,
             steps: std::mem::take(&mut played.steps),
@@ -205,9 +220,15 @@ impl Subject<'_> {
         if matches!(end, Err(End::Violated(_))) {
             player.note(Detail::Actions, |_| "the node violates the requirement".to_owned());
         }
-        let Player { node, model, calls, steps, .. } = player;
-        *played =
-            Played { findings: model.advice(), reached: model.reached(), actions, calls, steps };
+        let Player { node, model, calls, work, steps, .. } = player;
+        *played = Played {
+            findings: model.advice(),
+            reached: model.reached(),
+            actions,
+            calls,
+            work,
+            steps,
+        };
         // After a crash or an error, the adapter may no longer know the node.
         match (end, node.destroy(self.adapter)) {
             (Ok(()) | Err(End::Done), Err(error)) => Err(End::Failed(error.into())),
@@ -264,7 +285,7 @@ impl Player<'_, '_> {
             }
             Action::Set { key, value, registered } => self.set(key, value.clone(), *registered)?,
             Action::SetSized { key, size, registered } => {
-                let (source_node, registered) = (NODE_ID.to_owned(), *registered);
+                let (source_node, registered) = (self.node_id.clone(), *registered);
                 let empty = Entry {
                     value: json!(""),
                     timestamp: WALL,
@@ -307,10 +328,25 @@ impl Player<'_, '_> {
             Action::Leave => self.leave()?,
         }
         self.leave_if_done()?;
-        // A registration can also be shown or hidden wrongly while the model expects no change.
+        // These actions only change a peer, so readers still see what they saw.
+        if matches!(action, Action::Crash { .. } | Action::Mute { .. }) {
+            return Ok(());
+        }
+        self.reread_registrations()
+    }
+
+    /// A registration can also be shown or hidden wrongly while the model expects no change.
+    fn reread_registrations(&mut self) -> Flow {
         let entries = self.model.entries().iter();
-        let keys = entries.filter(|(_, entry)| entry.registered && entry.source_node != NODE_ID);
-        let keys: Vec<String> = keys.map(|(key, _)| key.clone()).collect();
+        let keys =
+            entries.filter(|(_, entry)| entry.registered && entry.source_node != self.node_id);
+        let mut keys = Vec::from_iter(keys.map(|(key, _)| key));
+        if keys.len() > MAX_REREADS {
+            let first = self.rereads % keys.len();
+            keys.rotate_left(first);
+            self.rereads += MAX_REREADS;
+        }
+        let keys = Vec::from_iter(keys.into_iter().take(MAX_REREADS).cloned());
         keys.iter().try_for_each(|key| self.get(key))
     }
 
@@ -349,7 +385,10 @@ impl Player<'_, '_> {
     fn wait(&mut self, ms: Time, is_over: fn(&Peers) -> bool) -> Flow {
         self.resume()?;
         let end = self.mono + ms;
-        while !is_over(&self.peers) {
+        for _ in 0..self.max_ticks {
+            if is_over(&self.peers) {
+                break;
+            }
             let Some(wake) = self.wake().filter(|wake| *wake <= end) else {
                 self.set_time(end);
                 break;
@@ -416,8 +455,11 @@ impl Player<'_, '_> {
             _ => "call".to_owned(),
         };
         let response = self.response(&label, effects);
+        let state = self.ask("state", json!({}))?;
+        let count = |name: &str| state[name].as_object().map_or(0, serde_json::Map::len);
+        self.work += WORK_PER_CALL + count("members") + count("entries");
         let state =
-            State::read(self.ask("state", json!({}))?).map_err(|why| AdapterError::Garbage {
+            State::read_with(state, self.model.entries()).map_err(|why| AdapterError::Garbage {
                 op: "state".to_owned(),
                 got: pattern::short(&json!(why)),
                 expected: "a state with valid `members`, `entries` and `counters`".to_owned(),
@@ -443,19 +485,15 @@ impl Player<'_, '_> {
 
     /// Reads the keys for which the model expects something new, and the digest if the store changed.
     fn read_changes(&mut self) -> Flow {
-        let keys: BTreeSet<&String> = self.model.entries().keys().chain(self.read.keys()).collect();
-        let (mut changed, mut has_new_digest) = (Vec::new(), false);
-        for key in keys {
-            let (entry, is_shown) = (self.model.entries().get(key), self.model.is_shown(key));
-            let (old, was_shown) =
-                self.read.get(key).map_or((None, None), |(old, shown)| (old.as_ref(), *shown));
-            has_new_digest |= old != entry;
-            if (old, was_shown) != (entry, is_shown) {
-                changed.push((key.clone(), (entry.cloned(), is_shown)));
+        let Changes { keys, has_new_digest } = self.reads.update(&self.model);
+        let stride = keys.len().div_ceil(MAX_READS);
+        for (place, key) in keys.iter().enumerate() {
+            // Only a read shows whether a registration is hidden. The state shows all other entries.
+            let is_registration = self.model.entries().get(key).is_some_and(|it| it.registered);
+            if is_registration || place % stride == 0 {
+                self.get(key)?;
             }
         }
-        changed.iter().try_for_each(|(key, _)| self.get(key))?;
-        self.read.extend(changed);
         if has_new_digest && self.has_digest {
             match self.ask("digest", json!({"prefix": ""})) {
                 Err(error) if error.is_unknown_op() => self.has_digest = false,

@@ -2,11 +2,9 @@
 
 use super::{Player, START};
 use crate::oracle::beginning;
+use crate::sequences::excerpt::clip;
 use crate::sequences::sequence::Action;
 use crate::virtual_time::Effects;
-
-/// The longest line of a description.
-const MAX_LINE: usize = 400;
 
 /// How much of a sequence is put into words.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,9 +22,7 @@ impl Player<'_, '_> {
     pub(super) fn note(&mut self, detail: Detail, text: impl FnOnce(&Self) -> String) {
         if self.detail >= detail {
             let line = format!("{:>6} ms  {}", self.mono - START, text(self));
-            let limit = if self.detail == Detail::Datagrams { usize::MAX } else { MAX_LINE };
-            let end = if line.chars().count() > limit { "…" } else { "" };
-            self.steps.push(line.chars().take(limit).chain(end.chars()).collect());
+            self.steps.push(if self.detail == Detail::Datagrams { line } else { clip(&line) });
         }
     }
 
@@ -50,9 +46,11 @@ impl Player<'_, '_> {
                 format!("{} ignores SYNC requests from now on", name(peer))
             }
             Action::Mute { peer, .. } => format!("{} responds to SYNC requests again", name(peer)),
-            Action::Send(message) => {
-                self.peers.compose(message, &self.model).describe(message.oddity.as_ref())
-            }
+            Action::Send(message) => self
+                .peers
+                .compose(message, &self.model)
+                .summarized()
+                .describe(message.oddity.as_ref()),
             Action::Replay { ago } => {
                 format!(
                     "a duplicate arrives: {}",

@@ -1,8 +1,8 @@
-//! The 120 fixed sequences reach rare checks, and vary what peers send.
+//! The fixed small sequences reach rare checks, and vary what peers send.
 
 use conformance::implementation::adapter::in_process::RustInProcess;
 use conformance::implementation::{Adapter, AdapterError};
-use conformance::sequences::{Subject, Tally};
+use conformance::sequences::{Detail, Subject, Tally, fixed_small_sequences};
 use serde_json::Value;
 
 /// The Rust node, and the texts that it received.
@@ -24,7 +24,9 @@ impl Adapter for Recorder {
 fn the_fixed_sequences_reach_rare_checks_with_varied_messages() {
     let (mut recorder, mut tally) = (Recorder::default(), Tally::default());
     let mut subject = Subject::new(&mut recorder).unwrap();
-    (0..120).for_each(|seed| tally.play(&mut subject, seed).unwrap());
+    for sequence in fixed_small_sequences() {
+        tally.add(&sequence, &subject.play(&sequence, Detail::None).unwrap());
+    }
 
     for id in ["REC-006", "REC-007", "REC-011", "REC-012", "NET-004", "STO-018", "LEA-003"] {
         let mut counts = tally.requirements.iter();

@@ -1,0 +1,76 @@
+use serde_json::{Value, json};
+
+use super::world::MAX_DATAGRAM;
+use super::{FIXED_SEEDS, MAX_TICKS, generate};
+use crate::implementation::adapter::in_process::RustInProcess;
+use crate::implementation::{Adapter, AdapterError};
+use crate::sequences::{Counterexample, Detail, Subject, describe};
+
+/// The Rust node, with a function that sees each request and can change its response.
+struct Watched<F>(RustInProcess, F);
+
+impl<F: FnMut(&Value, &mut Value) + Send> Adapter for Watched<F> {
+    fn request(&mut self, body: Value) -> Result<Value, AdapterError> {
+        let mut response = self.0.request(body.clone())?;
+        self.1(&body, &mut response);
+        Ok(response)
+    }
+}
+
+fn watched(watch: impl FnMut(&Value, &mut Value) + Send) -> impl Adapter {
+    Watched(RustInProcess::default(), watch)
+}
+
+#[test]
+fn the_fixed_sequences_take_a_node_past_the_usual_limits() {
+    let (mut members, mut entries, mut datagram, mut uptime) = (0, 0, 0, 0);
+    let mut adapter = watched(|request, response| {
+        let count = |name: &str| response[name].as_object().map_or(0, serde_json::Map::len);
+        (members, entries) = (members.max(count("members")), entries.max(count("entries")));
+        datagram = datagram.max(request["datagram"].as_str().map_or(0, str::len) / 2);
+        uptime = uptime.max(request["now"]["mono"].as_u64().unwrap_or(0));
+    });
+    let mut subject = Subject::new(&mut adapter).unwrap();
+    for sequence in (0..FIXED_SEEDS).map(generate) {
+        assert_eq!(subject.play(&sequence, Detail::None).unwrap().findings, []);
+    }
+    drop(adapter);
+    assert!(members > 256 && entries > 1_024 && uptime > 1 << 32);
+    assert!((MAX_DATAGRAM * 9 / 10..=MAX_DATAGRAM).contains(&datagram), "{datagram}");
+}
+
+#[test]
+fn a_large_failure_gets_fewer_attempts_and_a_short_report() {
+    const ATTEMPTS: usize = 30;
+    let mut nodes = 0;
+    let mut adapter = watched(|request, response| {
+        if request["op"] == "create" {
+            nodes += 1;
+        }
+        if response["members"].as_object().is_some_and(|members| members.len() > 100) {
+            response["members"] = json!({});
+        }
+    });
+    let (mut subject, sequence) = (Subject::new(&mut adapter).unwrap(), generate(0));
+    let played = subject.play(&sequence, Detail::Actions).unwrap();
+    let mut found = Counterexample::new(&played.findings[0], &sequence, &played);
+    subject.shrink_in_place(&mut found, ATTEMPTS).unwrap();
+    drop(adapter);
+    assert!(nodes < ATTEMPTS, "{nodes}");
+    let report = describe(&found.finding, &found.steps);
+    assert!(report.lines().count() < 24 && report.contains("peers: 101"), "{report}");
+}
+
+#[test]
+fn a_node_that_ticks_at_a_fixed_rate_finishes_a_sequence_of_months() {
+    let mut adapter = watched(|request, response| {
+        if let Some((wake, now)) = response["wake"].as_u64().zip(request["now"]["mono"].as_u64()) {
+            response["wake"] = json!(wake.min(now + 100));
+        }
+    });
+    let sequences = (0..FIXED_SEEDS).map(generate);
+    let slowest = sequences.max_by_key(|it| it.config["gossipInterval"].as_u64()).unwrap();
+    let played = Subject::new(&mut adapter).unwrap().play(&slowest, Detail::None).unwrap();
+    assert_eq!((played.findings, played.actions), (Vec::new(), slowest.length()));
+    assert!(played.calls < MAX_TICKS * slowest.length());
+}

@@ -1,0 +1,63 @@
+//! Selects the sequences that every `run` plays, and those that a search plays.
+
+use super::generator::{generate, large};
+use super::{CASE_PREFIX, Sequence};
+
+const SMALL_BATCHES: u64 = 4;
+const LARGE_BATCHES: u64 = 4;
+const SEEDS_PER_SMALL_BATCH: u64 = 30;
+
+/// The random seeds of the small sequences that a `run` leaves out, to have time for the large
+/// sequences. No row of the audit's detection table depends on them, and they reach no check
+/// that the other sequences miss.
+const REDUNDANT_SEEDS: &[u64] = &[
+    32, 33, 35, 41, 43, 45, 46, 47, 48, 50, 51, 52, 54, 55, 57, 58, 60, 62, 65, 67, 68, 69, 70, 71,
+    74, 75, 77, 79, 80, 81, 84, 85, 87, 88, 89, 90, 91, 93, 94, 95, 96, 97, 98, 100, 101, 102, 103,
+    104, 105, 106, 107, 108, 109, 110, 112, 115, 118, 119,
+];
+
+/// In a search, the last of every so many sequences is large.
+const LARGE_EVERY: u64 = 10;
+
+/// The sequences of one test case, by their number from 0. Each case has its own time limit.
+#[derive(Clone, Copy)]
+pub(crate) enum Batch {
+    Small(u64),
+    Large(u64),
+}
+
+impl Batch {
+    pub fn all() -> impl Iterator<Item = Self> {
+        (0..SMALL_BATCHES).map(Self::Small).chain((0..LARGE_BATCHES).map(Self::Large))
+    }
+
+    pub fn case_id(self) -> String {
+        match self {
+            Self::Small(number) => format!("{CASE_PREFIX}{}", number + 1),
+            Self::Large(number) => format!("{CASE_PREFIX}large-{}", number + 1),
+        }
+    }
+
+    pub fn sequences(self) -> Vec<Sequence> {
+        match self {
+            Self::Small(number) => {
+                let seeds = number * SEEDS_PER_SMALL_BATCH..(number + 1) * SEEDS_PER_SMALL_BATCH;
+                seeds.filter(|seed| !REDUNDANT_SEEDS.contains(seed)).map(generate).collect()
+            }
+            Self::Large(number) => {
+                let seeds = (0..large::FIXED_SEEDS).filter(|seed| seed % LARGE_BATCHES == number);
+                seeds.map(large::generate).collect()
+            }
+        }
+    }
+}
+
+/// The small sequences of every `run`.
+pub fn fixed_small_sequences() -> impl Iterator<Item = Sequence> {
+    (0..SMALL_BATCHES).map(Batch::Small).flat_map(Batch::sequences)
+}
+
+/// The sequence at this place of a search, given the sequence's own random seed.
+pub(crate) fn fresh_sequence(number: u64, seed: u64) -> Sequence {
+    if number % LARGE_EVERY == LARGE_EVERY - 1 { large::generate(seed) } else { generate(seed) }
+}
