@@ -58,6 +58,8 @@ pub struct ProcessNode<'a> {
     previous_logs: Vec<String>,
     /// How the node crashed, if any of its runs did.
     crash: Option<String>,
+    /// Whether that crash followed a stop signal.
+    is_crash_during_stop: bool,
     /// The invalid datagrams that the node sent to the launcher, which the relay does not see.
     pub invalid_answers: Vec<Vec<u8>>,
 }
@@ -93,6 +95,7 @@ impl<'a> ProcessNode<'a> {
             observer: Observer::attach(relay, number, public, 4 * round)?,
             process: None,
             previous_logs: Vec::from_iter(crash.as_ref().and_then(|exit| exit.log.clone())),
+            is_crash_during_stop: crash.as_ref().is_some_and(|exit| exit.is_during_stop()),
             crash: crash.map(|exit| exit.to_string()),
             invalid_answers: Vec::new(),
         })
@@ -129,6 +132,8 @@ impl<'a> ProcessNode<'a> {
     fn note_crash(&mut self) {
         if self.crash.is_none() {
             self.crash = self.process.as_mut().and_then(|process| process.unexpected_exit());
+            let exit = self.process.as_mut().and_then(|process| process.exit());
+            self.is_crash_during_stop = exit.is_some_and(|it| it.is_crash() && it.is_during_stop());
         }
     }
 
@@ -340,6 +345,12 @@ impl<'a> ProcessCluster<'a> {
     /// Returns whether [`Self::expect_no_crash`] has found a crash.
     pub fn has_crashed(&self) -> bool {
         self.nodes.iter().any(|node| node.crash.is_some())
+    }
+
+    /// Returns whether nodes have crashed, and only after a stop signal.
+    pub(super) fn has_crashed_only_during_stop(&self) -> bool {
+        let mut crashed = self.nodes.iter().filter(|node| node.crash.is_some());
+        self.has_crashed() && crashed.all(|node| node.is_crash_during_stop)
     }
 
     /// Waits until every running node lists exactly the other running nodes as ALIVE.

@@ -102,6 +102,7 @@ impl<'a> Lineup<'a> {
         let began = Instant::now();
         let mut evidence = ClusterEvidence::default();
         let mut has_crashed = false;
+        let mut is_crash_during_stop = false;
         let verdict = if let Some(missing) = scenario.missing(&self.participants) {
             evidence.lacking = scenario.lacking(&self.participants);
             Verdict::Skipped(missing)
@@ -113,6 +114,7 @@ impl<'a> Lineup<'a> {
                     let verdict;
                     (verdict, evidence) = play(scenario, &mut cluster);
                     has_crashed = cluster.has_crashed();
+                    is_crash_during_stop = cluster.has_crashed_only_during_stop();
                     verdict
                 }
                 Err(error) => {
@@ -131,6 +133,7 @@ impl<'a> Lineup<'a> {
             case: self.id(scenario),
             level: if is_basic { Level::Basic } else { Level::Behaviour },
             has_crashed,
+            is_crash_during_stop,
             cluster: Some(Box::new(evidence)),
             arguments: self.arguments(),
             ..Outcome::empty(&self.name(), Needs::Wire, verdict, began.elapsed())

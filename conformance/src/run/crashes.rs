@@ -33,6 +33,7 @@ pub(super) fn report_crash(
         took: outcome.took,
         log: exit.log.clone(),
         has_crashed: true,
+        is_crash_during_stop: exit.is_during_stop(),
         crash_message: exit.message.clone(),
         ..Verdict::Fail(Box::new(crash(exit.to_string()))).into()
     };

@@ -48,6 +48,8 @@ pub struct Outcome {
     pub log: Option<String>,
     /// Whether a node exited on its own, or its adapter reported an internal error.
     pub has_crashed: bool,
+    /// Whether that crash followed a stop signal.
+    pub is_crash_during_stop: bool,
     /// The few lines in which a node that has exited most likely says why.
     pub crash_message: Option<String>,
     /// Why the test case was skipped, unless the node or the system lacks something that it needs.
@@ -143,6 +145,7 @@ impl Outcome {
             transcript: Vec::new(),
             log: None,
             has_crashed: false,
+            is_crash_during_stop: false,
             crash_message: None,
             omission: None,
             retry: None,
@@ -172,12 +175,15 @@ impl Outcome {
     /// Returns the outcome of the same case with the verdict of `other`.
     pub(super) fn replaced_by(&self, other: Self) -> Self {
         let log = if other.is_problem() { self.log.clone() } else { None };
-        let Self { verdict, omission, has_crashed, known_failure, note, .. } = other;
+        let Self {
+            verdict, omission, has_crashed, is_crash_during_stop, known_failure, note, ..
+        } = other;
         let crash_message = other.crash_message;
         Self {
             verdict,
             omission,
             has_crashed,
+            is_crash_during_stop,
             crash_message,
             known_failure,
             note,

@@ -186,6 +186,11 @@ impl Exit {
         self.kind() == ExitKind::Crash
     }
 
+    /// Returns whether the suite had asked the node to leave.
+    pub(crate) fn is_during_stop(&self) -> bool {
+        matches!(self.stage(), Stage::Stopping | Stage::Interrupting)
+    }
+
     pub(crate) fn stage(&self) -> Stage {
         *lock(&self.stage)
     }

@@ -125,6 +125,20 @@ fn a_newer_case_may_find_a_listed_bug_again_but_no_other_bug() {
 }
 
 #[test]
+fn an_older_entry_for_a_failed_stop_covers_a_crash_only_during_a_stop() {
+    const CASE: &str = "MGP1-LIV-020/before-joining";
+    let check = |revision, case, is_crash_during_stop| {
+        let entry = KnownFailure { revision: Some(revision), ..known(CASE).remove(0) };
+        let failure = violates(case, "MGP1-ERR-004");
+        status(&entry, Outcome { has_crashed: true, is_crash_during_stop, ..failure })
+    };
+    assert_eq!(check(9, CASE, true), OutcomeStatus::Known);
+    assert_eq!(check(1, CHANGED, true), OutcomeStatus::Known);
+    assert_eq!(check(9, CASE, false), OutcomeStatus::Fail);
+    assert_eq!(check(10, CASE, true), OutcomeStatus::Fail);
+}
+
+#[test]
 fn the_history_may_show_a_listed_bug_in_any_case_and_any_bug_to_an_older_file() {
     let check = |revision, requirement| {
         let violation =

@@ -34,6 +34,8 @@ pub struct Attempt {
     pub datagrams: Vec<LoggedDatagram>,
     /// Whether only nodes have crashed that other cases can reach too.
     pub(crate) is_crash_shared: bool,
+    /// Whether the crash in `ended` followed a stop signal.
+    pub(crate) is_crash_during_stop: bool,
     /// Whether `result` is a violation of a profile that the node does not claim.
     pub(crate) is_result_unclaimed: bool,
     /// Every proven violation of a requirement that applies, whichever case reports it.
@@ -72,6 +74,7 @@ impl Attempt {
             was_machine_busy: false,
             datagrams: Vec::new(),
             is_crash_shared: false,
+            is_crash_during_stop: false,
             is_result_unclaimed: false,
             proofs: Vec::new(),
             invalid_reply: None,
@@ -136,7 +139,9 @@ impl UdpHarness<'_> {
         let disappearance = used.iter().find_map(|node| node.process().unexpected_exit());
 
         own.iter().for_each(|node| node.process().shut_down());
-        attempt.ended = self.exit_of_kind(ExitKind::Crash).or(disappearance);
+        let crash = self.exits().into_iter().find(|exit| exit.is_crash());
+        attempt.is_crash_during_stop = crash.as_ref().is_some_and(|exit| exit.is_during_stop());
+        attempt.ended = crash.map(|exit| exit.to_string()).or(disappearance);
         let has_own_crash = own.iter().any(|node| node.process().has_crashed())
             || lock(&self.failed_starts).iter().any(|exit| exit.is_crash());
         attempt.is_crash_shared = attempt.ended.is_some() && !has_own_crash;
