@@ -359,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn it_can_replace_an_earlier_one_for_these_nodes() {
+    fn a_requirement_of_a_claimed_profile_replaces_the_requirement_that_it_names() {
         assert_eq!(judged(&["core", "later"]), ["MGP1-LIV-901", "MGP1-LIV-902"]);
     }
 
