@@ -228,7 +228,9 @@ impl AdapterRun<'_> {
             if is_prerequisite(self.cases[index]) && matches!(outcome.verdict, Verdict::Fail(_)) {
                 tally.failed_prerequisites.insert(index);
             }
-            tally.failed += usize::from(outcome.status() == OutcomeStatus::Fail);
+            if outcome.status() == OutcomeStatus::Fail {
+                tally.failed += 1;
+            }
             let limit = self.implementation.limits.failures;
             if self.progress.stops_after(&outcome) || limit.is_some_and(|it| tally.failed >= it) {
                 tally.stop.get_or_insert(Stop::Enough);
@@ -240,7 +242,9 @@ impl AdapterRun<'_> {
             {
                 tally.earlier.insert(index, worker.finished.clone());
             }
-            worker.finished.extend(is_quick.then_some(index));
+            if is_quick {
+                worker.finished.push(index);
+            }
             tally.outcomes.insert(index, outcome);
             let Some(last) = breakdown else {
                 worker.consecutive = 0;
