@@ -12,7 +12,7 @@ use super::relay::{Relay, Role};
 use super::{Blame, NodeLog, Participant};
 use crate::implementation::node::process::free_port;
 use crate::implementation::node::ready::swallowed_sigterm;
-use crate::implementation::{NodeProcess, NodeSettings, NotLaunched, Timing};
+use crate::implementation::{NodeProcess, NodeSettings, NotLaunched, Timing, shortage};
 use crate::oracle::is_name;
 use crate::run::crash;
 use crate::udp::{LOCALHOST, Timeout, await_late_exit};
@@ -171,6 +171,8 @@ impl<'a> ProcessCluster<'a> {
     /// Prepares one node for each participant, without starting any. `slowdown` multiplies all
     /// intervals and timeouts, and `seed` seeds the relay's random faults.
     pub fn new(participants: &[&'a Participant], slowdown: u64, seed: u64) -> io::Result<Self> {
+        // Each cluster has dozens of sockets, so many clusters at once exceed the usual limit of 1,024.
+        shortage::raise_file_limit();
         let mut wanted = NodeSettings::default();
         wanted.gossip_interval_ms *= slowdown;
         // All nodes need the same interval, so one without the placeholder sets the pace.
