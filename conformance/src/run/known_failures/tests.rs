@@ -139,6 +139,17 @@ fn an_older_entry_for_a_failed_stop_covers_a_crash_only_during_a_stop() {
 }
 
 #[test]
+fn a_pass_refutes_an_older_entry_unless_the_check_of_its_requirement_has_changed() {
+    let is_refuted = |requirement: &str| {
+        let (case, requirement) = ("MGP1-JSN-004/datagrams", Some(requirement.to_owned()));
+        let entry = KnownFailure { requirement, revision: Some(9), ..known(case).remove(0) };
+        entry.is_refuted_by(case, &HISTORY)
+    };
+    assert!(is_refuted("MGP1-JSN-004"));
+    assert!(!is_refuted("MGP1-ENV-007"));
+}
+
+#[test]
 fn the_history_may_show_a_listed_bug_in_any_case_and_any_bug_to_an_older_file() {
     let check = |revision, requirement| {
         let violation =
