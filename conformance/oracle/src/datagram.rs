@@ -129,7 +129,7 @@ pub fn check_datagram(
         .filter(|compressed| *compressed < text.len())
         .map(|compressed| {
             let expected = format!("a zlib stream, which takes {compressed} bytes");
-            // The node's own compressor may save less, so this is no proof.
+            // The node's own compressor may save less, so this does not prove a violation.
             Violation::new("MGP1-FRM-003", expected, format!("{} bytes of text", text.len()))
         });
     Ok(Judged { frame, message, extensions: Extensions::of(&parsed), advice })
