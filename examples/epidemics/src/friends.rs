@@ -1,7 +1,7 @@
-//! The rumour among friends (L378 to L574).
+//! Rumors that spread among friends (L378 to L574).
 //!
-//! As printed, a person has one state for all stories (L393): who has shared one often enough falls
-//! silent about the others. Corrected, each story has its own state.
+//! As printed, a person has one state for all stories (L393), so a person who has shared one story
+//! often enough stops sharing every story. The corrected model keeps one state per story.
 
 use clap::{Args, value_parser};
 use simulation::random::Stream;
@@ -40,13 +40,14 @@ enum End {
 
 struct Evening {
     end: End,
-    /// The share of people and stories that know each other, at the start and after each round.
+    /// The fraction of people who have heard a story, averaged over the stories, at the start and
+    /// after each round.
     heard: Vec<f64>,
-    /// Stories that somebody knows, never told, and never will.
+    /// How often a person who has fallen silent knows a story but has never shared it.
     silenced: u32,
 }
 
-/// People with 5 to 15 friends each, drawn among all.
+/// Creates people who each have 5 to 15 random friends.
 fn people(count: u32, enthusiasm: &[f64], stream: &mut Stream) -> Vec<Person> {
     let person = |me| {
         let enthusiasm = stream.between(enthusiasm[0], enthusiasm[1]);
@@ -57,7 +58,8 @@ fn people(count: u32, enthusiasm: &[f64], stream: &mut Stream) -> Vec<Person> {
     (0..count).map(person).collect()
 }
 
-/// The share of pairs of one person's friends of whom one is the other's friend.
+/// Returns the clustering coefficient: the probability that two friends of a person are friends
+/// themselves.
 fn clustering(people: &[Person]) -> f64 {
     let friends = |one: u32, other| people[one as usize].friends.contains(&other);
     let (mut pairs, mut close) = (0, 0);
@@ -76,7 +78,8 @@ impl Rumor {
     fn evening(&self, people: &[Person], corrected: bool, stream: &mut Stream) -> Evening {
         let count = people.len() as u32;
         let mut chosen = Vec::new();
-        // Of each story and person: how often the person shared it, once it is heard.
+        // For each story and person: how often the person has shared the story, or `None` if the
+        // person has not heard it.
         let mut shared = vec![vec![None; people.len()]; self.stories as usize];
         let mut silent = vec![false; people.len()];
         for story in &mut shared {
@@ -145,7 +148,7 @@ impl Rumor {
         let count = runs.nodes.unwrap_or(200);
         let all = runs.of("circle", count, |stream| {
             let people = people(count, &self.enthusiasm, stream);
-            // Both use the same random numbers.
+            // Both variants use the same random numbers.
             let printed = self.evening(&people, false, &mut stream.clone());
             (clustering(&people), (printed, self.evening(&people, true, stream)))
         });
@@ -230,12 +233,12 @@ mod tests {
     fn the_listing_reaches_everybody_in_three_runs_of_five() {
         let all = evenings(1, false);
         let complete = all.iter().filter(|it| it.heard.last() == Some(&1.0)).count();
-        // 61.8 % of a thousand runs in Python.
+        // The Python listing reaches everyone in 61.8% of a thousand runs.
         assert!((270..350).contains(&complete), "{complete} of 500");
     }
 
     #[test]
-    fn a_corrected_rumour_ends_by_decay_and_misses_somebody() {
+    fn in_the_corrected_model_every_rumor_dies_out_and_some_miss_people() {
         let all = evenings(1, true);
         assert!(all.iter().all(|it| it.end == End::NobodyTells));
         assert!(all.iter().any(|it| it.heard.last() < Some(&1.0)));

@@ -5,7 +5,7 @@ use clap::{Args, value_parser};
 use crate::probability::parse_loss;
 use crate::report::{Curve, Report, Row, Sample};
 use crate::runs::Runs;
-use crate::spreading::{Rumour, Strategy};
+use crate::spreading::{Rumor, Strategy};
 
 #[derive(Debug, Args)]
 pub struct Growth {
@@ -31,7 +31,7 @@ impl Growth {
             (Strategy::PushPull, self.loss, "resilient (L2233)"),
         ] {
             let rounds = |people| {
-                let rumour = Rumour {
+                let rumor = Rumor {
                     strategy,
                     people,
                     sources: 1,
@@ -40,7 +40,7 @@ impl Growth {
                     answer: 1.0 - loss,
                 };
                 let name = format!("growth {people}");
-                runs.of(&name, people, |stream| rumour.spread(stream).len() as f64 - 1.0)
+                runs.of(&name, people, |stream| rumor.spread(stream).len() as f64 - 1.0)
             };
             let name = match loss {
                 0.0 => strategy.name().to_owned(),
@@ -78,10 +78,11 @@ mod tests {
     use crate::report::Found;
 
     #[test]
-    fn ten_times_as_many_cost_as_many_rounds_more_as_theory_says() {
+    fn ten_times_as_many_nodes_need_the_extra_rounds_that_theory_predicts() {
         let growth = Growth { fanout: 1, loss: 0.25 };
         let report = growth.report(&Runs::default());
-        // push: log2 10 + ln 10; pull and push-pull: log2 10 and log3 10, and a double logarithm.
+        // Push needs log2 10 + ln 10 extra rounds. Pull needs log2 10 and push-pull needs log3 10,
+        // each plus a term that grows as log log n.
         for (row, theory) in [(1, 5.62), (3, 3.74), (5, 2.51)] {
             let Found::Sample(more) = report.rows[row].found else { panic!("{report:?}") };
             assert!((more.mean - theory).abs() < 0.6, "{:?}", report.rows[row]);

@@ -1,8 +1,9 @@
-//! The messenger network on a festival evening (L582 to L978).
+//! A messaging network on a festival evening (L582 to L978).
 //!
-//! The listing sleeps and draws a success. Beside it, the same messages as events: over the air to
-//! the sender's server, on to the receiver's, and over the air to the phone. Every leg is tried
-//! until it succeeds; a server takes one message after the other. It says nothing of WhatsApp.
+//! The listing only sleeps, and decides success at random. This module also simulates each
+//! message's trip: from the sender's phone to its server, on to the receiver's server, and to the
+//! receiver's phone. Each hop is retried until it succeeds, and a server handles one message at a
+//! time. The results say nothing about the real WhatsApp.
 
 use clap::{Args, value_parser};
 use simulation::network::Latency;
@@ -33,7 +34,7 @@ fn time(text: &str) -> Result<Micros, String> {
         .ok_or_else(|| "expected a positive duration with its unit, such as 500ms".to_owned())
 }
 
-/// Messages a second, and latency in milliseconds, of the eight servers (L621 to L628).
+/// Each server's capacity in messages per second, and its latency in milliseconds (L621 to L628).
 const SERVERS: [(u64, u64); 8] = [
     (15_000, 12),
     (12_000, 15),
@@ -45,13 +46,13 @@ const SERVERS: [(u64, u64); 8] = [
     (5_000, 30),
 ];
 
-/// How a phone is attached (L593 to L597).
+/// The quality of a phone's connection (L593 to L597).
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Class {
     Excellent,
     Good,
     Poor,
-    /// Away half of the time, for a minute in the mean.
+    /// Offline half of the time, for an average of one minute at a time.
     VeryPoor,
 }
 
@@ -80,10 +81,10 @@ struct Message {
     from: User,
     to: User,
     way: Way,
-    /// The servers that it passes.
+    /// The servers that the message passes through.
     route: Vec<usize>,
     born: Micros,
-    /// From the sender's tap to the receiver's phone, in seconds.
+    /// The seconds from sending until delivery to the receiver's phone.
     latency: f64,
 }
 
@@ -91,12 +92,12 @@ struct Evening {
     messages: Vec<Message>,
     /// The longest time that a message waited for a server, in seconds.
     longest_wait: f64,
-    /// The listing's share of successes, and its mean latency in seconds.
+    /// The listing's success rate, and its mean latency in seconds.
     printed: (f64, f64),
 }
 
 impl User {
-    /// By the listing's shares (L631 to L634).
+    /// Creates a random user, with the listing's distribution of connections (L631 to L634).
     fn new(stream: &mut Stream) -> Self {
         let city = stream.below(SERVERS.len() as u32) as usize;
         let class = match stream.below(100) {
@@ -108,8 +109,9 @@ impl User {
         User { city, class }
     }
 
-    /// How long a message takes between phone and server. The listing has no such figures: these
-    /// are half the round trips of WebPageTest's profiles, and losses chosen here.
+    /// Draws the time that a message takes between phone and server. The listing has no such
+    /// figures, so the medians are half the round-trip times of WebPageTest's profiles, and the
+    /// loss rates are our own choice.
     fn air(self, stream: &mut Stream) -> Micros {
         let (median, sigma, loss) = match self.class {
             Class::Excellent => (35, 0.3, 0.02),
@@ -124,7 +126,7 @@ impl User {
     }
 }
 
-/// The pauses after lost attempts: 1 s, then twice as long each time, up to 30 s.
+/// Draws the total backoff after lost attempts. The backoff starts at 1 s and doubles up to 30 s.
 fn retries(loss: f64, stream: &mut Stream) -> Micros {
     let (mut all, mut pause) = (Micros::ZERO, Micros::seconds(1));
     while happens(loss, stream) {
@@ -136,7 +138,7 @@ fn retries(loss: f64, stream: &mut Stream) -> Micros {
 
 impl Message {
     fn new(from: User, to: User, born: Micros, stream: &mut Stream) -> Self {
-        // The listing's choice (L736 to L755).
+        // The route is chosen as in the listing (L736 to L755).
         let way = match (from.class, to.class) {
             (Class::Excellent | Class::Good, Class::Excellent | Class::Good) => Way::Direct,
             (Class::Excellent, Class::Poor) => Way::MultiHop,
@@ -153,7 +155,8 @@ impl Message {
         Message { from, to, way, route, born, latency: 0.0 }
     }
 
-    /// Whether the listing calls it delivered, and how long it slept, in seconds (L757 to L893).
+    /// Returns whether the listing counts the message as delivered, and how many seconds the
+    /// listing sleeps (L757 to L893).
     fn as_printed(&self, stream: &mut Stream) -> (bool, f64) {
         let latency = |city: usize| SERVERS[city].1 as f64 / 1000.0;
         let (from, to, mut slept) = (self.from, self.to, 0.0);
@@ -194,7 +197,7 @@ impl Message {
     }
 }
 
-/// One or two servers that are neither end (L826 to L840).
+/// Picks one or two servers other than the sender's and the receiver's (L826 to L840).
 fn detour(from: User, to: User, stream: &mut Stream) -> Vec<usize> {
     let ends = [from.city, to.city];
     let mut others: Vec<usize> = (0..SERVERS.len()).filter(|city| !ends.contains(city)).collect();
@@ -303,7 +306,7 @@ impl Festival {
     }
 }
 
-/// Carries all messages to their receivers. Gives the longest wait for a server.
+/// Delivers all messages, and returns the longest wait for a server.
 fn deliver(messages: &mut [Message], stream: &mut Stream) -> Micros {
     let mut arrivals = EventQueue::default();
     for (index, message) in messages.iter().enumerate() {
@@ -339,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn the_listings_rules_print_what_the_listing_prints() {
+    fn the_printed_variant_matches_the_output_of_the_python_listing() {
         let (success, slept) = evening(50_000, Micros::seconds(1)).printed;
         assert!((0.974..=0.985).contains(&success), "{success}");
         assert!((0.076..=0.090).contains(&slept), "{slept}");
@@ -352,12 +355,13 @@ mod tests {
     }
 
     #[test]
-    fn half_of_the_messages_for_a_phone_that_comes_and_goes_wait_for_it() {
+    fn about_a_third_of_the_messages_to_an_intermittent_phone_take_over_30_seconds() {
         let evening = evening(50_000, Micros::seconds(1));
         let stored = evening.messages.iter().filter(|it| it.way == Way::StoreForward);
         let stored: Vec<f64> = stored.map(|message| message.latency).collect();
         let late = stored.iter().filter(|latency| **latency > 30.0).count() as f64;
-        // Away with 1/2, and then for more than 30 s with e^-0.5; a quarter of the senders too.
+        // The phone is offline with probability 1/2, and then stays offline for over 30 s with
+        // probability e^-0.5. A quarter of the senders have such a phone too.
         let share = late / stored.len() as f64;
         assert!((0.30..0.45).contains(&share), "{share}");
     }

@@ -1,5 +1,5 @@
-//! Rumour mongering as its paper has it: A. Demers and others, *Epidemic algorithms for replicated
-//! database maintenance*, PODC 1987, section 1.4. One contact a round, among all.
+//! Rumor mongering as in A. Demers et al., *Epidemic algorithms for replicated database
+//! maintenance*, PODC 1987, section 1.4. A node contacts at most one random peer per round.
 
 use clap::{Args, value_parser};
 use simulation::random::Stream;
@@ -31,12 +31,13 @@ pub struct Mongering {
 }
 
 struct Spread {
-    /// How many know at the start and after each round.
+    /// The number of informed nodes at the start and after each round.
     know: Vec<u32>,
     tellings: f64,
 }
 
-/// Blind, coin, pull and k, with the paper's residue, traffic and last delay.
+/// A row of the paper's tables: the options blind, coin, pull and k, then the residue, the traffic
+/// and the delay of the last delivery.
 type Line = (bool, bool, bool, u32, [&'static str; 3]);
 
 const TABLES: [Line; 13] = [
@@ -73,12 +74,13 @@ impl Mongering {
     fn spread(&self, people: u32, stream: &mut Stream) -> Spread {
         let k = self.k.unwrap_or(1);
         let mut knows = vec![false; people as usize];
-        // Who tells, and the count of the rule to stop.
+        // For each node that is spreading the rumor: its contacts that count toward k.
         let mut telling: Vec<Option<u32>> = vec![None; people as usize];
         (knows[0], telling[0]) = (true, Some(0));
         let mut spread = Spread { know: vec![1], tellings: 0.0 };
         while telling.iter().any(Option::is_some) {
-            // Of each who tells: how often in this round, and whether somebody needed it.
+            // For each node: the messages that it sent in this round, and whether any of them
+            // informed a peer.
             let mut told = vec![(0, false); people as usize];
             let mut learn = Vec::new();
             for me in 0..people {
@@ -100,7 +102,8 @@ impl Mongering {
             for (count, (times, needed)) in telling.iter_mut().zip(told) {
                 let Some(so_far) = count else { continue };
                 spread.tellings += f64::from(times);
-                // With feedback a round counts once, and a useful one sets the counter back.
+                // With feedback, a round counts at most once, and informing a peer resets the
+                // counter.
                 let counted = match (self.blind, needed) {
                     (true, _) => times,
                     (false, true) => {
@@ -126,7 +129,8 @@ impl Mongering {
         spread
     }
 
-    /// Residue, traffic and last delay, each beside the paper's figure, and the curve.
+    /// Returns the residue, the traffic and the last delay beside the paper's figures, and the
+    /// curve of informed nodes.
     fn measure(&self, runs: &Runs) -> (Vec<Row>, Curve) {
         let people = runs.nodes.unwrap_or(1000);
         let all = runs.of(&self.name(), people, |stream| self.spread(people, stream));
@@ -134,7 +138,10 @@ impl Mongering {
         let line =
             TABLES.iter().find(|(blind, coin, pull, k, _)| (*blind, *coin, *pull, *k) == rule);
         let is_table = people == 1000 && self.loss == 0.0;
-        let paper = line.filter(|_| is_table).map_or([""; 3], |line| line.4);
+        let paper = match line {
+            Some((.., figures)) if is_table => *figures,
+            _ => [""; 3],
+        };
         let share = |count: u32| f64::from(count) / f64::from(people);
         let reached = |run: &Spread| run.know.last().copied().unwrap_or_default();
         let last = |run: &Spread| run.know.iter().position(|know| *know == reached(run));
@@ -203,12 +210,12 @@ mod tests {
     use crate::report::Found;
 
     #[test]
-    fn mongering_meets_the_tables_of_its_paper() {
+    fn the_results_match_the_tables_of_the_paper() {
         let all = Mongering { demers: true, ..Mongering::default() };
         for row in all.report(&Runs::default()).rows {
             let Found::Sample(found) = row.found else { panic!("{row:?}") };
             let paper: f64 = row.published.parse().unwrap();
-            // The paper's figures are rounded, and from an unknown number of runs.
+            // The paper's figures are rounded, and come from an unknown number of runs.
             let margin = 2.0 * found.error + 0.08 * paper + 2e-5;
             assert!((found.mean - paper).abs() <= margin, "{}: {found:?}, paper {paper}", row.name);
         }

@@ -1,4 +1,4 @@
-//! What a model reports: figures, beside what a text claims, and curves.
+//! A model's results and curves, beside the published claims.
 
 use std::iter::once;
 
@@ -7,10 +7,11 @@ use serde::Serialize;
 /// The figures and curves of a model.
 #[derive(Debug, Serialize)]
 pub struct Report {
-    /// What ran, with its parameters.
+    /// The name of the model, with its parameters.
     pub title: String,
     pub rows: Vec<Row>,
-    /// What is wrong with the claims, by line of the document.
+    /// Comments on the results. A comment on the published text begins with its line, such as
+    /// `L57`.
     pub notes: Vec<&'static str>,
     pub x: &'static str,
     pub y: &'static str,
@@ -19,7 +20,7 @@ pub struct Report {
     pub curves: Vec<Curve>,
 }
 
-/// A figure, beside what the document says of it.
+/// One result, beside the published claim about it.
 #[derive(Debug, Serialize)]
 pub struct Row {
     /// Programs select by this name in the JSON output, so it must never change.
@@ -38,7 +39,7 @@ pub struct Row {
 pub enum Found {
     Exact(f64),
     Text(String),
-    /// In how many runs something happened.
+    /// The number of runs in which an event occurred.
     Runs {
         runs: usize,
         of: usize,
@@ -46,13 +47,13 @@ pub enum Found {
     Sample(Sample),
 }
 
-/// What all runs say of one value.
+/// The statistics of one value over all runs.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct Sample {
     pub mean: f64,
     /// The true mean is within this distance, with a confidence of 95 %.
     pub error: f64,
-    /// Nine of ten runs are between these.
+    /// The 5th percentile. `high` is the 95th.
     pub low: f64,
     pub high: f64,
 }
@@ -74,7 +75,7 @@ impl Sample {
         let n = sorted.len() as f64;
         let mean = sorted.iter().sum::<f64>() / n;
         let squares: f64 = sorted.iter().map(|value| (value - mean).powi(2)).sum();
-        // Student's factor for 95 %, expanded around the normal one (Abramowitz and Stegun 26.7.5).
+        // Approximates Student's t for 95% confidence (Abramowitz and Stegun 26.7.5).
         let free = (n - 1.0).max(1.0);
         let student = 1.96 + 2.372 / free + 2.823 / free.powi(2) + 2.556 / free.powi(3);
         Sample {
@@ -96,8 +97,8 @@ impl Curve {
         Curve { label: label.into(), ..self }
     }
 
-    /// What each run counted at the start and after each round, over `whole`, for up to 40 rounds.
-    /// A run that has ended keeps its last value.
+    /// Plots each run's counts, divided by `whole`, at the start and for up to 40 rounds. A run
+    /// that has ended keeps its last value.
     pub fn by_rounds<'a, T: Copy + Into<f64> + 'a>(
         name: impl Into<String>,
         whole: u32,
@@ -113,7 +114,7 @@ impl Curve {
     }
 }
 
-/// The least of these ordered values that a share `q` of them does not exceed; NaN without values.
+/// Returns the quantile `q` by the nearest-rank method, or NaN if there are no values.
 pub fn quantile(sorted: &[f64], q: f64) -> f64 {
     let rank = (q * sorted.len() as f64).ceil() as usize;
     let value = sorted.get(rank.saturating_sub(1));
@@ -139,7 +140,7 @@ impl Row {
         Row::new(name, published, Found::Sample(Sample::of(values)))
     }
 
-    /// In how many runs something happened.
+    /// Counts the runs in which an event occurred.
     pub fn count<T>(
         name: impl Into<String>,
         published: &'static str,
@@ -179,13 +180,13 @@ impl Row {
     }
 }
 
-/// What only runs the programs of the published text has this in its name.
+/// Part of the name of every row and curve that comes from a published listing.
 const PRINTED: &str = "as printed";
-/// The name of what runs instead.
+/// Part of the name of the corrected counterpart of such a row or curve.
 const CORRECTED: &str = "corrected";
 
 impl Report {
-    /// Without the programs and claims of the published text.
+    /// Removes the results of the published listings, and the published claims.
     pub fn without_text(mut self) -> Self {
         self.notes.retain(|note| !note.starts_with('L'));
         self.rows.retain(|row| !row.name.contains(PRINTED));
@@ -204,7 +205,7 @@ impl Report {
         self
     }
 
-    /// For a terminal: the figures, what is wrong with the claims, and the curves in small.
+    /// Renders the results, the notes and a sparkline of each curve for a terminal.
     pub fn text(&self) -> String {
         let has_claims = self.rows.iter().any(|row| !row.published.is_empty());
         let head = match has_claims {
@@ -243,7 +244,7 @@ fn bar(height: f64) -> char {
     BARS[((height * 7.0).round() as usize).min(7)]
 }
 
-/// With at most this many digits behind leading zeros.
+/// Rounds the decimal places of a number to this many significant digits.
 pub fn number(value: f64, digits: u8) -> String {
     let digits =
         (f64::from(digits) - 1.0 - libm::log10(value.abs()).floor()).clamp(0.0, 6.0) as usize;
@@ -260,7 +261,7 @@ mod tests {
     use simulation::random::Stream;
 
     #[test]
-    fn the_error_holds_the_true_mean_in_95_of_100_samples() {
+    fn the_confidence_interval_contains_the_true_mean_in_95_of_100_samples() {
         for size in [5, 100] {
             let held = (0..2000).filter(|trial| {
                 let mut stream = Stream::indexed(1, "coverage", *trial);
@@ -279,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn a_figure_has_no_more_digits_than_its_error_leaves() {
+    fn a_mean_is_rounded_to_the_precision_of_its_error() {
         let cells = Row::mean("rounds", "4 to 5", [6, 6, 6, 7, 5, 6]).cells();
         assert_eq!(cells, ["rounds", "4 to 5", "6.0 ± 0.7 ", "5 to 7"]);
         assert_eq!(

@@ -1,4 +1,4 @@
-//! The rumour in a train (L12 to L57), by the SIR equations and person by person.
+//! A rumor on a train (L12 to L57), modeled by the SIR equations and person by person.
 
 use clap::{Args, value_parser};
 use simulation::random::Stream;
@@ -6,7 +6,7 @@ use simulation::random::Stream;
 use crate::report::{Curve, Report, Row, Sample};
 use crate::runs::Runs;
 
-/// Steps of a minute in which the equations are solved.
+/// The number of integration steps per minute.
 const STEPS: usize = 1000;
 const MINUTES: usize = 100;
 
@@ -31,7 +31,7 @@ fn rate(text: &str) -> Result<f64, String> {
 }
 
 impl Sir {
-    /// The shares that do not know and that tell, after each step (midpoint method).
+    /// Returns the uninformed and the spreading fraction after each step of the midpoint method.
     fn equations(&self, people: u32) -> Vec<[f64; 2]> {
         let slope = |[s, i]: [f64; 2]| [-self.beta * s * i, self.beta * s * i - self.gamma * i];
         let step =
@@ -45,7 +45,7 @@ impl Sir {
         std::iter::successors(Some([1.0 - telling, telling]), next).take(STEPS * MINUTES).collect()
     }
 
-    /// The minutes at which one after the other hears it, at random (Gillespie 1977).
+    /// Returns the minute at which each person hears the rumor in one random run (Gillespie 1977).
     fn one_by_one(&self, people: u32, stream: &mut Stream) -> Vec<f64> {
         let mut heard = vec![0.0; self.sources.min(people) as usize];
         let (mut telling, mut time) = (heard.len(), 0.0);
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn one_rumour_in_25_dies_out_and_the_others_take_4_37_minutes() {
+    fn one_rumor_in_25_dies_out_and_the_rest_take_4_37_minutes() {
         let runs = Runs { trials: Some(2000), ..Runs::default() };
         let all = runs.of("test", 1, |stream| TRAIN.one_by_one(1000, stream));
         let times: Vec<f64> = all.iter().filter_map(|heard| heard.get(949)).copied().collect();

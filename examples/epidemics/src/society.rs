@@ -1,8 +1,9 @@
-//! Anti-entropy in a building society (L213 to L370): flats that compare their books.
+//! Anti-entropy among flats that compare their books of keys and values (L213 to L370).
 //!
-//! All entries of a flat change hands together, so a book is the number of the flat that wrote it.
-//! As printed, the asking flat alone learns, and of two entries of one time each flat keeps its
-//! own. Corrected, both learn, and the writer decides between equal times.
+//! A book's entries are always copied together, so the number of the flat that wrote a book
+//! represents that book. As printed, only the flat that asks is updated, and each flat keeps its
+//! own entry if the timestamps are equal. In the corrected model, both flats are updated, and the
+//! writer's number breaks ties.
 
 use sha2::{Digest, Sha256};
 use simulation::random::Stream;
@@ -13,15 +14,15 @@ use crate::runs::Runs;
 #[derive(Clone, Copy, PartialEq)]
 enum Variant {
     Printed,
-    /// All entries have one time.
+    /// All entries have the same timestamp.
     PrintedWithEqualTimes,
     Corrected,
 }
 
 struct Run {
-    /// Different books at the start and after each round.
+    /// The number of distinct books at the start and after each round.
     different: Vec<u32>,
-    /// Whether the listing said that all books are the same.
+    /// Whether the listing reports convergence.
     proclaimed: bool,
 }
 
@@ -32,7 +33,7 @@ fn synchronize(flats: u32, variant: Variant, stream: &mut Stream) -> Run {
     loop {
         let mut repairs = 0;
         for flat in 0..books.len() {
-            // Drawn among all; a flat that draws itself skips that partner.
+            // A flat can draw itself as a partner, which has no effect.
             stream.others(flats + 1, flats, 2, &mut partners);
             for partner in partners.iter().map(|partner| *partner as usize) {
                 let newest = books[flat].max(books[partner]);
@@ -70,7 +71,8 @@ impl Run {
     }
 }
 
-/// The root of the listing's Merkle tree: 32 bits, and the last node of an odd level twice (L238).
+/// Returns the root of the listing's Merkle tree, which has 32-bit hashes and pairs the last node
+/// of an odd level with itself (L238).
 fn root(items: &[&str]) -> String {
     let hash = |text: &str| -> String {
         let digest = Sha256::digest(text.as_bytes());
@@ -150,20 +152,20 @@ mod tests {
     }
 
     #[test]
-    fn the_listing_says_that_it_is_through_in_49_of_50_runs() {
+    fn the_listing_reports_convergence_in_49_of_50_runs() {
         let through = many(Variant::Printed).iter().filter(|run| run.proclaimed).count();
-        // 489 of 500 in Python.
+        // The Python listing reports convergence in 489 of 500 runs.
         assert!((960..=995).contains(&through), "{through} of 1000");
     }
 
     #[test]
-    fn entries_of_one_time_keep_flats_apart_as_printed() {
+    fn as_printed_equal_timestamps_prevent_convergence() {
         assert!(!many(Variant::PrintedWithEqualTimes).iter().any(Run::is_same));
     }
 
     #[test]
-    fn the_published_tree_gives_different_lists_one_root() {
-        // Both as the listing itself gives them.
+    fn the_published_tree_gives_different_lists_the_same_root() {
+        // The expected roots come from the Python listing.
         assert_eq!(root(&["a", "b", "c"]), "85d4605a");
         assert_eq!(root(&["a", "b", "c", "c"]), "85d4605a");
         assert_eq!(root(&["a", "b"]), "e321172c");

@@ -1,7 +1,7 @@
 //! Push, pull and push-pull (L69 to L201): the listings as printed, and corrected.
 //!
-//! As printed, pull asks only those who know, and push-pull tells only those who do not. Nobody in
-//! a network can know that. Corrected, everybody draws peers among all others.
+//! As printed, pull asks only informed peers, and push-pull tells only uninformed peers, although a
+//! real node cannot tell them apart. In the corrected model, each node picks its peers at random.
 
 use clap::{Args, value_parser};
 use simulation::random::Stream;
@@ -27,21 +27,23 @@ pub enum Strategy {
     PushPull,
 }
 
-/// A rumour in synchronous rounds: who hears it in a round acts from the next one on.
+/// A rumor that spreads in synchronous rounds. A node that hears the rumor can pass it on in the
+/// next round.
 #[derive(Debug, Clone, Copy)]
-pub struct Rumour {
+pub struct Rumor {
     pub strategy: Strategy,
     pub people: u32,
     pub sources: u32,
     pub fanout: u32,
-    /// The probability that a request, or a telling, arrives.
+    /// The probability that a pull request or a push arrives.
     pub request: f64,
     /// The probability that an answer arrives.
     pub answer: f64,
 }
 
-impl Rumour {
-    /// How many know at the start and after each round, until all do.
+impl Rumor {
+    /// Returns the number of informed nodes at the start and after each round, until all are
+    /// informed.
     pub fn spread(&self, stream: &mut Stream) -> Vec<u32> {
         let mut peers = Vec::new();
         self.rounds(self.people, |knows, learn| {
@@ -70,10 +72,10 @@ impl Rumour {
         })
     }
 
-    /// The same by the listing, which ends when 95 % know.
+    /// Like [`Self::spread`], but follows the listing, which stops when 95% are informed.
     fn as_printed(&self, stream: &mut Stream) -> Vec<u32> {
         let mut chosen = Vec::new();
-        // Different numbers below `count`: all others of somebody who is not among them.
+        // Draws distinct numbers below `count`, as the peers of an imaginary node numbered `count`.
         let mut sample = |count: u32, size, stream: &mut Stream| {
             stream.others(count + 1, count, size, &mut chosen);
             chosen.clone()
@@ -104,7 +106,7 @@ impl Rumour {
         })
     }
 
-    /// Plays rounds until `goal` people know. A round adds those who learn.
+    /// Calls `round` until `goal` nodes are informed. Each call lists the nodes that it informs.
     fn rounds(&self, goal: u32, mut round: impl FnMut(&[bool], &mut Vec<u32>)) -> Vec<u32> {
         let mut knows: Vec<bool> = (0..self.people).map(|it| it < self.sources).collect();
         let mut counts = vec![self.sources.min(self.people)];
@@ -120,7 +122,7 @@ impl Rumour {
     }
 }
 
-/// 95 %, rounded up.
+/// Returns 95% of `people`, rounded up.
 fn most(people: u32) -> u32 {
     (u64::from(people) * 95).div_ceil(100) as u32
 }
@@ -134,7 +136,7 @@ impl Strategy {
         }
     }
 
-    /// What the document says of the rounds, of the first round, and of the last one.
+    /// The published claims about the number of rounds, the first round and the last round.
     const fn claims(self) -> [&'static str; 3] {
         match self {
             Strategy::Push => ["4 to 5 (L103)", "", "inefficient (L110)"],
@@ -160,14 +162,14 @@ impl Strategy {
 }
 
 impl Spreading {
-    /// The listing's own numbers, unless others are given.
-    fn rumour(&self, strategy: Strategy, people: u32) -> Rumour {
+    /// Returns the listing's parameters, overridden by the command line.
+    fn rumor(&self, strategy: Strategy, people: u32) -> Rumor {
         let (sources, fanout, request, answer) = match strategy {
             Strategy::Push => (1, 3, 0.7, 1.0),
             Strategy::Pull => (3, 1, 1.0, 0.8),
             Strategy::PushPull => (1, 2, 0.6, 0.7),
         };
-        Rumour {
+        Rumor {
             strategy,
             people,
             sources,
@@ -179,9 +181,9 @@ impl Spreading {
 
     pub fn report(&self, strategy: Strategy, runs: &Runs) -> Report {
         let people = runs.nodes.unwrap_or(100);
-        let rumour = self.rumour(strategy, people);
-        let printed = runs.of("as printed", people, |stream| rumour.as_printed(stream));
-        let corrected = runs.of("corrected", people, |stream| rumour.spread(stream));
+        let rumor = self.rumor(strategy, people);
+        let printed = runs.of("as printed", people, |stream| rumor.as_printed(stream));
+        let corrected = runs.of("corrected", people, |stream| rumor.spread(stream));
         let most = most(people);
         let rounds = |run: &Vec<u32>| run.iter().take_while(|know| **know < most).count();
         let [of_rounds, of_first, of_last] = strategy.claims();
@@ -212,7 +214,7 @@ impl Spreading {
                     Strategy::Push => before,
                     _ => people - before,
                 };
-                let contacts = f64::from(active) * f64::from(rumour.fanout);
+                let contacts = f64::from(active) * f64::from(rumor.fanout);
                 Some(contacts / f64::from(after - before))
             });
             rows.push(
@@ -225,10 +227,10 @@ impl Spreading {
             title: format!(
                 "{} gossip among {people} nodes ({} informed at the start), fanout {}, delivery rate {:.2} for requests and {:.2} for responses",
                 strategy.name(),
-                rumour.sources,
-                rumour.fanout,
-                rumour.request,
-                rumour.answer
+                rumor.sources,
+                rumor.fanout,
+                rumor.request,
+                rumor.answer
             ),
             rows,
             notes: strategy.notes(),
@@ -254,12 +256,12 @@ mod tests {
     }
 
     #[test]
-    fn the_listings_take_the_rounds_that_they_took_in_python() {
+    fn the_printed_variants_need_as_many_rounds_as_the_python_listings() {
         for (strategy, known) in
             [(Strategy::Push, 6.09), (Strategy::Pull, 2.19), (Strategy::PushPull, 3.07)]
         {
-            let rumour = PUBLISHED.rumour(strategy, 100);
-            let rounds = mean_rounds(95, |stream| rumour.as_printed(stream));
+            let rumor = PUBLISHED.rumor(strategy, 100);
+            let rounds = mean_rounds(95, |stream| rumor.as_printed(stream));
             assert!(
                 (rounds.mean - known).abs() < 2.0 * rounds.error + 0.01,
                 "{strategy:?}: {rounds:?}"
@@ -268,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn all_know_after_the_rounds_of_an_independent_simulation() {
+    fn the_rounds_until_all_are_informed_match_an_independent_simulation() {
         for (people, fanout, strategy, known) in [
             (50, 1, Strategy::Push, 10.5),
             (50, 1, Strategy::Pull, 8.4),
@@ -277,9 +279,9 @@ mod tests {
             (200, 3, Strategy::Pull, 5.6),
             (200, 3, Strategy::PushPull, 4.1),
         ] {
-            let rumour = Rumour { strategy, people, sources: 1, fanout, request: 1.0, answer: 1.0 };
-            let rounds = mean_rounds(people, |stream| rumour.spread(stream));
-            assert!((rounds.mean - known).abs() < 0.25, "{rumour:?}: {rounds:?}");
+            let rumor = Rumor { strategy, people, sources: 1, fanout, request: 1.0, answer: 1.0 };
+            let rounds = mean_rounds(people, |stream| rumor.spread(stream));
+            assert!((rounds.mean - known).abs() < 0.25, "{rumor:?}: {rounds:?}");
         }
     }
 
@@ -287,7 +289,7 @@ mod tests {
     fn a_pull_needs_two_datagrams_and_a_push_one() {
         let lossy = Spreading { fanout: Some(1), loss: Some(0.5) };
         for (strategy, known) in [(Strategy::Push, 2.0), (Strategy::Pull, 4.0)] {
-            let pair = Rumour { sources: 1, ..lossy.rumour(strategy, 2) };
+            let pair = Rumor { sources: 1, ..lossy.rumor(strategy, 2) };
             let rounds = mean_rounds(2, |stream| pair.spread(stream));
             assert!((rounds.mean - known).abs() < 2.0 * rounds.error, "{strategy:?}: {rounds:?}");
         }

@@ -1,12 +1,12 @@
-//! Curves as a picture that follows the reader's light or dark colours.
+//! Draws curves as an SVG chart that follows the reader's light or dark theme.
 
 use crate::report::{Curve, Report, number};
 
 const WIDTH: f64 = 640.0;
-/// The plotted part: left, right, top and bottom.
+/// The edges of the plot area: left, right, top and bottom.
 const FRAME: [f64; 4] = [80.0, 610.0, 50.0, 330.0];
 
-/// Told apart with the common colour deficiencies (after Okabe and Ito), on white and on black.
+/// Color-blind readers can tell these colors apart (after Okabe and Ito), on white and on black.
 const STYLE: &str = "\
 text{font:16px system-ui,sans-serif;fill:#24292f}.a{stroke:#8c959f;fill:none}\
 .l{fill:none;stroke-width:2.5}.b{opacity:.18}.p{fill:#fff}\
@@ -16,7 +16,7 @@ text{font:16px system-ui,sans-serif;fill:#24292f}.a{stroke:#8c959f;fill:none}\
 .s0{stroke:#56b4e9}.f0{fill:#56b4e9}.s1{stroke:#ff9d4d}.f1{fill:#ff9d4d}\
 .s2{stroke:#35c9a0}.f2{fill:#35c9a0}.s3{stroke:#e48cc0}.f3{fill:#e48cc0}}";
 
-/// Lines differ in more than colour.
+/// Dash patterns, so that color is not the only difference between lines.
 const DASHES: [&str; 4] = ["none", "9 5", "2 5", "12 4 2 4"];
 
 /// A range of values along a side of the frame.
@@ -37,7 +37,7 @@ impl Axis {
         self.from + share * (self.to - self.from)
     }
 
-    /// Powers of ten, or about five multiples of 1, 2 or 5 times one.
+    /// Returns powers of ten on a logarithmic axis, and otherwise about five round numbers.
     fn ticks(&self) -> Vec<f64> {
         if self.logarithmic {
             let powers = (-9..=9).map(|power| libm::pow(10.0, f64::from(power)));
@@ -53,7 +53,7 @@ impl Axis {
     }
 }
 
-/// The mean of each curve, and shaded where nine of ten runs are.
+/// Draws the mean of each curve, and shades the range of 90% of the runs.
 pub fn picture(report: &Report) -> String {
     let [left, right, top, bottom] = FRAME;
     let points = || report.curves.iter().flat_map(|curve| &curve.points);
