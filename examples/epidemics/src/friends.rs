@@ -102,7 +102,7 @@ impl Rumor {
             }
             let tells = |story: &[Option<u32>], silent: &[bool], person: usize| {
                 let willing = story[person].is_some_and(|shares| shares < self.max_shares);
-                willing && (corrected || !silent[person])
+                willing && !silent[person]
             };
             let tellers: Vec<usize> = (0..people.len())
                 .filter(|person| shared.iter().any(|story| tells(story, &silent, *person)))
@@ -126,7 +126,9 @@ impl Rumor {
                     }
                     let shares = story[person].map_or(1, |shares| shares + 1);
                     story[person] = Some(shares);
-                    silent[person] |= shares >= self.max_shares;
+                    if !corrected && shares >= self.max_shares {
+                        silent[person] = true;
+                    }
                 }
             }
         };
@@ -134,11 +136,7 @@ impl Rumor {
             let people = story.iter().zip(&silent);
             people.filter(|(shares, silent)| **silent && **shares == Some(0)).count() as u32
         };
-        Evening {
-            end,
-            heard,
-            silenced: if corrected { 0 } else { shared.iter().map(never_told).sum() },
-        }
+        Evening { end, heard, silenced: shared.iter().map(never_told).sum() }
     }
 
     pub fn report(&self, runs: &Runs) -> Report {
