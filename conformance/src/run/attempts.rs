@@ -32,7 +32,7 @@ pub struct RecordedAttempt {
 
 impl RecordedAttempt {
     /// Returns whether a pass after this attempt counts as a pass after a retry. A late timeline is
-    /// routine, whereas a scripted case is disturbed only rarely.
+    /// routine, whereas a Rust case is disturbed only rarely.
     fn is_setback(&self) -> bool {
         matches!(
             (self.result, self.leniency),

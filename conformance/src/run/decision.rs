@@ -1,4 +1,4 @@
-//! Turns the attempts at a scripted case, a timeline or an interop scenario into one decision.
+//! Turns the attempts at a Rust case, a timeline or an interop scenario into one decision.
 //!
 //! [`decide`] is the table in `docs/results.md`, row by row. It does no I/O and reads no clock.
 
@@ -8,7 +8,7 @@ use super::OutcomeStatus;
 const MAX_SLOWDOWN: u64 = 8;
 /// How often a problem must occur if the machine's load can explain it.
 const REPEATS_UNDER_LOAD: usize = 4;
-/// The most attempts at a scripted case or a scenario, not counting those with a shortage.
+/// The most attempts at a Rust case or a scenario, not counting those with a shortage.
 const MAX_ATTEMPTS: usize = 7;
 /// A timeline gets more attempts, because its deadlines cannot grow.
 const MAX_TIMELINE_ATTEMPTS: usize = 12;
@@ -63,10 +63,10 @@ pub enum Cause {
 /// How much an attempt allows the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Leniency {
-    /// The timers of a scripted case or a scenario are longer by this factor.
+    /// The timers of a Rust case or a scenario are longer by this factor.
     Slowdown(u64),
-    /// A timeline cannot be slowed down, but its player can be patient. Patience delays later
-    /// inputs, so a problem has to occur both with and without it.
+    /// A timeline cannot be slowed down, but its player can wait longer for the node. Waiting
+    /// delays later inputs, so a problem has to occur both with and without it.
     Patience(bool),
 }
 

@@ -1,4 +1,4 @@
-//! Makes the attempts at a scripted case or an interop scenario, one after the other.
+//! Makes the attempts at a Rust case or an interop scenario, one after the other.
 
 use std::time::Instant;
 

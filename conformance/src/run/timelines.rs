@@ -116,7 +116,7 @@ impl<'a, S: TimelineRun> Schedule<'a, S> {
                 let turn = self.wait_for_turn(entry);
                 let play = move || {
                     let reason = self.play_until_late(entry, turn);
-                    // `finish` can wait for a scripted case, which needs a job too.
+                    // `finish` can wait for a Rust case, which needs a job too.
                     drop(job);
                     match reason {
                         Break::Finish(objection) => self.finish(entry, objection),

@@ -1,6 +1,6 @@
 //! Runs test cases against node processes. The cases mostly wait, so many run at once.
 //!
-//! A *scripted* case is a function in `cases::udp`, whereas a timeline comes from the fixtures.
+//! A *Rust case* is a function in `cases::udp`, whereas a timeline comes from the fixtures.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, mpsc};
@@ -29,8 +29,8 @@ use crate::verdict::Verdict;
 
 /// After this many failures the remaining cases are cancelled, so that a broken node takes seconds.
 const MAX_FAILURES: usize = 20;
-/// The most scripted cases that run at once. They share nodes, and their timers are fast.
-const MAX_SCRIPTED_JOBS: usize = 64;
+/// The most Rust cases that run at once. They share nodes, and their timers are fast.
+const MAX_RUST_CASE_JOBS: usize = 64;
 
 /// The test cases over UDP of one implementation. They can run in several batches, and no node runs
 /// between two batches.
@@ -43,7 +43,7 @@ pub(super) struct UdpRun<'a> {
     outcomes: Vec<Outcome>,
     /// Why the shared node did not start, if it did not.
     start_error: Option<NotRun>,
-    /// The number of scripted cases that had not started at the deadline.
+    /// The number of Rust cases that had not started at the deadline.
     missed: usize,
     /// Whether the node has a default that differs from chapter 11, and that its command cannot set.
     has_other_default: AtomicBool,
@@ -77,9 +77,9 @@ impl<'a> UdpRun<'a> {
         }
     }
 
-    /// Runs a batch of test cases on new nodes. Calls `work` between the scripted cases and the timelines.
+    /// Runs a batch of test cases on new nodes. Calls `work` between the Rust cases and the timelines.
     ///
-    /// The CPU load of `work` and of the timelines would disturb most scripted cases, but not those that
+    /// The CPU load of `work` and of the timelines would disturb most Rust cases, but not those that
     /// only watch slow timers, so those may still be running.
     pub(super) fn run(&mut self, cases: &[&Case], work: impl FnOnce()) {
         if cases.is_empty() || self.start_error.is_some() {
@@ -151,23 +151,23 @@ impl<'a> UdpRun<'a> {
 
     fn run_on(&self, nodes: &Nodes, cases: &[&Case], work: impl FnOnce()) -> Vec<Outcome> {
         let Self { implementation, progress, deadline, .. } = *self;
-        let (timelines, scripted): (Vec<&Case>, Vec<&Case>) =
+        let (timelines, rust_cases): (Vec<&Case>, Vec<&Case>) =
             cases.iter().partition(|case| case.timeline().is_some());
         let runner = UdpRunner::new(implementation, nodes);
         let jobs = Permits::new(implementation.limits.jobs);
-        let batch = Batch { run: self, runner, jobs, scripted: OnceLock::new() };
-        if !scripted.is_empty() {
+        let batch = Batch { run: self, runner, jobs, rust_cases: OnceLock::new() };
+        if !rust_cases.is_empty() {
             let speed = describe_speed(&[implementation], nodes.slowdown());
-            progress.begin(&implementation.name, &format!("UDP{speed}"), scripted.len());
+            progress.begin(&implementation.name, &format!("UDP{speed}"), rust_cases.len());
         }
         let (finished, reports) = mpsc::channel();
         let played = thread::scope(|scope| {
             scope.spawn(|| {
                 let finished = finished;
                 let notify = |case: &Case| _ = finished.send(case.watches_slow_timers);
-                batch.scripted.get_or_init(|| batch.run_scripted(&scripted, &notify));
+                batch.rust_cases.get_or_init(|| batch.run_rust_cases(&rust_cases, &notify));
             });
-            let sensitive = scripted.iter().filter(|case| !case.watches_slow_timers).count();
+            let sensitive = rust_cases.iter().filter(|case| !case.watches_slow_timers).count();
             // The channel closes early if the batch runs out of time.
             reports.iter().filter(|is_slow| !is_slow).take(sensitive).for_each(drop);
             work();
@@ -176,8 +176,8 @@ impl<'a> UdpRun<'a> {
             }
             Schedule::new(&batch, &batch.jobs, deadline).play(&timelines)
         });
-        let Batch { runner, scripted, .. } = batch;
-        let mut outcomes = scripted.into_inner().unwrap_or_default();
+        let Batch { runner, rust_cases, .. } = batch;
+        let mut outcomes = rust_cases.into_inner().unwrap_or_default();
         outcomes.extend(played);
         let has_time = Instant::now() < deadline;
         if has_time && progress.needs_replay_commands() && implementation.target.is_none() {
@@ -250,7 +250,7 @@ impl<'a> UdpRun<'a> {
         }
         let left = out_of_time(true);
         if left > 0 {
-            // A time limit that was enough for the scripted cases must not fail a run.
+            // A time limit that was enough for the Rust cases must not fail a run.
             let limit = limits.run.as_secs();
             let why = format!("{left} timelines did not run within {limit} s (--run-timeout)");
             not_run.push(NotRun::by_choice(name, Part::Udp, why));
@@ -278,14 +278,14 @@ impl<'a> UdpRun<'a> {
 struct Batch<'a> {
     run: &'a UdpRun<'a>,
     runner: UdpRunner<'a>,
-    /// Scripted cases and timelines can run together, and `--jobs` limits their sum.
+    /// Rust cases and timelines can run together, and `--jobs` limits their sum.
     jobs: Permits,
-    /// The outcomes of the scripted cases, once all of them have finished.
-    scripted: OnceLock<Vec<Outcome>>,
+    /// The outcomes of the Rust cases, once all of them have finished.
+    rust_cases: OnceLock<Vec<Outcome>>,
 }
 
 impl Batch<'_> {
-    fn run_scripted(&self, cases: &[&Case], notify: &(dyn Fn(&Case) + Sync)) -> Vec<Outcome> {
+    fn run_rust_cases(&self, cases: &[&Case], notify: &(dyn Fn(&Case) + Sync)) -> Vec<Outcome> {
         let UdpRun { implementation, progress, deadline, .. } = *self.run;
         let phase = |case: &&Case| match case.level {
             Level::Basic => Phase::Prerequisite,
@@ -293,7 +293,7 @@ impl Batch<'_> {
             _ if case.runs_last && implementation.target.is_some() => Phase::Last,
             _ => Phase::Main,
         };
-        let jobs = [1, implementation.limits.jobs.min(MAX_SCRIPTED_JOBS), 1];
+        let jobs = [1, implementation.limits.jobs.min(MAX_RUST_CASE_JOBS), 1];
         Scheduler { jobs, deadline: Some(deadline), progress }.run(cases, phase, |case| {
             let outcome = match self.run.blocked(Scope::All) {
                 Some(blocked) => run_case(implementation, case, || blocked),
@@ -340,7 +340,7 @@ impl TimelineRun for Batch<'_> {
             return None;
         }
         // The cases that check the defaults may still be running.
-        self.scripted.wait();
+        self.rust_cases.wait();
         self.other_default()
     }
 

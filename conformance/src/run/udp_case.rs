@@ -21,7 +21,7 @@ use crate::udp::timeline::{Approach, Findings};
 use crate::udp::{Attempt, Nodes, Obstacle, UdpHarness, timeline};
 use crate::verdict::{CaseError, Verdict};
 
-/// Runs one scripted test case over UDP, with the retries that the policy of `nodes` allows.
+/// Runs one Rust case over UDP, with the retries that the policy of `nodes` allows.
 pub fn run_udp_case(implementation: &Implementation, case: &Case, nodes: &Nodes) -> Outcome {
     let mut outcome = UdpRunner::new(implementation, nodes).run(case);
     // No other outcome is at hand that could explain the crash of a shared node.
@@ -48,7 +48,7 @@ impl<'a> UdpRunner<'a> {
         Self { implementation, nodes, users: Mutex::default(), in_traffic: Mutex::default() }
     }
 
-    /// Runs a scripted case, with the retries that the policy of the nodes allows.
+    /// Runs a Rust case, with the retries that the policy of the nodes allows.
     pub(super) fn run(&self, case: &Case) -> Outcome {
         let outcome = self.nodes.retries.run(self.nodes.slowdown(), 1, |slowdown| {
             let slower = slowdown.map(|factor| self.nodes.slower(factor));
@@ -113,13 +113,13 @@ impl<'a> UdpRunner<'a> {
         (outcome, met)
     }
 
-    /// Makes one attempt at a scripted case, followed by the controls that may explain its failure.
+    /// Makes one attempt at a Rust case, followed by the controls that may explain its failure.
     fn attempt(&self, case: &Case, nodes: &Nodes) -> (Outcome, Circumstances) {
         let (outcome, attempt) = self.observe(case, nodes, |harness| match &case.procedure {
             Procedure::Wire(procedure) => procedure(harness),
             _ => Err(CaseError::Invalid("this case is a timeline or needs an adapter".to_owned())),
         });
-        let met = circumstances_of_script(&attempt, nodes);
+        let met = circumstances_of_rust_case(&attempt, nodes);
         if outcome.is_proven() {
             return (outcome, met);
         }
@@ -212,7 +212,7 @@ impl<'a> UdpRunner<'a> {
     }
 }
 
-fn circumstances_of_script(attempt: &Attempt, nodes: &Nodes) -> Circumstances {
+fn circumstances_of_rust_case(attempt: &Attempt, nodes: &Nodes) -> Circumstances {
     let disturbance = if attempt.is_crash_shared && !attempt.has_written_key {
         Some(Cause::SharedCrash)
     } else if attempt.is_disturbed() {

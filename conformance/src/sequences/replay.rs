@@ -1,4 +1,4 @@
-//! Lets the model watch the nodes of a written test case, to find where they first go wrong.
+//! Lets the model watch the nodes of a fixed test case, to find where they first go wrong.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};

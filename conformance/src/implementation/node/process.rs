@@ -106,7 +106,7 @@ impl ProcessLauncher {
         let (output, errors) = (Tail::default(), Tail::default());
         output.follow(child.stdout.take());
         errors.follow(child.stderr.take());
-        let mut process = Process {
+        let mut process = LaunchedProcess {
             child,
             settings: settings.clone(),
             output,
@@ -134,11 +134,11 @@ impl ProcessLauncher {
 
     fn explain_failed_start(
         &self,
-        mut process: Process,
+        mut process: LaunchedProcess,
         words: &[String],
         why: &str,
     ) -> NotLaunched {
-        let describe = |process: &Process| {
+        let describe = |process: &LaunchedProcess| {
             process.settle_output();
             let output = process.describe_output().replace('\n', "\n  ");
             // The node's own words are the only sign of a conflict about another port.
@@ -197,7 +197,7 @@ impl Launcher for ProcessLauncher {
 }
 
 #[cfg_attr(not(unix), allow(dead_code))]
-struct Process {
+struct LaunchedProcess {
     child: Group,
     settings: NodeSettings,
     output: Tail,
@@ -219,7 +219,7 @@ struct Process {
     exit: Option<Arc<Exit>>,
 }
 
-impl Process {
+impl LaunchedProcess {
     fn wait_until_ready(&mut self, within: Duration, slow_start: &Once) -> Result<(), String> {
         let Self { child, size, last_seen, .. } = self;
         let ready = self.probe.wait(&self.settings, within, slow_start, || match child.try_wait() {
@@ -404,7 +404,7 @@ impl Process {
     }
 }
 
-impl NodeProcess for Process {
+impl NodeProcess for LaunchedProcess {
     fn address(&self) -> SocketAddr {
         self.settings.address()
     }
@@ -548,7 +548,7 @@ fn signal_group(group: &Group, signal: rustix::process::Signal) -> bool {
     rustix::process::kill_process_group(leader(group), signal).is_ok()
 }
 
-impl Drop for Process {
+impl Drop for LaunchedProcess {
     fn drop(&mut self) {
         self.shut_down();
     }

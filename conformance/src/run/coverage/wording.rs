@@ -52,11 +52,12 @@ impl Coverage {
         let mut verdicts =
             results.profiles.iter().filter(|it| it.implementation == self.implementation);
         let has_verdict = verdicts.clone().next().is_some();
+        let undecided = inconclusive + error + self.missed();
         let verdict = if fail > 0 {
             return format!("failed {}", cases(fail));
         } else if pass + warning + known == 0 {
             return "was not tested".to_owned();
-        } else if let undecided @ 1.. = inconclusive + error + self.missed() {
+        } else if undecided > 0 {
             let new = if known > 0 { " new" } else { "" };
             format!("has no{new} failure, but {} gave no result", cases(undecided))
         } else if known > 0 {

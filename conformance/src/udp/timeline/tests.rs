@@ -54,12 +54,12 @@ struct VirtualLink<'a> {
     /// The datagrams on their way, by their time of arrival and their number.
     queue: BTreeMap<(u64, usize), Event>,
     sent: usize,
-    process: Process,
+    process: ProcessState,
 }
 
 /// What the runtime around a state machine would be doing.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Process {
+enum ProcessState {
     Running,
     Paused,
     /// It leaves once its writes are confirmed, or at this time.
@@ -84,10 +84,10 @@ impl VirtualLink<'_> {
                 self.post(Event::FromNode(sent.to, sent.bytes));
             }
         }
-        if let Process::Stopping(deadline) = self.process
+        if let ProcessState::Stopping(deadline) = self.process
             && (!self.node.has_unsent_entries || self.mono >= deadline)
         {
-            self.process = Process::Exited;
+            self.process = ProcessState::Exited;
             let now = self.now();
             let effects = self.node.command(self.adapter, now, "leave", json!({}));
             self.absorb(effects.unwrap());
@@ -115,17 +115,17 @@ impl Link for VirtualLink<'_> {
                 self.mono < time && decoded.message().is_some_and(|it| it["type"] == "PONG")
             }
         };
-        if !is_lost && self.process != Process::Paused {
+        if !is_lost && self.process != ProcessState::Paused {
             self.post(Event::ToNode(from, datagram.to_vec()));
         }
     }
 
     fn signal(&mut self, signal: Signal) {
         match signal {
-            Signal::Pause => self.process = Process::Paused,
-            Signal::Resume => self.process = Process::Running,
+            Signal::Pause => self.process = ProcessState::Paused,
+            Signal::Resume => self.process = ProcessState::Running,
             Signal::Terminate => {
-                self.process = Process::Stopping(self.mono + 5_000);
+                self.process = ProcessState::Stopping(self.mono + 5_000);
                 let now = self.now();
                 let effects = self.node.stop(self.adapter, now);
                 self.absorb(effects.unwrap());
@@ -134,13 +134,13 @@ impl Link for VirtualLink<'_> {
     }
 
     fn has_exited(&self) -> bool {
-        self.process == Process::Exited
+        self.process == ProcessState::Exited
     }
 
     fn receive(&mut self, until: u64) -> Option<(SocketAddr, Vec<u8>)> {
         loop {
             let arrival = self.queue.first_key_value().map_or(u64::MAX, |((time, _), _)| *time);
-            let is_running = !matches!(self.process, Process::Paused | Process::Exited);
+            let is_running = !matches!(self.process, ProcessState::Paused | ProcessState::Exited);
             let wake = self.node.wake.filter(|_| is_running).unwrap_or(u64::MAX);
             let end = self.mono.max(until.saturating_sub(START));
             self.mono = self.mono.max(arrival.min(wake).min(end));
@@ -205,7 +205,7 @@ fn play(
         loss,
         queue: BTreeMap::new(),
         sent: 0,
-        process: Process::Running,
+        process: ProcessState::Running,
     };
     link.absorb(effects);
     if layout.seeds.is_empty() {

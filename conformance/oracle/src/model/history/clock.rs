@@ -20,7 +20,7 @@ impl Moment {
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct Clock {
+pub(super) struct NodeClock {
     last: Moment,
     /// The node's `gossipInterval`, if its timing is known.
     interval: Option<Time>,
@@ -28,7 +28,7 @@ pub(super) struct Clock {
     probes: Vec<(Time, Time)>,
 }
 
-impl Clock {
+impl NodeClock {
     pub fn new(interval: Option<Time>) -> Self {
         Self { last: Moment::default(), interval, probes: Vec::new() }
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::clock::{HANDLING, Moment};
-use super::event::{Checked, Event, Seen};
+use super::event::{Checked, Event, SeenDatagram};
 use super::members::{Members, Origin};
 use crate::model::observation::MessageType;
 use crate::model::stored::Stored;
@@ -27,15 +27,15 @@ type Rank = (u64, u64);
 pub(super) struct Version {
     pub entry: Stored,
     /// The first datagram that had it.
-    pub arrival: Seen,
+    pub arrival: SeenDatagram,
     origins: Vec<Origin>,
     /// Whether it came in another message than a SYNC, so that it can have caused a broadcast.
     was_gossiped: bool,
     /// The recipients of that broadcast.
     recipients: BTreeSet<String>,
     /// The first output, and the first SYNC response, that had it.
-    shown: Option<Seen>,
-    read: Option<Seen>,
+    shown: Option<SeenDatagram>,
+    read: Option<SeenDatagram>,
 }
 
 impl Version {
@@ -82,7 +82,7 @@ impl Version {
 /// A version that the store has had, and that only a greater version can have replaced.
 pub(super) struct Floor<'a> {
     pub entry: &'a Stored,
-    pub seen: &'a Seen,
+    pub seen: &'a SeenDatagram,
     pub basis: Basis,
 }
 
@@ -268,7 +268,7 @@ impl Entries {
     }
 
     /// Checks that a response to a request from that moment has no key in an older version.
-    pub fn check_winners(&self, output: &Event<'_>, request: &Seen) -> Checked {
+    pub fn check_winners(&self, output: &Event<'_>, request: &SeenDatagram) -> Checked {
         for (key, version) in output.message.entries.values().filter_map(|it| self.find(it)) {
             let entry = &version.entry;
             let floor =

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use super::clock::{Clock, Moment};
+use super::clock::{Moment, NodeClock};
 use crate::model::config::Config;
 use crate::model::observation::Message;
 use crate::model::time::Time;
@@ -23,27 +23,27 @@ pub(super) type Checked = Result<(), Violation>;
 
 /// A datagram that may become evidence.
 #[derive(Debug, Clone)]
-pub(super) struct Seen {
+pub(super) struct SeenDatagram {
     pub at: Moment,
     pub datagram: Arc<LoggedDatagram>,
 }
 
 pub(super) struct Event<'a> {
     pub config: &'a Config,
-    pub clock: &'a Clock,
+    pub clock: &'a NodeClock,
     /// The source of an input, or the destination of an output.
     pub peer: String,
     pub message: Message,
-    pub seen: Seen,
+    pub seen: SeenDatagram,
 }
 
 impl<'a> Event<'a> {
     pub fn new(
         config: &'a Config,
-        clock: &'a Clock,
+        clock: &'a NodeClock,
         peer: SocketAddr,
         message: Message,
-        seen: Seen,
+        seen: SeenDatagram,
     ) -> Self {
         Self { config, clock, peer: peer.to_string(), message, seen }
     }
@@ -53,7 +53,7 @@ impl<'a> Event<'a> {
     }
 
     /// Whether a timeout that began with an earlier datagram was clearly over at this output.
-    pub fn is_after(&self, earlier: &Seen, timeout: Time) -> bool {
+    pub fn is_after(&self, earlier: &SeenDatagram, timeout: Time) -> bool {
         self.clock.has_run(earlier.at.wall, self.message.timestamp, timeout)
     }
 
@@ -63,7 +63,7 @@ impl<'a> Event<'a> {
         check: &'static str,
         basis: Basis,
         (expected, actual): (String, String),
-        earlier: impl IntoIterator<Item = &'s Seen>,
+        earlier: impl IntoIterator<Item = &'s SeenDatagram>,
     ) -> Checked {
         let (index, _) = (0..).zip(CHECKS).find(|(_, it)| **it == check).expect("a listed check");
         let requirement = format!("MGP1-{}", check.split('/').next().unwrap_or_default());

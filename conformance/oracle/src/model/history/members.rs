@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::clock::{HANDLING, Moment};
-use super::event::{Checked, Event, Seen};
+use super::event::{Checked, Event, SeenDatagram};
 use crate::model::observation::MessageType;
 use crate::model::time::Time;
 use crate::verdict::Basis;
@@ -22,7 +22,7 @@ pub(super) struct Origin {
 /// A heartbeat that the node has sent.
 #[derive(Debug, Clone)]
 struct Heartbeat {
-    seen: Seen,
+    seen: SeenDatagram,
     /// The `timestamp` of its message.
     sent: Time,
     /// The time of the sign of life.
@@ -42,13 +42,13 @@ struct Peer {
     /// The `updated` and the `run` of each of its answers.
     identities: BTreeSet<(Time, Option<String>)>,
     /// Its last answer, with the `updated`.
-    answer: Option<(Seen, Time)>,
+    answer: Option<(SeenDatagram, Time)>,
     /// The last input that can be a sign of life, or cause a probe.
-    mention: Option<Seen>,
+    mention: Option<SeenDatagram>,
     /// Whether a heartbeat has named it, which can make it a candidate (MGP1-LIV-015).
     was_named: bool,
     /// The first input since the last answer that must have made it unverified.
-    departure: Option<Seen>,
+    departure: Option<SeenDatagram>,
     /// The first and the last input that may have made it unverified, until it is verified again.
     doubts: Option<(Time, Time)>,
     /// The node's newest heartbeat for it.
@@ -56,14 +56,18 @@ struct Peer {
     /// The `timestamp` of the first heartbeat for it since its last PING.
     alive_since: Option<Time>,
     /// The first PING well after the last answer. Live members get no PING.
-    death: Option<Seen>,
+    death: Option<SeenDatagram>,
     /// The first PING since the last mention.
-    search: Option<Seen>,
+    search: Option<SeenDatagram>,
 }
 
 impl Peer {
     /// Returns the check under which the peer must be DEAD by `now`, the reason, and the evidence.
-    fn cause_of_death(&self, event: &Event<'_>, now: Time) -> Option<(&'static str, &str, &Seen)> {
+    fn cause_of_death(
+        &self,
+        event: &Event<'_>,
+        now: Time,
+    ) -> Option<(&'static str, &str, &SeenDatagram)> {
         let config = event.config;
         let causes = [
             ("DIS-007/stays-dead", "has not answered since it was DEAD", &self.death, 0),

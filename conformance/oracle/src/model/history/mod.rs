@@ -19,10 +19,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::Value;
 
-use self::clock::Clock;
+use self::clock::NodeClock;
 use self::entries::Entries;
 pub use self::event::CHECKS;
-use self::event::{Event, Seen};
+use self::event::{Event, SeenDatagram};
 use self::members::Members;
 use self::sync::Requests;
 use super::config::Config;
@@ -50,7 +50,7 @@ pub struct Process {
 pub struct History {
     process: Process,
     config: Config,
-    clock: Clock,
+    clock: NodeClock,
     members: Members,
     entries: Entries,
     requests: Requests,
@@ -62,7 +62,7 @@ impl History {
         let config = Config::read(&process.config, &[]);
         let interval = if process.has_known_timing { Some(config.gossip_interval) } else { None };
         Self {
-            clock: Clock::new(interval),
+            clock: NodeClock::new(interval),
             members: Members::default(),
             entries: Entries::new(&process.writes),
             requests: Requests::default(),
@@ -120,9 +120,15 @@ impl History {
         results.into_iter().collect()
     }
 
-    fn see(&mut self, direction: Direction, peer: SocketAddr, bytes: &[u8], wall: u64) -> Seen {
+    fn see(
+        &mut self,
+        direction: Direction,
+        peer: SocketAddr,
+        bytes: &[u8],
+        wall: u64,
+    ) -> SeenDatagram {
         let datagram =
             LoggedDatagram { at_ms: wall, direction, peer: Some(peer), bytes: bytes.to_vec() };
-        Seen { at: self.clock.next(to_time(wall)), datagram: Arc::new(datagram) }
+        SeenDatagram { at: self.clock.next(to_time(wall)), datagram: Arc::new(datagram) }
     }
 }

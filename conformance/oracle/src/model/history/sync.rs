@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::clock::{HANDLING, Moment};
 use super::entries::Entries;
-use super::event::{Checked, Event, Seen};
+use super::event::{Checked, Event, SeenDatagram};
 use super::members::{Members, Origin};
 use crate::model::observation::MessageType;
 use crate::model::stored::Digests;
@@ -14,7 +14,7 @@ const DIGITS: &str = "0123456789abcdef";
 
 #[derive(Debug, Clone)]
 struct Request {
-    seen: Seen,
+    seen: SeenDatagram,
     origin: Origin,
     digests: Digests,
 }
