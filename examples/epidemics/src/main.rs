@@ -34,7 +34,10 @@ struct Arguments {
     model: Model,
     #[command(flatten)]
     runs: Runs,
-    /// Compare the results with the claims and the program of the model's published source
+    /// Compare the results with the claims and programs of the text that the models come from
+    ///
+    /// spec/history.md names the text. In the output, L155 means its line 155, a "listing" is one
+    /// of its programs, and "as printed" marks the results of the uncorrected program.
     #[arg(long, global = true)]
     published: bool,
     /// Print the results and curves as JSON

@@ -9,7 +9,7 @@ const DEFAULT_WORK: u32 = 1_000_000;
 /// The options that all models share: the number of runs, their size and their random seed.
 #[derive(Debug, Default, Args)]
 pub struct Runs {
-    /// Number of participants [default: as published]
+    /// Number of participants [default: depends on the model]
     #[arg(long, global = true, value_parser = value_parser!(u32).range(2..=10_000_000))]
     pub nodes: Option<u32>,
     /// Number of independent runs [default: 100, or as few as 5 for slow models]

@@ -12,10 +12,10 @@ use crate::runs::Runs;
 
 #[derive(Debug, Args)]
 pub struct Spreading {
-    /// Number of peers that each node contacts per round [default: as published]
+    /// Number of peers that each node contacts per round [default: depends on the model]
     #[arg(long, value_parser = value_parser!(u32).range(1..=1000))]
     fanout: Option<u32>,
-    /// Fraction of messages that are lost [default: as published]
+    /// Fraction of messages that are lost [default: depends on the model]
     #[arg(long, value_parser = parse_loss)]
     loss: Option<f64>,
 }
@@ -237,7 +237,10 @@ impl Spreading {
             x: "rounds",
             y: "fraction informed",
             logarithmic: false,
-            curves: vec![curve("as printed, to 95 %", &printed), curve("corrected", &corrected)],
+            curves: vec![
+                curve("as printed, to 95 %", &printed).label("as printed, until 95% are informed"),
+                curve("corrected", &corrected),
+            ],
         }
     }
 }
