@@ -77,7 +77,7 @@ fn plain() -> impl Iterator<Item = Case> {
         let vector = Decode { datagram, expect, ..Decode::default() };
         let rule = "MGP1-MSG-001".to_owned();
         let id = format!("{rule}/plain-{}", kind.to_lowercase());
-        let fault = "plain messages that are rejected".to_owned();
+        let fault = "rejects an ordinary message".to_owned();
         case(Vector { id, requirements: vec![rule], fault, data: vector }, |rule, data, adapter| {
             decodes(rule, data, false, adapter)
         })

@@ -346,7 +346,7 @@ impl Entries {
             let what = if !version.was_gossiped {
                 "came in a SYNC response"
             } else if version.recipients.contains(&output.peer) {
-                "this member has got already"
+                "this member has already received"
             } else {
                 "had lost against the held entry"
             };
