@@ -6,17 +6,14 @@
 
 use std::io;
 
-use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use hyper::{Method, Response, StatusCode};
 use tokio::time::timeout;
 
 use super::default_port::without_default_port;
+use super::health::is_from_agent;
 use super::{CONNECT_TIMEOUT, Client, Connection};
 use crate::secrets;
-
-/// The bytes to read from `/health`. An agent sends far fewer.
-const MAX_HEALTH: usize = 1024;
 
 /// The message to show if a response is an error and both hosts were tried. The response carries
 /// this as an extension.
@@ -135,17 +132,13 @@ impl Client {
         }
     }
 
-    /// Fails unless an agent responds at the IP address. A status proves nothing, because a proxy's
-    /// default site may accept any request.
+    /// Fails unless an agent responds at the IP address.
     async fn find_agent(&self, ip_address: &str) -> io::Result<()> {
         let check = async {
             let mut connection = Connection::open(ip_address).await?;
             let response = self.send_once(&mut connection, &Method::GET, "/health", "").await?;
             let status = response.status();
-            let body = Limited::new(response.into_body(), MAX_HEALTH).collect().await;
-            if status.is_success()
-                && body.is_ok_and(|body| body.to_bytes().trim_ascii() == br#""healthy""#)
-            {
+            if is_from_agent(response).await {
                 return Ok(());
             }
             Err(io::Error::other(format!("no agent responds to /health ({status})")))

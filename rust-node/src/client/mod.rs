@@ -2,6 +2,7 @@
 
 mod connection;
 mod default_port;
+mod health;
 mod host;
 mod keys;
 mod lines;
