@@ -149,6 +149,27 @@ fn a_pass_refutes_an_older_entry_unless_the_check_of_its_requirement_has_changed
     assert!(!is_refuted("MGP1-ENV-007"));
 }
 
+/// Returns the status of `failure` in an unchanged case, if an entry without a requirement lists the
+/// same failure in a case about stops.
+fn status_beside_a_known_stop(revision: Revision, failure: Outcome) -> OutcomeStatus {
+    const LISTED: &str = "MGP1-LIV-019/sigterm";
+    let entry = KnownFailure { revision: Some(revision), crashes: true, ..known(LISTED).remove(0) };
+    let mut outcomes = ["MGP1-NET-001/each-start", LISTED]
+        .map(|case| Outcome { case: case.to_owned(), ..failure.clone() });
+    settle(&[entry], "n", &mut outcomes, false, &HISTORY);
+    outcomes[0].status()
+}
+
+#[test]
+fn an_older_entry_without_a_requirement_covers_its_failed_stop_in_any_case() {
+    let panic =
+        Outcome { has_crashed: true, is_crash_during_stop: true, ..violates("", "MGP1-ERR-004") };
+    for failure in [violates("", "MGP1-LIV-020"), panic] {
+        assert_eq!(status_beside_a_known_stop(9, failure.clone()), OutcomeStatus::Known);
+        assert_eq!(status_beside_a_known_stop(10, failure), OutcomeStatus::Fail);
+    }
+}
+
 #[test]
 fn the_history_may_show_a_listed_bug_in_any_case_and_any_bug_to_an_older_file() {
     let check = |revision, requirement| {
