@@ -147,7 +147,10 @@ impl Iterator for Events {
 
     fn next(&mut self) -> Option<Self::Item> {
         let mut name = String::new();
+        // The stream's keep-alive comments prevent the socket's read timeout.
+        let end = Instant::now() + DEADLINE;
         loop {
+            assert!(Instant::now() < end, "no event within {DEADLINE:?}");
             let line = self.0.next()?.unwrap();
             if let Some(event) = line.strip_prefix("event: ") {
                 event.clone_into(&mut name);

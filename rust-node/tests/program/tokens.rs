@@ -3,6 +3,7 @@
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
+use std::time::Instant;
 
 use tempfile::NamedTempFile;
 
@@ -44,7 +45,11 @@ fn events(agent: &Agent, token: &str) -> impl Iterator<Item = String> + use<> {
     write!(stream, "GET /events HTTP/1.0\r\nauthorization: Bearer {token}\r\n\r\n").unwrap();
     let mut lines = BufReader::new(stream).lines().map(Result::unwrap);
     assert!(lines.any(|line| line.starts_with("data: ")));
-    lines.filter(|line| !["", ":"].contains(&line.as_str()))
+    // The stream's keep-alive comments prevent the socket's read timeout.
+    let end = Instant::now() + DEADLINE;
+    lines
+        .inspect(move |_| assert!(Instant::now() < end, "the stream is open after {DEADLINE:?}"))
+        .filter(|line| !["", ":"].contains(&line.as_str()))
 }
 
 #[test]
