@@ -137,7 +137,7 @@ fn by_distance(results: &Results) -> Vec<&Outcome> {
     // A case that only shared the crashed node has a note, and its datagrams explain nothing.
     let is_bystander = |it: &Outcome| {
         it.has_crashed
-            && (it.note.is_some() || !matches!(it.history, History::None | History::Alone))
+            && (it.notes().is_some() || !matches!(it.history, History::None | History::Alone))
     };
     outcomes.sort_by_key(|it| (it.status(), distance(it), is_bystander(it)));
     outcomes

@@ -58,7 +58,7 @@ pub fn of(outcome: &Outcome, seed: u64, depth: Depth) -> Vec<Fact> {
     }
     facts.extend(outcome.known_failure.clone().map(|reason| ("known", reason)));
     facts.extend(outcome.history.explanation().map(|note| ("note", note)));
-    facts.extend(outcome.note.clone().map(|note| ("note", note)));
+    facts.extend(outcome.notes().map(|note| ("note", note)));
     facts.extend(of_model(outcome, depth));
     for (label, text) in &mut facts {
         let width = if *label == "datagrams" { [230, 450, 1_500] } else { [150, 600, usize::MAX] };

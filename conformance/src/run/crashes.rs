@@ -34,14 +34,13 @@ pub(super) fn report_crash(
         log: exit.log.clone(),
         has_crashed: true,
         is_crash_during_stop: exit.is_during_stop(),
+        crash_note: Some(
+            "no case reproduced the crash of this shared node, so another case may be the cause",
+        ),
         crash_message: exit.message.clone(),
         ..Verdict::Fail(Box::new(crash(exit.to_string()))).into()
     };
     charge(outcome, complete(implementation, case, crashed));
-    outcome.note.get_or_insert_with(|| {
-        "no case reproduced the crash of this shared node, so another case may be the cause"
-            .to_owned()
-    });
 }
 
 fn shows(outcome: &Outcome, exit: &Exit, users: &[String]) -> bool {

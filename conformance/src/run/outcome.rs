@@ -50,6 +50,8 @@ pub struct Outcome {
     pub has_crashed: bool,
     /// Whether that crash followed a stop signal.
     pub is_crash_during_stop: bool,
+    /// Why this case reports the crash, if another case may have caused it.
+    pub crash_note: Option<&'static str>,
     /// The few lines in which a node that has exited most likely says why.
     pub crash_message: Option<String>,
     /// Why the test case was skipped, unless the node or the system lacks something that it needs.
@@ -68,7 +70,7 @@ pub struct Outcome {
     pub cluster: Option<Box<ClusterEvidence>>,
     /// The reason from the implementation file, if the file lists this failure as known.
     pub known_failure: Option<String>,
-    /// What else the reader must know, such as why a known failure does not cover this failure.
+    /// How a known failure relates to this failure, such as why it does not cover this failure.
     pub note: Option<String>,
     /// What suggests that the adapter, and not the node, is the cause of a problem.
     pub adapter: AdapterFindings,
@@ -146,6 +148,7 @@ impl Outcome {
             log: None,
             has_crashed: false,
             is_crash_during_stop: false,
+            crash_note: None,
             crash_message: None,
             omission: None,
             retry: None,
@@ -185,11 +188,18 @@ impl Outcome {
             has_crashed,
             is_crash_during_stop,
             crash_message,
+            crash_note: other.crash_note,
             known_failure,
             note,
             log,
             ..self.clone()
         }
+    }
+
+    /// Returns what else the reader must know about the failure.
+    pub(crate) fn notes(&self) -> Option<String> {
+        let notes = Vec::from_iter(self.crash_note.into_iter().chain(self.note.as_deref()));
+        if notes.is_empty() { None } else { Some(notes.join("; ")) }
     }
 
     /// Returns whether a crash or the bytes of a datagram prove the failure.
