@@ -79,6 +79,22 @@ impl Application {
         self.check_reason_for_change(updated, metadata)
     }
 
+    /// Notes the answer that showed the node's start, which no peer receives. If that answer has the
+    /// given metadata, the node may change its metadata before a peer asks.
+    pub(super) fn note_first_answer(&mut self, answer: &Value) {
+        if self.has_given_fields(&answer["data"]["metadata"]) {
+            let updated = answer["updated"].as_u64().unwrap_or_default();
+            let timestamp = answer["timestamp"].as_u64().unwrap_or_default();
+            self.periods.entry(updated).or_insert((timestamp, timestamp));
+        }
+    }
+
+    fn has_given_fields(&self, metadata: &Value) -> bool {
+        self.given_metadata
+            .iter()
+            .all(|(name, value)| metadata.get(name).is_some_and(|actual| json_equal(actual, value)))
+    }
+
     fn note_own_entries(&mut self, message: &Value) {
         for (key, entry) in entries(message) {
             if entry["sourceNode"] != message["senderId"] || self.given_keys.contains(key) {
@@ -117,10 +133,7 @@ impl Application {
     /// Until its first change, the metadata has the fields that the command was given.
     fn check_given_metadata(&self, updated: u64, metadata: &Value) -> Result<(), Violation> {
         let has_changed = self.periods.range(..updated).next().is_some();
-        let has_field = |(name, value): (&String, &Value)| {
-            metadata.get(name).is_some_and(|actual| json_equal(actual, value))
-        };
-        if has_changed || self.given_metadata.iter().all(has_field) {
+        if has_changed || self.has_given_fields(metadata) {
             return Ok(());
         }
         let expected = format!("its metadata {}", Value::Object(self.given_metadata.clone()));

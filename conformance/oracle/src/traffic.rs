@@ -100,6 +100,13 @@ impl TrafficChecker {
         Self { duplicates: Some(Duplicates::default()), ..self }
     }
 
+    /// Notes the answer to the PING with which the suite waited for the node's start.
+    pub fn note_first_answer(&mut self, answer: &Value) {
+        if let Some(application) = &mut self.application {
+            application.note_first_answer(answer);
+        }
+    }
+
     /// Returns what the node has done of its own accord so far.
     pub fn own_activity(&self) -> OwnActivity {
         self.application.as_ref().map(Application::activity).unwrap_or_default()

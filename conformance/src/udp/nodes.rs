@@ -290,9 +290,14 @@ impl Nodes {
         let timing = self.launcher.timing(&settings);
         settings.is_stopping = Arc::default();
         self.checkers.add(settings.address(), checker::of(&*self.launcher, &settings));
-        let process = Mutex::new(self.launch(&settings)?);
+        let process = self.launch(&settings)?;
+        if let Some(answer) = process.first_answer()
+            && let Some(checker) = self.checkers.of(settings.address())
+        {
+            lock(&checker).note_first_answer(answer);
+        }
         Ok(Arc::new(Node {
-            process,
+            process: Mutex::new(process),
             exclusive,
             has_hung: AtomicBool::new(false),
             address: settings.address(),

@@ -34,7 +34,8 @@ const WRAPPER: &str =
     "\"$@\" & node=$!; trap 'kill -TERM $node' INT TERM; wait $node || wait $node";
 
 /// Runs the suite on the node with a bug, requires an exit status, and returns the JSON report.
-/// `before` is a shell command, which can set `wrapper` to the start of the node's command.
+/// `before` is a shell command, which can set `wrapper` to the start of the node's command, and
+/// `flags` to its end.
 fn report(bug: &str, before: &str, arguments: &str, status: i32) -> Value {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("node.py"), NODE).unwrap();
@@ -42,7 +43,7 @@ fn report(bug: &str, before: &str, arguments: &str, status: i32) -> Value {
     let script = format!(
         "{before}\nexec \"$0\" {arguments} --json - -- $wrapper python3 node.py run --id {{id}} \
          --host {{host}} --port {{port}} --advertise {{advertise}} --seed {{seed}} \
-         --gossip-interval-ms {{gossip_interval_ms}}"
+         --gossip-interval-ms {{gossip_interval_ms}} $flags"
     );
     let output = Command::new("sh")
         .args(["-c", &script, env!("CARGO_BIN_EXE_mumbai-conformance")])
@@ -190,6 +191,26 @@ fn a_crash_of_a_shared_python_node_in_the_last_cleanup_fails_the_run() {
     let arguments = format!("run --graceful-stop --case {PING}");
     let report = report("atexit.register(crash)", "", &arguments, 1);
     assert_eq!(report["profiles"][0]["violated"][0], "MGP1-ERR-004");
+    let outcomes = report["outcomes"].as_array().unwrap();
+    let failure = outcomes.iter().find(|it| it["verdict"] == "fail").unwrap();
+    assert!(failure["note"].to_string().contains("another case may be the cause"), "{failure}");
+}
+
+#[test]
+fn a_python_node_may_change_its_metadata_once_its_first_answer_has_shown_the_given_metadata() {
+    let changes_after_first_answer = "
+changed = []
+def sent(it):
+    if changed: it['updated'] = changed[0]
+    if it['type'] != 'PONG': return
+    if changed or hides_metadata: it['data']['metadata'] = {'changed': bool(changed)}
+    if not changed: time.sleep(0.002); changed.append(it['timestamp'] + 1)";
+    for (hides_metadata, status) in [("False", 0), ("True", 1)] {
+        let node = format!("hides_metadata = {hides_metadata}{changes_after_first_answer}");
+        let before = "flags='--metadata {metadata}'";
+        let report = report(&node, before, "run --case MGP1-MSG-004/own-metadata", status);
+        assert_eq!(report["counts"]["skipped"], 0);
+    }
 }
 
 #[test]

@@ -517,6 +517,10 @@ impl NodeProcess for LaunchedProcess {
         !self.is_told_to_exit() && !self.is_running()
     }
 
+    fn first_answer(&self) -> Option<&serde_json::Value> {
+        self.probe.first_answer.as_ref()
+    }
+
     fn invalid_answer(&self) -> Option<Vec<u8>> {
         self.probe.invalid_answer.clone()
     }

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Once;
 use std::time::{Duration, Instant};
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::NodeSettings;
 use crate::implementation::shortage::bind;
@@ -34,6 +34,8 @@ pub struct ReadinessProbe {
     wrong_answer: Option<String>,
     /// The last datagram from the node that receivers reject.
     pub(super) invalid_answer: Option<Vec<u8>>,
+    /// The first valid PONG from the node.
+    pub(super) first_answer: Option<Value>,
 }
 
 impl ReadinessProbe {
@@ -49,6 +51,7 @@ impl ReadinessProbe {
             has_heard: false,
             wrong_answer: None,
             invalid_answer: None,
+            first_answer: None,
         })
     }
 
@@ -128,6 +131,7 @@ impl ReadinessProbe {
                     // A PONG from another port counts too, so that a test case can report it
                     // (MGP1-ENV-002).
                     if sender == settings.id {
+                        self.first_answer.get_or_insert(message);
                         return true;
                     }
                     self.wrong_answer = Some(format!(
