@@ -61,6 +61,11 @@ impl Connection {
         self.host.insert(host.to_owned()).clone()
     }
 
+    /// The `Host` header of the requests so far, for error messages.
+    pub(super) fn sent_host(&self) -> &str {
+        self.host.as_deref().unwrap_or(&self.address)
+    }
+
     /// Whether the server has responded on this connection.
     pub(super) fn has_responded(&self) -> bool {
         self.has_responded

@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use super::health::is_from_agent;
 use super::{CONNECT_TIMEOUT, Connection};
 
-pub(super) fn without_default_port(address: &str) -> &str {
+fn without_default_port(address: &str) -> &str {
     address.strip_suffix(":80").unwrap_or(address)
 }
 

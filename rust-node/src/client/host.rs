@@ -10,7 +10,6 @@ use hyper::body::Incoming;
 use hyper::{Method, Response, StatusCode};
 use tokio::time::timeout;
 
-use super::default_port::without_default_port;
 use super::health::is_from_agent;
 use super::{CONNECT_TIMEOUT, Client, Connection};
 use crate::secrets;
@@ -31,7 +30,7 @@ struct Fallback {
 impl Fallback {
     fn new(connection: &Connection, refusal: impl std::fmt::Display) -> Self {
         Self {
-            name: secrets::hide(without_default_port(connection.address())),
+            name: secrets::hide(connection.sent_host()),
             refusal: refusal.to_string(),
             ip_address: connection.peer().to_string(),
         }
@@ -42,9 +41,7 @@ impl Fallback {
         format!(
             "with `Host: {}`: {}; with `Host: {}`: {failure}; check that the server routes one of \
              these hosts to an agent",
-            self.name,
-            self.refusal,
-            without_default_port(&self.ip_address)
+            self.name, self.refusal, self.ip_address
         )
     }
 }
@@ -143,7 +140,8 @@ impl Client {
             }
             Err(io::Error::other(format!("no agent responds to /health ({status})")))
         };
-        timeout(CONNECT_TIMEOUT, check).await?
+        // On port 80, choosing the form of the header can take one `CONNECT_TIMEOUT` by itself.
+        timeout(2 * CONNECT_TIMEOUT, check).await?
     }
 
     /// Tells a refused name from a read-only token or a missing key, which get the same statuses.
