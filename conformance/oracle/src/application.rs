@@ -79,8 +79,8 @@ impl Application {
         self.check_reason_for_change(updated, metadata)
     }
 
-    /// Notes the answer that showed the node's start, which no peer receives. If that answer has the
-    /// given metadata, the node may change its metadata before a peer asks.
+    /// Notes the answer that showed the node's start, which no peer receives. If that answer has
+    /// the given metadata, the node may change its metadata before a peer asks.
     pub(super) fn note_first_answer(&mut self, answer: &Value) {
         if self.has_given_fields(&answer["data"]["metadata"]) {
             let updated = answer["updated"].as_u64().unwrap_or_default();

@@ -171,7 +171,8 @@ impl<'a> ProcessCluster<'a> {
     /// Prepares one node for each participant, without starting any. `slowdown` multiplies all
     /// intervals and timeouts, and `seed` seeds the relay's random faults.
     pub fn new(participants: &[&'a Participant], slowdown: u64, seed: u64) -> io::Result<Self> {
-        // Each cluster has dozens of sockets, so many clusters at once exceed the usual limit of 1,024.
+        // Each cluster has dozens of sockets, so many clusters at once exceed the usual limit of
+        // 1,024.
         shortage::raise_file_limit();
         let mut wanted = NodeSettings::default();
         wanted.gossip_interval_ms *= slowdown;

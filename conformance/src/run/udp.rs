@@ -77,10 +77,11 @@ impl<'a> UdpRun<'a> {
         }
     }
 
-    /// Runs a batch of test cases on new nodes. Calls `work` between the Rust cases and the timelines.
+    /// Runs a batch of test cases on new nodes. Calls `work` between the Rust cases and the
+    /// timelines.
     ///
-    /// The CPU load of `work` and of the timelines would disturb most Rust cases, but not those that
-    /// only watch slow timers, so those may still be running.
+    /// The CPU load of `work` and of the timelines would disturb most Rust cases, but not those
+    /// that only watch slow timers, so those may still be running.
     pub(super) fn run(&mut self, cases: &[&Case], work: impl FnOnce()) {
         if cases.is_empty() || self.start_error.is_some() {
             return work();

@@ -198,6 +198,7 @@ fn a_crash_of_a_shared_python_node_in_the_last_cleanup_fails_the_run() {
 
 #[test]
 fn a_python_node_may_change_its_metadata_once_its_first_answer_has_shown_the_given_metadata() {
+    // The node sleeps so that its clock has passed the new `updated` before it reads another PING.
     let changes_after_first_answer = "
 changed = []
 def sent(it):

@@ -149,8 +149,8 @@ fn a_pass_refutes_an_older_entry_unless_the_check_of_its_requirement_has_changed
     assert!(!is_refuted("MGP1-ENV-007"));
 }
 
-/// Returns the status of `failure` in an unchanged case, if an entry without a requirement lists the
-/// same failure in a case about stops.
+/// Returns the status of `failure` in an unchanged case, if an entry without a requirement lists
+/// the same failure in a case about stops.
 fn status_beside_a_known_stop(revision: Revision, failure: Outcome) -> OutcomeStatus {
     const LISTED: &str = "MGP1-LIV-019/sigterm";
     let entry = KnownFailure { revision: Some(revision), crashes: true, ..known(LISTED).remove(0) };
