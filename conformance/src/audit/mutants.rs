@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::{Base, Copy, Fault};
 use crate::cases::{Case, Needs};
 use crate::implementation::Implementation;
+use crate::implementation::command::spawn;
 use crate::implementation::reference::python_executable;
 use crate::run::{self, Outcome, OutcomeStatus, Progress, Results};
 use crate::sequences::CASE_PREFIX;
@@ -55,11 +56,9 @@ impl From<Mutant> for Fault {
 /// Python is missing, or the script fails.
 pub fn sample(repository: &Path, count: usize, seed: u64) -> Result<Sample, String> {
     let [_, package, _] = Base::Python.paths();
-    let output = Command::new(python_executable()?)
-        .args([SCRIPT, package, &count.to_string(), &seed.to_string()])
-        .current_dir(repository)
-        .output()
-        .map_err(|e| format!("cannot run {SCRIPT}: {e}"))?;
+    let mut python = Command::new(python_executable()?);
+    python.args([SCRIPT, package, &count.to_string(), &seed.to_string()]).current_dir(repository);
+    let output = spawn::output(&mut python).map_err(|e| format!("cannot run {SCRIPT}: {e}"))?;
     if !output.status.success() {
         return Err(format!("{SCRIPT} failed: {}", String::from_utf8_lossy(&output.stderr)));
     }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use crate::implementation::command::tail::Tail;
 use crate::implementation::command::template::Values;
-use crate::implementation::command::{CommandLine, show};
+use crate::implementation::command::{CommandLine, show, spawn};
 
 /// How many lines of a failed build's output an error shows.
 const SHOWN_LINES: usize = 20;
@@ -126,7 +126,7 @@ fn run_within(command: &CommandLine, max_time: Duration, max_lines: u64) -> Resu
 
 /// Runs a build tool to its end. `what` names the command in errors.
 pub(super) fn run(command: &mut Command, what: &str) -> Result<(), BuildError> {
-    let output = command.stdin(Stdio::null()).output();
+    let output = spawn::output(command);
     let output = output.map_err(|error| BuildError::Io(format!("cannot run {what}: {error}")))?;
     if output.status.success() {
         return Ok(());

@@ -1,7 +1,9 @@
 //! Finds the Java installation that runs the Java node.
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
+
+use super::command::spawn;
 
 /// The oldest release of Java that can build and run the node.
 const OLDEST_RELEASE: u32 = 17;
@@ -52,8 +54,8 @@ impl Jdk {
     /// a script on `PATH`, and macOS has a stub there.
     fn on_path() -> Result<Self, NoJdk> {
         let mut java = Command::new("java");
-        java.args(["-XshowSettings:properties", "-version"]).stdin(Stdio::null());
-        let output = java.output().map_err(|error| {
+        java.args(["-XshowSettings:properties", "-version"]);
+        let output = spawn::output(&mut java).map_err(|error| {
             NoJdk(format!("JAVA_HOME is not set and `java` cannot be run ({error})"))
         })?;
         let settings = String::from_utf8_lossy(&output.stderr);

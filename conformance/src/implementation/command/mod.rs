@@ -3,6 +3,7 @@
 mod diagnosis;
 pub mod process_group;
 mod shell_syntax;
+pub(crate) mod spawn;
 pub mod tail;
 pub mod template;
 #[cfg(unix)]

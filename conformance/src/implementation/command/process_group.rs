@@ -16,6 +16,7 @@ use rustix::process::{
     Pid, Signal, WaitOptions, kill_process_group, test_kill_process_group, waitpid,
 };
 
+use super::spawn;
 #[cfg(unix)]
 use super::watchdog::Watchdog;
 use crate::lock;
@@ -87,7 +88,7 @@ impl Group {
         }
         // With this lock, no process starts while a signal ends the others.
         let mut groups = lock(&GROUPS);
-        let child = command.spawn()?;
+        let child = spawn::child(command)?;
         let registered = Registered(Some(child.id()));
         groups.change(|leaders| leaders.insert(child.id()));
         Ok(Self { child, registered })

@@ -10,6 +10,8 @@ use std::io::Write as _;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, Stdio};
 
+use super::spawn;
+
 /// `read` takes a system call for each byte, which is slow with hundreds of groups, so it only stands
 /// in for a missing `tail`.
 const SCRIPT: &str = r#"
@@ -30,7 +32,7 @@ impl Watchdog {
         command.args(["-c", SCRIPT, "mumbai-conformance-watchdog"]).env_clear().current_dir("/");
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
         // In its own group, the watchdog survives a signal that is sent to the suite's group.
-        command.process_group(0).spawn().ok().map(Self)
+        spawn::child(command.process_group(0)).ok().map(Self)
     }
 
     /// Replaces the list of groups, given by the process ids of their leaders.

@@ -12,6 +12,7 @@ use std::ops::Range;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use crate::implementation::command::spawn;
 use crate::implementation::shortage;
 use crate::lock;
 
@@ -37,8 +38,14 @@ pub(super) fn is_taken(listen: SocketAddr) -> bool {
     const PAUSES: [u64; 4] = [0, 5, 20, 100];
     PAUSES.into_iter().all(|pause| {
         std::thread::sleep(Duration::from_millis(pause));
-        UdpSocket::bind(listen).is_err_and(|error| error.kind() == ErrorKind::AddrInUse)
+        probe(listen).is_err_and(|error| error.kind() == ErrorKind::AddrInUse)
     })
+}
+
+/// Checks that the address can be bound, and leaves it free.
+fn probe(listen: SocketAddr) -> io::Result<()> {
+    // A process that inherited the socket would keep the port from the node.
+    spawn::while_paused(|| UdpSocket::bind(listen).map(drop))
 }
 
 struct Blocks(VecDeque<Block>);
@@ -62,12 +69,15 @@ impl Blocks {
             let port = block.next;
             (block.next, block.used) = (port + 1, Instant::now());
             self.0.push_back(block);
-            match shortage::bind((listen.ip(), port)) {
-                Ok(_) => return Ok(port),
+            match probe((listen.ip(), port).into()) {
+                Ok(()) => return Ok(port),
                 // Windows reserves ranges of ports for itself.
                 Err(it)
                     if matches!(it.kind(), ErrorKind::AddrInUse | ErrorKind::PermissionDenied) => {}
-                Err(error) => return Err(error),
+                Err(error) => {
+                    shortage::note(&error);
+                    return Err(error);
+                }
             }
         }
         Err(ErrorKind::AddrInUse.into())
@@ -100,5 +110,28 @@ mod tests {
         let mut runs = [Blocks(VecDeque::new()), Blocks(VecDeque::new())];
         let ports = (0..1_000).map(|turn| runs[turn % 2].free_port(host).unwrap());
         assert_eq!(BTreeSet::from_iter(ports).len(), 1_000);
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn a_probed_port_stays_free_while_other_threads_start_processes() {
+        use std::process::Command;
+
+        use crate::implementation::build;
+        use crate::implementation::command::process_group::Group;
+
+        let mut listen = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+        listen.set_port(free_port(listen).unwrap());
+        let starter = std::thread::spawn(|| {
+            for _ in 0..200 {
+                Group::spawn(&mut Command::new("true")).unwrap().wait().unwrap();
+                build::run(&mut Command::new("true"), "`true`").unwrap();
+            }
+        });
+        while !starter.is_finished() {
+            probe(listen).expect("no process has inherited the previous probe");
+            std::thread::yield_now();
+        }
+        starter.join().unwrap();
     }
 }

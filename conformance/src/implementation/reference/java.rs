@@ -1,14 +1,14 @@
 //! Builds the Java reference node with Maven.
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::OnceLock;
 
 use sha2::{Digest, Sha256};
 
 use super::class_archive;
 use crate::implementation::build::{self, BuildError};
-use crate::implementation::command::CommandLine;
+use crate::implementation::command::{CommandLine, spawn};
 use crate::implementation::jdk::Jdk;
 
 /// The oldest Maven that the plugins in `pom.xml` support.
@@ -66,8 +66,9 @@ fn build_jars(jdk: &Jdk) -> Result<PathBuf, String> {
 fn package(jdk: &Jdk, project: &Path) -> Result<(), String> {
     let mut command = maven(jdk, project);
     // `--quiet` would hide the compiler's warnings, which a user's settings can turn into errors.
-    command.args(["--no-transfer-progress", "-DskipTests", "package"]).stdin(Stdio::null());
-    let output = command.output().map_err(|error| format!("cannot run `mvn package`: {error}"))?;
+    command.args(["--no-transfer-progress", "-DskipTests", "package"]);
+    let output = spawn::output(&mut command)
+        .map_err(|error| format!("cannot run `mvn package`: {error}"))?;
     if output.status.success() {
         return Ok(());
     }
@@ -105,7 +106,7 @@ fn maven(jdk: &Jdk, project: &Path) -> Command {
 }
 
 fn check_maven(jdk: &Jdk, project: &Path) -> Result<(), String> {
-    let problem = match maven(jdk, project).arg("--version").stdin(Stdio::null()).output() {
+    let problem = match spawn::output(maven(jdk, project).arg("--version")) {
         Err(error) => format!("`mvn` cannot be run ({error})"),
         Ok(output) if !output.status.success() => {
             let said = String::from_utf8_lossy(&output.stderr);

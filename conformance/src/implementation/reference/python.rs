@@ -3,14 +3,14 @@
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::OnceLock;
 
 use serde::Deserialize;
 
 use super::UnavailableProfile;
 use crate::implementation::build::{self, BuildError};
-use crate::implementation::command::CommandLine;
+use crate::implementation::command::{CommandLine, spawn};
 
 const OLDEST_VERSION: (u32, u32) = (3, 10);
 
@@ -149,7 +149,7 @@ fn find() -> Result<InterpreterInfo, String> {
 }
 
 fn probe(python: &mut Command) -> Option<InterpreterInfo> {
-    let output = python.args(["-c", PROBE]).stdin(Stdio::null()).output().ok()?;
+    let output = spawn::output(python.args(["-c", PROBE])).ok()?;
     serde_json::from_str(String::from_utf8_lossy(&output.stdout).lines().last()?).ok()
 }
 
