@@ -16,6 +16,8 @@ use mumbai_gossip::sealed::Keyring;
 use mumbai_gossip::{Config, State};
 use serde_json::{Value, json};
 
+use crate::node_socket;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Bug {
     /// Discards the entries in every message that it receives.
@@ -33,7 +35,7 @@ pub enum Bug {
 impl Launcher for Bug {
     fn launch(&self, settings: &NodeSettings) -> Result<Box<dyn NodeProcess>, NotLaunched> {
         let socket =
-            UdpSocket::bind(settings.listen).map_err(|it| NotLaunched::Failed(it.to_string()))?;
+            node_socket::bind(settings.listen).map_err(|it| NotLaunched::Failed(it.to_string()))?;
         let mut node = FaultyNode::new(*self, settings.clone(), socket);
         let signals = Arc::new(Signals::default());
         let thread = std::thread::spawn({

@@ -4,6 +4,8 @@
 
 mod command;
 mod faulty_node;
+#[path = "../support/node_socket.rs"]
+mod node_socket;
 
 use conformance::implementation::{Implementation, built_in};
 use conformance::interop::{Lineup, Participant, SCENARIOS, initial_slowdown};

@@ -12,6 +12,8 @@ mod invariants;
 mod layers;
 mod limits;
 mod model_structure;
+#[path = "../support/node_socket.rs"]
+mod node_socket;
 mod null;
 mod observe;
 mod oracle;

@@ -11,6 +11,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 use super::Kind;
+use crate::node_socket;
 use conformance::spec::message::{self, wall_ms};
 
 /// Longest wait for a datagram before the node checks whether it must stop.
@@ -50,7 +51,7 @@ impl NullNode {
     /// # Errors
     /// The error of the system.
     pub fn bind(kind: Kind, options: NodeOptions) -> io::Result<Self> {
-        let socket = UdpSocket::bind(options.listen)?;
+        let socket = node_socket::bind(options.listen)?;
         let interval = Duration::from_millis(options.gossip_interval_ms.max(1));
         socket.set_read_timeout(Some(interval.min(LONGEST_WAIT)))?;
         Ok(Self {
