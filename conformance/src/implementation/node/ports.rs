@@ -34,7 +34,7 @@ pub fn free_port(listen: SocketAddr) -> Result<u16, String> {
 
 /// Returns whether another socket keeps a node from listening at this address.
 pub(super) fn is_taken(listen: SocketAddr) -> bool {
-    // A process that is starting holds copies of all the suite's sockets for a moment.
+    // A program that embeds the suite can start its own processes, which hold a probe for a moment.
     const PAUSES: [u64; 4] = [0, 5, 20, 100];
     PAUSES.into_iter().all(|pause| {
         std::thread::sleep(Duration::from_millis(pause));
