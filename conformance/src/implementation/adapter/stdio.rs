@@ -4,14 +4,14 @@
 //! Every request ends with an answer or an error, also if the process hangs. After an error other
 //! than a refusal, the process is ended, and the next request starts a new one.
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::process::{ChildStdin, ChildStdout, Stdio};
+use std::io::Write;
+use std::process::{ChildStdin, Stdio};
 use std::sync::Arc;
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::lines::{Line, Lines, MAX_LINE};
 use super::{Adapter, AdapterError, envelope};
 use crate::implementation::command::process_group::Group;
 use crate::implementation::command::tail::Tail;
@@ -21,8 +21,6 @@ use crate::implementation::{Limits, Shutdown};
 use crate::oracle::pattern::excerpt;
 use crate::text::{ascii_json, printable};
 
-/// Maximum length of a line in bytes; many times the largest state in a case.
-const MAX_LINE: usize = 16 * 1024 * 1024;
 /// Maximum number of JSON values in a line. Each parsed value takes about a hundred bytes.
 const MAX_VALUES: usize = 1_000_000;
 /// A line that fits into an empty pipe on every system.
@@ -122,17 +120,12 @@ impl Adapter for StdioAdapter {
     }
 }
 
-/// The result of reading a line.
-enum Line {
-    Text(Vec<u8>),
-    TooLong,
-}
-
 /// A running process. Dropping it ends it.
 struct RunningAdapter {
     child: Group,
     input: Option<Arc<ChildStdin>>,
-    lines: Receiver<Line>,
+    /// `None` once no further response is expected.
+    lines: Option<Lines>,
     errors: Tail,
 }
 
@@ -142,10 +135,8 @@ impl RunningAdapter {
         let errors = Tail::default();
         errors.follow(child.stderr.take());
         let input = child.stdin.take().map(Arc::new);
-        let (found, lines) = mpsc::channel();
-        if let Some(stdout) = child.stdout.take() {
-            std::thread::spawn(move || read_lines(stdout, &found));
-        }
+        let lines = child.stdout.take().map(Lines::new).transpose();
+        let lines = lines.map_err(|why| format!("cannot read from `{}`: {why}", show(words)))?;
         Ok(Self { child, input, lines, errors })
     }
 
@@ -156,37 +147,47 @@ impl RunningAdapter {
         request: &Value,
         within: Duration,
     ) -> Result<Value, AdapterError> {
-        if let Ok(Line::Text(line)) = self.lines.try_recv() {
+        if let Line::Text(line) = self.next_line(Duration::ZERO) {
             return Err(no_answer(op, &line, "one answer for each request, and no other lines"));
         }
         let mut line = ascii_json(request).into_bytes();
         line.push(b'\n');
         self.send(line);
-        match self.lines.recv_timeout(within) {
-            Ok(Line::Text(line)) if line.len() > MAX_VALUES && count_values(&line) > MAX_VALUES => {
+        match self.next_line(within) {
+            Line::Text(line) if line.len() > MAX_VALUES && count_values(&line) > MAX_VALUES => {
                 Err(no_answer(op, &line, &format!("a line with at most {MAX_VALUES} JSON values")))
             }
-            Ok(Line::Text(line)) => envelope::parse(&line).map_err(|_| {
+            Line::Text(line) => envelope::parse(&line).map_err(|_| {
                 no_answer(
                     op,
                     &line,
                     "one JSON object in one line, and nothing else on standard output (log to standard error)",
                 )
             }),
-            Ok(Line::TooLong) => Err(no_answer(
+            Line::TooLong => Err(no_answer(
                 op,
                 b"(too much)",
                 &format!("a line of at most {MAX_LINE} bytes, then a line feed"),
             )),
-            Err(RecvTimeoutError::Timeout) => Err(AdapterError::TimedOut {
+            Line::TimedOut => Err(AdapterError::TimedOut {
                 op: op.to_owned(),
                 within,
                 last_words: self.errors.describe("standard error"),
             }),
-            Err(RecvTimeoutError::Disconnected) => Err(AdapterError::Died {
+            Line::Closed => Err(AdapterError::Died {
                 op: op.to_owned(),
                 why: self.end(),
             }),
+        }
+    }
+
+    fn next_line(&mut self, within: Duration) -> Line {
+        self.lines.as_mut().map_or(Line::Closed, |lines| lines.next(within))
+    }
+
+    fn discard_output(&mut self) {
+        if let Some(lines) = self.lines.take() {
+            lines.discard();
         }
     }
 
@@ -216,6 +217,7 @@ impl RunningAdapter {
     }
 
     fn finish(mut self) -> Result<(), String> {
+        self.discard_output();
         self.input = None;
         match self.child.wait_within(END_WITHIN) {
             Some(status) if status.success() => Ok(()),
@@ -230,31 +232,9 @@ impl RunningAdapter {
 
 impl Drop for RunningAdapter {
     fn drop(&mut self) {
+        self.discard_output();
         // An adapter that ignores SIGTERM need not be waited for if it exits at the end of its input.
         self.child.end_with(END_WITHIN, || self.input = None);
-    }
-}
-
-fn read_lines(stdout: ChildStdout, found: &Sender<Line>) {
-    let mut reader = BufReader::new(stdout);
-    loop {
-        let mut line = Vec::new();
-        let limit = MAX_LINE as u64 + 1;
-        match reader.by_ref().take(limit).read_until(b'\n', &mut line) {
-            Ok(0) | Err(_) => return,
-            Ok(_) if line.len() > MAX_LINE => {
-                let _ = found.send(Line::TooLong);
-                return;
-            }
-            Ok(_) => {
-                while line.last().is_some_and(u8::is_ascii_whitespace) {
-                    line.pop();
-                }
-                if !line.is_empty() && found.send(Line::Text(line)).is_err() {
-                    return;
-                }
-            }
-        }
     }
 }
 
