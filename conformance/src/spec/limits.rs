@@ -47,11 +47,11 @@ impl Limit {
 
 /// Declares limits, each with the words of the specification that name it.
 macro_rules! limits {
-    ($($name:ident = $limit:expr, $quotation:literal;)*) => {
-        $(#[doc = $quotation] pub(crate) const $name: Limit = $limit;)*
+    ($($name:ident = $limit:expr, $($quotation:literal),+;)*) => {
+        $($(#[doc = $quotation])+ pub(crate) const $name: Limit = $limit;)*
 
         #[cfg(test)]
-        const QUOTATIONS: &[&str] = &[$($quotation),*];
+        const QUOTATIONS: &[&str] = &[$($($quotation),+),*];
     };
 }
 
@@ -101,6 +101,14 @@ limits! {
     REPORT_PERIOD = Limit::at(60_000), "at most once per minute and address";
     RECENT_INTERVALS = Limit::at(3), "It is a *recent entry* for three `gossipInterval`s";
     EXCHANGE_INTERVALS = Limit::at(10), "has lasted for ten `syncInterval`";
+    STOP_WAIT = Limit::at(5_000), "for at most five seconds", "within the five seconds";
+    RECONNECT_PERIOD = Limit::at(3), "every three `gossipInterval`s";
+    RECENT_DEATH = Limit::at(6), "less than six `reconnectInterval`s";
+
+    // Divisors of a parameter.
+    PROBES_PER_INTERVAL = Limit::at(2), "half `gossipInterval`", "half a `gossipInterval`";
+    RENEWALS_PER_RETENTION = Limit::at(2), "half of `tombstoneRetention`";
+    WINDOWS_PER_RETENTION = Limit::at(3), "at most a third of `tombstoneRetention`";
 }
 
 // Chapters 3 and 4 name these limits by referring to RFCs.
@@ -168,10 +176,10 @@ mod tests {
     /// The requirements whose numbers are not in the table, by the reason for that.
     const WITHOUT_LIMIT: [(&str, &[&str]); 4] = [
         (
-            "it names a chapter, a version, a standard, an exit status or a pair of things",
+            "it names a chapter, a version, a standard, a default, an exit status or a pair",
             &[
-                "JSN-003", "JSN-004", "LIV-005", "LIV-020", "STO-006", "LEG-003", "LEG-004",
-                "LEG-005", "LEG-006", "SEA-001", "SEA-018",
+                "JSN-003", "JSN-004", "JSN-007", "LIV-005", "LIV-020", "STO-006", "LEG-003",
+                "LEG-004", "LEG-005", "LEG-006", "SEA-001", "SEA-012", "SEA-018", "NET-005",
             ],
         ),
         (
@@ -179,23 +187,21 @@ mod tests {
             &["FRM-006", "FRM-007", "SEA-003"],
         ),
         ("it limits what the node chooses, not an input", &["ENV-007", "NET-001", "DIS-001"]),
-        (
-            "the time is real, or too inexact for one millisecond to show",
-            &["SEA-010", "SEA-013", "SEA-017", "REC-002", "REC-008"],
-        ),
+        ("only a node program has this timer, in real time", &["SEA-010", "SEA-013", "SEA-017"]),
     ];
 
     #[test]
-    fn every_requirement_that_names_a_number_has_a_limit_or_a_reason() {
+    fn every_number_in_a_requirement_has_a_limit_or_a_reason() {
+        const WORDS: &str = "two twice three four five six ten minute half third quarter";
         let is_number = |word: &str| {
             word.starts_with(|it: char| it.is_ascii_digit())
-                || ["two", "twice", "three", "four", "five", "six", "ten", "minute,", "minute"]
-                    .contains(&word)
+                || WORDS.split(' ').any(|it| it == word.trim_end_matches([',', '.']))
         };
         for requirement in requirements::all() {
-            let (id, sentence) = (&requirement.id["MGP1-".len()..], &requirement.sentence);
-            let needs_reason = sentence.split(' ').any(is_number)
-                && !QUOTATIONS.iter().any(|quotation| sentence.contains(quotation));
+            let id = &requirement.id["MGP1-".len()..];
+            let whole = requirement.sentence.to_string();
+            let sentence = QUOTATIONS.iter().fold(whole, |rest, it| rest.replace(it, "…"));
+            let needs_reason = sentence.split(' ').any(is_number);
             let has_reason = WITHOUT_LIMIT.iter().any(|(_, ids)| ids.contains(&id));
             assert_eq!(needs_reason, has_reason, "{id}: {sentence}");
         }

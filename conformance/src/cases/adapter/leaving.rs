@@ -79,9 +79,12 @@ fn last_thousand() -> Case {
         "repeats fewer than 1,000 writes, or the first ones instead of the last",
     );
     case.through_adapter(Needs::Core, |adapter| {
-        run_timeline(adapter, RULE, &patient(), WALL, &numbered_peers(1), |runner| {
-            let keys = write_and_stop(runner, &["p1"], REPEATED_WRITES.size() + 20)?;
-            expect_repeated(runner, &keys[20..])
+        let most = REPEATED_WRITES.size();
+        REPEATED_WRITES.sizes().chain([most + 20]).try_for_each(|writes| {
+            run_timeline(adapter, RULE, &patient(), WALL, &numbered_peers(1), |runner| {
+                let keys = write_and_stop(runner, &["p1"], writes)?;
+                expect_repeated(runner, &keys[writes.saturating_sub(most)..])
+            })
         })
     })
 }

@@ -1,4 +1,4 @@
-//! Invalid metadata, and key files at their limits.
+//! Invalid metadata, and the settings of a node with keys at their limits.
 //!
 //! The boundary sequences try the valid settings. Only a node program gets the other invalid ones,
 //! because a program may check them in its command line, which its adapter bypasses.
@@ -9,9 +9,9 @@ use super::codec::reads_keys;
 use crate::cases::{Case, Needs, declare};
 use crate::checks::expect;
 use crate::implementation::{Adapter, AdapterError};
-use crate::oracle::{self, Keyring, Sender};
+use crate::oracle::{self, Keyring, Sender, sealed};
 use crate::spec::fixtures::one_peer;
-use crate::spec::limits::VALUE_DEPTH;
+use crate::spec::limits::{VALUE_DEPTH, WINDOWS_PER_RETENTION};
 use crate::spec::message::envelope;
 use crate::spec::{awkward, settings};
 use crate::verdict::CaseError;
@@ -27,7 +27,12 @@ pub(super) fn cases() -> Vec<Case> {
         "refuses a valid key file or accepts an invalid one, because of a count or a length",
     )
     .also(&["MGP1-SEA-012"]);
+    let window = declare(
+        "MGP1-SEA-008/longest-window",
+        "shortens a `sealWindow` that is a third of `tombstoneRetention`",
+    );
     vec![
+        window.conditional().through_adapter(Needs::Core, longest_window),
         metadata.through_adapter(Needs::Core, invalid_metadata),
         key_files.through_adapter(Needs::Codec, |adapter| {
             settings::key_files().iter().try_for_each(|text| {
@@ -36,6 +41,42 @@ pub(super) fn cases() -> Vec<Case> {
             })
         }),
     ]
+}
+
+/// No requirement obliges a node to accept these settings, but a node that does must follow them.
+fn longest_window(adapter: &mut dyn Adapter) -> Result<(), CaseError> {
+    const LONGEST: u64 = 2_000;
+    let (peer, now) = (one_peer()[0].address, Now { wall: WALL, mono: 0 });
+    for window in [LONGEST - 1, LONGEST] {
+        let config = json!({
+            "nodeId": "iut", "host": "127.0.0.1", "port": 9_000, "randomSeed": 1,
+            "keys": sealed::key_line(0), "sealWindow": window,
+            "tombstoneRetention": WINDOWS_PER_RETENTION.most.unsigned_abs() * LONGEST,
+        });
+        let mut node = match AdapterNode::create_unchecked(adapter, &config, now) {
+            Err(error) if is_refused_config(&error) => {
+                let why = format!("the node refuses a valid `sealWindow` of {window} ms");
+                return Err(CaseError::Skipped(why));
+            }
+            created => created?.0,
+        };
+        let sent = WALL - window;
+        let ping = envelope("PING", "p1", peer, sent, sent, json!({"pingId": "a"})).to_string();
+        let effects =
+            node.datagram(adapter, now, peer, &sealed::own_key(0).seal(ping.as_bytes(), sent))?;
+        node.destroy(adapter)?;
+        let outcome = effects.outcome.unwrap_or_default();
+        let expected =
+            format!("a datagram that is {window} ms old to be accepted with that `sealWindow`");
+        expect("MGP1-SEA-008", expected)
+            .that(outcome["verdict"] == "accepted", outcome.to_string())?;
+    }
+    Ok(())
+}
+
+fn is_refused_config(error: &CaseError) -> bool {
+    matches!(error, CaseError::Adapter(AdapterError::Refused { op, code, .. })
+        if op == "create" && code == "bad-request")
 }
 
 /// MGP1-MSG-004 obliges a node to refuse only large metadata. With deep metadata, it may refuse to
@@ -48,11 +89,7 @@ fn invalid_metadata(adapter: &mut dyn Adapter) -> Result<(), CaseError> {
     let is_deep = |it: &Value| awkward::depth(it) > VALUE_DEPTH.size();
     for metadata in awkward::metadata().into_iter().filter(is_deep) {
         let sent = match answer_with(adapter, metadata) {
-            Err(CaseError::Adapter(AdapterError::Refused { op, code, .. }))
-                if op == "create" && code == "bad-request" =>
-            {
-                continue;
-            }
+            Err(error) if is_refused_config(&error) => continue,
             sent => sent?,
         };
         for datagram in sent {

@@ -15,6 +15,11 @@ use crate::spec::limits::{self, OFFSETS};
 const SUSPECT: Time = 1_300;
 const FAILURE: Time = 1_700;
 const VERIFY: Time = INTERVAL;
+/// The time between two probes of one address.
+const PROBE_GAP: Time = INTERVAL / limits::PROBES_PER_INTERVAL.most;
+/// The time between two probes of a member that has died recently, and of any other DEAD member.
+const RECONNECT_PERIOD: Time = limits::RECONNECT_PERIOD.most * INTERVAL;
+const RECONNECT: Time = RECONNECT_PERIOD + INTERVAL;
 /// Any other time that a scene configures or announces.
 const SPAN: Time = 600;
 /// With this `gossipInterval`, minutes pass in a few ticks.
@@ -24,10 +29,13 @@ const LONG_INTERVAL: Time = 100_000;
 type Scene = fn(Time) -> Sequence;
 
 /// Each scene with a check that has to apply in it.
-pub(super) const SCENES: [(&str, Scene); 27] = [
+pub(super) const SCENES: [(&str, Scene); 31] = [
     ("LIV-011/early", |offset| silence(SUSPECT + offset)),
     ("LIV-011/early", |offset| silence(FAILURE + offset)),
     ("LIV-011/early", verification),
+    ("LIV-012/period", |offset| {
+        silence(SUSPECT - PROBE_GAP + offset).then([Action::Wait { ms: INTERVAL }])
+    }),
     ("LIV-016/early", removal),
     ("LIV-013/early", pause),
     ("LIV-004/rejects", late_answer),
@@ -50,6 +58,9 @@ pub(super) const SCENES: [(&str, Scene); 27] = [
         slow_partner(longest + offset, 2 * longest)
     }),
     ("REC-010/waits", last_writes),
+    ("REC-002/waits", unanswered_stop),
+    ("REC-008/period", |offset| lost_for(RECONNECT_PERIOD + offset)),
+    ("REC-008/period", |offset| lost_for(limits::RECENT_DEATH.most * RECONNECT + offset)),
     ("LEA-001/shown", |offset| lease(SPAN, SPAN + offset)),
     ("LEA-001/shown", |offset| lease(limits::LEASE.least + offset, 0)),
     ("LEA-005/shown", end_of_item),
@@ -232,7 +243,7 @@ fn full_store(offset: Time) -> Sequence {
 }
 
 fn renewal(offset: Time) -> Sequence {
-    joined(json!({"tombstoneRetention": 2 * SPAN}), 1)
+    joined(json!({"tombstoneRetention": limits::RENEWALS_PER_RETENTION.most * SPAN}), 1)
         .then([set("k", true)])
         .tick_after(SPAN + offset)
 }
@@ -263,7 +274,7 @@ fn second_probe(offset: Time) -> Sequence {
     let ping = |peer| Action::Send(bare(peer, Body::Ping));
     sequence
         .then([ping(1), ping(2), Action::Depart { peer: 0 }])
-        .tick_after(INTERVAL / 2 + offset)
+        .tick_after(PROBE_GAP + offset)
         .then([ping(0), ping(1), ping(3)])
 }
 
@@ -294,6 +305,21 @@ fn slow_partner(ms: Time, suspect_timeout: Time) -> Sequence {
 fn last_writes(offset: Time) -> Sequence {
     let burst = Action::Burst { count: count(limits::WRITES_PER_ROUND.most, offset) };
     joined(json!({}), 1).then([burst, Action::Stop, Action::Wait { ms: 2 * INTERVAL }])
+}
+
+fn unanswered_stop(offset: Time) -> Sequence {
+    joined(json!({}), 1)
+        .then([Action::Crash { peer: 0 }, set("k", false), Action::Stop])
+        .tick_after(limits::STOP_WAIT.most + offset)
+}
+
+/// One of two members has been DEAD for this long, and stays DEAD afterwards.
+fn lost_for(ms: Time) -> Sequence {
+    joined(json!({"reconnectInterval": RECONNECT}), 2)
+        .then([Action::Crash { peer: 0 }])
+        .tick_after(FAILURE + 1)
+        .tick_after(ms)
+        .then([Action::Wait { ms: INTERVAL }])
 }
 
 // Chapter 18
