@@ -1,4 +1,4 @@
-"""The adapter of the conformance suite (docs/adapter.md). It is not part of the package.
+"""The adapter of the conformance suite (conformance/ADAPTER.md). It is not part of the package.
 
 Reads one request per line from standard input; writes one response per line to standard output.
 """

@@ -18,8 +18,8 @@ import mumbai.gossip.wire.Reason;
 import mumbai.gossip.wire.RefusedException;
 
 /**
- * The adapter protocol of the conformance suite (docs/adapter.md): {@link #handle} for JNI, from any
- * thread, and a program with one request per line.
+ * The adapter protocol of the conformance suite (conformance/ADAPTER.md): {@link #handle} for JNI,
+ * from any thread, and a program with one request per line.
  */
 public final class Adapter {
     private static final Codec CODEC = new Codec(null, false);
