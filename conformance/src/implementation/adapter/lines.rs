@@ -27,14 +27,13 @@ pub(super) struct Lines {
 impl Lines {
     pub fn new(stdout: ChildStdout) -> io::Result<Self> {
         let (pipe, began) = (Pipe::new(stdout)?, Instant::now());
-        let output = TimedOutput { pipe, began, within: Duration::ZERO };
+        let output = TimedOutput { pipe, began, within: Duration::ZERO, late_bytes: 0 };
         Ok(Self { reader: BufReader::new(output), partial: Vec::new() })
     }
 
     /// Waits for the next line. A line that has already arrived is returned even without a wait.
     pub fn next(&mut self, within: Duration) -> Line {
-        let output = self.reader.get_mut();
-        (output.began, output.within) = (Instant::now(), within);
+        self.reader.get_mut().set_limit(within);
         loop {
             let room = (MAX_LINE + 1).saturating_sub(self.partial.len());
             match self.reader.by_ref().take(room as u64).read_until(b'\n', &mut self.partial) {
@@ -49,17 +48,13 @@ impl Lines {
             if !line.is_empty() {
                 return Line::Text(line);
             }
-            // A process can write blank lines faster than they are read.
-            if self.reader.buffer().is_empty() && self.reader.get_ref().time_left().is_zero() {
-                return Line::TimedOut;
-            }
         }
     }
 
     /// Drops all further output, so that a full pipe cannot keep the process from exiting.
     pub fn discard(self) {
         let mut output = self.reader.into_inner();
-        output.within = Duration::MAX;
+        output.set_limit(Duration::MAX);
         std::thread::spawn(move || io::copy(&mut output, &mut io::sink()));
     }
 }
@@ -69,11 +64,13 @@ struct TimedOutput {
     pipe: Pipe,
     began: Instant,
     within: Duration,
+    /// How much has been read since the time ran out.
+    late_bytes: usize,
 }
 
 impl TimedOutput {
-    fn time_left(&self) -> Duration {
-        self.within.saturating_sub(self.began.elapsed())
+    fn set_limit(&mut self, within: Duration) {
+        (self.began, self.within, self.late_bytes) = (Instant::now(), within, 0);
     }
 }
 
@@ -81,20 +78,25 @@ impl Read for TimedOutput {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         /// Some systems refuse a very long timeout.
         const LONGEST_WAIT: Duration = Duration::from_secs(3_600);
-        loop {
+        /// Output that is already in the pipe was not late, but a process can keep the pipe full.
+        const PIPE_CAPACITY: usize = 64 * 1024;
+        while self.late_bytes <= PIPE_CAPACITY {
+            let left = self.within.saturating_sub(self.began.elapsed());
             match self.pipe.try_read(buffer) {
-                Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                result => return result,
-            }
-            match self.time_left() {
-                Duration::ZERO => return Err(ErrorKind::TimedOut.into()),
-                left => self.pipe.wait(left.min(LONGEST_WAIT))?,
+                Ok(length) => {
+                    self.late_bytes += if left.is_zero() { length } else { 0 };
+                    return Ok(length);
+                }
+                Err(error) if error.kind() != ErrorKind::WouldBlock => return Err(error),
+                Err(_) if left.is_zero() => break,
+                Err(_) => self.pipe.wait(left.min(LONGEST_WAIT))?,
             }
         }
+        Err(ErrorKind::TimedOut.into())
     }
 }
 
-/// A pipe that the caller's thread reads. A run has several hundred thousand responses, and passing
+/// A pipe that the caller's thread reads. A run has very many responses, and passing
 /// each from another thread would cost a noticeable part of its CPU time.
 #[cfg(unix)]
 struct Pipe {
@@ -209,6 +211,19 @@ mod tests {
             assert_eq!(lines.next(within), expected);
             child.kill().and_then(|()| child.wait()).unwrap();
         }
+    }
+
+    #[test]
+    fn a_read_fails_soon_after_the_time_limit_even_if_more_output_is_ready() {
+        let (mut child, lines) = run("exec cat /dev/zero");
+        let mut output = lines.reader.into_inner();
+        let mut read_what_is_ready = || {
+            output.pipe.wait(BRIEF).unwrap();
+            output.read(&mut [0; 4_096]).unwrap_or(0)
+        };
+        let late_bytes: usize = (0..50).map(|_| read_what_is_ready()).sum();
+        assert!(late_bytes < 100_000, "{late_bytes}");
+        child.kill().and_then(|()| child.wait()).unwrap();
     }
 
     #[test]
