@@ -102,8 +102,6 @@ limits! {
     RECENT_INTERVALS = Limit::at(3), "It is a *recent entry* for three `gossipInterval`s";
     EXCHANGE_INTERVALS = Limit::at(10), "has lasted for ten `syncInterval`";
     STOP_WAIT = Limit::at(5_000), "for at most five seconds", "within the five seconds";
-    RECONNECT_PERIOD = Limit::at(3), "every three `gossipInterval`s";
-    RECENT_DEATH = Limit::at(6), "less than six `reconnectInterval`s";
 
     // Divisors of a parameter.
     PROBES_PER_INTERVAL = Limit::at(2), "half `gossipInterval`", "half a `gossipInterval`";
@@ -187,7 +185,10 @@ mod tests {
             &["FRM-006", "FRM-007", "SEA-003"],
         ),
         ("it limits what the node chooses, not an input", &["ENV-007", "NET-001", "DIS-001"]),
-        ("only a node program has this timer, in real time", &["SEA-010", "SEA-013", "SEA-017"]),
+        (
+            "the time is real, or too inexact for one millisecond to show",
+            &["SEA-010", "SEA-013", "SEA-017", "REC-008"],
+        ),
     ];
 
     #[test]

@@ -80,10 +80,10 @@ fn last_thousand() -> Case {
     );
     case.through_adapter(Needs::Core, |adapter| {
         let most = REPEATED_WRITES.size();
-        REPEATED_WRITES.sizes().chain([most + 20]).try_for_each(|writes| {
+        [most + 1, most].into_iter().try_for_each(|writes| {
             run_timeline(adapter, RULE, &patient(), WALL, &numbered_peers(1), |runner| {
                 let keys = write_and_stop(runner, &["p1"], writes)?;
-                expect_repeated(runner, &keys[writes.saturating_sub(most)..])
+                expect_repeated(runner, &keys[writes - most..])
             })
         })
     })

@@ -46,16 +46,19 @@ pub(super) fn cases() -> Vec<Case> {
 /// No requirement obliges a node to accept these settings, but a node that does must follow them.
 fn longest_window(adapter: &mut dyn Adapter) -> Result<(), CaseError> {
     const LONGEST: u64 = 2_000;
+    let retention = WINDOWS_PER_RETENTION.most.unsigned_abs() * LONGEST;
     let (peer, now) = (one_peer()[0].address, Now { wall: WALL, mono: 0 });
     for window in [LONGEST - 1, LONGEST] {
         let config = json!({
             "nodeId": "iut", "host": "127.0.0.1", "port": 9_000, "randomSeed": 1,
             "keys": sealed::key_line(0), "sealWindow": window,
-            "tombstoneRetention": WINDOWS_PER_RETENTION.most.unsigned_abs() * LONGEST,
+            "tombstoneRetention": retention,
         });
         let mut node = match AdapterNode::create_unchecked(adapter, &config, now) {
             Err(error) if is_refused_config(&error) => {
-                let why = format!("the node refuses a valid `sealWindow` of {window} ms");
+                let why = format!(
+                    "the node refuses a valid `sealWindow` of {window} with a `tombstoneRetention` of {retention}"
+                );
                 return Err(CaseError::Skipped(why));
             }
             created => created?.0,

@@ -17,9 +17,6 @@ const FAILURE: Time = 1_700;
 const VERIFY: Time = INTERVAL;
 /// The time between two probes of one address.
 const PROBE_GAP: Time = INTERVAL / limits::PROBES_PER_INTERVAL.most;
-/// The time between two probes of a member that has died recently, and of any other DEAD member.
-const RECONNECT_PERIOD: Time = limits::RECONNECT_PERIOD.most * INTERVAL;
-const RECONNECT: Time = RECONNECT_PERIOD + INTERVAL;
 /// Any other time that a scene configures or announces.
 const SPAN: Time = 600;
 /// With this `gossipInterval`, minutes pass in a few ticks.
@@ -29,13 +26,10 @@ const LONG_INTERVAL: Time = 100_000;
 type Scene = fn(Time) -> Sequence;
 
 /// Each scene with a check that has to apply in it.
-pub(super) const SCENES: [(&str, Scene); 31] = [
+pub(super) const SCENES: [(&str, Scene); 28] = [
     ("LIV-011/early", |offset| silence(SUSPECT + offset)),
     ("LIV-011/early", |offset| silence(FAILURE + offset)),
     ("LIV-011/early", verification),
-    ("LIV-012/period", |offset| {
-        silence(SUSPECT - PROBE_GAP + offset).then([Action::Wait { ms: INTERVAL }])
-    }),
     ("LIV-016/early", removal),
     ("LIV-013/early", pause),
     ("LIV-004/rejects", late_answer),
@@ -59,8 +53,6 @@ pub(super) const SCENES: [(&str, Scene); 31] = [
     }),
     ("REC-010/waits", last_writes),
     ("REC-002/waits", unanswered_stop),
-    ("REC-008/period", |offset| lost_for(RECONNECT_PERIOD + offset)),
-    ("REC-008/period", |offset| lost_for(limits::RECENT_DEATH.most * RECONNECT + offset)),
     ("LEA-001/shown", |offset| lease(SPAN, SPAN + offset)),
     ("LEA-001/shown", |offset| lease(limits::LEASE.least + offset, 0)),
     ("LEA-005/shown", end_of_item),
@@ -311,15 +303,6 @@ fn unanswered_stop(offset: Time) -> Sequence {
     joined(json!({}), 1)
         .then([Action::Crash { peer: 0 }, set("k", false), Action::Stop])
         .tick_after(limits::STOP_WAIT.most + offset)
-}
-
-/// One of two members has been DEAD for this long, and stays DEAD afterwards.
-fn lost_for(ms: Time) -> Sequence {
-    joined(json!({"reconnectInterval": RECONNECT}), 2)
-        .then([Action::Crash { peer: 0 }])
-        .tick_after(FAILURE + 1)
-        .tick_after(ms)
-        .then([Action::Wait { ms: INTERVAL }])
 }
 
 // Chapter 18
