@@ -4,6 +4,7 @@
 use std::process::ExitCode;
 
 use conformance::implementation::reference::REFERENCE_NODE_COMMAND;
+use conformance_allocator as _;
 
 fn main() -> ExitCode {
     let mut arguments = std::env::args_os().skip(1);

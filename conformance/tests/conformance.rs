@@ -22,6 +22,7 @@ use conformance::run::{Outcome, reason_to_skip, run_case, run_udp_case};
 use conformance::spec::groups;
 use conformance::udp::{Nodes, slowdown};
 use conformance::verdict::Verdict;
+use conformance_allocator as _;
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 
 /// Test cases over UDP mostly wait, so one thread for each CPU would be far too few.
