@@ -1,5 +1,6 @@
-//! Decode and encode as functions, put to an adapter: one case for each vector, and one for the
-//! grid.
+//! Runs the golden vectors through an adapter's decoder and encoder, as plain JSON and with zlib.
+//!
+//! Each vector is one test case, and one more case tries the grid of awkward values.
 
 use serde_json::{Value, json};
 

@@ -183,7 +183,7 @@ pub(super) fn time_window() -> Case {
             expect("MGP1-SEA-008", expected).some(answer, "none")?;
         }
         let is_logged = harness.wait_until(|| {
-            // A busy node may drop datagrams of hosts that are not members (chapter 14).
+            // A busy node may drop datagrams of hosts that are not members (docs/results.md).
             send_old_ping();
             let log = node.process().log_tail();
             Ok(mentions_seven_hours(log.strip_prefix(&earlier_log).unwrap_or(&log)))
