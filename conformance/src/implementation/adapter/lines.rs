@@ -119,7 +119,11 @@ impl Pipe {
     }
 
     fn wait(&mut self, limit: Duration) -> io::Result<()> {
-        self.poll.poll(&mut self.events, Some(limit))
+        match self.poll.poll(&mut self.events, Some(limit)) {
+            // The exit of any child process can interrupt the wait.
+            Err(error) if error.kind() == ErrorKind::Interrupted => Ok(()),
+            result => result,
+        }
     }
 }
 
