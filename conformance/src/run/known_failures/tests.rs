@@ -2,7 +2,6 @@ use super::stale::{stale, stale_failures};
 use super::*;
 use crate::cases::Needs;
 use crate::spec::requirements::RequirementId;
-use crate::verdict::Violation;
 use std::time::Duration;
 
 pub(super) fn outcome(case: &str, verdict: Verdict) -> Outcome {
@@ -319,6 +318,25 @@ fn an_entry_covers_its_failure_after_it_was_traced_to_a_precondition() {
     assert_eq!(status("MGP1-NET-004"), OutcomeStatus::Known);
     assert_eq!(status("MGP1-LIV-009"), OutcomeStatus::Known);
     assert_eq!(status("MGP1-NET-002"), OutcomeStatus::Fail);
+}
+
+#[test]
+fn a_known_failure_to_reject_a_datagram_covers_the_effects_of_that_datagram() {
+    let status = |further: &str| {
+        let requirement = Some("MGP1-FRM-010".to_owned());
+        let entry = KnownFailure { requirement, revision: Some(10), ..known(IDS[0]).remove(0) };
+        let (direction, bytes) = (Direction::Received, b"{".to_vec());
+        let evidence = vec![LoggedDatagram { at_ms: 0, direction, peer: None, bytes }];
+        let failure = Violation { evidence, ..Violation::proven("MGP1-FRM-010", "x", "y") };
+        let mut outcomes = [outcome(IDS[0], Verdict::Fail(Box::new(failure)))];
+        outcomes[0].further_proofs.push(Violation::proven(further, "x", "y"));
+        settle(&[entry], "n", &mut outcomes, true, &CaseRevisions::default());
+        outcomes[0].status().name()
+    };
+    assert_eq!(
+        ["MGP1-LIV-001", "MGP1-LIV-002", "MGP1-FRM-002"].map(status),
+        ["known", "known", "fail"]
+    );
 }
 
 #[test]
