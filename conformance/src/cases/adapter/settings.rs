@@ -63,16 +63,19 @@ fn longest_window(adapter: &mut dyn Adapter) -> Result<(), CaseError> {
             }
             created => created?.0,
         };
-        let sent = WALL - window;
-        let ping = envelope("PING", "p1", peer, sent, sent, json!({"pingId": "a"})).to_string();
-        let effects =
-            node.datagram(adapter, now, peer, &sealed::own_key(0).seal(ping.as_bytes(), sent))?;
+        for (age, wanted) in [(window + 1, "rejected"), (window, "accepted")] {
+            let sent = WALL - age;
+            let ping = envelope("PING", "p1", peer, sent, sent, json!({"pingId": "a"})).to_string();
+            let datagram = sealed::own_key(0).seal(ping.as_bytes(), sent);
+            let effects = node.datagram(adapter, now, peer, &datagram)?;
+            let (outcome, count) = (effects.outcome.unwrap_or_default(), effects.sent.len());
+            let holds = outcome["verdict"] == wanted && (count > 0 || wanted == "rejected");
+            let expected =
+                format!("a PING that is {age} ms old to be {wanted} if `sealWindow` is {window}");
+            expect("MGP1-SEA-008", expected)
+                .that(holds, format!("{outcome}, and {count} datagrams"))?;
+        }
         node.destroy(adapter)?;
-        let outcome = effects.outcome.unwrap_or_default();
-        let expected =
-            format!("a datagram that is {window} ms old to be accepted with that `sealWindow`");
-        expect("MGP1-SEA-008", expected)
-            .that(outcome["verdict"] == "accepted", outcome.to_string())?;
     }
     Ok(())
 }
