@@ -61,7 +61,7 @@ fn all_except(green: &[&str]) -> Vec<&'static str> {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_node_that_ignores_entries_passes_only_the_scenarios_about_membership() {
     let red = all_except(&["join", "crash", "leave", "rejoin"]);
     let cells = assert_fails_exactly(Bug::IgnoresEntries, &red);
@@ -70,14 +70,14 @@ fn a_node_that_ignores_entries_passes_only_the_scenarios_about_membership() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_node_with_different_digests_fails_only_digests() {
     let cells = assert_fails_exactly(Bug::DifferentDigests, &["digests"]);
     assert_explains(&cells, "digests", &["faulty-1 violates MGP1-SYN-003"]);
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_node_that_never_rejoins_fails_only_rejoin() {
     let cells = assert_fails_exactly(Bug::NeverRejoins, &["rejoin"]);
     let parts =
@@ -86,7 +86,7 @@ fn a_node_that_never_rejoins_fails_only_rejoin() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_node_that_rounds_numbers_fails_only_the_scenarios_with_awkward_values() {
     let cells = assert_fails_exactly(Bug::RoundsNumbers, &["values", "own-writes"]);
     let parts = ["faulty-1 has \"rust-2/fractions\" = [0.1,0.3,", "faulty-1 violates MGP1-JSN-014"];
@@ -94,7 +94,7 @@ fn a_node_that_rounds_numbers_fails_only_the_scenarios_with_awkward_values() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_node_that_does_nothing_passes_no_scenario() {
     assert_fails_exactly(Bug::DoesNothing, &all_except(&[]));
 }

@@ -106,7 +106,7 @@ fn the_random_seed_alone_selects_the_python_mutants() {
 
 /// The script parses each mutant that it selects, and fails on a syntax error.
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn every_python_mutant_parses_applies_and_differs_from_the_node() {
     let repository = checkout().unwrap();
     let all = mutants::sample(&repository, usize::MAX, 7).unwrap();
@@ -134,7 +134,7 @@ fn in_receive(old: &str, new: &str) -> Mutant {
 const FIRST_MEMBER: &str = "MGP1-LIV-003/first-member";
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_python_mutant_that_violates_a_must_is_found_through_the_adapter_or_over_udp() {
     let ignores_answers = in_receive("_on_answer(node, m, probe_sent)", "pass");
     assert_eq!(measure(&ignores_answers, &[FIRST_MEMBER]), (Severity::Fail, Severity::Fail));
@@ -147,7 +147,7 @@ fn a_python_mutant_that_violates_a_must_is_found_through_the_adapter_or_over_udp
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_python_mutant_that_only_the_model_notices_survives_without_the_model() {
     let forgets_counters =
         in_receive("node.counters.update(skip.reason for skip in skipped)", "pass");

@@ -64,7 +64,7 @@ fn outcomes(output: &Output) -> Vec<Value> {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn the_case_after_a_python_node_hangs_gets_a_new_node() {
     let project =
         Project::with_node("def change(it): return time.sleep(999) if b'}x' in it[-2:] else it");
@@ -74,7 +74,7 @@ fn the_case_after_a_python_node_hangs_gets_a_new_node() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_case_names_every_vector_that_a_python_node_fails() {
     let (_, outcomes) = Project::with_node(TRIMS).run("--case MGP1-JSN-003/datagrams");
     let actual = outcomes[0]["actual"].as_str().unwrap();
@@ -82,7 +82,7 @@ fn a_case_names_every_vector_that_a_python_node_fails() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn an_interrupted_run_prints_the_failures_of_a_python_node() {
     let project = Project::with_node(TRIMS);
     let cases = "--case MGP1-JSN-003/datagrams --case MGP1-LIV-009/default-timeouts";
@@ -99,7 +99,7 @@ fn an_interrupted_run_prints_the_failures_of_a_python_node() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_python_node_that_sigint_kills_violates_the_rule_about_signals() {
     let dies = "import signal\nsignal.signal(2, signal.SIG_DFL)\nsignal.signal = lambda *_: None";
     let project = Project::with_node(&format!("{dies}\ndef change(it): return it"));
@@ -109,7 +109,7 @@ fn a_python_node_that_sigint_kills_violates_the_rule_about_signals() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_pass_after_a_retry_of_a_python_node_fails_the_run_only_on_request() {
     // The processes that start after the bug has shown do not have it.
     let flaky = "
@@ -138,7 +138,7 @@ for line in sys.stdin:
 "#;
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn the_replay_command_includes_the_case_that_spoiled_a_python_adapter() {
     let project = Project::new("stale.py", STALE_ADAPTER);
     let run = |arguments: &str| project.suite(arguments).output().unwrap();

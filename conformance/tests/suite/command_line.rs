@@ -192,7 +192,7 @@ fn started_and_killed(job: &Job) -> (usize, usize) {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn nodes_are_killed_unless_the_user_asks_for_a_graceful_stop() {
     for (option, is_killed) in [(None, true), (Some("--graceful-stop"), false)] {
         let job = Job::new();
@@ -204,7 +204,7 @@ fn nodes_are_killed_unless_the_user_asks_for_a_graceful_stop() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_graceful_stop_still_kills_the_node_whose_crash_a_scenario_needs() {
     let job = Job::new();
     let mut command = job.suite(&["interop", "--graceful-stop", "--scenario", "crash"]);
@@ -230,7 +230,7 @@ fn interop_shows_the_reason_for_a_skipped_scenario_in_its_row() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_closed_pipe_changes_neither_the_exit_status_nor_the_reports() {
     let job = Job::new();
     let (reader, writer) = std::io::pipe().unwrap();
@@ -266,7 +266,7 @@ fn every_report_repeats_a_warning_about_the_command() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_failing_python_node_gets_the_matrix_and_its_legend_unless_the_user_names_cases() {
     let job = Job::new();
     let named = expect(job.ping(&["--wire", &scripted()]).env("MODE", "talkative"), 1);
@@ -278,7 +278,7 @@ fn a_failing_python_node_gets_the_matrix_and_its_legend_unless_the_user_names_ca
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn cases_of_a_profile_that_is_not_claimed_are_not_counted_as_skipped() {
     let job = Job::new();
     let text = expect(job.ping(&["--case", "MGP1-LEG-*"]).args(NODE), 0);
@@ -329,7 +329,7 @@ fn the_suite_selects_no_garbage_collector_for_a_node() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_node_behind_a_script_without_exec_can_be_paused() {
     let job = Job::new();
     job.script("wrapper", &job.read("node").replace("exec ", "").replace("\"$@\"", "\"$@\"; :"));
@@ -366,7 +366,7 @@ fn completions_name_the_commands_and_options() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_failure_of_a_python_node_has_its_log_and_replays_from_the_bundle_directory() {
     let job = Job::new();
     let reports = ["--json", "json", "--junit", "junit", "--html", "html", "--markdown", "md"];
@@ -386,7 +386,7 @@ fn a_failure_of_a_python_node_has_its_log_and_replays_from_the_bundle_directory(
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_failure_through_a_python_adapter_has_what_the_adapter_logged() {
     const NOISY: &str = r#"
 import json, subprocess, sys, time
@@ -413,7 +413,7 @@ for line in sys.stdin:
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_known_failure_of_a_python_node_does_not_hide_a_new_crash() {
     let job = Job::new();
     let record = ["--write-known-failures", "n.toml"];
@@ -425,7 +425,7 @@ fn a_known_failure_of_a_python_node_does_not_hide_a_new_crash() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_python_node_that_passes_after_a_retry_is_marked_and_keeps_its_first_attempt() {
     let job = Job::new();
     let reports = ["--json", "r.json", "--junit", "junit", "--html", "html", "--bundle", "b"];
@@ -519,7 +519,7 @@ fn the_action_builds_with_another_toolchain_only_if_the_pinned_one_is_too_old() 
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_python_adapter_that_only_decodes_succeeds_whichever_profiles_it_claims() {
     const DECODER: &str = r#"
 import json, subprocess, sys
@@ -560,7 +560,7 @@ for line in sys.stdin:
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_python_node_that_cannot_answer_a_ping_is_reported_before_the_adapter_cases_begin() {
     let job = Job::new();
     let adapter = &python(concat!("'", env!("CARGO_MANIFEST_DIR"), "/../python-node/adapter.py'"));
@@ -577,7 +577,7 @@ fn a_python_node_that_cannot_answer_a_ping_is_reported_before_the_adapter_cases_
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_broken_adapter_does_not_fail_a_run_that_selects_only_cases_over_udp() {
     let job = Job::new();
     let text = expect(job.ping(&["--adapter", "./missing"]).args(NODE), 0);

@@ -35,7 +35,7 @@ fn outcome(node: Implementation, case: &str) -> Outcome {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn an_exit_is_a_refusal_but_a_crash_is_not() {
     for (reaction, status) in [
         ("exit 2", OutcomeStatus::Pass),
@@ -52,7 +52,7 @@ fn an_exit_is_a_refusal_but_a_crash_is_not() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_case_that_lacks_a_placeholder_for_its_last_part_does_not_pass() {
     let flags = "--gossip-interval-ms {gossip_interval_ms} --suspect-timeout-ms {suspect_timeout_ms} \
         --failure-timeout-ms {failure_timeout_ms} --max-members {max_members} \
@@ -65,7 +65,7 @@ fn a_case_that_lacks_a_placeholder_for_its_last_part_does_not_pass() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_default_that_differs_from_chapter_11_is_a_warning() {
     let case = "MGP1-LIV-009/default-timeouts";
     let with_default = |reaction: &str| {

@@ -85,7 +85,7 @@ fn one_crash_of_a_python_node_at_the_start_of_a_timeline_fails_the_run() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn without_a_shortage_a_killed_or_aborted_python_node_fails_the_run() {
     // A lack of memory or of threads ends a process with these signals too.
     for signal in [9, 6] {
@@ -116,7 +116,7 @@ fn a_python_node_that_is_dying_as_its_timeline_ends_fails_the_run() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_shortage_of_files_does_not_excuse_the_crash_of_a_shared_python_node() {
     let bug = "def got(it): return crash() if it.endswith(b'}x') and once() else it";
     let cases = ["MGP1-JSN-003/datagrams", "MGP1-JSN-004/datagrams", "MGP1-JSN-007/datagrams"];
@@ -125,7 +125,7 @@ fn a_shortage_of_files_does_not_excuse_the_crash_of_a_shared_python_node() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn another_default_of_a_python_node_excuses_a_failed_timeline_but_not_a_crash() {
     let bug = "sys.argv += ['--sync-interval-ms', '5000']\n\
                def got(it): return crash() if b'older' in it else it\n\
@@ -137,7 +137,7 @@ fn another_default_of_a_python_node_excuses_a_failed_timeline_but_not_a_crash() 
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_python_node_whose_clock_is_behind_still_fails_a_timeline() {
     let bug = "def sent(it): it['timestamp'] -= 300\n\
                def got(it): return b'' if b'\"k\"' in it else it";
@@ -174,7 +174,7 @@ fn one_panic_of_a_python_node_after_its_first_datagram_fails_the_run() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn one_panic_of_a_python_node_right_after_it_probes_a_silent_seed_fails_the_run() {
     let bug = "if '--seed' in sys.argv and once(): \
                probes = []; got = lambda it: b''; \
@@ -184,7 +184,7 @@ fn one_panic_of_a_python_node_right_after_it_probes_a_silent_seed_fails_the_run(
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_python_node_that_exits_before_its_first_datagram_has_only_refused_a_timeline() {
     let arguments = format!("run --case {PING} --case {TIMELINE}");
     let report = report("'--seed' in sys.argv and os._exit(101)", "", &arguments, 0);
@@ -220,7 +220,7 @@ def sent(it):
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn the_exit_of_a_python_node_after_it_leaves_counts_even_behind_a_wrapper() {
     let wrapper = "wrapper='sh wrapper.sh'";
     for (exit, requirement) in [
@@ -236,7 +236,7 @@ fn the_exit_of_a_python_node_after_it_leaves_counts_even_behind_a_wrapper() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn one_invalid_message_or_crash_of_a_python_node_fails_an_interop_scenario() {
     let arguments = "interop --impl rust --scenario join --graceful-stop --bundle bundles";
     for (bug, requirement) in [
@@ -251,7 +251,7 @@ fn one_invalid_message_or_crash_of_a_python_node_fails_an_interop_scenario() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_python_node_is_not_blamed_for_an_attempt_in_which_the_suite_stalled() {
     // The first process ignores the case's peer, and pauses the suite, which is its parent.
     let bug = "import signal\n\
@@ -267,7 +267,7 @@ fn a_python_node_is_not_blamed_for_an_attempt_in_which_the_suite_stalled() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_rerun_stops_a_python_node_gracefully_if_that_has_crashed_it() {
     let node = python("node.py");
     let first_run = format!(

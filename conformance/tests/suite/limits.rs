@@ -37,7 +37,7 @@ fn restless(options: &[&str]) -> Output {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_python_node_that_wants_to_be_woken_every_millisecond_does_not_stall_the_run() {
     let output = restless(&["--case-timeout", "1"]);
     let report = String::from_utf8_lossy(&output.stdout);

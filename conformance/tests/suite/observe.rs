@@ -635,7 +635,7 @@ fn with_gaps(mut capture: Capture, seed: u64) -> Capture {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn correct_nodes_are_never_reported() {
     let keys = Keyring::read(&sealed::key_line(0));
     let seeds: Vec<u64> = (0..8).collect();
@@ -661,7 +661,7 @@ fn correct_nodes_are_never_reported() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn an_hour_of_a_healthy_cluster_has_no_finding() {
     let traffic = trial::long_traffic(&mut *trial::rust()).expect("a cluster that runs");
     assert_eq!(observe(&trial::capture(&traffic, None), 1_400).findings, []);
@@ -699,7 +699,7 @@ const VISIBLE: [&str; 9] = [
 ];
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn faults_of_the_python_node_that_show_in_traffic_are_named() {
     let faults = audit::read(&checkout().expect("a checkout")).expect("a collection of faults");
     let wrong = in_parallel(&VISIBLE, 2, |name| {

@@ -58,7 +58,7 @@ fn run(capability: &str, options: &[&str]) -> (usize, Vec<[Value; 2]>) {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_python_adapter_that_agrees_gets_a_process_for_each_cpu_and_the_same_verdicts() {
     let cpus = std::thread::available_parallelism().unwrap().get();
     let (processes, verdicts) = run("serial", &[]);
@@ -67,7 +67,7 @@ fn a_python_adapter_that_agrees_gets_a_process_for_each_cpu_and_the_same_verdict
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_python_adapter_stays_alone_with_one_job_or_a_limit_on_failures() {
     for options in [["--jobs", "1"], ["--max-failures", "2"]] {
         assert_eq!(run("parallel", &options).0, 1, "{options:?}");

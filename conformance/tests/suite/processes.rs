@@ -59,7 +59,7 @@ macro_rules! tests_for {
             }
 
             #[test]
-            #[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+            #[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
             fn a_newcomer_loads_a_full_store() -> Result<(), String> {
                 super::load_a_full_store(&super::reference(stringify!($language))?)
             }

@@ -271,7 +271,7 @@ fn a_node_that_stops_sends_its_writes_in_a_tick_and_not_in_a_refused_call() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_node_without_anti_entropy_is_found_and_its_schedule_gets_small() {
     let found = search(200, || Box::new(Deaf::default()));
     let finding = found.counterexample.expect("a finding");

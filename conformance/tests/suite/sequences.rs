@@ -149,7 +149,7 @@ fn hide(request: &mut Value, fields: &[&str]) {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_node_that_ignores_the_fields_of_a_profile_fails_only_that_profile() {
     let ignores_leases: Change = |request| {
         hide(request, &["lease", "leases"]);
@@ -185,7 +185,7 @@ fn claims_only_core(response: &mut Value) {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_node_may_implement_more_profiles_than_it_claims() {
     let tally = tally(&mut altered(|_| (), claims_only_core), 30);
     assert_eq!(Vec::from_iter(tally.failed.keys().map(ToString::to_string)), [""; 0]);

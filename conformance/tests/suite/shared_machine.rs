@@ -91,7 +91,7 @@ fn a_timeline_that_does_not_fit_into_the_time_is_counted_and_fails_only_a_strict
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_timeline_whose_node_ignores_its_seeds_fails_a_strict_run() {
     let node = r#"exec "$SUITE" reference-node run $(echo "$*" | sed 's/--seed [^ ]*//g')"#;
     let options =

@@ -84,7 +84,7 @@ fn every_must_and_should_has_a_case_or_a_reason() {
 
 /// Runs the first broken node of each requirement, through the adapter. `audit` runs all of them.
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn every_requirement_of_version_1_1_has_a_broken_python_node_that_its_own_case_catches() {
     let repository = checkout().expect("a checkout");
     let (faults, cases) = (audit::read(&repository).expect("faults"), cases::quick(1));

@@ -140,7 +140,7 @@ fn assert_skipped(outcome: &Value, reason: &str) {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_run_stops_the_nodes_behind_a_python_client_even_if_a_shell_starts_the_client() {
     let project = Project::new();
     project.report("run --case */plain-ping", &format!("sh wrapper.sh {}", python("client.py")));
@@ -148,7 +148,7 @@ fn a_run_stops_the_nodes_behind_a_python_client_even_if_a_shell_starts_the_clien
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_suite_that_is_interrupted_or_killed_stops_the_node_behind_a_python_client() {
     for signal in [Signal::INT, Signal::KILL] {
         let project = Project::new();
@@ -174,7 +174,7 @@ fn a_suite_that_is_interrupted_while_a_python_client_starts_names_that_client() 
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_node_that_never_answers_is_stopped_behind_a_python_client() {
     let project = Project::new();
     let arguments = &format!("run --start-timeout 5 -- {}", python(SILENT_NODE));
@@ -183,7 +183,7 @@ fn a_node_that_never_answers_is_stopped_behind_a_python_client() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn interop_restarts_a_node_behind_a_python_client_and_skips_the_scenario_that_kills_it() {
     let project = Project::new();
     let options = "interop --impl rust --scenario join --scenario crash --bundle bundles";
@@ -194,7 +194,7 @@ fn interop_restarts_a_node_behind_a_python_client_and_skips_the_scenario_that_ki
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn interop_kills_a_node_behind_a_script_and_skips_the_scenario_that_needs_sigterm() {
     let options = "interop --impl rust --scenario crash --scenario leave --bundle bundles";
     let report = Project::new().report(options, "sh wrapper.sh");
@@ -203,7 +203,7 @@ fn interop_kills_a_node_behind_a_script_and_skips_the_scenario_that_needs_sigter
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_node_behind_a_script_is_not_blamed_for_staying_after_sigterm() {
     let options = "run --profile core,membership,anti-entropy,recovery --case */plain-ping \
                    --case MGP1-REC-002/unanswered";
@@ -261,7 +261,7 @@ fn a_python_client_that_relays_like_podman_stops_its_node_after_an_attempt_to_pa
 
 #[cfg(target_os = "linux")]
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_python_client_that_begins_to_relay_after_its_node_has_answered_is_not_signaled_before() {
     const LATE_CLIENT: &str = r#"
 import signal, subprocess, sys, time
@@ -281,7 +281,7 @@ sys.exit(node.wait())
 
 #[cfg(target_os = "linux")]
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_suite_that_is_interrupted_or_killed_waits_for_a_slow_python_client() {
     for signal in [Signal::INT, Signal::KILL] {
         let project = Project::new();
@@ -296,7 +296,7 @@ fn a_suite_that_is_interrupted_or_killed_waits_for_a_slow_python_client() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_hung_node_is_named_only_if_it_survives_behind_a_python_client() {
     for (client, survivors) in [(python("client.py"), 1), (String::new(), 0)] {
         let project = Project::new();
@@ -309,7 +309,7 @@ fn a_hung_node_is_named_only_if_it_survives_behind_a_python_client() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_hung_adapter_behind_a_python_client_is_stopped_or_named() {
     for (script, survivors) in [("exec sleep 100", 0), ("trap '' TERM; exec sleep 100", 1)] {
         let project = Project::new();

@@ -80,7 +80,7 @@ fn splitting_finds_items_that_raise_an_alarm_only_together() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn an_alarm_is_traced_to_the_python_variant_that_causes_it() {
     let (a, b) = (harmless("a"), harmless("b"));
     assert_eq!(causes(&[&a, &b], FIRST_MEMBER), []);
@@ -89,7 +89,7 @@ fn an_alarm_is_traced_to_the_python_variant_that_causes_it() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_python_variant_may_get_a_warning_only_for_a_should_that_it_ignores() {
     let file = "_protocol/machine/tick.py";
     let slow = variant("slow", file, "min(pause, 3 * limits.gossip_interval)", "pause");
@@ -100,7 +100,7 @@ fn a_python_variant_may_get_a_warning_only_for_a_should_that_it_ignores() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_skipped_case_that_lowers_a_verdict_of_the_python_node_is_an_alarm() {
     let file = "../../implementations/python.toml";
     let unlimited = variant("no limit", file, " --max-members {max_members}", "");
@@ -109,7 +109,7 @@ fn a_skipped_case_that_lowers_a_verdict_of_the_python_node_is_an_alarm() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_python_variant_must_change_a_response_or_the_output_of_its_demo() {
     let (original, mut cases) = (Original::new(&checkout().unwrap()).unwrap(), cases::quick(1));
     cases.retain(|case| case.id == FIRST_MEMBER);
@@ -130,7 +130,7 @@ fn a_python_variant_must_change_a_response_or_the_output_of_its_demo() {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_proven_failure_of_a_python_variant_is_an_alarm_even_if_it_never_recurs() {
     let old = "heartbeats = node.members.heartbeats(node.now.mono, m.heartbeats or {})";
     let new = format!(

@@ -54,7 +54,7 @@ impl Kind {
 const RANDOM_RUNS: usize = 20;
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn null_adapters_pass_no_case() {
     // This is the longest of the slow tests, so one thread would leave a CPU idle at their end.
     let passed = in_parallel(&cases::all(seed::DEFAULT), 2, |case| {
@@ -156,7 +156,7 @@ impl Drop for NullThread {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn null_nodes_pass_no_case_over_udp() {
     let mut cases = cases::all(seed::DEFAULT);
     cases.retain(|case| matches!(case.procedure, Procedure::Wire(_)));

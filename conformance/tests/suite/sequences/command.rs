@@ -108,7 +108,7 @@ fn an_unwritable_output_for_a_python_node_is_replaced_by_a_temporary_directory()
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_replay_on_a_python_node_runs_to_its_end_or_says_that_it_did_not() {
     let directory = tempfile::tempdir().unwrap();
     let replay = |bugs: &str| {

@@ -125,7 +125,7 @@ fn about() -> About {
 }
 
 #[test]
-#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run suite`"]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn each_finding_is_reported_and_needs_its_own_known_failure() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("node.toml");
