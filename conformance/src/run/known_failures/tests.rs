@@ -320,23 +320,38 @@ fn an_entry_covers_its_failure_after_it_was_traced_to_a_precondition() {
     assert_eq!(status("MGP1-NET-002"), OutcomeStatus::Fail);
 }
 
+/// Returns the status of a case whose listed failure shows an invalid datagram, and which also
+/// proves a violation of `further`.
+fn status_after_invalid_datagram(
+    listed: &str,
+    direction: Direction,
+    further: &str,
+) -> &'static str {
+    let requirement = Some(listed.to_owned());
+    let entry = KnownFailure { requirement, revision: Some(10), ..known(IDS[0]).remove(0) };
+    let evidence = vec![LoggedDatagram { at_ms: 0, direction, peer: None, bytes: b"{".to_vec() }];
+    let failure = Violation { evidence, ..Violation::proven(listed, "x", "y") };
+    let mut outcomes = [outcome(IDS[0], Verdict::Fail(Box::new(failure)))];
+    outcomes[0].further_proofs.push(Violation::proven(further, "x", "y"));
+    settle(&[entry], "n", &mut outcomes, true, &CaseRevisions::default());
+    outcomes[0].status().name()
+}
+
 #[test]
 fn a_known_failure_to_reject_a_datagram_covers_the_effects_of_that_datagram() {
-    let status = |further: &str| {
-        let requirement = Some("MGP1-FRM-010".to_owned());
-        let entry = KnownFailure { requirement, revision: Some(10), ..known(IDS[0]).remove(0) };
-        let (direction, bytes) = (Direction::Received, b"{".to_vec());
-        let evidence = vec![LoggedDatagram { at_ms: 0, direction, peer: None, bytes }];
-        let failure = Violation { evidence, ..Violation::proven("MGP1-FRM-010", "x", "y") };
-        let mut outcomes = [outcome(IDS[0], Verdict::Fail(Box::new(failure)))];
-        outcomes[0].further_proofs.push(Violation::proven(further, "x", "y"));
-        settle(&[entry], "n", &mut outcomes, true, &CaseRevisions::default());
-        outcomes[0].status().name()
-    };
+    let status = |it| status_after_invalid_datagram("MGP1-FRM-010", Direction::Received, it);
     assert_eq!(
         ["MGP1-LIV-001", "MGP1-LIV-002", "MGP1-FRM-002"].map(status),
         ["known", "known", "fail"]
     );
+}
+
+#[test]
+fn another_known_failure_that_shows_an_invalid_datagram_covers_no_effects() {
+    let status =
+        |listed, direction| status_after_invalid_datagram(listed, direction, "MGP1-LIV-002");
+    assert_eq!(status("MGP1-ERR-004", Direction::Received), "fail");
+    assert_eq!(status("MGP1-JSN-003", Direction::Sent), "fail");
 }
 
 #[test]
