@@ -347,6 +347,12 @@ fn a_known_failure_to_reject_a_datagram_covers_the_effects_of_that_datagram() {
 }
 
 #[test]
+fn a_known_failure_of_a_rule_about_rejection_covers_effects_even_if_it_shows_only_the_answer() {
+    let status = |listed| status_after_invalid_datagram(listed, Direction::Sent, "MGP1-LIV-001");
+    assert_eq!(["MGP1-ERR-002", "MGP1-SEA-003"].map(status), ["known", "known"]);
+}
+
+#[test]
 fn another_known_failure_that_shows_an_invalid_datagram_covers_no_effects() {
     let status =
         |listed, direction| status_after_invalid_datagram(listed, direction, "MGP1-LIV-002");
