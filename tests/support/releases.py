@@ -174,3 +174,5 @@ if __name__ == "__main__":
         for release in {"last": [LAST], "ends": [FIRST, LAST], "middle": MIDDLE}[sys.argv[1]]:
             release.build_binaries(Path(shared))
             assert release.jar.exists()
+    # Tests of every group compile a Java application against the first release.
+    assert FIRST.jar.exists()
