@@ -92,3 +92,7 @@ def compile_all():
         ).stdout  # fmt: skip
     messages = map(json.loads, output.splitlines())
     return {it["target"]["name"]: Path(it["executable"]) for it in messages if it.get("executable")}
+
+
+if __name__ == "__main__":
+    compile_all()
