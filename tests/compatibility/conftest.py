@@ -6,9 +6,10 @@ import signal
 
 import pytest
 
+from machine import MachineShare
 from released_sources import copy_tests
 from rust_programs import compile_all
-from support import JAR, NODE, ROOT, SUITE, built
+from support import JAR, NODE, ROOT, SUITE, TARGET, built
 from support.peers import Peers, compile_java_embedder
 from support.releases import FIRST, MIDDLE, RELEASES
 
@@ -39,6 +40,12 @@ def _default_process_settings():
     for number in (signal.SIGINT, signal.SIGQUIT, signal.SIGHUP):
         if signal.getsignal(number) == signal.SIG_IGN:
             signal.signal(number, signal.SIG_DFL)
+
+
+@pytest.fixture(autouse=True)
+def machine_share():
+    with MachineShare(TARGET) as share:
+        yield share
 
 
 @pytest.fixture(params=RELEASES, ids=str)

@@ -23,14 +23,16 @@ OTHER_PYTHON_TESTS = ("package", "faults", "examples", "vectors", "cluster", "le
 OTHER_JAVA_TESTS = ("ChangeQueueTest", "ModuleTest")
 
 
-def assert_all_pass(run_tests, tests):
+def assert_all_pass(run_tests, tests, machine_share):
     """Runs the tests. `run_tests` takes their names, and returns the output of each failed test by name.
 
-    A released test cannot be fixed if it is sensitive to load, so a failed test gets a second, reported attempt.
+    A released test cannot be fixed if it is sensitive to load, so a failed test gets a second, reported attempt
+    while no other test runs.
     """
     if not tests:
         pytest.skip(NOTHING_TO_RUN)
     if first := run_tests(tests):
+        machine_share.make_exclusive()
         failures = run_tests(list(first))
         assert not failures, "\n".join(f"--- {name}\n{output[:1500]}" for name, output in failures.items())
         warnings.warn(f"passed only on the second attempt: {first}", stacklevel=1)
@@ -51,7 +53,7 @@ def junit_failures(reports, name_of):
     return {name_of(case): problem.text or "" for case, problem in problems}
 
 
-def test_python(release, upgraded):
+def test_python(release, upgraded, machine_share):
     directory, report = upgraded / "python-node", upgraded / "junit.xml"
 
     def pytest_there(*arguments, status):
@@ -71,7 +73,7 @@ def test_python(release, upgraded):
     ignored = (f"--ignore=tests/test_{name}.py" for name in OTHER_PYTHON_TESTS)
     listed = pytest_there("--collect-only", *ignored, "tests", status=0).stdout
     tests = list(dict.fromkeys(re.findall(r"^tests/(\S+::\w+)", listed, re.MULTILINE)))
-    assert_all_pass(run_tests, selected(tests, release, "python"))
+    assert_all_pass(run_tests, selected(tests, release, "python"), machine_share)
 
 
 def recompile_adapted_java_tests(release, directory):
@@ -84,7 +86,7 @@ def recompile_adapted_java_tests(release, directory):
         run("javac", "-encoding", "UTF-8", "-proc:none", "-cp", path, "-d", classes, *(sources / it for it in adapted))
 
 
-def test_java(release, upgraded):
+def test_java(release, upgraded, machine_share):
     """The tests were compiled against the release, so this also checks binary compatibility."""
     directory = upgraded / "java-node"
     shutil.copytree(release.jar.with_name("test-classes"), directory / "target/test-classes")
@@ -110,10 +112,10 @@ def test_java(release, upgraded):
         if file.stem not in OTHER_JAVA_TESTS
         for method in re.findall(r"@(?:Parameterized|Repeated)?Test\b.*?\bvoid (\w+)\(", file.read_text(), re.DOTALL)
     ]
-    assert_all_pass(run_tests, selected(tests, release, "java"))
+    assert_all_pass(run_tests, selected(tests, release, "java"), machine_share)
 
 
-def test_rust(release, rust_programs, tmp_path):
+def test_rust(release, rust_programs, tmp_path, machine_share):
     """These tests cover the library, and the binary with its flags, HTTP API, DNS, `register` and `follow`."""
     suffix = f"-{release}"
     binaries = {name.removesuffix(suffix): path for name, path in rust_programs.items() if name.endswith(suffix)}
@@ -136,4 +138,4 @@ def test_rust(release, rust_programs, tmp_path):
         for name, binary in binaries.items()
         for test in re.findall(r"^(\S+): test$", run(binary, "--list").stdout, re.MULTILINE)
     ]
-    assert_all_pass(run_tests, selected(tests, release, "rust"))
+    assert_all_pass(run_tests, selected(tests, release, "rust"), machine_share)
