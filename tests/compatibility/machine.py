@@ -4,7 +4,7 @@ import fcntl
 
 
 class MachineShare:
-    """One test's part in a readers-writer lock between processes. A waiting writer keeps new readers out."""
+    """One test's part in a readers-writer lock between processes."""
 
     def __init__(self, directory):
         self._directory = directory
@@ -18,12 +18,13 @@ class MachineShare:
         self._lock.close()
 
     def make_exclusive(self):
-        """Waits for the other running tests to finish. No further test starts until this test has finished."""
+        """Waits for the other running tests to finish, and then keeps the machine until this test has finished."""
         # Two tests that kept their shares while waiting would deadlock.
         fcntl.flock(self._lock, fcntl.LOCK_UN)
         self._acquire(fcntl.LOCK_EX)
 
     def _acquire(self, mode):
+        # Without the queue, new tests would keep overtaking a test that waits for the whole machine.
         with (self._directory / "waiting-tests.lock").open("w") as queue:
             fcntl.flock(queue, fcntl.LOCK_EX)
             fcntl.flock(self._lock, mode)

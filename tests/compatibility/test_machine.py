@@ -5,7 +5,7 @@ from concurrent.futures import Future, wait
 from threading import Barrier, Thread
 
 from machine import MachineShare
-from support import PATIENCE
+from support import PATIENCE, wait_until
 
 
 def start(function):
@@ -15,14 +15,19 @@ def start(function):
     return future
 
 
-def test_an_exclusive_test_waits_for_the_running_tests(tmp_path):
+def test_an_exclusive_test_waits_for_the_running_tests_and_holds_back_new_tests(tmp_path):
     def exclusive_test():
         with MachineShare(tmp_path) as share:
             share.make_exclusive()
 
+    def shared_test():
+        with MachineShare(tmp_path):
+            pass
+
     with MachineShare(tmp_path):
         exclusive = start(exclusive_test)
-        assert not wait([exclusive], timeout=0.3).done
+        wait_until("a new test is held back", lambda: not wait([start(shared_test)], timeout=0.3).done)
+        assert not exclusive.done()
     exclusive.result(PATIENCE)
 
 

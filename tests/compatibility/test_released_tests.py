@@ -27,7 +27,7 @@ def assert_all_pass(run_tests, tests, machine_share):
     """Runs the tests. `run_tests` takes their names, and returns the output of each failed test by name.
 
     A released test cannot be fixed if it is sensitive to load, so a failed test gets a second, reported attempt
-    while no other test runs.
+    while the other pytest workers wait.
     """
     if not tests:
         pytest.skip(NOTHING_TO_RUN)
