@@ -166,7 +166,8 @@ impl Watcher {
         Ok(())
     }
 
-    /// Checks the time between the next two messages of a kind that `recipient` gets.
+    /// Checks that two consecutive messages of a kind reach `recipient` the default interval apart.
+    /// Any pair will do, because a node may send further probes between its periodic messages.
     fn check_interval(
         &self,
         requirement: &str,
@@ -175,18 +176,18 @@ impl Watcher {
         is_match: fn(&ReceivedDatagram) -> bool,
     ) -> Result<(), CaseError> {
         let (default, mark) = (parameters::default(parameter), recipient.mark());
-        let gap = || {
-            let messages: Vec<_> =
-                recipient.received_since(mark).into_iter().filter(is_match).take(2).collect();
-            sorted_gaps(&messages).pop()
+        let gaps = || {
+            let messages = recipient.received_since(mark).into_iter().filter(is_match);
+            sorted_gaps(&Vec::from_iter(messages))
         };
-        let limit = 3 * default;
-        self.watch(wall_ms() + limit, || gap().is_some())?;
         // The jitter of MGP1-DIS-001 is 10%, and longer timers expire only in a tick.
-        let is_default = gap().is_some_and(|gap| gap.abs_diff(default) <= default / 4);
-        let actual = gap()
+        let is_default = || gaps().iter().any(|gap| gap.abs_diff(default) <= default / 4);
+        let limit = 3 * default;
+        self.watch(wall_ms() + limit, is_default)?;
+        let actual = gaps()
+            .pop()
             .map_or(format!("no two such messages in {limit} ms"), |gap| format!("about {gap} ms"));
-        self.check(requirement, parameter, is_default, actual)
+        self.check(requirement, parameter, is_default(), actual)
     }
 
     fn check(
