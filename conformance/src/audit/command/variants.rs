@@ -134,6 +134,10 @@ fn check_alarms(
         let (size, count, took) = (group.len(), alarms.len(), began.elapsed().as_secs());
         eprintln!("group {number} of {}: {size} variants, {count} alarms, {took} s", groups.len());
         if options.split || alarms.is_empty() {
+            // Splitting is slow, so the alarms must not wait for the report.
+            for alarm in &alarms {
+                eprintln!("  {}: {}", alarm.case.as_deref().unwrap_or("the run"), alarm.summary);
+            }
             runner.split(group, &cases, alarms)
         } else {
             Ok(vec![Cause { variants: (*group).clone(), alarms }])

@@ -80,7 +80,9 @@ impl Runner<'_> {
             let raises = |variants: &[&Variant]| -> Result<bool, String> {
                 Ok(self.alarms(variants, &first)?.iter().any(|it| it.case == alarms[0].case))
             };
-            let variants = groups::minimize(group, raises)?;
+            // Bisecting for an alarm that does not recur would take hundreds of runs.
+            let variants =
+                if raises(group)? { groups::minimize(group, raises)? } else { group.to_vec() };
             let mut own = self.alarms(&variants, &cases_of(&alarms))?;
             own.retain(|own| alarms.iter().any(|it| it.case == own.case));
             if own.iter().any(|it| it.case == alarms[0].case) {
