@@ -31,6 +31,7 @@ COMMITS = (
     "2cb5196b93fe27a2d18153b9b64fd6c4033c27e9",
     "3f27b1404314bd2aed04991a6fc6770b5297a562",
     "a0214a4735d68eee8b518935dd2455a61fb52b67",
+    "a47378738f99f7540ad26ea42db496fb3bb0fead",
 )
 
 _USER_CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
