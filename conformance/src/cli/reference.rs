@@ -2,7 +2,6 @@
 //! the committed pages are current.
 
 use std::net::SocketAddr;
-use std::path::Path;
 
 use clap::{Arg, Args, Command, CommandFactory};
 use serde_json::json;
@@ -14,6 +13,7 @@ use crate::implementation::command::CommandLine;
 use crate::implementation::node::key_file::KeyFile;
 use crate::implementation::node::placeholders::{self, PLACEHOLDERS};
 use crate::implementation::node::{NodeSettings, Timing};
+use crate::implementation::test_paths::in_checkout;
 use crate::oracle::Plain;
 
 const REGENERATE: &str = "UPDATE_DOCS=1 cargo test -p conformance --lib cli::reference";
@@ -34,7 +34,7 @@ fn the_placeholder_reference_is_current() {
 /// Compares each named part of a page with its generated text, or rewrites the page if
 /// `UPDATE_DOCS` is set.
 fn check_page(page: &str, parts: &[(&str, String)]) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(page);
+    let path = in_checkout(page);
     let committed = std::fs::read_to_string(&path).unwrap().replace("\r\n", "\n");
     let mut current = committed.clone();
     for (name, text) in parts {

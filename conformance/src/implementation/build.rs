@@ -51,15 +51,14 @@ impl BuildError {
 const CHECKOUT_VARIABLE: &str = "MUMBAI_CONFORMANCE_CHECKOUT";
 
 /// Returns the repository that `MUMBAI_CONFORMANCE_CHECKOUT` names. Without the variable, returns the
-/// repository in which this suite was built, unless the suite has been installed.
+/// repository in which Cargo has started this process, or else whose build holds this binary.
 ///
 /// # Errors
 /// [`BuildError::NoCheckout`] for an installed suite.
 pub fn checkout() -> Result<PathBuf, BuildError> {
     let root = match std::env::var_os(CHECKOUT_VARIABLE).filter(|root| !root.is_empty()) {
         Some(root) => PathBuf::from(root),
-        None if cargo::is_installed() => return Err(BuildError::NoCheckout),
-        None => cargo::workspace().to_owned(),
+        None => cargo::workspace().ok_or(BuildError::NoCheckout)?,
     };
     let root = root.canonicalize().ok().filter(|root| root.join("java-node/pom.xml").is_file());
     root.ok_or(BuildError::NoCheckout)

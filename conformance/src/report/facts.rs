@@ -223,13 +223,12 @@ pub(super) fn replay_command(outcome: &Outcome, seed: u64) -> String {
 
 /// Returns the command that started this suite.
 pub(super) fn program() -> String {
-    if !cargo::runs_this_package() {
+    let Some(workspace) = cargo::running_workspace() else {
         let program = std::env::args_os().next().unwrap_or_else(|| "mumbai-conformance".into());
         return quote(&program.to_string_lossy());
-    }
-    let workspace = cargo::workspace();
-    match std::env::current_dir() {
-        Ok(here) if !here.starts_with(workspace) => format!(
+    };
+    match std::fs::canonicalize(".") {
+        Ok(here) if !here.starts_with(&workspace) => format!(
             "cargo run --manifest-path {} -p conformance --",
             quote(&workspace.join("Cargo.toml").display().to_string())
         ),

@@ -4,9 +4,9 @@ use std::path::Path;
 use std::process::{Command, Output};
 
 use conformance::implementation::command::{quote, template};
+use conformance::implementation::test_paths::{in_checkout, scratch_directory, suite_binary};
 use serde_json::{Value, json};
 
-const SUITE: &str = env!("CARGO_BIN_EXE_mumbai-conformance");
 const FLAGS: &str =
     "--id {id} --port {port} --seed {seed} --gossip-interval-ms {gossip_interval_ms}";
 /// A script that stands in for a node with the wrong exit status, which fails `leave`.
@@ -15,7 +15,7 @@ const EXITS_WITH_3: &str = "trap 'kill $!; wait; exit 3' TERM; \"$@\" & wait";
 
 fn interop(directory: &Path, arguments: &str) -> Output {
     let arguments = template::split(arguments).unwrap();
-    let mut suite = Command::new(SUITE);
+    let mut suite = Command::new(suite_binary());
     // The suite keeps the captures of failed attempts in the temporary directory.
     suite.arg("interop").args(arguments).current_dir(directory).env("TMPDIR", directory);
     suite.output().unwrap()
@@ -33,7 +33,8 @@ fn cells(directory: &Path) -> Vec<Value> {
 #[test]
 fn a_scenario_that_cannot_run_names_what_is_missing_and_does_not_pass() {
     let directory = tempfile::tempdir().unwrap();
-    let node = format!("--impl rust --name mine -- {} reference-node run {FLAGS}", quote(SUITE));
+    let node =
+        format!("--impl rust --name mine -- {} reference-node run {FLAGS}", quote(&suite_binary()));
     let selection = "--scenario values --scenario loss --scenario late-join";
     let output = interop(directory.path(), &format!("{selection} --json report.json {node}"));
     assert_eq!(output.status.code(), Some(0), "{output:?}");
@@ -74,7 +75,7 @@ fn a_failure_is_in_every_report_with_logs_a_capture_and_a_command_that_repeats_i
             "--scenario leave --json report.json --junit junit.xml --html report.html --markdown \
              summary.md --bundle failures --impl rust --name wrapped --nodes wrapped,rust -- \
              sh node.sh {} reference-node run {FLAGS}",
-            quote(SUITE)
+            quote(&suite_binary())
         ),
     );
     assert_eq!(output.status.code(), Some(1), "{output:?}");
@@ -106,9 +107,9 @@ fn a_failure_is_in_every_report_with_logs_a_capture_and_a_command_that_repeats_i
 #[test]
 fn the_github_action_runs_the_selected_scenarios_and_shows_the_matrix() {
     let directory = tempfile::tempdir().unwrap();
-    let binaries = Path::new(SUITE).parent().unwrap().display();
+    let binaries = Path::new(&suite_binary()).parent().unwrap().display().to_string();
     let output = Command::new("bash")
-        .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../.github/action/run.sh"))
+        .arg(in_checkout(".github/action/run.sh"))
         .env("PATH", format!("{binaries}:{}", std::env::var("PATH").unwrap()))
         .envs([("COMMAND", "interop"), ("IMPLEMENTATION", "rust"), ("SCENARIOS", "join\n")])
         .envs([("GITHUB_STEP_SUMMARY", "step-summary"), ("GITHUB_OUTPUT", "step-output")])
@@ -125,9 +126,9 @@ fn the_github_action_runs_the_selected_scenarios_and_shows_the_matrix() {
 #[test]
 fn the_github_action_gives_an_installed_suite_the_python_node_and_quotes_no_command() {
     let directory = tempfile::tempdir().unwrap();
-    let installed = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    std::fs::hard_link(SUITE, installed.path().join("mumbai-conformance")).unwrap();
-    let root = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+    let installed = tempfile::tempdir_in(scratch_directory()).unwrap();
+    std::fs::hard_link(suite_binary(), installed.path().join("mumbai-conformance")).unwrap();
+    let root = &in_checkout(".");
     let output = Command::new("bash")
         .arg(format!("{root}/.github/action/run.sh"))
         .env("PATH", format!("{}:{}", installed.path().display(), std::env::var("PATH").unwrap()))
@@ -149,7 +150,7 @@ fn the_github_action_gives_an_installed_suite_the_python_node_and_quotes_no_comm
 #[cfg(unix)]
 fn node_that_cannot_leave(directory: &Path) -> String {
     std::fs::write(directory.join("node.sh"), EXITS_WITH_3).unwrap();
-    format!("--name mine -- sh node.sh {} reference-node run {FLAGS}", quote(SUITE))
+    format!("--name mine -- sh node.sh {} reference-node run {FLAGS}", quote(&suite_binary()))
 }
 
 #[cfg(unix)]
@@ -173,7 +174,10 @@ fn a_recorded_failure_is_known_until_it_passes() {
 fn only_the_selected_cells_with_the_users_nodes_run() {
     let directory = tempfile::tempdir().unwrap();
     // Without {seed} every scenario is skipped at once, but still has its cell.
-    let node = quote(&format!("{} reference-node run --id {{id}} --port {{port}}", quote(SUITE)));
+    let node = quote(&format!(
+        "{} reference-node run --id {{id}} --port {{port}}",
+        quote(&suite_binary())
+    ));
     let options = format!(
         "--impl rust --name a --wire {node} --name b --wire {node} --only-mine --scenario join \
          --scenario loss --scenario nat --skip nat --skip 'loss/*rust' --json - --junit junit.xml"
@@ -205,7 +209,8 @@ fn a_crash_fails_its_scenario_without_a_retry() {
     // The first start only checks the command, and every start after the second works.
     let script = "echo >>starts; if [ $(wc -l <starts) = 2 ]; then echo last words; kill -SEGV $$; fi; exec \"$@\"";
     std::fs::write(directory.path().join("node.sh"), script).unwrap();
-    let node = format!("--name mine -- sh node.sh {} reference-node run {FLAGS}", quote(SUITE));
+    let node =
+        format!("--name mine -- sh node.sh {} reference-node run {FLAGS}", quote(&suite_binary()));
     let output =
         interop(directory.path(), &format!("--scenario join --impl rust --bundle b {node}"));
     let text = String::from_utf8_lossy(&output.stdout);
@@ -231,9 +236,9 @@ fn an_interrupted_run_reports_the_scenarios_that_have_finished() {
     let arguments = format!(
         "interop --scenario join --scenario own-writes --impl rust --json report.json --bundle b -- \
          sh node.sh {} reference-node run {FLAGS} --set {{set}}",
-        quote(SUITE)
+        quote(&suite_binary())
     );
-    let mut suite = Command::new(SUITE);
+    let mut suite = Command::new(suite_binary());
     suite.args(template::split(&arguments).unwrap()).current_dir(&directory);
     suite.env("TMPDIR", directory.path());
     let suite = suite.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();

@@ -10,13 +10,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use conformance::cases::values::{names, values};
 use conformance::cluster::{Scenario, Support};
 use conformance::implementation::adapter::mixed::Mixed;
 use conformance::implementation::command::quote;
 use conformance::implementation::reference::Reference;
+use conformance::implementation::test_paths::scratch_directory;
 use conformance::oracle::{MAX_INTEGER, canonical};
 use conformance::search::{self, FOCUSES, FailingSchedule, Features};
 use proptest::collection::{btree_set, vec};
@@ -121,10 +122,9 @@ fn report(FailingSchedule { violation, scenario, .. }: &FailingSchedule, input: 
 }
 
 fn save(schedule: &str, name: &str) -> PathBuf {
-    let directory = Path::new(env!("CARGO_TARGET_TMPDIR"));
+    let directory = scratch_directory();
     let file = directory.join(format!("{name}.json"));
-    std::fs::create_dir_all(directory)
-        .and_then(|()| std::fs::write(&file, schedule))
+    std::fs::write(&file, schedule)
         .unwrap_or_else(|error| panic!("cannot write {}: {error}\n{schedule}", file.display()));
     file
 }

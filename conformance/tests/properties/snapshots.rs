@@ -10,6 +10,7 @@ use std::net::SocketAddr;
 
 use conformance::implementation::Adapter;
 use conformance::implementation::reference::Reference;
+use conformance::implementation::test_paths::in_checkout;
 use conformance::oracle::frame;
 use conformance::verdict::CaseError;
 use conformance::virtual_time::{AdapterNode, Effects, Now, SentDatagram, WALL};
@@ -41,7 +42,11 @@ pub fn of(language: Reference) {
         let text = longest.get(kind).unwrap_or_else(|| panic!("no node sent a {kind}"));
         format!("{kind}, {text}")
     });
-    insta::with_settings!({ prepend_module_to_snapshot => false, omit_expression => true }, {
+    insta::with_settings!({
+        snapshot_path => in_checkout("conformance/tests/properties/snapshots"),
+        prepend_module_to_snapshot => false,
+        omit_expression => true,
+    }, {
         insta::assert_snapshot!(language.name(), sections.join("\n\n"));
     });
 }

@@ -1,8 +1,9 @@
 //! `smoke` and `run` name a mistake in an adapter, and allow what the adapter protocol allows.
 #![cfg(unix)]
 
-use std::path::Path;
 use std::process::Command;
+
+use conformance::implementation::test_paths::{in_checkout, suite_binary};
 
 use crate::python::python;
 
@@ -25,11 +26,11 @@ for line in sys.stdin:
 fn suite(change: &str, arguments: &[&str], status: i32) -> String {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("changed.py"), ADAPTER).unwrap();
-    let output = Command::new(env!("CARGO_BIN_EXE_mumbai-conformance"))
+    let output = Command::new(suite_binary())
         .args(arguments)
         .args(["--adapter", &python("changed.py")])
         .env("CHANGE", change)
-        .env("PYTHONPATH", Path::new(env!("CARGO_MANIFEST_DIR")).join("../python-node"))
+        .env("PYTHONPATH", in_checkout("python-node"))
         .env("XDG_CACHE_HOME", directory.path())
         .current_dir(&directory)
         .output()

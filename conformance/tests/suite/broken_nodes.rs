@@ -2,11 +2,11 @@
 #![cfg(unix)]
 
 use std::io::{BufRead, BufReader, Read};
-use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 use conformance::implementation::command::quote;
 use conformance::implementation::command::template;
+use conformance::implementation::test_paths::{in_checkout, suite_binary};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
@@ -45,9 +45,9 @@ impl Project {
     }
 
     fn suite(&self, arguments: &str) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_mumbai-conformance"));
+        let mut command = Command::new(suite_binary());
         command.args(template::split(arguments).unwrap()).current_dir(&self.0);
-        command.env("PYTHONPATH", Path::new(env!("CARGO_MANIFEST_DIR")).join("../python-node"));
+        command.env("PYTHONPATH", in_checkout("python-node"));
         command
     }
 

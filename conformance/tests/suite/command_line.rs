@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use conformance::cases::{self, Level, Needs};
 use conformance::implementation::command::CommandLine;
+use conformance::implementation::test_paths::{in_checkout, suite_binary};
 use conformance::implementation::{Implementation, NodeSettings, built_in};
 use conformance::run::{self, Conformance};
 use conformance::udp::{Nodes, Timeout, UdpHarness};
@@ -19,7 +20,6 @@ use tempfile::{TempDir, tempdir};
 
 use crate::python::python;
 
-const SUITE: &str = env!("CARGO_BIN_EXE_mumbai-conformance");
 const PING: &str = "MGP1-LIV-001/plain-ping";
 
 /// Answers the PINGs that wait for its start. What it does with other PINGs depends on `MODE`. In the
@@ -56,7 +56,10 @@ struct Job(TempDir);
 impl Job {
     fn new() -> Self {
         let job = Self(tempdir().unwrap());
-        job.script("node", &format!("#!/bin/sh\nexec '{SUITE}' reference-node run \"$@\"\n"));
+        job.script(
+            "node",
+            &format!("#!/bin/sh\nexec '{}' reference-node run \"$@\"\n", suite_binary()),
+        );
         job.script("scripted.py", SCRIPTED_NODE);
         job
     }
@@ -72,7 +75,7 @@ impl Job {
     }
 
     fn suite(&self, arguments: &[&str]) -> Command {
-        let mut command = Command::new(SUITE);
+        let mut command = Command::new(suite_binary());
         command.args(arguments).current_dir(self.0.path());
         command.env("XDG_CACHE_HOME", self.0.path().join("cache"));
         command.env_remove("NO_COLOR").env_remove("CLICOLOR_FORCE");
@@ -122,7 +125,7 @@ impl Job {
         command
             .args(arguments)
             .args(["--wire", &python("careless.py run --id {id} --port {port}")]);
-        command.env("PYTHONPATH", concat!(env!("CARGO_MANIFEST_DIR"), "/../python-node"));
+        command.env("PYTHONPATH", in_checkout("python-node"));
         command
     }
 }
@@ -150,7 +153,7 @@ fn a_run_in_which_nothing_ran_does_not_end_in_green() {
 #[test]
 fn no_color_turns_off_the_colors_in_a_terminal() {
     let is_colored = |no_color: &str| {
-        let line = format!("{no_color} '{SUITE}' run -- ./missing {{id}} {{port}}");
+        let line = format!("{no_color} '{}' run -- ./missing {{id}} {{port}}", suite_binary());
         let mut script = Command::new("script");
         script.args(["-qec", &line, "/dev/null"]).stdin(Stdio::null());
         script.env("TERM", "xterm").env_remove("NO_COLOR").env_remove("CLICOLOR_FORCE");
@@ -166,7 +169,7 @@ fn smoke_needs_one_row_for_each_step_and_wraps_in_a_narrow_terminal() {
     let widest = |text: &str| text.lines().map(|line| line.chars().count()).max().unwrap();
     let piped = expect(job.suite(&["smoke"]).args(NODE), 0);
     assert!(widest(&piped) <= 100, "{piped}");
-    let line = format!("stty cols 50 rows 30; '{SUITE}' smoke --wire '{}'", NODE[1]);
+    let line = format!("stty cols 50 rows 30; '{}' smoke --wire '{}'", suite_binary(), NODE[1]);
     let mut script = Command::new("script");
     script.args(["-qec", &line, "/dev/null"]).stdin(Stdio::null()).current_dir(job.0.path());
     let narrow = expect(&mut script, 0);
@@ -175,7 +178,7 @@ fn smoke_needs_one_row_for_each_step_and_wraps_in_a_narrow_terminal() {
 
 /// Writes a script that starts the Rust node, and notes its start and its orderly exit in files.
 fn counting_node(job: &Job, status: u8) -> String {
-    let node = format!("'{SUITE}' reference-node run \"$@\"");
+    let node = format!("'{}' reference-node run \"$@\"", suite_binary());
     job.script(
         "counting",
         &format!("echo >>started; trap : TERM; {node}; echo >>exited; exit {status}"),
@@ -405,7 +408,7 @@ for line in sys.stdin:
 "#;
     let job = Job::new();
     job.script("noisy.py", NOISY);
-    let adapter = concat!(env!("CARGO_MANIFEST_DIR"), "/../python-node/adapter.py");
+    let adapter = in_checkout("python-node/adapter.py");
     let case = cases::quick(1).into_iter().find(|case| case.needs == Needs::Core).unwrap();
     let mut command = job.suite(&["run", "--case", &case.id, "--adapter"]);
     let text = expect(command.arg(python(&format!("noisy.py '{adapter}'"))), 3);
@@ -473,9 +476,9 @@ fn the_action_never_shows_the_summary_of_an_earlier_step() {
     let job = Job::new();
     std::fs::create_dir(job.0.path().join("reports")).unwrap();
     job.script("reports/summary.md", "### Mumbai Gossip: conformant");
-    let directory = Path::new(SUITE).parent().unwrap().display();
+    let directory = Path::new(&suite_binary()).parent().unwrap().display().to_string();
     let mut action = Command::new("bash");
-    action.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../.github/action/run.sh"));
+    action.arg(in_checkout(".github/action/run.sh"));
     action.env_clear().env("PATH", format!("{directory}:{}", std::env::var("PATH").unwrap()));
     action.envs([("WIRE", NODE[1]), ("CASES", "no-such-case"), ("REPORTS", "reports")]);
     expect(action.env("GITHUB_STEP_SUMMARY", "summary").current_dir(job.0.path()), 2);
@@ -488,7 +491,7 @@ fn the_action_passes_on_its_switches_and_warns_about_a_value_that_is_not_boolean
     let job = Job::new();
     job.script("mumbai-conformance", "#!/bin/sh\necho \"$@\" >arguments\n");
     let mut action = Command::new("bash");
-    action.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../.github/action/run.sh"));
+    action.arg(in_checkout(".github/action/run.sh"));
     action.env_clear().env("PATH", format!(".:{}", std::env::var("PATH").unwrap()));
     action.envs([("WIRE", NODE[1]), ("STRICT", "true"), ("FAIL_ON_RETRY", "true")]);
     assert!(!expect(action.current_dir(job.0.path()), 0).contains("::warning::"));
@@ -503,7 +506,7 @@ fn the_action_builds_with_another_toolchain_only_if_the_pinned_one_is_too_old() 
     job.script("mumbai-conformance/bin/mumbai-conformance", "#!/bin/sh\n");
     job.script("cargo", "#!/bin/sh\necho cargo ${RUSTUP_TOOLCHAIN:-$PINNED}\n");
     job.script("rustup", "#!/bin/sh\nprintf '%s\\n' $INSTALLED\n");
-    let root = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+    let root = &in_checkout(".");
     for (pinned, installed, status, start) in [
         ("1.80.0", "1.80.0 1.300.0", 0, "cargo 1.300.0"),
         ("1.200.0", "1.300.0 1.200.0", 0, "cargo 1.200.0"),
@@ -512,7 +515,7 @@ fn the_action_builds_with_another_toolchain_only_if_the_pinned_one_is_too_old() 
         let mut action = Command::new("bash");
         action.arg(format!("{root}/.github/action/install.sh")).current_dir(job.0.path());
         action.env_clear().env("PATH", format!(".:{}", std::env::var("PATH").unwrap()));
-        action.envs([("GITHUB_ACTION_PATH", root), ("RUNNER_TEMP", ".")]);
+        action.envs([("GITHUB_ACTION_PATH", root.as_str()), ("RUNNER_TEMP", ".")]);
         let text = expect(action.envs([("PINNED", pinned), ("INSTALLED", installed)]), status);
         assert!(text.starts_with(start), "{text}");
     }
@@ -534,7 +537,7 @@ for line in sys.stdin:
 "#;
     let job = Job::new();
     job.script("decoder.py", DECODER);
-    let adapter = concat!(env!("CARGO_MANIFEST_DIR"), "/../python-node/adapter.py");
+    let adapter = in_checkout("python-node/adapter.py");
     let adapter = python(&format!("decoder.py '{adapter}'"));
     for claim in [&[][..], &["--profile", "core,membership"]] {
         let text = expect(job.suite(&["run", "--adapter", &adapter]).args(claim), 0);
@@ -555,7 +558,7 @@ for line in sys.stdin:
 "#;
     let job = Job::new();
     job.script("cp1252.py", IN_CP1252);
-    let adapter = &python(concat!("cp1252.py '", env!("CARGO_MANIFEST_DIR"), "/../python-node'"));
+    let adapter = &python(&format!("cp1252.py '{}'", in_checkout("python-node")));
     expect(&mut job.suite(&["run", "--case", "MGP1-JSN-014/encode-*", "--adapter", adapter]), 0);
 }
 
@@ -563,7 +566,7 @@ for line in sys.stdin:
 #[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_python_node_that_cannot_answer_a_ping_is_reported_before_the_adapter_cases_begin() {
     let job = Job::new();
-    let adapter = &python(concat!("'", env!("CARGO_MANIFEST_DIR"), "/../python-node/adapter.py'"));
+    let adapter = &python(&format!("'{}'", in_checkout("python-node/adapter.py")));
     let missing = ["--wire", "./missing {id} {port}"];
     for (node, problem, status) in [(["--wire", &scripted()], "FAIL ", 1), (missing, "NOT RUN ", 3)]
     {

@@ -4,8 +4,7 @@
 use std::process::Command;
 
 use conformance::implementation::reference::REFERENCE_NODE_COMMAND;
-
-const SUITE: &str = env!("CARGO_BIN_EXE_mumbai-conformance");
+use conformance::implementation::test_paths::suite_binary;
 
 /// Loads the script in `$SCRIPT`, and calls its function as Bash does for a tab after the arguments.
 const COMPLETE: &str = r#"
@@ -19,7 +18,8 @@ echo "${COMPREPLY[*]}"
 
 /// Returns what Bash offers for the last word of a line. `binary` selects the node or the suite.
 fn offers(binary: &[&str], line: &str) -> String {
-    let script = Command::new(SUITE).args(binary).args(["completions", "bash"]).output().unwrap();
+    let script =
+        Command::new(suite_binary()).args(binary).args(["completions", "bash"]).output().unwrap();
     let mut bash = Command::new("bash");
     bash.args(["-c", COMPLETE, "bash"]).args(line.split(' '));
     let output = bash.env("SCRIPT", String::from_utf8(script.stdout).unwrap()).output().unwrap();

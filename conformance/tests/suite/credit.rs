@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use conformance::cases::{self, Case, Procedure};
 use conformance::implementation::command::CommandLine;
+use conformance::implementation::test_paths::suite_binary;
 use conformance::implementation::{Adapter, AdapterError, Implementation, built_in};
 use conformance::run::details::Details;
 use conformance::run::{self, Outcome, OutcomeStatus};
@@ -13,12 +14,11 @@ use serde_json::Value;
 
 use crate::Quiet;
 
-const SUITE: &str = env!("CARGO_BIN_EXE_mumbai-conformance");
-
 /// The Rust node behind a shell script that can exit or change the arguments first.
 fn wrapped(script: &str, flags: &str) -> Implementation {
     let script = format!("{script}\nexec \"$0\" reference-node run \"$@\"");
-    let command = format!("sh -c '{script}' '{SUITE}' --id {{id}} --port {{port}} {flags}");
+    let command =
+        format!("sh -c '{script}' '{}' --id {{id}} --port {{port}} {flags}", suite_binary());
     let mut node = Implementation::named("node", String::new());
     node.wire_command = Some(CommandLine::parse(&command).unwrap());
     node

@@ -3,6 +3,7 @@
 
 use std::process::Command;
 
+use conformance::implementation::test_paths::{in_checkout, suite_binary};
 use serde_json::Value;
 
 use crate::python::python;
@@ -49,8 +50,8 @@ fn report(bug: &str, before: &str, arguments: &str, status: i32) -> Value {
          --gossip-interval-ms {{gossip_interval_ms}} $flags"
     );
     let output = Command::new("sh")
-        .args(["-c", &script, env!("CARGO_BIN_EXE_mumbai-conformance")])
-        .env("PYTHONPATH", concat!(env!("CARGO_MANIFEST_DIR"), "/../python-node"))
+        .args(["-c", &script, &suite_binary()])
+        .env("PYTHONPATH", in_checkout("python-node"))
         .env("XDG_CACHE_HOME", directory.path())
         .env("BUG", bug)
         .current_dir(&directory)

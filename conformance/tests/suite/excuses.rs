@@ -4,6 +4,7 @@
 use std::process::Command;
 
 use conformance::implementation::reference::python_executable;
+use conformance::implementation::test_paths::{in_checkout, suite_binary};
 use serde_json::Value;
 
 /// The Python node, after the statements in `CHANGE`. Each message that it sends passes through
@@ -34,12 +35,12 @@ fn outcomes(change: &str, options: &str, flags: &str, status: i32) -> Vec<Value>
     std::fs::write(directory.path().join("node.py"), NODE).unwrap();
     let usual = "node.py run --id {id} --host {host} --port {port} --seed {seed} \
         --gossip-interval-ms {gossip_interval_ms}";
-    let output = Command::new(env!("CARGO_BIN_EXE_mumbai-conformance"))
+    let output = Command::new(suite_binary())
         .args(["run", "--json", "-"])
         .args(options.split_whitespace())
         .args(["--", python_executable().unwrap()])
         .args(usual.split_whitespace().chain(flags.split_whitespace()))
-        .env("PYTHONPATH", concat!(env!("CARGO_MANIFEST_DIR"), "/../python-node"))
+        .env("PYTHONPATH", in_checkout("python-node"))
         .env("XDG_CACHE_HOME", directory.path())
         .env("CHANGE", change)
         .current_dir(&directory)

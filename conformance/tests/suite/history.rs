@@ -1,10 +1,10 @@
 //! Each check of a node's history finds a planted fault in the traffic of a busy node.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use conformance::audit::{self, Copy};
 use conformance::cases::{self, Procedure};
+use conformance::implementation::build::checkout;
 use conformance::oracle::model::history::CHECKS;
 use conformance::run::{attempt_verdict, in_parallel};
 use conformance::udp::{Nodes, UdpHarness};
@@ -34,14 +34,10 @@ const FAULTS: [(&str, &str); 18] = [
     ("SYN-003/complete", "leaves tombstones out of responses"),
 ];
 
-fn repository() -> &'static Path {
-    Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
-}
-
 #[test]
 fn every_check_names_a_fault_of_the_audit() {
     assert_eq!(FAULTS.map(|(check, _)| check), CHECKS);
-    let faults = audit::read(repository()).unwrap();
+    let faults = audit::read(&checkout().unwrap()).unwrap();
     for (_, name) in FAULTS {
         assert!(faults.iter().any(|it| it.name == name), "{name}");
     }
@@ -61,9 +57,10 @@ fn play(node: &Copy) -> (Verdict, BTreeSet<&'static str>) {
 #[test]
 #[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run audit`"]
 fn every_check_finds_its_fault_in_the_python_node() {
-    let faults = audit::read(repository()).unwrap();
+    let faults = audit::read(&checkout().unwrap()).unwrap();
     let miss = |(check, name): &(&str, &str)| {
-        let node = Copy::new(repository(), faults.iter().find(|it| it.name == *name)).unwrap();
+        let node =
+            Copy::new(&checkout().unwrap(), faults.iter().find(|it| it.name == *name)).unwrap();
         let (verdict, checks) = play(&node);
         if matches!(verdict, Verdict::Fail(_)) && checks.contains(check) {
             return None;

@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use conformance::implementation::test_paths::in_checkout;
+
 use crate::assert_none;
 
 /// The top-level modules of both crates, lowest first. A module may import only from the modules
@@ -66,7 +68,7 @@ fn names_below(root: &str, source: &str) -> Vec<String> {
 
 /// Describes each import in a source directory that violates the order of the layers.
 fn upward_imports(directory: &str) -> Vec<String> {
-    let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join(directory);
+    let sources = Path::new(&in_checkout("conformance")).join(directory);
     let mut problems = Vec::new();
     for file in rust_files(&sources) {
         let source = std::fs::read_to_string(&file).unwrap();

@@ -4,10 +4,9 @@ use std::process::{Command, Output};
 #[cfg(unix)]
 use std::{path::Path, process::Stdio, time::Duration, time::Instant};
 
-use crate::python::python;
+use conformance::implementation::test_paths::{in_checkout, suite_binary};
 
-const SUITE: &str = env!("CARGO_BIN_EXE_mumbai-conformance");
-const ADAPTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../python-node/adapter.py");
+use crate::python::python;
 
 /// The Python adapter, except that it wants to be woken every millisecond.
 const RESTLESS: &str = r#"
@@ -27,11 +26,11 @@ fn restless(options: &[&str]) -> Output {
     let folder = tempfile::tempdir().unwrap();
     let script = folder.path().join("restless.py");
     std::fs::write(&script, RESTLESS).unwrap();
-    Command::new(SUITE)
+    Command::new(suite_binary())
         .args(["run", "--adapter", &python(&format!("'{}'", script.display()))])
         .args(["--case", "MGP1-LIV-016/*"])
         .args(options)
-        .env("ADAPTER", ADAPTER)
+        .env("ADAPTER", in_checkout("python-node/adapter.py"))
         .output()
         .unwrap()
 }
@@ -67,7 +66,7 @@ fn a_suite_that_is_killed_leaves_neither_nodes_nor_empty_reports() {
             "sh -c 'echo $$ >{0}.new; mv {0}.new {0}; exec sleep 600' {{id}} {{port}}",
             file.display()
         );
-        let mut suite = Command::new(SUITE)
+        let mut suite = Command::new(suite_binary())
             .args(["run", "--wire", &node, "--junit"])
             .arg(folder.path().join("junit.xml"))
             .stdout(Stdio::null())

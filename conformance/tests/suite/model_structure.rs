@@ -4,12 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use conformance::implementation::test_paths::in_checkout;
+
 use crate::assert_none;
 use crate::layers::rust_files;
 
 /// Returns the source of each file by its path below `model`, such as `state/members`.
 fn sources() -> BTreeMap<String, String> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("oracle/src/model");
+    let root = Path::new(&in_checkout("conformance")).join("oracle/src/model");
     let read = |file: &Path| {
         let name = file.strip_prefix(&root).unwrap().with_extension("");
         (name.to_str().unwrap().replace('\\', "/"), std::fs::read_to_string(file).unwrap())

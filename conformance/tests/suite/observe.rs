@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use conformance::audit::{self, Copy, Fault};
 use conformance::implementation::build::checkout;
+use conformance::implementation::test_paths::suite_binary;
 use conformance::observe::capture::Capture;
 use conformance::observe::{Observation, observe, report};
 use conformance::oracle::sealed::{self, Keyring};
@@ -234,7 +235,7 @@ fn a_damaged_capture_does_not_pass_unless_only_its_last_packet_is_incomplete() {
     let status = |file: &[u8]| {
         let mut saved = tempfile::NamedTempFile::new().unwrap();
         saved.write_all(file).unwrap();
-        let mut suite = Command::new(env!("CARGO_BIN_EXE_mumbai-conformance"));
+        let mut suite = Command::new(suite_binary());
         suite.arg("observe").arg(saved.path()).output().unwrap().status.code()
     };
     let mut blocks = pcapng_blocks(b"text");
@@ -291,7 +292,7 @@ fn gigabytes_of_other_protocols_need_no_memory() {
 
 /// What the program says about wrong arguments.
 fn fault(arguments: &[&str]) -> String {
-    let program = env!("CARGO_BIN_EXE_mumbai-conformance");
+    let program = suite_binary();
     let output = Command::new(program).args(arguments).output().unwrap();
     assert_eq!(output.status.code(), Some(2));
     let text = String::from_utf8(output.stderr).unwrap();

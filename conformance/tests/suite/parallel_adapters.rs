@@ -1,9 +1,9 @@
 //! Several processes of an adapter share the test cases, but only if the adapter agrees.
 #![cfg(unix)]
 
-use std::path::Path;
 use std::process::Command;
 
+use conformance::implementation::test_paths::{in_checkout, suite_binary};
 use serde_json::Value;
 
 use crate::python::python;
@@ -39,9 +39,9 @@ fn run(capability: &str, options: &[&str]) -> (usize, Vec<[Value; 2]>) {
     std::fs::write(path("faulty.py"), ADAPTER).unwrap();
     std::fs::create_dir(path("starts")).unwrap();
     std::fs::create_dir(path("running")).unwrap();
-    let node = Path::new(env!("CARGO_MANIFEST_DIR")).join("../python-node");
-    let adapter = python(&format!("faulty.py '{}' {capability}", node.display()));
-    let output = Command::new(env!("CARGO_BIN_EXE_mumbai-conformance"))
+    let node = in_checkout("python-node");
+    let adapter = python(&format!("faulty.py '{node}' {capability}"));
+    let output = Command::new(suite_binary())
         .args(["run", "--adapter", &adapter, "--json", "report.json"])
         .args(["--case", "MGP1-SYN-003/*", "--case", "MGP1-LIV-001/*"])
         .args(options)

@@ -2,12 +2,13 @@
 //! says hostile things. `tests/reports/test_report_page.py` tests the page that is left in
 //! `target/tmp/report/`.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::null::{Kind, NullAdapter};
 use conformance::cases::{self, Needs, Procedure};
 use conformance::implementation::adapter::recording::RecordingAdapter;
+use conformance::implementation::test_paths::scratch_directory;
 use conformance::interop::ClusterEvidence;
 use conformance::oracle::sealed::without_keys;
 use conformance::report::about::About;
@@ -142,7 +143,7 @@ fn badge_without_version(badge: &str) -> String {
 }
 
 fn folder() -> PathBuf {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("report");
+    let folder = scratch_directory().join("report");
     std::fs::create_dir_all(&folder).unwrap();
     folder
 }
@@ -156,16 +157,19 @@ fn the_json_report_decodes_datagrams() {
 
 #[test]
 fn junit_has_every_verdict_in_its_place() {
+    let _snapshots = crate::use_own_snapshots();
     insta::assert_snapshot!(junit::report(&results(), &about()).unwrap());
 }
 
 #[test]
 fn a_summary_names_the_failures_and_their_requirements() {
+    let _snapshots = crate::use_own_snapshots();
     insta::assert_snapshot!(without_version(&summary::markdown(&results())));
 }
 
 #[test]
 fn a_badge_shows_the_verdict_of_each_claimed_profile() {
+    let _snapshots = crate::use_own_snapshots();
     insta::assert_snapshot!(badge_without_version(&summary::badge(&results())));
 }
 
@@ -254,6 +258,7 @@ fn no_text_of_a_node_controls_the_terminal_or_breaks_the_xml() {
 
 #[test]
 fn the_console_begins_with_the_cause_and_shows_what_proves_each_failure() {
+    let _snapshots = crate::use_own_snapshots();
     insta::assert_snapshot!(console::render(&results(), 1, false));
 }
 

@@ -4,11 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{BufWriter, Write};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use conformance::cases::{self, Needs, Procedure};
 use conformance::cluster::Scenario;
 use conformance::implementation::built_in;
+use conformance::implementation::test_paths::scratch_directory;
 use conformance::implementation::{Adapter, AdapterError};
 use conformance::spec::fixtures::{Digest, load};
 use serde_json::{Value, json};
@@ -18,7 +19,7 @@ const KEY_ROTATION: &str = "MGP1-SEA-005/keys-replaced-step-by-step";
 
 /// Returns the directory of the samples.
 pub fn folder() -> PathBuf {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("schemas");
+    let folder = scratch_directory().join("schemas");
     std::fs::create_dir_all(&folder).expect("a folder below target");
     folder
 }

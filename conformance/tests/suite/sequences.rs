@@ -7,6 +7,7 @@ mod verdicts;
 use std::process::Command;
 
 use conformance::implementation::adapter::in_process::RustInProcess;
+use conformance::implementation::test_paths::{in_checkout, suite_binary};
 use conformance::implementation::{Adapter, AdapterError, built_in};
 use conformance::oracle::model::Check;
 use conformance::sequences::{Counterexample, Detail, Sequence, Subject, Tally, generate};
@@ -204,7 +205,7 @@ fn saved_sequences_pass(name: &str) {
     implementation.prepare().unwrap();
     let mut adapter = implementation.adapter().unwrap();
     let mut subject = Subject::new(adapter.as_mut()).unwrap();
-    let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/suite/sequences");
+    let directory = in_checkout("conformance/tests/suite/sequences");
     let files = std::fs::read_dir(directory).unwrap().map(|file| file.unwrap().path());
     for file in files.filter(|file| file.extension().is_some_and(|it| it == "json")) {
         let played = subject.play(&Sequence::read(&file).unwrap(), Detail::None).unwrap();
@@ -239,7 +240,7 @@ fn permitted_variants_of_the_python_node_pass_their_saved_sequences() {
     for (name, variants) in saved {
         let directory = tempfile::tempdir().unwrap();
         let suite = |arguments: &[&str]| {
-            let mut command = Command::new(env!("CARGO_BIN_EXE_mumbai-conformance"));
+            let mut command = Command::new(suite_binary());
             let output = command.args(arguments).current_dir(&directory).output().unwrap();
             assert!(output.status.success(), "{name}: {output:?}");
             String::from_utf8(output.stdout).unwrap()
@@ -247,7 +248,7 @@ fn permitted_variants_of_the_python_node_pass_their_saved_sequences() {
         let mut write = vec!["audit", "--variants", "--write", "."];
         write.extend(variants.iter().flat_map(|variant| ["--variant", variant]));
         assert_eq!(suite(&write).lines().count(), 1, "{name} needs one node with all its variants");
-        let file = format!("{}/tests/suite/sequences/{name}.json", env!("CARGO_MANIFEST_DIR"));
+        let file = in_checkout(&format!("conformance/tests/suite/sequences/{name}.json"));
         // The written implementation file calls `python3`, which may be too old.
         let adapter = crate::python::python("1/python-node/adapter.py");
         let replay = suite(&["sequences", "--replay", &file, "--adapter", &adapter]);

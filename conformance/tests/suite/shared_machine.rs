@@ -3,6 +3,7 @@
 
 use std::process::Command;
 
+use conformance::implementation::test_paths::suite_binary;
 use serde_json::Value;
 
 const NODE: &str = r#"exec "$SUITE" reference-node run "$@""#;
@@ -27,7 +28,7 @@ fn run(before: &str, options: &str, node: &str) -> Run {
          --max-tombstones {{max_tombstones}}"
     );
     let mut shell = Command::new("sh");
-    shell.args(["-c", &script]).env("SUITE", env!("CARGO_BIN_EXE_mumbai-conformance"));
+    shell.args(["-c", &script]).env("SUITE", suite_binary());
     let output = shell.current_dir(&directory).output().unwrap();
     let screen = String::from_utf8(output.stderr).unwrap();
     let report = serde_json::from_slice(&output.stdout).expect(&screen);

@@ -7,6 +7,7 @@ use conformance::cases::{self, Case, Needs};
 use conformance::checks::{CheckedRequirements, expect, record};
 use conformance::implementation::Implementation;
 use conformance::implementation::command::CommandLine;
+use conformance::implementation::test_paths::{in_checkout, suite_binary};
 use conformance::report::about::About;
 use conformance::report::{console, html, json, junit, summary};
 use conformance::run::{self, Claim, Conformance, Coverage, NotRun, Outcome, Part, Results, Retry};
@@ -320,9 +321,9 @@ for line in sys.stdin:
 "#;
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("late.py"), LATE_DEAD).unwrap();
-    let adapter = concat!(env!("CARGO_MANIFEST_DIR"), "/../python-node/adapter.py");
+    let adapter = in_checkout("python-node/adapter.py");
     let cases = ["LIV-006/heartbeats", "LIV-009/dead", "LIV-019/dead", "NET-004/ping"];
-    let output = std::process::Command::new(env!("CARGO_BIN_EXE_mumbai-conformance"))
+    let output = std::process::Command::new(suite_binary())
         .args(["run", "--json", "r.json", "--adapter", &python(&format!("late.py '{adapter}'"))])
         .args(cases.map(|case| format!("--case=MGP1-{case}")))
         .current_dir(directory.path())

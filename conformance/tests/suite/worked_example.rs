@@ -30,6 +30,7 @@ fn the_messages_of_the_worked_example_are_valid_and_canonical() {
         }
         format!("{above}\n{}", oracle::canonical(&message["data"]))
     });
+    let _snapshots = crate::use_own_snapshots();
     insta::assert_snapshot!(read.collect::<Vec<_>>().join("\n\n"));
 }
 

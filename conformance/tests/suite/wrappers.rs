@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use conformance::implementation::command::{CommandLine, quote, template};
 use conformance::implementation::node::process::ProcessLauncher;
+use conformance::implementation::test_paths::suite_binary;
 use conformance::implementation::{Launcher, NodeSettings, SetupClock, Shutdown};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -16,7 +17,6 @@ use tempfile::TempDir;
 use crate::limits::{has_exited, wait_for};
 use crate::python::python;
 
-const SUITE: &str = env!("CARGO_BIN_EXE_mumbai-conformance");
 const SILENT_NODE: &str = "client.py sh -c 'exec sleep 100' {id} {port}";
 const FLAGS: &str = "--id {id} --port {port} --seed {seed} --set {set} --register {register} \
     --gossip-interval-ms {gossip_interval_ms} --suspect-timeout-ms {suspect_timeout_ms} \
@@ -89,7 +89,7 @@ impl Project {
 
     /// Returns a launcher for the Rust node behind `wrapper`.
     fn launcher(&self, wrapper: &str) -> ProcessLauncher {
-        let node = format!("{wrapper} {} reference-node run {FLAGS}", quote(SUITE));
+        let node = format!("{wrapper} {} reference-node run {FLAGS}", quote(&suite_binary()));
         let command = CommandLine::parse(&node).unwrap().in_directory(self.0.path().to_owned());
         ProcessLauncher::new(command, Duration::from_secs(45), SetupClock::default()).unwrap()
     }
@@ -100,14 +100,14 @@ impl Project {
     }
 
     fn suite(&self, arguments: &str) -> Command {
-        let mut command = Command::new(SUITE);
+        let mut command = Command::new(suite_binary());
         command.args(template::split(arguments).unwrap()).current_dir(&self.0);
         command
     }
 
     /// Runs the suite on the Rust node behind `wrapper`, and returns the JSON report.
     fn report(&self, options: &str, wrapper: &str) -> Value {
-        let node = format!("{wrapper} {} reference-node run {FLAGS}", quote(SUITE));
+        let node = format!("{wrapper} {} reference-node run {FLAGS}", quote(&suite_binary()));
         let output = self.suite(&format!("{options} --json - -- {node}")).output().unwrap();
         assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
         serde_json::from_slice(&output.stdout).unwrap()
@@ -285,7 +285,8 @@ sys.exit(node.wait())
 fn a_suite_that_is_interrupted_or_killed_waits_for_a_slow_python_client() {
     for signal in [Signal::INT, Signal::KILL] {
         let project = Project::new();
-        let node = format!("{} {} reference-node run", python("slow_client.py 3"), quote(SUITE));
+        let node =
+            format!("{} {} reference-node run", python("slow_client.py 3"), quote(&suite_binary()));
         let mut suite = project.suite(&format!("run --jobs 4 -- {node} {FLAGS}"));
         let mut suite = suite.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         wait_for(|| (project.nodes().len() >= 3).then_some(()));

@@ -34,6 +34,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, OnceLock};
 
 use conformance::implementation::reference::Reference;
+use conformance::implementation::test_paths::in_checkout;
 use proptest::strategy::ValueTree;
 use serde::de::DeserializeOwned;
 
@@ -88,7 +89,7 @@ pub fn random_values(languages: &[Reference]) {
 /// Replays the saved programs whose nodes have exactly these languages, and the saved values.
 pub fn saved_inputs(languages: &[Reference]) {
     let (applications, mut pace) = (Applications::start(languages), Pace::measure());
-    let saved = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/properties/libraries/saved");
+    let saved = Path::new(&in_checkout("conformance")).join("tests/properties/libraries/saved");
     let files = saved.join("programs").read_dir().unwrap().map(|file| file.unwrap().path());
     let mut programs: Vec<(Program, PathBuf)> = files.map(|file| (load(&file), file)).collect();
     programs.retain(|(program, _)| program.languages() == applications.languages());

@@ -5,6 +5,7 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use conformance::implementation::test_paths::{in_checkout, suite_binary};
 use conformance::sequences::Sequence;
 use serde_json::json;
 
@@ -41,7 +42,7 @@ for line in sys.stdin.buffer:
 
 fn sequences(directory: &Path, bugs: &str, arguments: &[&str]) -> Command {
     std::fs::write(directory.join("faulty.py"), ADAPTER).unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_mumbai-conformance"));
+    let mut command = Command::new(suite_binary());
     command.env("TMPDIR", directory);
     command.args([
         "sequences",
@@ -50,7 +51,7 @@ fn sequences(directory: &Path, bugs: &str, arguments: &[&str]) -> Command {
         "--adapter",
         &python(&format!("faulty.py {bugs}")),
     ]);
-    command.env("PYTHONPATH", concat!(env!("CARGO_MANIFEST_DIR"), "/../python-node"));
+    command.env("PYTHONPATH", in_checkout("python-node"));
     command.args(arguments).current_dir(directory).env("TMPDIR", directory);
     command
 }

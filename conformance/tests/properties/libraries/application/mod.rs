@@ -14,6 +14,7 @@ use std::time::Duration;
 use conformance::implementation::Adapter;
 use conformance::implementation::adapter::jni::JavaClass;
 use conformance::implementation::reference::Reference;
+use conformance::implementation::test_paths::in_checkout;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -199,9 +200,8 @@ fn through_jni() -> Transport {
 /// Starts the application in place of the Python node's adapter, so that it gets the same
 /// interpreter and packages.
 fn in_child_process() -> Transport {
-    let script =
-        concat!(env!("CARGO_MANIFEST_DIR"), "/tests/properties/libraries/application/python.py");
-    let mut python = children::python_with_adapter(script);
+    let script = in_checkout("conformance/tests/properties/libraries/application/python.py");
+    let mut python = children::python_with_adapter(&script);
     python.limits.answer = HANG;
     let mut process = python.stdio_adapter().unwrap();
     Box::new(move |call| {
