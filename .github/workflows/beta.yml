@@ -21,3 +21,4 @@ jobs:
         with: { cache: beta, rust: beta }
       - run: cargo run -p conformance
       - run: cargo test -p conformance
+      - run: cargo test -p conformance-runner -p conformance-self-tests

@@ -37,6 +37,7 @@ jobs:
         with: { cache: stable, rust: stable }
       - run: cargo run -p conformance
       - run: cargo test -p conformance
+      - run: cargo test -p conformance-runner -p conformance-self-tests
 
   # The steps `jdks` and `newest-jdk` are not used here, because this matrix gives each JDK a job of its own.
   java:
@@ -46,7 +47,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [java, suite, slow-tests, reports]
+        step: [java, suite, self-tests, slow-tests, reports]
         jdk: ["17", "21", "25"]
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1

@@ -29,7 +29,7 @@ jobs:
         if: ${{ !cancelled() }}
         run: CONFORMANCE_SEED="$(date +%Y%m%d)" CONFORMANCE_SCALE=25 cargo test -p conformance --test properties
       - name: The search finds planted faults
-        run: cargo test -p conformance --test suite -- --ignored --nocapture planted
+        run: cargo test -p conformance-self-tests --test suite -- --ignored --nocapture planted
       - name: Keep the scenario or the sequence of a finding
         if: failure()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0

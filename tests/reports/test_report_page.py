@@ -11,7 +11,7 @@ from support.pages import SIZES, Checks, check_looks
 #: Each page, whether it shows every verdict and hostile text, and the command that writes it.
 PAGES = {
     "real": (TARGET / "report/report.html", False, "cargo run -p conformance -- run --html target/report/report.html"),
-    "hostile": (TARGET / "tmp/report/page.html", True, "cargo test -p conformance --test suite"),
+    "hostile": (TARGET / "tmp/report/page.html", True, "cargo test -p conformance-self-tests --test suite"),
 }
 
 

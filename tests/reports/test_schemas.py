@@ -24,7 +24,7 @@ class Adapter:
 def folder():
     folder = TARGET / "tmp/schemas"
     if not folder.exists():
-        pytest.skip(f"`cargo test -p conformance --test suite` has not written {folder}")
+        pytest.skip(f"`cargo test -p conformance-self-tests --test suite` has not written {folder}")
     return folder
 
 

@@ -1,0 +1,490 @@
+//! Implementation files: TOML with the commands and profiles of an implementation.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+use serde::Deserialize;
+use toml::Spanned;
+use toml::de::DeTable;
+
+use super::{Implementation, KnownFailure, Transport, check_profiles, misplaced};
+use crate::implementation::command::{CommandLine, PROGRAM, quote};
+use crate::implementation::node::placeholders;
+use crate::spec::requirements;
+
+/// The fields of a file.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Fields {
+    name: Spanned<String>,
+    language: Option<String>,
+    version: Option<String>,
+    profiles: Option<Spanned<Vec<String>>>,
+    directory: Option<Spanned<PathBuf>>,
+    build: Option<Spanned<String>>,
+    wire: Option<Spanned<String>>,
+    adapter: Option<Spanned<String>>,
+    transport: Option<Spanned<String>>,
+    #[serde(default)]
+    environment: BTreeMap<String, String>,
+    known_failures: Option<Spanned<Vec<Spanned<Known>>>>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Known {
+    case: String,
+    reason: Spanned<String>,
+    requirement: Option<Spanned<String>>,
+    crashes: Option<bool>,
+    revision: Option<Spanned<u32>>,
+}
+
+/// The first releases recorded a crash only with one of these phrases in `reason`. Such an entry
+/// still covers its crash after the user has added a `requirement`.
+const RECORDED_CRASHES: [&str; 2] = ["the process of the node ended", "an internal error on `"];
+
+/// An error in an implementation file.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub struct Mistake {
+    /// The path of the file.
+    pub file: String,
+    /// The line number, starting at 1, if the error has one.
+    pub line: Option<usize>,
+    /// What is wrong, and what is allowed.
+    pub what: String,
+}
+
+impl fmt::Display for Mistake {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.line {
+            Some(line) => write!(f, "{}:{line}: {}", self.file, self.what),
+            None => write!(f, "{}: {}", self.file, self.what),
+        }
+    }
+}
+
+/// Reads an implementation file.
+///
+/// # Errors
+/// The file cannot be read, or has an invalid field.
+pub fn read(path: &Path) -> Result<Implementation, Mistake> {
+    let shown = path.display().to_string();
+    let text = crate::read_text(path).map_err(|error| Mistake {
+        file: shown.clone(),
+        line: None,
+        what: match error.kind() {
+            std::io::ErrorKind::NotFound => {
+                format!("{error}; create it with `mumbai-conformance init {}`", quote(&shown))
+            }
+            _ => error.to_string(),
+        },
+    })?;
+    misplaced::warn::<Fields>(&shown, &text, &["environment"]);
+    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+    let folder = parent.unwrap_or(Path::new("."));
+    let folder = folder.canonicalize().unwrap_or_else(|_| folder.to_owned());
+    let arguments = format!("--impl {}", quote(&shown));
+    let implementation = parse(&text, &shown, &folder, arguments, false)?;
+    match implementation.missing_directory() {
+        Some(directory) => Err(Mistake {
+            file: shown,
+            line: None,
+            what: format!(
+                "`directory`: {} is not a directory; the path is relative to the file",
+                directory.display()
+            ),
+        }),
+        None => Ok(implementation),
+    }
+}
+
+/// Parses the text of a file in that folder. Only the files of this repository can use transports
+/// other than stdio.
+pub(super) fn parse(
+    text: &str,
+    file: &str,
+    folder: &Path,
+    arguments: String,
+    is_own: bool,
+) -> Result<Implementation, Mistake> {
+    let newlines = text.match_indices('\n').map(|(offset, _)| offset).collect();
+    let source = Source { newlines, file };
+    let fields: Fields = toml::from_str(text).map_err(|error| {
+        if let Some(span) = misshapen_known_failures(text) {
+            let what = "`known_failures` must be a list of tables; start each entry with \
+                        [[known_failures]] in double brackets, followed by `case` and `reason`";
+            return source.mistake(span, what.to_owned());
+        }
+        let what = error.message().to_owned();
+        match error.span() {
+            Some(span) => source.mistake(span, what),
+            None => Mistake { file: file.to_owned(), line: None, what },
+        }
+    })?;
+    source.implementation(fields, folder, arguments, is_own)
+}
+
+/// The place of `known_failures`, if it is anything but a list of tables.
+fn misshapen_known_failures(text: &str) -> Option<Range<usize>> {
+    let file = DeTable::parse(text).ok()?;
+    let list = file.get_ref().get("known_failures")?;
+    let Some(entries) = list.get_ref().as_array() else { return Some(list.span()) };
+    entries.iter().find(|entry| !entry.get_ref().is_table()).map(Spanned::span)
+}
+
+/// Turns byte offsets in a file into line numbers.
+struct Source<'a> {
+    /// The offset of each line feed.
+    newlines: Vec<usize>,
+    file: &'a str,
+}
+
+impl Source<'_> {
+    fn line(&self, at: Range<usize>) -> usize {
+        1 + self.newlines.partition_point(|offset| *offset < at.start)
+    }
+
+    fn mistake(&self, at: Range<usize>, what: String) -> Mistake {
+        Mistake { file: self.file.to_owned(), line: Some(self.line(at)), what }
+    }
+
+    fn implementation(
+        &self,
+        fields: Fields,
+        folder: &Path,
+        arguments: String,
+        is_own: bool,
+    ) -> Result<Implementation, Mistake> {
+        let name = fields.name.get_ref();
+        check_name(name)
+            .map_err(|why| self.mistake(fields.name.span(), format!("`name`: {why}")))?;
+        let mut implementation = Implementation::named(name, arguments);
+        implementation.language = fields.language;
+        implementation.version = fields.version;
+        if let Some(profiles) = fields.profiles {
+            check_profiles(profiles.get_ref())
+                .map_err(|why| self.mistake(profiles.span(), format!("`profiles`: {why}")))?;
+            implementation.profiles = profiles.into_inner();
+            implementation.has_given_profiles = true;
+        }
+        let directory = match &fields.directory {
+            Some(directory) => folder.join(directory.get_ref()),
+            None => folder.to_owned(),
+        };
+        let command = |field: &str, text: &Spanned<String>| {
+            let command = CommandLine::parse(text.get_ref())
+                .map_err(|why| self.mistake(text.span(), format!("`{field}`: {why}")))?;
+            if !is_own && command.starts_with(PROGRAM) {
+                return Err(self.mistake(
+                    text.span(),
+                    format!("`{field}`: {PROGRAM} is only for the implementations of the suite's repository"),
+                ));
+            }
+            Ok(command.in_directory(directory.clone()).with_environment(fields.environment.clone()))
+        };
+        if let Some(wire) = &fields.wire {
+            let wired = command("wire", wire)?;
+            let own_program = [fields.name.get_ref().clone()];
+            placeholders::check(&wired.clone().with_program(&own_program))
+                .map_err(|why| self.mistake(wire.span(), format!("`wire`: {why}")))?;
+            implementation.wire_command = Some(wired);
+        }
+        if let Some(adapter) = &fields.adapter {
+            let attached = command("adapter", adapter)?;
+            if let Some(name) = attached.placeholder().filter(|name| name != "program") {
+                return Err(self.mistake(
+                    adapter.span(),
+                    format!("`adapter`: {{{name}}}: the command of an adapter has no placeholders"),
+                ));
+            }
+            implementation.adapter_command = Some(attached);
+        }
+        if let Some(build) = &fields.build {
+            implementation.build = Some(command("build", build)?);
+        }
+        if let Some(transport) = &fields.transport {
+            implementation.transport = match (transport.get_ref().as_str(), is_own) {
+                ("stdio", _) => Transport::Stdio,
+                ("in-process", true) => Transport::InProcess,
+                ("jni", true) => Transport::Jni,
+                ("mixed", true) => Transport::Mixed,
+                (other, _) => {
+                    return Err(self.mistake(
+                        transport.span(),
+                        format!("`transport`: {other:?}; only \"stdio\" is allowed, and it is the default"),
+                    ));
+                }
+            };
+        }
+        if fields.wire.is_none()
+            && fields.adapter.is_none()
+            && implementation.transport == Transport::Stdio
+        {
+            return Err(Mistake {
+                file: self.file.to_owned(),
+                line: None,
+                what: "`wire` or `adapter` is required".to_owned(),
+            });
+        }
+        for known in fields.known_failures.map(Spanned::into_inner).unwrap_or_default() {
+            implementation.known_failures.push(self.known_failure(known)?);
+        }
+        Ok(implementation)
+    }
+
+    fn known_failure(&self, known: Spanned<Known>) -> Result<KnownFailure, Mistake> {
+        let place = format!("{}:{}", self.file, self.line(known.span()));
+        let Known { case, reason, requirement, crashes, revision } = known.into_inner();
+        if reason.get_ref().trim().is_empty() {
+            let what = "`reason` is empty; say why the case fails, for example with a ticket";
+            return Err(self.mistake(reason.span(), what.to_owned()));
+        }
+        if let Some(id) = &requirement
+            && requirements::find(id.get_ref()).is_none()
+        {
+            let what = format!("`requirement`: the specification has no {}", id.get_ref());
+            return Err(self.mistake(id.span(), what));
+        }
+        let reason = reason.into_inner();
+        // An entry with only `case` and `reason` covers every failure of its test case.
+        let crashes = crashes.unwrap_or_else(|| {
+            requirement.is_none() || RECORDED_CRASHES.iter().any(|text| reason.contains(text))
+        });
+        let requirement = requirement.map(Spanned::into_inner);
+        let revision = revision.map(Spanned::into_inner);
+        Ok(KnownFailure { case, reason, requirement, crashes, revision, place })
+    }
+}
+
+/// Checks that `name` can be the name in an implementation file.
+pub(crate) fn check_name(name: &str) -> Result<(), String> {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    if name.is_empty() || !name.chars().all(is_plain) {
+        return Err(format!(
+            "the name {name:?} may contain only letters, digits, `-`, `_` and `.`"
+        ));
+    }
+    Ok(())
+}
+
+/// Gives each known failure in the text of an implementation file the revision that `revise` returns.
+pub(crate) fn set_revisions(
+    text: &str,
+    revise: impl Fn(&KnownFailure) -> Option<u32>,
+) -> Result<String, String> {
+    let source = Source { newlines: Vec::new(), file: "" };
+    let mut changed = text.to_owned();
+    let entries = fields_of(text)?.known_failures.map(Spanned::into_inner).unwrap_or_default();
+    // The last entry comes first, so that the offsets of the earlier entries stay valid.
+    for known in entries.into_iter().rev() {
+        let is_inline = text[known.span()].starts_with('{');
+        let number = known.get_ref().revision.as_ref().map(Spanned::span);
+        let before_reason = &text[..known.get_ref().reason.span().start];
+        let entry = source.known_failure(known).map_err(|mistake| mistake.what)?;
+        let Some(revision) = revise(&entry).filter(|it| Some(*it) != entry.revision) else {
+            continue;
+        };
+        if let Some(number) = number {
+            changed.replace_range(number, &revision.to_string());
+        } else if is_inline {
+            let at = before_reason.rfind([',', '{', '\n']).map_or(0, |separator| separator + 1);
+            changed.insert_str(at, &format!(" revision = {revision},"));
+        } else {
+            let at = before_reason.rfind('\n').map_or(0, |line_feed| line_feed + 1);
+            changed.insert_str(at, &format!("revision = {revision}{}", newline(text)));
+        }
+    }
+    Ok(changed)
+}
+
+fn fields_of(text: &str) -> Result<Fields, String> {
+    toml::from_str(text).map_err(|error| error.message().to_owned())
+}
+
+fn newline(text: &str) -> &'static str {
+    if text.contains("\r\n") { "\r\n" } else { "\n" }
+}
+
+/// Adds known failures to the text of an implementation file, in the form that the file already
+/// uses. The function only inserts text, so comments and layout survive.
+pub(crate) fn add_known_failures(text: &str, entries: &[KnownFailure]) -> Result<String, String> {
+    if entries.is_empty() {
+        return fields_of(text).map(|_| text.to_owned());
+    }
+    let newline = newline(text);
+    let is_inline = |list: &Spanned<Vec<Spanned<Known>>>| {
+        list.get_ref().first().is_none_or(|first| text[first.span()].starts_with('{'))
+    };
+    let mut changed = text.to_owned();
+    if let Some(list) = fields_of(text)?.known_failures.filter(is_inline) {
+        let bracket = list.span().end - 1;
+        let line_start = if text[..bracket].ends_with('\n') { "" } else { "\n" };
+        let lines = entries.iter().map(|entry| format!("  {{ {} }},\n", fields(entry).join(", ")));
+        let added = line_start.to_owned() + &lines.collect::<String>();
+        changed.insert_str(bracket, &added.replace('\n', newline));
+        if let Some(end) = list.get_ref().last().map(|last| last.span().end) {
+            let has_comma = |line: &str| line.trim_start().starts_with(',');
+            if !text[end..bracket].lines().any(has_comma) {
+                changed.insert(end, ',');
+            }
+        }
+    } else {
+        let line_start = if text.ends_with('\n') { "" } else { "\n" };
+        let tables = entries
+            .iter()
+            .map(|entry| format!("\n[[known_failures]]\n{}\n", fields(entry).join("\n")));
+        changed += &(line_start.to_owned() + &tables.collect::<String>()).replace('\n', newline);
+    }
+    fields_of(&changed).map(|_| changed)
+}
+
+/// Returns the `key = value` pairs of a known failure.
+fn fields(entry: &KnownFailure) -> Vec<String> {
+    let pair = |key: &str, value: &str| format!("{key} = {}", toml::Value::from(value));
+    let mut pairs = vec![pair("case", &entry.case)];
+    pairs.extend(entry.requirement.as_deref().map(|id| pair("requirement", id)));
+    if entry.crashes || entry.requirement.is_none() {
+        pairs.push(format!("crashes = {}", entry.crashes));
+    }
+    pairs.extend(entry.revision.map(|revision| format!("revision = {revision}")));
+    pairs.push(pair("reason", &entry.reason));
+    pairs
+}
+
+/// Returns the file that `init` writes for an implementation with this name.
+pub fn template(name: &str) -> String {
+    include_str!("template.toml").replace("my-node", name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::misplaced::field_names;
+    use super::*;
+
+    fn parsed(text: &str) -> Result<Implementation, String> {
+        parse(text, "n.toml", Path::new("/there"), String::new(), false)
+            .map_err(|mistake| mistake.to_string())
+    }
+
+    const GOOD: &str = "name = \"n\"\nwire = \"./n {id} {port}\"\n";
+
+    fn mistake(more: &str) -> String {
+        parsed(&format!("{GOOD}{more}")).expect_err("a mistake")
+    }
+
+    #[test]
+    fn a_mistake_is_reported_with_line_field_and_what_is_allowed() {
+        let line = mistake("wrie = \"\"");
+        assert!(line.starts_with("n.toml:3: unknown field `wrie`"), "{line}");
+        let line = mistake("version = 3");
+        assert!(line.starts_with("n.toml:3: "), "{line}");
+        let line = mistake("profiles = [\"membership\"]");
+        assert!(line.starts_with("n.toml:3: `profiles`: `core`"), "{line}");
+        let line = mistake("profiles = [\"core\", \"corr\"]");
+        assert!(line.contains("no profile `corr`"), "{line}");
+        let line = mistake("adapter = \"./a --port {port}\"");
+        assert!(line.contains("no placeholders"), "{line}");
+        let line = mistake("transport = \"jni\"");
+        assert!(line.starts_with("n.toml:3: `transport`"), "{line}");
+        let line = parsed("name = \"n\"\nwire = \"./n {id}\"").expect_err("no port");
+        assert!(line.starts_with("n.toml:2: `wire`"), "{line}");
+        assert!(line.contains("{port}"), "{line}");
+        let line = parsed("name = \"n\"").expect_err("nothing to run");
+        assert!(line.contains("`wire` or `adapter`"), "{line}");
+    }
+
+    #[test]
+    fn known_failures_of_another_shape_get_the_right_one_as_advice() {
+        for text in ["known_failures = ['ID']", "[known_failures]\ncase = 'x'\nreason = 'y'"] {
+            let line = mistake(text);
+            assert!(line.starts_with("n.toml:3: "), "{line}");
+            assert!(line.contains("[[known_failures]]"), "{line}");
+        }
+    }
+
+    #[test]
+    fn a_known_failure_needs_a_reason() {
+        let line = mistake("[[known_failures]]\ncase = \"MGP1-FRM-010/a\"\n");
+        assert!(line.starts_with("n.toml:3: missing field `reason`"), "{line}");
+        let line = mistake("[[known_failures]]\ncase = \"x\"\nreason = \" \"\n");
+        assert!(line.starts_with("n.toml:5: "), "{line}");
+        let good = "[[known_failures]]\ncase = \"x\"\nreason = \"because\"\n";
+        let known = &parsed(&format!("{GOOD}{good}")).unwrap().known_failures[0];
+        assert_eq!(known.place, "n.toml:3");
+    }
+
+    #[test]
+    fn a_known_failure_names_only_a_requirement_that_exists() {
+        let line = mistake("[[known_failures]]\ncase = 'x'\nreason = 'y'\nrequirement = 'JSN-4'");
+        assert!(line.starts_with("n.toml:6: `requirement`"), "{line}");
+    }
+
+    #[test]
+    fn an_entry_covers_a_crash_unless_it_names_a_requirement_or_says_otherwise() {
+        let crashes = |fields: &str| {
+            let text = format!("{GOOD}[[known_failures]]\ncase = 'x'\n{fields}");
+            parsed(&text).unwrap().known_failures[0].crashes
+        };
+        assert!(crashes("reason = 'ticket 12'"));
+        assert!(!crashes("reason = 'ticket 12'\ncrashes = false"));
+        assert!(!crashes("reason = 'ticket 12'\nrequirement = 'MGP1-JSN-004'"));
+        assert!(crashes("reason = 'the process of the node ended'\nrequirement = 'MGP1-JSN-004'"));
+    }
+
+    #[test]
+    fn a_recorded_entry_without_a_requirement_covers_no_later_crash() {
+        let text = format!("{GOOD}[[known_failures]]\ncase = 'x'\nreason = 'y'\ncrashes = false");
+        let recorded = add_known_failures(GOOD, &parsed(&text).unwrap().known_failures).unwrap();
+        assert!(!parsed(&recorded).unwrap().known_failures[0].crashes);
+    }
+
+    #[test]
+    fn the_file_that_init_writes_can_be_read() {
+        let implementation = parsed(&template("their-node")).unwrap();
+        assert_eq!(implementation.name, "their-node");
+    }
+
+    #[test]
+    fn a_field_that_is_appended_to_the_file_of_init_gets_a_warning() {
+        let folder = tempfile::tempdir().unwrap();
+        let (path, text) = (folder.path().join("appended.toml"), template("n") + "adapter = 'a'");
+        std::fs::write(&path, &text).unwrap();
+        assert!(read(&path).unwrap().adapter_command.is_none());
+        let line = text.lines().count();
+        assert!(crate::warnings::has_warned(&format!("appended.toml:{line}: `adapter` is below")));
+    }
+
+    const REFERENCE: &str = include_str!("../../../../docs/implementation-file.md");
+
+    #[test]
+    fn the_manual_documents_every_field_of_an_implementation_file() {
+        let (fields, rest) = REFERENCE.split_once("## Placeholders").unwrap();
+        let (_, known_failures) = rest.split_once("## Known failures").unwrap();
+        let lines = fields.lines().chain(known_failures.lines());
+        let rows = lines.filter_map(|line| line.strip_prefix("| `")?.split_once('`'));
+        assert_eq!(
+            rows.map(|(name, _)| name).collect::<Vec<_>>(),
+            [field_names::<Fields>(), field_names::<Known>()].concat(),
+            "update the tables in docs/implementation-file.md"
+        );
+    }
+
+    #[test]
+    fn the_examples_of_the_reference_form_a_valid_file() {
+        let blocks = REFERENCE.split("```toml").skip(1).filter_map(|rest| rest.split("```").next());
+        let implementation = parsed(&blocks.collect::<String>()).unwrap();
+        assert!(implementation.wire_command.is_some() && !implementation.known_failures.is_empty());
+    }
+
+    #[test]
+    fn a_file_can_have_many_known_failures_with_or_without_patterns() {
+        for case in ["x", "*x"] {
+            let entries = format!("[[known_failures]]\ncase = '{case}'\nreason = 'y'\n");
+            let known = parsed(&format!("{GOOD}{}", entries.repeat(2_000))).unwrap().known_failures;
+            assert_eq!(known[1_999].place, "n.toml:6000");
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! When each test case was added or changed, from `case-history.toml`.
+//!
+//! A known failure describes what one revision of the suite reported. It says nothing about a test
+//! case that a later revision added or changed.
+
+use std::cell::LazyCell;
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use serde::Deserialize;
+
+use crate::cases;
+
+/// A revision of the test cases.
+pub(super) type Revision = u32;
+
+const FIRST: Revision = 1;
+/// The first revision that plays timelines over UDP. The file lists only the timelines themselves.
+const TIMELINES_OVER_UDP: Revision = 7;
+
+/// The history of this suite's test cases.
+pub(super) static HISTORY: LazyLock<CaseRevisions> = LazyLock::new(|| {
+    CaseRevisions::parse(include_str!("../../../../case-history.toml"))
+        .expect("a test parses the history")
+});
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct File {
+    revisions: Vec<Changes>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Changes {
+    revision: Revision,
+    #[serde(default)]
+    added: Vec<String>,
+    #[serde(default)]
+    changed: Vec<String>,
+    /// Names of [`Needs`](crate::cases::Needs) or `udp-timeline`, each for all cases of that kind.
+    #[serde(default)]
+    changed_kinds: Vec<String>,
+}
+
+/// The revisions in which test cases were added, and in which they last changed.
+#[derive(Debug, Default)]
+pub(super) struct CaseRevisions {
+    current: Revision,
+    added: BTreeMap<String, Revision>,
+    changed: BTreeMap<String, Revision>,
+}
+
+impl CaseRevisions {
+    pub(super) fn parse(text: &str) -> Result<Self, toml::de::Error> {
+        let mut history = Self { current: FIRST, ..Self::default() };
+        let cases = LazyCell::new(|| cases::quick(1));
+        for changes in toml::from_str::<File>(text)?.revisions {
+            let Changes { revision, added, mut changed, changed_kinds } = changes;
+            for kind in changed_kinds {
+                let before = changed.len();
+                let of_kind = cases.iter().filter(|case| {
+                    case.needs.name() == kind || kind == "udp-timeline" && case.timeline().is_some()
+                });
+                changed.extend(of_kind.map(|case| case.id.clone()));
+                if changed.len() == before {
+                    return Err(serde::de::Error::custom(format!(
+                        "no case is of the kind `{kind}`"
+                    )));
+                }
+            }
+            history.current = revision;
+            history.added.extend(added.into_iter().map(|id| (id, revision)));
+            history.changed.extend(changed.into_iter().map(|id| (id, revision)));
+        }
+        Ok(history)
+    }
+
+    /// Returns the revision of this suite.
+    pub(super) fn current(&self) -> Revision {
+        self.current
+    }
+
+    /// Returns the revision that added a test case. For a pattern, that is the first revision.
+    pub(super) fn added(&self, case: &str) -> Revision {
+        let earliest = if case.ends_with(cases::OVER_UDP) { TIMELINES_OVER_UDP } else { FIRST };
+        latest(&self.added, case).max(earliest)
+    }
+
+    /// Returns whether a test case was added or changed after a revision.
+    pub(super) fn is_newer(&self, case: &str, revision: Revision) -> bool {
+        self.added(case).max(latest(&self.changed, case)) > revision
+    }
+}
+
+/// Looks up an id and each part of it that ends before a slash, so that a requirement stands for
+/// its test cases, and a scenario for its clusters.
+fn latest(revisions: &BTreeMap<String, Revision>, case: &str) -> Revision {
+    let ids = case.match_indices('/').map(|(slash, _)| &case[..slash]).chain([case]);
+    ids.filter_map(|id| revisions.get(id)).copied().max().unwrap_or(FIRST)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cases::glob::matches;
+    use crate::run::outcome::INTEROP_ID_PREFIX;
+
+    #[test]
+    fn changed_kinds_marks_exactly_the_cases_of_that_kind_as_changed() {
+        let parse = |kind| {
+            CaseRevisions::parse(&format!(
+                "[[revisions]]\nrevision = 2\nchanged_kinds = [{kind:?}]"
+            ))
+        };
+        let history = parse("cluster").unwrap();
+        for case in cases::quick(1).iter().filter(|case| case.timeline().is_none()) {
+            assert_eq!(history.is_newer(&case.id, 1), case.needs == cases::Needs::Cluster);
+        }
+        assert!(parse("clusters").is_err());
+    }
+
+    #[test]
+    fn the_history_names_only_test_cases_that_exist() {
+        let cases = cases::quick(1);
+        let listed = HISTORY.added.keys().chain(HISTORY.changed.keys());
+        for id in listed.filter(|id| !id.starts_with(INTEROP_ID_PREFIX)) {
+            assert!(cases.iter().any(|case| matches(id, &case.id)), "{id} is not a test case");
+        }
+    }
+}

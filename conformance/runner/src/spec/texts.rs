@@ -1,0 +1,287 @@
+//! The texts that are part of the program: specification, adapter protocol, vectors and schemas.
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::path::{Component, Path, PathBuf};
+
+use include_dir::Dir;
+
+use super::{fixtures, requirements};
+
+/// Name for `spec`, path in the repository, and content.
+const PAGES: [(&str, &str, &str); 15] = [
+    (
+        "test-your-node",
+        "docs/test-your-node.md",
+        include_str!("../../../../docs/test-your-node.md"),
+    ),
+    (
+        "troubleshooting",
+        "docs/suite-troubleshooting.md",
+        include_str!("../../../../docs/suite-troubleshooting.md"),
+    ),
+    ("commands", "docs/suite-commands.md", include_str!("../../../../docs/suite-commands.md")),
+    (
+        "file",
+        "docs/implementation-file.md",
+        include_str!("../../../../docs/implementation-file.md"),
+    ),
+    ("testing", "docs/how-testing-works.md", include_str!("../../../../docs/how-testing-works.md")),
+    ("observe", "docs/observe.md", include_str!("../../../../docs/observe.md")),
+    ("results", "docs/results.md", include_str!("../../../../docs/results.md")),
+    ("retries", "docs/retries.md", include_str!("../../../../docs/retries.md")),
+    ("reports", "docs/reports.md", include_str!("../../../../docs/reports.md")),
+    ("write-adapter", "docs/adapter.md", include_str!("../../../../docs/adapter.md")),
+    (
+        "go-adapter",
+        "examples/go-virtual-time/README.md",
+        include_str!("../../../../examples/go-virtual-time/README.md"),
+    ),
+    ("adapter", "conformance/ADAPTER.md", include_str!("../../../ADAPTER.md")),
+    ("vectors", "fixtures/README.md", include_str!("../../../../fixtures/README.md")),
+    ("scenarios", "docs/search.md", include_str!("../../../../docs/search.md")),
+    ("glossary", "docs/glossary.md", include_str!("../../../../docs/glossary.md")),
+];
+
+/// Sections that `spec` prints alone: the section's name, its page's name, and its heading.
+const SECTIONS: [(&str, &str, &str); 2] = [
+    ("placeholders", "file", "Placeholders"),
+    ("ci", "test-your-node", "6. Keep it conformant in CI"),
+];
+
+/// Paths that earlier releases exported, each with a link to the current page.
+const MOVED: [(&str, &str); 3] = [
+    ("docs/ci.md", "See [Test your node](test-your-node.md#6-keep-it-conformant-in-ci).\n"),
+    ("docs/placeholders.md", "See [Placeholders](implementation-file.md#placeholders).\n"),
+    ("docs/scenarios.md", "See [Scenario files](search.md#scenario-files).\n"),
+];
+
+/// Files that the texts name.
+const FILES: [(&str, &str); 12] = [
+    ("conformance/README.md", include_str!("../../../README.md")),
+    ("spec/wireshark/README.md", include_str!("../../../../spec/wireshark/README.md")),
+    ("conformance/scenarios/monsoon.toml", include_str!("../../../scenarios/monsoon.toml")),
+    ("conformance/adapter.schema.json", include_str!("../../../adapter.schema.json")),
+    ("conformance/interop.schema.json", include_str!("../../../interop.schema.json")),
+    ("conformance/report.schema.json", include_str!("../../../report.schema.json")),
+    (
+        "fixtures/schema/vectors.schema.json",
+        include_str!("../../../../fixtures/schema/vectors.schema.json"),
+    ),
+    (
+        "spec/schema/message.schema.json",
+        include_str!("../../../../spec/schema/message.schema.json"),
+    ),
+    (
+        "spec/wireshark/mumbai-gossip.lua",
+        include_str!("../../../../spec/wireshark/mumbai-gossip.lua"),
+    ),
+    (
+        "examples/go-virtual-time/clock.go",
+        include_str!("../../../../examples/go-virtual-time/clock.go"),
+    ),
+    (
+        "examples/go-virtual-time/bubble.go",
+        include_str!("../../../../examples/go-virtual-time/bubble.go"),
+    ),
+    // Without this file, an export inside a user's Go module would add a package to that module.
+    (
+        "examples/go-virtual-time/go.mod",
+        include_str!("../../../../examples/go-virtual-time/go.mod"),
+    ),
+];
+
+/// A text that `spec` prints.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Text {
+    /// Number of a chapter, or a word.
+    pub name: String,
+    /// Its first heading.
+    pub title: &'static str,
+    /// Markdown.
+    pub content: &'static str,
+}
+
+/// The chapters, and then the other texts.
+pub fn all() -> Vec<Text> {
+    let mut all: Vec<Text> = chapters()
+        .into_iter()
+        .map(|content| {
+            let (name, title) = heading(content).split_once(' ').unwrap_or_default();
+            Text { name: name.to_owned(), title, content }
+        })
+        .collect();
+    all.extend(PAGES.map(|(name, _, content)| Text {
+        name: name.to_owned(),
+        title: heading(content),
+        content,
+    }));
+    all.extend(SECTIONS.into_iter().filter_map(|(name, page, title)| {
+        let content = section_of_page(page, title)?;
+        let title = title.split_once(". ").map_or(title, |(_, unnumbered)| unnumbered);
+        Some(Text { name: name.to_owned(), title, content })
+    }));
+    all
+}
+
+fn section_of_page(page: &str, title: &str) -> Option<&'static str> {
+    let (_, _, content) = PAGES.into_iter().find(|(name, _, _)| *name == page)?;
+    let start = content.find(&format!("## {title}"))?;
+    content[start..].split("\n## ").next()
+}
+
+/// The section that has a line with this beginning, below the heading of its chapter.
+pub fn section_with(beginning: &str) -> Option<String> {
+    chapters().into_iter().find_map(|chapter| {
+        let mut sections = chapter.split("\n## ");
+        let section =
+            sections.find(|section| section.lines().any(|line| line.starts_with(beginning)))?;
+        Some(match section.starts_with("# ") {
+            true => section.to_owned(),
+            false => format!("# {}\n\n## {section}", heading(chapter)),
+        })
+    })
+}
+
+/// Writes the texts, the vectors and the schemas below `folder`, in the folders of the repository,
+/// so that their links work. Returns the number of files.
+///
+/// # Errors
+/// The file that could not be written, in one line. Earlier files stay.
+pub fn export(folder: &Path) -> Result<usize, String> {
+    let pages = PAGES.iter().map(|(_, path, content)| (*path, *content));
+    let mut files: Vec<ExportedFile> = pages
+        .chain(FILES)
+        .chain(MOVED)
+        .map(|(path, content)| (folder.join(path), content.as_bytes()))
+        .collect();
+    collect(&requirements::PAGES, &folder.join("spec/v1"), &mut files);
+    collect(&fixtures::FILES, &folder.join("fixtures/v1"), &mut files);
+    let exported: BTreeSet<&Path> = files.iter().flat_map(|(file, _)| file.ancestors()).collect();
+    for (file, content) in &files {
+        let content = match std::str::from_utf8(content) {
+            Ok(text) if file.extension().is_some_and(|ending| ending == "md") => {
+                Cow::Owned(with_links(text, file, folder, &exported).into_bytes())
+            }
+            _ => Cow::Borrowed(*content),
+        };
+        create_parent(file)
+            .and_then(|()| std::fs::write(file, content))
+            .map_err(|error| format!("{}: {error}", file.display()))?;
+    }
+    Ok(files.len())
+}
+
+/// Creates the folder of a file, if it is missing.
+pub fn create_parent(file: &Path) -> std::io::Result<()> {
+    file.parent().map_or(Ok(()), std::fs::create_dir_all)
+}
+
+/// Replaces each link to a file that is not exported with that file's path in the repository.
+fn with_links(text: &str, page: &Path, folder: &Path, exported: &BTreeSet<&Path>) -> String {
+    let mut parts = text.split("](");
+    let mut changed = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let link = part.split([')', '#']).next().unwrap_or_default();
+        let mut target = page.parent().unwrap_or(folder).to_owned();
+        for step in Path::new(link).components() {
+            match step {
+                Component::ParentDir => drop(target.pop()),
+                step => target.push(step),
+            }
+        }
+        let is_missing = !link.is_empty() && !link.contains(':') && !exported.contains(&*target);
+        if is_missing && let Some(start) = changed.rfind('[') {
+            let path = target.strip_prefix(folder).unwrap_or(&target).display().to_string();
+            let rest = part.split_once(')').map_or("", |(_, rest)| rest);
+            changed.remove(start);
+            changed += &format!(" (`{}` in the repository){rest}", path.replace('\\', "/"));
+        } else {
+            changed += &format!("]({part}");
+        }
+    }
+    changed
+}
+
+type ExportedFile = (PathBuf, &'static [u8]);
+
+fn collect(from: &'static Dir<'_>, folder: &Path, files: &mut Vec<ExportedFile>) {
+    files.extend(from.files().map(|file| (folder.join(file.path()), file.contents())));
+    from.dirs().for_each(|inner| collect(inner, folder, files));
+}
+
+fn chapters() -> Vec<&'static str> {
+    let mut pages: Vec<_> = requirements::PAGES.files().collect();
+    pages.sort_by_key(|page| page.path());
+    pages.into_iter().filter_map(|page| page.contents_utf8()).collect()
+}
+
+fn heading(text: &'static str) -> &'static str {
+    text.lines().find_map(|line| line.strip_prefix("# ")).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_requirement_is_in_a_section() {
+        for requirement in requirements::all() {
+            let section = section_with(&format!("- **{}**", requirement.id));
+            assert!(
+                section.is_some_and(|section| section.contains(&requirement.sentence)),
+                "{requirement:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn each_text_has_its_own_name_and_a_title() {
+        let all = all();
+        for (index, text) in all.iter().enumerate() {
+            assert!(!text.name.is_empty() && !text.title.is_empty(), "{text:?}");
+            assert!(all[..index].iter().all(|other| other.name != text.name), "{}", text.name);
+        }
+        assert_eq!(all[4].name, "5");
+        for (name, _, title) in SECTIONS {
+            assert!(all.iter().any(|text| text.name == name), "the heading `{title}` is gone");
+        }
+    }
+
+    #[test]
+    fn the_exported_vectors_are_those_of_the_repository() {
+        let folder = tempfile::tempdir().unwrap();
+        export(folder.path()).unwrap();
+        let exported = std::fs::read_dir(folder.path().join("fixtures/v1/decode")).unwrap().count();
+        // Cargo runs a test in the directory of its package.
+        let own = "../../fixtures/v1/decode";
+        assert_eq!(exported, std::fs::read_dir(own).unwrap().count());
+        assert!(exported > 0);
+    }
+
+    #[test]
+    fn the_export_has_the_files_that_a_go_adapter_copies() {
+        let folder = tempfile::tempdir().unwrap();
+        export(folder.path()).unwrap();
+        let example = folder.path().join("examples/go-virtual-time");
+        for file in ["README.md", "clock.go", "bubble.go", "go.mod"] {
+            assert!(example.join(file).is_file(), "{file}");
+        }
+    }
+
+    #[test]
+    fn exported_pages_link_to_exported_files_or_to_the_repository() {
+        let folder = tempfile::tempdir().unwrap();
+        export(folder.path()).unwrap();
+        let page = folder.path().join("docs/test-your-node.md");
+        let text = std::fs::read_to_string(&page).unwrap();
+        assert!(
+            text.contains("](reports.md)") && text.contains("(`action.yml` in the repository)")
+        );
+        for link in text.split("](").skip(1) {
+            let link = link.split([')', '#']).next().unwrap();
+            let target = page.parent().unwrap().join(link);
+            assert!(link.is_empty() || link.contains("://") || target.exists(), "{link}");
+        }
+    }
+}

@@ -1,0 +1,258 @@
+//! The model finds bugs that a wrapper plants in a correct node, and explains them in a few steps.
+
+mod command;
+mod generator;
+mod verdicts;
+
+use std::process::Command;
+
+use conformance::implementation::adapter::in_process::RustInProcess;
+use conformance::implementation::test_paths::{in_checkout, suite_binary};
+use conformance::implementation::{Adapter, AdapterError, built_in};
+use conformance::oracle::model::Check;
+use conformance::sequences::{Counterexample, Detail, Sequence, Subject, Tally, generate};
+use serde_json::{Value, json};
+
+type Change = fn(&mut Value);
+
+/// The Rust node with a change to each request or response.
+struct Altered {
+    node: RustInProcess,
+    request: Change,
+    response: Change,
+}
+
+impl Adapter for Altered {
+    fn request(&mut self, mut body: Value) -> Result<Value, AdapterError> {
+        (self.request)(&mut body);
+        let mut response = self.node.request(body)?;
+        (self.response)(&mut response);
+        Ok(response)
+    }
+}
+
+fn altered(request: Change, response: Change) -> Altered {
+    Altered { node: RustInProcess::default(), request, response }
+}
+
+fn tally(adapter: &mut dyn Adapter, count: u64) -> Tally {
+    let (mut subject, mut tally) = (Subject::new(adapter).unwrap(), Tally::default());
+    (0..count).for_each(|seed| tally.play(&mut subject, seed).unwrap());
+    tally
+}
+
+/// Returns the shrunk sequence of the first finding about the requirement.
+fn find(adapter: &mut dyn Adapter, requirement: &str) -> Counterexample {
+    let mut subject = Subject::new(adapter).unwrap();
+    for sequence in (0..120).map(generate) {
+        let findings = subject.play(&sequence, Detail::None).unwrap().findings;
+        if let Some(finding) = findings.iter().find(|it| it.check.requirement() == requirement) {
+            return subject.shrink(sequence, finding.check).unwrap().unwrap();
+        }
+    }
+    panic!("no sequence violates {requirement}");
+}
+
+fn set_in_config(request: &mut Value, name: &str, value: Value) {
+    if request["op"] == "create" {
+        request["config"][name] = value;
+    }
+}
+
+/// Returns the contents of a file with these actions.
+fn with_one_peer(actions: Vec<Value>) -> Value {
+    let config = json!({
+        "host": "10.0.0.2", "port": 9000, "nodeId": "iut", "randomSeed": 1, "gossipInterval": 1000,
+    });
+    let peer = json!({
+        "id": "p", "address": "10.0.0.8:9000", "uptime": 0, "clock": 0, "lease": null,
+        "has_run": true, "is_behind_nat": false,
+    });
+    json!({"config": config, "peers": [peer], "actions": actions})
+}
+
+fn never_waits(response: &mut Value) {
+    if response["unsent"] == true {
+        response["unsent"] = json!(false);
+    }
+}
+
+#[test]
+fn a_node_that_ignores_a_setting_violates_the_requirement_that_names_it() {
+    let bugs: [(&str, Change); 4] = [
+        ("MGP1-LIV-010", |it| set_in_config(it, "verifyTimeout", json!(60_000))),
+        ("MGP1-STO-011", |it| set_in_config(it, "maxEntries", json!(1_000))),
+        ("MGP1-DIS-004", |it| set_in_config(it, "broadcastInterval", json!(1))),
+        ("MGP1-LEA-001", |it| set_in_config(it, "lease", json!(0))),
+    ];
+    for (requirement, bug) in bugs {
+        let found = find(&mut altered(bug, |_| ()), requirement);
+        assert!(found.steps.len() <= 8, "{requirement}: {:#?}", found.steps);
+    }
+}
+
+#[test]
+fn a_saved_sequence_fails_on_the_broken_node_and_passes_on_a_correct_one() {
+    let mut broken = altered(|it| set_in_config(it, "maxEntries", json!(1_000)), |_| ());
+    let (found, directory) = (find(&mut broken, "MGP1-STO-011"), tempfile::tempdir().unwrap());
+    let sequence = Sequence::read(&found.save(directory.path(), "broken").unwrap()).unwrap();
+    let play = |adapter: &mut dyn Adapter| {
+        Subject::new(adapter).unwrap().play(&sequence, Detail::Datagrams).unwrap().findings
+    };
+    assert_eq!(play(&mut broken), [found.finding]);
+    assert_eq!(play(&mut RustInProcess::default()), []);
+}
+
+#[test]
+fn a_violated_should_is_a_warning() {
+    let found = find(&mut altered(|_| (), never_waits), "MGP1-REC-010");
+    assert!(found.violation().is_warning() && !found.finding.check.can_fail());
+}
+
+#[test]
+fn a_warning_does_not_end_its_sequence() {
+    let syncs_often: Change = |request| {
+        if let Some(interval) = request.pointer("/config/gossipInterval").cloned() {
+            set_in_config(request, "syncInterval", interval);
+        }
+    };
+    let mut adapter = altered(syncs_often, |_| ());
+    let mut subject = Subject::new(&mut adapter).unwrap();
+    let sequence = |waits: &[u64]| -> Sequence {
+        let waits = waits.iter().map(|ms| json!({"do": "wait", "ms": ms}));
+        let actions = [json!({"do": "join", "peer": 0})].into_iter().chain(waits);
+        serde_json::from_value(with_one_peer(actions.collect())).unwrap()
+    };
+    let played = subject.play(&sequence(&[5_000, 5_000]), Detail::None).unwrap();
+    let checks = Vec::from_iter(played.findings.iter().map(|it| it.check.to_string()));
+    assert_eq!(checks, ["MGP1-SYN-001/early"]);
+    assert_eq!((played.actions, played.is_cut_short()), (3, false));
+}
+
+#[test]
+fn a_node_that_ignores_run_violates_networks_and_not_core() {
+    let hides_run: Change = |request| hide(request, &["run"]);
+    let gossip = json!({"do": "send", "peer": 0, "body": "gossip", "heartbeats": [[null, 1]]});
+    let mut sequence = with_one_peer(vec![json!({"do": "join", "peer": 0}), gossip]);
+    sequence["peers"][0]["is_behind_nat"] = json!(true);
+    let sequence = serde_json::from_value(sequence).unwrap();
+    let mut adapter = altered(hides_run, |_| ());
+    let played = Subject::new(&mut adapter).unwrap().play(&sequence, Detail::None).unwrap();
+    assert_eq!(played.findings[0].check.requirement(), "MGP1-NET-002");
+}
+
+/// Removes fields from the envelope of the datagram in a request.
+fn hide(request: &mut Value, fields: &[&str]) {
+    let Some(datagram) = request["datagram"].as_str() else { return };
+    let mut message: Value = serde_json::from_slice(&hex::decode(datagram).unwrap()).unwrap();
+    fields.iter().for_each(|field| message[field] = Value::Null);
+    request["datagram"] = json!(hex::encode(message.to_string()));
+}
+
+#[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
+fn a_node_that_ignores_the_fields_of_a_profile_fails_only_that_profile() {
+    let ignores_leases: Change = |request| {
+        hide(request, &["lease", "leases"]);
+        set_in_config(request, "lease", json!(0));
+    };
+    for (profile, bug) in [("leases", ignores_leases), ("networks", |it| hide(it, &["run"]))] {
+        let tally = tally(&mut altered(bug, |_| ()), 120);
+        let (own, others): (Vec<&Check>, Vec<&Check>) = (tally.failed.keys())
+            .filter(|check| check.can_fail())
+            .partition(|check| check.requirement().requirement().profile == profile);
+        assert!(!own.is_empty() && others.is_empty(), "{profile}: {others:?}");
+    }
+}
+
+#[test]
+fn the_requirements_of_an_unclaimed_profile_are_neither_checked_nor_counted() {
+    let without_recovery = |response: &mut Value| {
+        never_waits(response);
+        if let Some(profiles) = response.get_mut("profiles").and_then(Value::as_array_mut) {
+            profiles.retain(|profile| profile != "recovery");
+        }
+    };
+    let tally = tally(&mut altered(|_| (), without_recovery), 20);
+    assert!(tally.failed.keys().all(|it| it.requirement().requirement().profile != "recovery"));
+    assert!(tally.requirements.keys().all(|it| it.requirement().profile != "recovery"));
+    assert!(tally.requirements.keys().any(|it| it.requirement().profile == "leases"));
+}
+
+fn claims_only_core(response: &mut Value) {
+    if let Some(profiles) = response.get_mut("profiles") {
+        *profiles = json!(["core"]);
+    }
+}
+
+#[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
+fn a_node_may_implement_more_profiles_than_it_claims() {
+    let tally = tally(&mut altered(|_| (), claims_only_core), 30);
+    assert_eq!(Vec::from_iter(tally.failed.keys().map(ToString::to_string)), [""; 0]);
+}
+
+#[test]
+fn unclaimed_profiles_do_not_hide_a_bug() {
+    let bug: Change = |it| set_in_config(it, "maxEntries", json!(1_000));
+    assert!(find(&mut altered(bug, claims_only_core), "MGP1-STO-011").finding.check.can_fail());
+}
+
+/// Each file once showed a false alarm, or a bug that no timeline can show without ruling out a
+/// correct node.
+fn saved_sequences_pass(name: &str) {
+    let implementation = built_in().into_iter().find(|it| it.name == name).unwrap();
+    implementation.prepare().unwrap();
+    let mut adapter = implementation.adapter().unwrap();
+    let mut subject = Subject::new(adapter.as_mut()).unwrap();
+    let directory = in_checkout("conformance/self-tests/tests/suite/sequences");
+    let files = std::fs::read_dir(directory).unwrap().map(|file| file.unwrap().path());
+    for file in files.filter(|file| file.extension().is_some_and(|it| it == "json")) {
+        let played = subject.play(&Sequence::read(&file).unwrap(), Detail::None).unwrap();
+        assert_eq!(played.findings, [], "{}", file.display());
+    }
+}
+
+#[test]
+fn the_rust_node_passes_the_saved_sequences() {
+    saved_sequences_pass("rust");
+}
+
+#[test]
+fn the_java_node_passes_the_saved_sequences() {
+    saved_sequences_pass("java");
+}
+
+#[test]
+fn the_python_node_passes_the_saved_sequences() {
+    saved_sequences_pass("python");
+}
+
+/// These sequences showed a false alarm only on a node that differs from the reference nodes.
+#[test]
+fn permitted_variants_of_the_python_node_pass_their_saved_sequences() {
+    let saved: [(&str, &[&str]); 4] = [
+        ("host-limit-ends", &["limits the probes to a host whose members are all DEAD"]),
+        ("lost-registration-returns", &["drops an expired registration, *", "checks all its *"]),
+        ("periodic-gossip-in-round", &["does not count a periodic GOSSIP *"]),
+        ("rewrite-and-renewal-in-one-step", &["repairs its registrations as soon as *"]),
+    ];
+    for (name, variants) in saved {
+        let directory = tempfile::tempdir().unwrap();
+        let suite = |arguments: &[&str]| {
+            let mut command = Command::new(suite_binary());
+            let output = command.args(arguments).current_dir(&directory).output().unwrap();
+            assert!(output.status.success(), "{name}: {output:?}");
+            String::from_utf8(output.stdout).unwrap()
+        };
+        let mut write = vec!["audit", "--variants", "--write", "."];
+        write.extend(variants.iter().flat_map(|variant| ["--variant", variant]));
+        assert_eq!(suite(&write).lines().count(), 1, "{name} needs one node with all its variants");
+        let file =
+            in_checkout(&format!("conformance/self-tests/tests/suite/sequences/{name}.json"));
+        // The written implementation file calls `python3`, which may be too old.
+        let adapter = crate::python::python("1/python-node/adapter.py");
+        let replay = suite(&["sequences", "--replay", &file, "--adapter", &adapter]);
+        assert!(replay.ends_with("The model found nothing.\n"), "{name}: {replay}");
+    }
+}
