@@ -1,6 +1,8 @@
 //! Runs every test case on every reference node as a named test, so that `cargo test -p conformance
 //! -- java::framing` selects a group. The interop scenarios are `interop::rust+java::SCENARIO`.
 //!
+//! Filters also match the tags before a name, such as `[jni]` and `[golden fixtures]`.
+//!
 //! If a node's toolchain is missing, its `set-up` test fails with the reason and its other tests
 //! are ignored. `CONFORMANCE_SEED` sets the random seed. Each timeline runs with one random seed
 //! here, and with three in `mumbai-conformance run`.
@@ -15,7 +17,7 @@ use std::sync::{Arc, LazyLock, Mutex, OnceLock};
 use conformance::cases::{self, Case, Needs, Procedure};
 use conformance::checks;
 use conformance::implementation::adapter::preflight;
-use conformance::implementation::{Adapter, Implementation, built_in};
+use conformance::implementation::{Adapter, Implementation, Transport, built_in};
 use conformance::interop::{Lineup, Participant, SCENARIOS, initial_slowdown};
 use conformance::report::console;
 use conformance::run::{Outcome, reason_to_skip, run_case, run_udp_case};
@@ -35,7 +37,9 @@ static SLOWDOWN: LazyLock<u64> = LazyLock::new(slowdown);
 static RETRIED: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
 fn main() -> ExitCode {
-    let mut arguments = Arguments::from_args();
+    // libtest-mimic knows only the older spelling of this flag.
+    let respell = |word| if word == "--no-capture" { "--nocapture".into() } else { word };
+    let mut arguments = Arguments::from_iter(std::env::args_os().map(respell));
     arguments.test_threads.get_or_insert(THREADS);
     let seed = match std::env::var("CONFORMANCE_SEED").map(|text| text.parse::<u64>()) {
         Ok(Ok(seed)) => seed,
@@ -184,7 +188,7 @@ fn preflight_trial(subject: &Arc<Subject>) -> Trial {
 
 fn case_trial(subject: &Arc<Subject>, nodes: &SharedNodes, case: &Arc<Case>, seed: u64) -> Trial {
     let name = format!("{}::{}::{}", subject.implementation.name, groups::of(&case.id), case.id);
-    let (kind, case) = (case.needs.name(), Arc::clone(case));
+    let (tags, case) = (tags(&subject.implementation, case), Arc::clone(case));
     let nodes = (case.needs == Needs::Wire).then(|| Arc::clone(nodes));
     let trial = subject.trial(name, move |subject| {
         if let Some(reason) = case.reason_not_to_apply(&subject.implementation.profiles) {
@@ -203,7 +207,24 @@ fn case_trial(subject: &Arc<Subject>, nodes: &SharedNodes, case: &Arc<Case>, see
         // The reference nodes must also follow every SHOULD, so a warning fails the test.
         console::problem(&outcome, seed).map_or(Ok(Completion::Completed), |it| Err(it.into()))
     });
-    trial.with_kind(kind)
+    // libtest-mimic adds the outer brackets.
+    trial.with_kind(tags.join("] ["))
+}
+
+/// Returns the README's words for a test, followed by the kind of its case.
+fn tags(implementation: &Implementation, case: &Case) -> Vec<&'static str> {
+    let mut tags = Vec::new();
+    let uses_java = matches!(implementation.transport, Transport::Jni | Transport::Mixed);
+    if case.needs == Needs::Wire {
+        tags.push("udp");
+    } else if uses_java && cfg!(feature = "jni") {
+        tags.push("jni");
+    }
+    if case.is_golden_vector {
+        tags.push("golden fixtures");
+    }
+    tags.push(case.needs.name());
+    tags
 }
 
 fn skip(case: &Case, reason: &str) -> Result<Completion, Failed> {

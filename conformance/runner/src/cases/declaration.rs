@@ -23,6 +23,7 @@ pub fn declare(id: &str, fault: &str) -> Declaration {
         watches_slow_timers: false,
         is_optional: false,
         is_conditional: false,
+        is_golden_vector: false,
     }
 }
 
@@ -41,6 +42,7 @@ pub struct Declaration {
     watches_slow_timers: bool,
     is_optional: bool,
     is_conditional: bool,
+    is_golden_vector: bool,
 }
 
 impl Declaration {
@@ -54,7 +56,7 @@ impl Declaration {
     /// Sets the requirements of a golden vector. A vector lists every requirement that it exercises,
     /// but its expectations are only about those in `to_check`.
     pub(super) fn of_vector(self, requirements: Vec<String>, to_check: Vec<String>) -> Self {
-        Self { requirements, to_check, ..self }
+        Self { requirements, to_check, is_golden_vector: true, ..self }
     }
 
     /// Adds to [`Case::profiles`].
@@ -132,6 +134,7 @@ impl Declaration {
             watches_slow_timers: self.watches_slow_timers,
             is_optional: self.is_optional,
             is_conditional: self.is_conditional,
+            is_golden_vector: self.is_golden_vector,
             procedure,
         }
     }

@@ -61,6 +61,8 @@ pub struct Case {
     /// Whether it tests a feature that a node need not have. Skipping it does not lower a verdict,
     /// but failing it does.
     pub is_conditional: bool,
+    /// Whether the case plays one golden vector of `fixtures/`.
+    pub is_golden_vector: bool,
     /// The procedure.
     pub procedure: Procedure,
 }
