@@ -10,6 +10,7 @@
 //! A skipped case is reported as ignored. If `CONFORMANCE_MAY_SKIP` is set, it fails instead, unless
 //! it matches one of that variable's space-separated patterns.
 
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, OnceLock};
@@ -176,7 +177,10 @@ fn set_up_trial(subject: &Arc<Subject>) -> Trial {
 
 fn preflight_trial(subject: &Arc<Subject>) -> Trial {
     subject.trial(format!("{}::adapter-is-sane", subject.implementation.name), |subject| {
-        let mut adapter = subject.implementation.adapter()?;
+        let mut adapter = match subject.implementation.adapter() {
+            Ok(adapter) => adapter,
+            Err(problem) => return fail_once(problem),
+        };
         let claimed = preflight::check(adapter.as_mut())?.profiles;
         let expected = &subject.implementation.profiles;
         if claimed != *expected {
@@ -198,7 +202,10 @@ fn case_trial(subject: &Arc<Subject>, nodes: &SharedNodes, case: &Arc<Case>, see
         }
         let outcome = match &nodes {
             Some(nodes) => subject.run_over_udp(&case, nodes)?,
-            None => subject.run_through_adapter(&case)?,
+            None => match subject.run_through_adapter(&case) {
+                Ok(outcome) => outcome,
+                Err(problem) => return fail_once(problem),
+            },
         };
         note_retry(&outcome);
         if let Verdict::Skipped(reason) = &outcome.verdict {
@@ -225,6 +232,16 @@ fn tags(implementation: &Implementation, case: &Case) -> Vec<&'static str> {
     }
     tags.push(case.needs.name());
     tags
+}
+
+/// Fails the first test that gets no adapter for this reason, and ignores the later tests. Thousands
+/// of equal failures would bury the remedy.
+fn fail_once(problem: String) -> Result<Completion, Failed> {
+    static REPORTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    if REPORTED.lock().unwrap().insert(problem.clone()) {
+        return Err(problem.into());
+    }
+    Ok(Completion::ignored_with("no adapter; a failed test gives the reason"))
 }
 
 fn skip(case: &Case, reason: &str) -> Result<Completion, Failed> {

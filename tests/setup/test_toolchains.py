@@ -4,10 +4,11 @@ import os
 import shutil
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
-from support import SUITE, built, copy_sources, require
+from support import ROOT, SUITE, built, copy_sources, require, run
 
 CODEC_CASE = ["--case", "MGP1-JSN-004/top-level"]
 ENCRYPTED_CASE = ["--case", "MGP1-SEA-011/keys-*"]
@@ -67,6 +68,20 @@ def test_java_home_may_be_a_prefix_with_only_links_to_the_commands_as_homebrew_h
     (tmp_path / "bin/java").symlink_to(shutil.which("java"))
     status, _ = run_suite("--impl", "java", *CODEC_CASE, JAVA_HOME=str(tmp_path))
     assert status == 0
+
+
+def test_a_jvm_that_cannot_be_loaded_fails_one_test_with_a_remedy(tmp_path):
+    require("cargo", "java", "mvn")
+    assert run_suite("--impl", "java", *CODEC_CASE)[0] == 0
+    # Everything in this JDK works except the library.
+    home = Path(shutil.which("java")).resolve().parents[1]
+    for name in ("bin", "release"):
+        (tmp_path / name).symlink_to(home / name)
+    script(tmp_path / "lib/server/libjvm.so", "")
+    command = ["cargo", "test", "-p", "conformance", "--test", "conformance", "jni"]
+    output = run(*command, cwd=ROOT, status=101, JAVA_HOME=str(tmp_path)).stdout
+    assert " 0 passed; 1 failed;" in output
+    assert output.count("--no-default-features") == 1
 
 
 def test_a_python_of_any_later_version_is_found_beside_a_python3_that_is_too_old(tmp_path):

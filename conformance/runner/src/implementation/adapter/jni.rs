@@ -18,13 +18,22 @@ use crate::implementation::jdk::{Jdk, fast_start_options};
 use crate::implementation::reference::java;
 use crate::oracle::pattern::excerpt;
 
+/// `java` can work although this process cannot load `libjvm`, as with an Intel JDK on an Arm Mac, or
+/// in a statically linked suite.
+const REMEDY: &str = "Set JAVA_HOME to a JDK for the same processor and C library as your Rust \
+    toolchain. To test Java in a child process instead of through JNI, add `--no-default-features` \
+    after `-p conformance`";
+
 /// Returns this process's virtual machine. JNI allows neither a second one nor a restart.
 fn machine() -> Result<&'static JavaVM, String> {
     static MACHINE: OnceLock<Result<JavaVM, String>> = OnceLock::new();
     let machine = MACHINE.get_or_init(|| {
         let java::Installation { jdk, jar, .. } = java::installation()?;
         start(jdk, jar).map_err(|e| {
-            format!("the Java virtual machine in {} did not start: {e}", jdk.home.display())
+            format!(
+                "the Java virtual machine in {} did not start: {e}\n{REMEDY}",
+                jdk.home.display()
+            )
         })
     });
     machine.as_ref().map_err(Clone::clone)
