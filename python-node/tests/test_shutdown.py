@@ -64,6 +64,18 @@ def outcome(cluster: Cluster) -> tuple[bool, int]:
 
 
 class Witnesses(unittest.TestCase):
+    def test_the_request_of_a_restarted_peer_confirms_its_restored_entries_despite_later_writes(self) -> None:
+        cluster = Cluster(2, sync_interval=600_000)
+        cluster.run(4_000)
+        write(cluster, "old", 150, 200)
+        cluster.run(5_000)
+        cluster.add(1, earlier=cluster[1].snapshot())
+        cluster.run(3_000)
+        write(cluster, "new", 100)
+        cluster.run(1_000)
+        self.assertLess(stop(cluster, 0), 1_200)
+        self.assertFalse(has_warned(cluster, 0))
+
     def test_a_scale_down_in_any_order_loses_no_write_and_does_not_warn(self) -> None:
         for seed in range(18):
             self.check_scale_down(seed)

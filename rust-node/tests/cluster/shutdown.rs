@@ -244,6 +244,25 @@ fn a_peer_that_has_just_joined_gets_the_whole_store() {
 }
 
 #[test]
+fn the_request_of_a_restarted_peer_confirms_its_restored_entries_despite_later_writes() {
+    let mut net = Network::cluster(2, 1, without_exchanges);
+    net.run(4_000);
+    write(&mut net, "old", 150, 400);
+    net.run(5_000);
+    let snapshot = net.machine(host(1)).snapshot();
+    let mut config = Config::new("node-1", host(1));
+    without_exchanges(&mut config);
+    net.kill(host(1));
+    net.restart(config, 0, Some(snapshot));
+    net.run(3_000);
+    write(&mut net, "new", 100, 20);
+    net.run(1_000);
+    begin_stop(&mut net, 0);
+    net.until(1_200, |net| net.machine(host(0)).has_left());
+    assert!(!warns_when_leaving(&mut net, 0));
+}
+
+#[test]
 fn a_rolling_restart_is_quick_and_quiet_while_peers_keep_writing() {
     let mut net = Network::cluster(4, 1, |_| {});
     write(&mut net, "k", 2_000, 20);

@@ -59,6 +59,9 @@ def _accept(node: State, m: Message, udp_source: str, skipped: list[Skip]) -> No
     _apply_heartbeats(node, m, sender, origin)
     is_complete = not skipped
     has_changes = _merge(node, m, skipped)
+    if m.prefix == "" and m.digests is not None:
+        # A restarted peer's request can confirm only the entries that are already marked as orphaned.
+        node.witnesses.review(node.members)
     node.witnesses.on_message(m, is_complete=is_complete)
     if m.type == "SYNC":
         exchange.on_sync(node, m, skipped, has_changes=has_changes)

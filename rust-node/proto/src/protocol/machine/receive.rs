@@ -118,6 +118,11 @@ impl Machine {
         self.adopt_leases(extensions.leases);
         let is_complete = skipped.is_empty();
         let found_new = self.merge(m, skipped);
+        if m.data.prefix.as_deref() == Some("") && m.data.digests.is_some() {
+            // A restarted peer's request can confirm only the entries that are already marked as
+            // orphaned.
+            self.review_witnesses();
+        }
         self.witnesses.on_message(&mut self.store, m, is_complete);
         if m.kind == Type::Sync {
             self.on_sync(m, found_new, skipped);

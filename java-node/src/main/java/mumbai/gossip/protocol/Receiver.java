@@ -78,6 +78,10 @@ final class Receiver {
         adoptLeases(message);
         boolean isComplete = skipped.isEmpty();
         boolean hasChanges = merge(message, skipped);
+        if ("".equals(message.body().prefix()) && message.body().digests() != null) {
+            // A restarted peer's request can confirm only the entries that are already marked as orphaned.
+            node.witnesses.review(node.members);
+        }
         node.witnesses.onMessage(message, isComplete);
         if (message.type() == Message.Type.SYNC) {
             exchanges.onSync(message, skipped, hasChanges);

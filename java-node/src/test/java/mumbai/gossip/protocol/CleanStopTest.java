@@ -398,6 +398,22 @@ class CleanStopTest {
     }
 
     @Test
+    void theRequestOfARestartedPeerConfirmsItsRestoredEntriesDespiteLaterWrites() throws RefusedException {
+        network.parameters.put(Parameter.SYNC_INTERVAL, 600_000L);
+        List<Node> nodes = joined(2);
+        Node writer = nodes.get(0);
+        Node peer = nodes.get(1);
+        write(writer, "old", 150, 200);
+        network.run(5_000);
+        peer.kill();
+        network.restart("n1", peer.address, peer.machine.snapshot());
+        network.run(3_000);
+        write(writer, "new", 100, 10);
+        network.run(1_000);
+        assertTrue(writer.stop() < 1_200 && !hasWarned(writer));
+    }
+
+    @Test
     void aRestoredStoreIsConfirmedWithoutBeingSent() throws RefusedException {
         network.parameters.put(Parameter.SYNC_INTERVAL, 600_000L);
         Node first = joined(2).get(0);
