@@ -233,7 +233,13 @@ impl Client {
                 let error = self.error_in(response).await;
                 if is_from_agent { Attempt::Refused(error) } else { Attempt::Unanswered(error) }
             }
-            Ok(response) => return Ok(Attempt::Answered(session, response)),
+            Ok(response) => match Refusal::in_response(&response) {
+                // Any site passes the probe, so only this response shows that the agent is missing.
+                Some(refusal @ Refusal::OtherSite(_)) if self.can_fail_over() => {
+                    Attempt::Unanswered(self.failure(refusal))
+                }
+                _ => return Ok(Attempt::Answered(session, response)),
+            },
             Err(error) => Attempt::Unanswered(self.failure(error)),
         };
         self.fail_over();

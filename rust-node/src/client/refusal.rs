@@ -8,6 +8,8 @@ use serde::de::IgnoredAny;
 use serde_json::{Map, Value};
 use thiserror::Error;
 
+use super::is_probe;
+
 /// The most bytes of an error response that are read. An agent sends far fewer.
 const MAX_ERROR: usize = 64 * 1024;
 
@@ -60,6 +62,8 @@ pub(super) async fn mark(
     let other_site = Refusal::OtherSite(status);
     let refusal = match status.as_u16() {
         204 => return response,
+        // A proxy may respond to a probe itself, and still forward all other requests.
+        200..=299 if is_probe(path) => return response,
         200..=299 if has_type("text/html") => return marked(response, Some(other_site)),
         200..=299 if path.starts_with("/events") => {
             let is_other = is_port_80 && media_type.is_some() && !has_type("text/event-stream");

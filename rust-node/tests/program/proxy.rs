@@ -217,6 +217,30 @@ fn register_keeps_to_a_name_that_has_worked() {
     assert!(proxy.default.try_iter().all(|request| request.starts_with("GET /ready")));
 }
 
+/// A proxy that responds to `/ready` itself, as HAProxy does with `monitor-uri /ready`.
+fn proxy_with_its_own_ready() -> Proxy {
+    Proxy::new(|request| match request {
+        "GET /ready" | "GET /ready?connected" => WEB_PAGE,
+        "GET /keys/k" => NO_SUCH_KEY,
+        _ => OK,
+    })
+}
+
+#[cfg(unix)]
+#[test]
+fn register_accepts_any_success_for_ready() {
+    let log = register_behind(&proxy_with_its_own_ready());
+    assert!(log.contains("registered k"), "{log}");
+}
+
+#[test]
+fn a_write_skips_a_site_without_an_agent_although_both_sites_seem_ready() {
+    let (web_site, proxy) = (Proxy::new(|_| WEB_PAGE), proxy_with_its_own_ready());
+    assert_eq!(proxy.says(&["set", "k", "1", "--http", &web_site.address]), "");
+    assert!(proxy.named.try_iter().any(|request| request == "PUT /keys/k"));
+    assert!(web_site.named.try_iter().all(|request| request.starts_with("GET")));
+}
+
 #[tokio::test]
 async fn an_agent_without_a_token_can_be_used_by_name() {
     let agent = Agent::new();
