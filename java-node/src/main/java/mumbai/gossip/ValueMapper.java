@@ -213,6 +213,10 @@ final class ValueMapper {
                 return reader.readValue(entry.valueText());
             } catch (IOException e) {
                 throw new ValueTypeException(entry.key(), type.getTypeName(), describe(e), e);
+            } catch (Exception e) {
+                // Jackson does not wrap what the application's deserializer throws for the top level of a value.
+                // In Kotlin, that can be a checked exception too.
+                throw new ValueTypeException(entry.key(), type.getTypeName(), e.toString(), e);
             }
         };
     }
