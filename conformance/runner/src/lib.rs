@@ -30,6 +30,8 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+#[cfg(test)]
+use conformance_allocator as _;
 use conformance_driver::blame;
 use files::{read_bytes, read_text};
 

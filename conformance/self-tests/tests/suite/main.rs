@@ -36,6 +36,7 @@ mod wrappers;
 
 use conformance::implementation::test_paths::in_checkout;
 use conformance::run::{Outcome, Progress};
+use conformance_allocator as _;
 
 /// Shows no progress.
 struct Quiet;
