@@ -132,6 +132,7 @@ fn recent_entry(ledger: &Ledger, node: &Node, entry: &Stored, is_answer: bool) -
     let (config, store, key) = (node.config(), &node.store, &*entry.key);
     let (held, recent) = (store.get(key), node.gossip.recent().get(key));
     let is_known = [held, store.before().get(key), store.merged(key)].contains(&Some(entry))
+        || RECENT_AGAIN.allows(node.leaving.may_have_queued(entry))
         || recent.is_none_or(|it| OLD_VERSIONS.allows(&it.versions).contains(&entry.digest));
     ledger.check("JSN-014/relayed", is_known, || {
         (format!("{key:?} as {}", describe(held)), entry.to_string())

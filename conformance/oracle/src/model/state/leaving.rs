@@ -9,7 +9,7 @@ use super::probes::Probe;
 use super::rates::Rates;
 use super::store::Store;
 use crate::model::freedoms::{
-    ANSWER_WITHOUT_ROOM, KEEP_ROUNDS, OMIT_REPLACED_WRITE, POSTPONE_ROUND,
+    ANSWER_WITHOUT_ROOM, KEEP_ROUNDS, OLD_VERSIONS, OMIT_REPLACED_WRITE, POSTPONE_ROUND,
 };
 use crate::model::observation::{Message, MessageType, Sent};
 use crate::model::stored::Stored;
@@ -41,6 +41,8 @@ pub struct Leaving {
     whole_rounds: BTreeMap<Time, BTreeSet<String>>,
     /// When the node last broadcast each key.
     broadcast: BTreeMap<String, Time>,
+    /// The digests of the entries that the node has held or broadcast since `stop`.
+    handed_off: BTreeSet<u64>,
 }
 
 fn rounds_for(writes: usize) -> usize {
@@ -55,7 +57,14 @@ impl Leaving {
     /// Whether a round can have this entry: one of the node's writes, or the entry that replaced
     /// it.
     pub fn may_broadcast_again(&self, me: &Me, store: &Store, entry: &Stored) -> bool {
-        self.is_stopping() && (me.is_writer_of(entry) || store.holds(entry))
+        self.is_stopping()
+            && (me.is_writer_of(entry) || store.holds(entry) || self.may_have_queued(entry))
+    }
+
+    /// Whether an earlier step can have queued this entry for a round. The node may go on sending
+    /// the entry after it has been replaced.
+    pub fn may_have_queued(&self, entry: &Stored) -> bool {
+        OLD_VERSIONS.allows(self.handed_off.contains(&entry.digest))
     }
 
     /// The writes that the node still has to get acknowledged.
@@ -131,6 +140,8 @@ impl Leaving {
     pub fn note_round(&mut self, me: &Me, store: &Store, rates: &Rates, sent: &[Sent]) {
         let messages = || sent.iter().map(|sent| &sent.message);
         let broadcast = messages().filter(|message| message.is_broadcast());
+        let repeated = broadcast.clone().flat_map(|message| message.entries.values());
+        self.handed_off.extend(store.entries().values().chain(repeated).map(|entry| entry.digest));
         let keys: BTreeSet<&str> =
             broadcast.flat_map(|message| message.entries.keys().map(String::as_str)).collect();
         if keys.is_empty() {
