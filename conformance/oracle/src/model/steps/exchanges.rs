@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::model::checks::{recovery, sync};
 use crate::model::finding::{Check, Checked, Finding};
-use crate::model::freedoms::{GIVE_UP_EARLY, TIMERS_FIRST};
+use crate::model::freedoms::{EXCHANGES_WHILE_LEAVING, GIVE_UP_EARLY, TIMERS_FIRST};
 use crate::model::ledger::Ledger;
 use crate::model::observation::{Message, MessageType, Sent};
 use crate::model::state::exchanges::{AFTER_TIMEOUT, Exchange, Hypothesis, Merged};
@@ -61,6 +61,7 @@ fn with_giving_up(
     for (place, exchange) in running.take_while(|(_, it)| it.started() >= since) {
         let is_over = exchange.overtime(&node.me) >= 0;
         let may_be_early = GIVE_UP_EARLY.allows(!exchange.has_same_partner(&node.members))
+            || EXCHANGES_WHILE_LEAVING.allows(node.leaving.is_stopping())
             || node.repairs.may_interrupt(&node.me, &node.store, exchange, actual);
         for option in options.clone() {
             options.extend(is_over.then(|| option.give_up(&node.me, place, Some(AFTER_TIMEOUT))));
@@ -212,7 +213,10 @@ fn without_early_starts(
         all.retain(|it| it.hurried().is_none());
         return Ok(all);
     };
-    sync::early_start(ledger, node, pause)?;
+    // The specification does not say when a stopping node starts its exchanges.
+    if !EXCHANGES_WHILE_LEAVING.allows(node.leaving.is_stopping()) {
+        sync::early_start(ledger, node, pause)?;
+    }
     Ok(all.into_iter().map(Hypothesis::without_hurry).collect())
 }
 
