@@ -136,9 +136,9 @@ class Members:
             self._set_state(member, ALIVE, mono)
 
     def set_departed(self, message: Message) -> None:
-        """Records an authentic leave message, unless it is from a different run of the member."""
+        """Records an authentic leave message, unless it is from a previous run of the member."""
         member = self._members.get(message.address)
-        if member is not None and not member.is_legacy and member.updated == message.updated:
+        if member is not None and not member.is_legacy and member.updated <= message.updated:
             member.has_departed = True
 
     def has_run(self, address: str, run: str | None) -> bool:

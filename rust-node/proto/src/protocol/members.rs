@@ -493,10 +493,10 @@ impl Members {
         }
     }
 
-    /// Records an authentic leave message, unless it is from a different run of the member.
+    /// Records an authentic leave message, unless it is from a previous run of the member.
     pub(super) fn set_departed(&mut self, m: &Message) {
         if let Some(x) =
-            self.members.get_mut(&m.address).filter(|x| x.identity.updated.0 == m.updated)
+            self.members.get_mut(&m.address).filter(|x| x.identity.updated.0 <= m.updated)
         {
             x.has_departed = true;
         }

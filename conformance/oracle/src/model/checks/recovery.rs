@@ -80,7 +80,7 @@ pub fn waiting(ledger: &Ledger, node: &Node, response: &Response) -> Checked {
             .all(|since| since.is_some_and(is_long_ago));
     // An answered round does not prove that a member holds every entry, so a stopping node can
     // still have entries to broadcast, as long as a member stays that could receive them.
-    let has_target = node.members.live().any(|(_, member)| !member.has_left);
+    let has_target = node.members.live().any(|(_, member)| !member.has_surely_left);
     let may_hand_off = leaving.is_stopping() && has_target && !node.store.entries().is_empty();
     let has_entries = !node.gossip.is_queue_empty() || may_hand_off;
     let may_wait_longer = WAIT_LONGER.allows(!has_settled || has_entries);

@@ -124,9 +124,9 @@ final class Member {
         }
     }
 
-    /** Records an authentic leave message, unless it is from a different run of the member. */
+    /** Records an authentic leave message, unless it is from a previous run of the member. */
     void markDeparted(Message leave) {
-        hasDeparted |= !legacy && updated.equals(Wall.updated(leave));
+        hasDeparted |= !legacy && !updated.isAfter(Wall.updated(leave));
     }
 
     boolean hasDeparted() {
