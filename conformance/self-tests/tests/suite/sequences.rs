@@ -231,7 +231,11 @@ fn the_python_node_passes_the_saved_sequences() {
 /// These sequences showed a false alarm only on a node that differs from the reference nodes.
 #[test]
 fn permitted_variants_of_the_python_node_pass_their_saved_sequences() {
-    let saved: [(&str, &[&str]); 4] = [
+    let saved: [(&str, &[&str]); 5] = [
+        (
+            "early-deletion-is-replaced",
+            &["gives up a registration that it has evicted", "checks all its *"],
+        ),
         ("host-limit-ends", &["limits the probes to a host whose members are all DEAD"]),
         ("lost-registration-returns", &["drops an expired registration, *", "checks all its *"]),
         ("periodic-gossip-in-round", &["does not count a periodic GOSSIP *"]),

@@ -29,7 +29,11 @@ pub fn run_first(node: &Node, input: &Input, response: &Response, state: &State)
             Loss::Removed => node.remove_member(address),
         }
     }
-    for entry in &writes {
+    for options in &writes {
+        let Some((entry, alternatives)) = options.split_first() else { continue };
+        for alternative in alternatives {
+            node.gossip.allow_new_entry(&node.me, alternative);
+        }
         node.note_own_write(entry);
         // The input can replace the entry at once, so the node may spread the entry but need not.
         node.gossip.allow_new_entry(&node.me, entry);
@@ -71,16 +75,19 @@ fn due_loss<'a>(node: &Node, event: &'a Value) -> Option<(&'a str, Loss)> {
 }
 
 /// What the node may have written of its own accord before the input, to the keys that changed.
-fn due_writes(node: &Node, actual: &Entries) -> Vec<Stored> {
+/// Each item has the possible writes to one key.
+fn due_writes(node: &Node, actual: &Entries) -> Vec<Vec<Stored>> {
     let keys = node.store.entries().keys().chain(node.registrations.keys());
     let changed = keys.filter(|key| node.store.get(key) != actual.get(*key));
     let mut writes = Vec::new();
     for key in BTreeSet::from_iter(changed) {
         let options = node.own_writes(key, node.store.get(key));
-        // If the node holds none of the permitted writes, the input may have replaced the write.
-        let held = options.iter().find(|(_, entry)| actual.get(key) == Some(entry));
-        if let Some((_, entry)) = held.or(options.first()) {
-            writes.push(entry.clone());
+        let options = Vec::from_iter(options.into_iter().map(|(_, entry)| entry));
+        match actual.get(key).filter(|held| options.contains(held)) {
+            Some(held) => writes.push(vec![held.clone()]),
+            None if options.is_empty() => {}
+            // The input may have replaced the write, which can then have been any of the options.
+            None => writes.push(options),
         }
     }
     writes
