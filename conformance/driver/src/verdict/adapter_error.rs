@@ -107,6 +107,11 @@ impl AdapterError {
         matches!(self, AdapterError::Refused { code, .. } if code == "unknown-op")
     }
 
+    /// Whether the node has refused its `config`.
+    pub fn is_refused_config(&self) -> bool {
+        matches!(self, Self::Refused { op, code, .. } if op == "create" && code == "bad-request")
+    }
+
     /// Whether the adapter itself failed. A refusal is a valid answer.
     pub fn is_breakdown(&self) -> bool {
         !matches!(self, Self::Refused { .. })

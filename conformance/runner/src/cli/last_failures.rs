@@ -143,7 +143,7 @@ fn is_failure(outcome: &Outcome) -> bool {
 }
 
 fn is_missed(outcome: &Outcome) -> bool {
-    outcome.omission.is_some_and(|omission| omission != Omission::Unclaimed)
+    outcome.omission.is_some_and(Omission::is_miss)
 }
 
 /// Updates the records, and notes in `results` how to rerun the failures. A record that cannot be

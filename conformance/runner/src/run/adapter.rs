@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::outcome::precondition::blame_precondition;
 use super::outcome::status::OutcomeStatus;
-use super::outcome::{CHECKED_REPLAYS, History, Outcome, run_case};
+use super::outcome::{CHECKED_REPLAYS, History, Omission, Outcome, run_case};
 use super::progress::Progress;
 use super::results::{NotRun, Part, Results};
 use crate::cases::{Case, Level, Needs, PREREQUISITE_OF_CLUSTERS, Procedure};
@@ -25,6 +25,7 @@ use crate::implementation::adapter::recording::RecordingAdapter;
 use crate::implementation::{Adapter, AdapterError, Implementation, Transport};
 use crate::lock;
 use crate::oracle::pattern::excerpt;
+use crate::spec::settings::permitted_refusal;
 use crate::verdict::Verdict;
 
 /// The number of consecutive cases in which an adapter may fail.
@@ -331,6 +332,7 @@ impl AdapterRun<'_> {
             encodes: info.encodes(),
             lacked_encode: false,
             internal_error: None,
+            permitted_refusal: None,
         };
         let blocker = self.blocker(index);
         let outcome = run_case(self.implementation, case, || match (&case.procedure, blocker) {
@@ -409,6 +411,8 @@ struct Monitored<'a> {
     lacked_encode: bool,
     /// How the node failed at a datagram, if its adapter says so.
     internal_error: Option<String>,
+    /// Why the case is skipped, if the last `create` was refused for an extreme setting.
+    permitted_refusal: Option<String>,
 }
 
 impl Monitored<'_> {
@@ -417,6 +421,11 @@ impl Monitored<'_> {
         let lacked_encode = std::mem::take(&mut self.lacked_encode);
         let internal_error = self.internal_error.take();
         let has_crashed = internal_error.is_some();
+        let is_refusal =
+            matches!(verdict, Verdict::Error(_)) && !has_crashed && self.failure.is_none();
+        if let Some(reason) = self.permitted_refusal.take().filter(|_| is_refusal) {
+            return Outcome::omitted(Omission::RefusedSetting, reason);
+        }
         let verdict = match (verdict, internal_error) {
             (verdict @ Verdict::Fail(_), _) => verdict,
             (_, Some(actual)) => {
@@ -442,6 +451,7 @@ impl Adapter for Monitored<'_> {
             return Err(AdapterError::OutOfTime { op, limit: self.limit });
         }
         let is_encode = body["op"] == "encode";
+        let config = (body["op"] == "create").then(|| body["config"].clone());
         let response = if is_encode && !self.encodes {
             Err(AdapterError::Refused {
                 op: "encode".to_owned(),
@@ -456,6 +466,10 @@ impl Adapter for Monitored<'_> {
             && ["decode", "datagram"].contains(&op.as_str())
         {
             self.internal_error = Some(format!("an internal error on `{op}`: {message}"));
+        }
+        if let Some(config) = config {
+            let is_refused = response.as_ref().is_err_and(AdapterError::is_refused_config);
+            self.permitted_refusal = if is_refused { permitted_refusal(&config) } else { None };
         }
         if let Err(error) = &response {
             self.lacked_encode |= is_encode && error.is_unknown_op();
@@ -495,6 +509,7 @@ mod tests {
                 encodes: true,
                 lacked_encode: false,
                 internal_error: None,
+                permitted_refusal: None,
             };
             let mut watcher = FieldWatcher::new(&mut monitored);
             let mut recording = RecordingAdapter::new(&mut watcher);

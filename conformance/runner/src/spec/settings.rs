@@ -31,6 +31,41 @@ pub(crate) fn valid() -> Vec<Value> {
     all
 }
 
+/// The parameters whose smallest values are ordinary. The cases need small counts to fill a node's
+/// lists, and the lower end of each of these times only follows from another time.
+const ORDINARY_MINIMUM: [&str; 9] = [
+    "fanout",
+    "maxMembers",
+    "maxEntries",
+    "maxTombstones",
+    "suspectTimeout",
+    "failureTimeout",
+    "verifyTimeout",
+    "reconnectInterval",
+    "syncInterval",
+];
+
+/// Returns why a case is skipped if the node refuses this `config`, which names its *extreme*
+/// settings. A node has to accept a `config` without any. `conformance/ADAPTER.md` states the rule.
+pub(crate) fn permitted_refusal(config: &Value) -> Option<String> {
+    let mut extreme = Vec::new();
+    for (name, mut range) in limits::PARAMETERS.into_iter().chain([("lease", limits::LEASE)]) {
+        let Some(value) = config[name].as_i64() else { continue };
+        if name == "sealWindow"
+            && let Some(retention) = config["tombstoneRetention"].as_i64()
+        {
+            range.most = retention / limits::WINDOWS_PER_RETENTION.most;
+        }
+        let is_low = value <= range.least + 1 && !ORDINARY_MINIMUM.contains(&name);
+        let is_high = value >= range.most - 1 || value > i64::from(i32::MAX);
+        if range.contains(value) && (is_low || is_high) {
+            extreme.push(format!("`{name}` of {value}"));
+        }
+    }
+    let settings = extreme.join(" or ");
+    (!extreme.is_empty()).then(|| format!("the node refuses an extreme setting: {settings}"))
+}
+
 /// The parameter, and the parameters whose range depends on it.
 fn parameter(name: &str, value: i64) -> Value {
     let longer = |by: i64| MAX_PARAMETER.min(value + by);
@@ -70,4 +105,28 @@ pub(crate) fn largest_key_file() -> String {
     let keys: String = (1..limits::KEYS.size()).chain([0]).map(key_line).collect();
     let keys = keys.trim_end();
     format!("#{}\n{keys}", "-".repeat(SIZE - "#\n".len() - keys.len()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_may_refuse_only_huge_values_and_the_fixed_ends_of_a_range() {
+        let may_refuse =
+            |(name, value): (&str, i64)| permitted_refusal(&json!({name: value})).is_some();
+        for setting in
+            [("maxEntries", 1 << 31), ("tombstoneRetention", 0), ("fanout", 31), ("lease", 1)]
+        {
+            assert!(may_refuse(setting), "{setting:?}");
+        }
+        for setting in [
+            ("maxEntries", (1 << 31) - 1),
+            ("maxEntries", 1),
+            ("syncInterval", 1_000),
+            ("lease", 0),
+        ] {
+            assert!(!may_refuse(setting), "{setting:?}");
+        }
+    }
 }

@@ -7,6 +7,8 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, Instant};
 
+use serde_json::Value;
+
 use super::nodes::free_address;
 use super::order::InputOrder;
 use super::{DatagramLog, LOCALHOST, Node, Nodes, Pacer, ReceivedDatagram, Timeout, UdpPeer};
@@ -371,6 +373,16 @@ impl<'a> UdpHarness<'a> {
             Err(NotLaunched::Ended(_)) => Ok(None),
             result => self.keep(result).map(Some),
         }
+    }
+
+    /// Works like [`Self::start_node`], but skips the case if the node refuses an extreme setting of
+    /// `config`, which names some of the settings as chapter 11 does.
+    pub(crate) fn start_with_extremes(
+        &self,
+        settings: NodeSettings,
+        config: &Value,
+    ) -> Result<Arc<Node>, CaseError> {
+        self.keep(self.start(settings).map_err(|error| error.with_config(config)))
     }
 
     /// Returns whether the node has exited without crashing. A case that asks this accepts such an

@@ -4,6 +4,7 @@
 use std::process::Command;
 
 use conformance::implementation::test_paths::{in_checkout, suite_binary};
+use serde_json::Value;
 
 use crate::python::python;
 
@@ -60,4 +61,38 @@ fn a_python_adapter_can_add_fields_and_report_any_wake_after_leave() {
     let change = "ok['note'] = 1\nif node in left: ok['wake'] = 0";
     let cases = ["run", "--case", "MGP1-LIV-019/leave", "--case", "MGP1-MSG-001/plain-ping"];
     assert!(suite(change, &cases, 0).contains("2 passed"));
+}
+
+/// Runs two cases with huge limits and one with a small limit. The adapter responds to `create` with
+/// this error code if `maxEntries` meets the condition.
+fn with_refused_limit(condition: &str, code: &str, status: i32) -> Value {
+    let change = format!(
+        "if op == 'create' and request['config'].get('maxEntries', 100) {condition}: \
+         response = dict(id=request['id'], error=dict(code='{code}', message='no'))"
+    );
+    let arguments = "run --json - --case MGP1-STO-012/largest-limits \
+        --case MGP1-STO-012/changes-in-a-full-store --case MGP1-ERR-004/sequences-settings";
+    serde_json::from_str(&suite(&change, &Vec::from_iter(arguments.split(' ')), status)).unwrap()
+}
+
+fn with_verdict<'a>(report: &'a Value, verdict: &str) -> Vec<&'a Value> {
+    report["outcomes"].as_array().unwrap().iter().filter(|it| it["verdict"] == verdict).collect()
+}
+
+#[test]
+fn a_python_adapter_may_refuse_an_extreme_setting() {
+    let report = with_refused_limit(">= 2**31", "bad-request", 0);
+    let skipped = with_verdict(&report, "skipped");
+    assert_eq!(skipped.len(), 2);
+    for outcome in skipped {
+        assert!(outcome["reason"].as_str().unwrap().contains("`maxEntries` of 45"), "{outcome}");
+    }
+}
+
+#[test]
+fn any_other_failure_to_create_a_python_node_is_an_error() {
+    for (condition, code) in [("< 10", "bad-request"), (">= 2**31", "internal")] {
+        let report = with_refused_limit(condition, code, 3);
+        assert_eq!(with_verdict(&report, "error").len(), 2, "{condition}");
+    }
 }

@@ -83,3 +83,18 @@ if size > {limit}: os.kill(os.getpid(), signal.{signal})"
     assert_eq!(run(512, "SIGSEGV", 1)[0]["broken"], "MGP1-ERR-004");
     assert_eq!(run(511, "SIGABRT", 1)[0]["broken"], "MGP1-ERR-004");
 }
+
+#[test]
+fn a_python_node_may_abort_on_an_extreme_setting_which_excuses_no_other_abort() {
+    let flags = "--set {set} --max-entries {max_entries} --max-members {max_members} \
+        --max-tombstones {max_tombstones}";
+    let options = "--case MGP1-LIV-001/plain-ping --case MGP1-STO-008/extreme-options \
+        --case MGP1-STO-012/largest-limits/over-udp";
+    let refusing = outcomes("if str(2**52) in sys.argv: os.abort()", options, flags, 0);
+    let reasons = refusing.iter().filter_map(|outcome| outcome["reason"].as_str());
+    assert_eq!(reasons.filter(|it| it.contains("`maxEntries` of 45")).count(), 2, "{refusing:?}");
+
+    let options = "--case MGP1-STO-008/extreme-options";
+    let crashing = outcomes("if 'n' * 64 in sys.argv: os.abort()", options, flags, 1);
+    assert_eq!(crashing[0]["broken"], "MGP1-ERR-004");
+}

@@ -90,7 +90,9 @@ fn play(subject: &mut Subject<'_>, tally: &mut Tally, batch: Batch) -> (ModelRep
                 break;
             }
             End::Declined(why) => {
-                refusals.push(why);
+                if !refusals.contains(&why) {
+                    refusals.push(why);
+                }
                 continue;
             }
             end => report.shortfall = report.shortfall.or(end.obstacle().map(Shortfall::Limit)),

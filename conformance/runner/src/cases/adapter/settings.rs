@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::codec::reads_keys;
 use crate::cases::{Case, Needs, declare};
 use crate::checks::expect;
-use crate::implementation::{Adapter, AdapterError};
+use crate::implementation::Adapter;
 use crate::oracle::{self, Keyring, Sender, sealed};
 use crate::spec::fixtures::one_peer;
 use crate::spec::limits::{VALUE_DEPTH, WINDOWS_PER_RETENTION};
@@ -54,15 +54,7 @@ fn longest_window(adapter: &mut dyn Adapter) -> Result<(), CaseError> {
             "keys": sealed::key_line(0), "sealWindow": window,
             "tombstoneRetention": retention,
         });
-        let mut node = match AdapterNode::create_unchecked(adapter, &config, now) {
-            Err(error) if is_refused_config(&error) => {
-                let why = format!(
-                    "the node refuses a valid `sealWindow` of {window} with a `tombstoneRetention` of {retention}"
-                );
-                return Err(CaseError::Skipped(why));
-            }
-            created => created?.0,
-        };
+        let (mut node, _) = AdapterNode::create_unchecked(adapter, &config, now)?;
         for (age, wanted) in [(window + 1, "rejected"), (window, "accepted")] {
             let sent = WALL - age;
             let ping = envelope("PING", "p1", peer, sent, sent, json!({"pingId": "a"})).to_string();
@@ -80,11 +72,6 @@ fn longest_window(adapter: &mut dyn Adapter) -> Result<(), CaseError> {
     Ok(())
 }
 
-fn is_refused_config(error: &CaseError) -> bool {
-    matches!(error, CaseError::Adapter(AdapterError::Refused { op, code, .. })
-        if op == "create" && code == "bad-request")
-}
-
 /// MGP1-MSG-004 obliges a node to refuse only large metadata. With deep metadata, it may refuse to
 /// start or answer with any valid metadata.
 fn invalid_metadata(adapter: &mut dyn Adapter) -> Result<(), CaseError> {
@@ -95,7 +82,7 @@ fn invalid_metadata(adapter: &mut dyn Adapter) -> Result<(), CaseError> {
     let is_deep = |it: &Value| awkward::depth(it) > VALUE_DEPTH.size();
     for metadata in awkward::metadata().into_iter().filter(is_deep) {
         let sent = match answer_with(adapter, metadata) {
-            Err(error) if is_refused_config(&error) => continue,
+            Err(CaseError::Adapter(error)) if error.is_refused_config() => continue,
             sent => sent?,
         };
         for datagram in sent {

@@ -18,6 +18,14 @@ use crate::spec::limits::{self, Limit, MAX_PARAMETER};
 use crate::udp::{LOCALHOST, Node, UdpHarness, UdpPeer, crashed_at_start};
 use crate::verdict::CaseError;
 
+/// The placeholders that get the largest value of their parameter.
+const MAXIMA: [(&str, &str); 4] = [
+    ("max_members", "maxMembers"),
+    ("max_entries", "maxEntries"),
+    ("max_tombstones", "maxTombstones"),
+    ("remembered_retention_ms", "rememberedRetention"),
+];
+
 pub(super) fn cases() -> Vec<Case> {
     vec![extreme_options(), invalid_options(), invalid_envelope()]
 }
@@ -40,46 +48,67 @@ fn extreme_options() -> Case {
     );
     case.conditional().over_udp(|harness| {
         let offered = |placeholder| harness.has_placeholder(placeholder);
-        let limits = |value| {
-            let names = ["max_members", "max_entries", "max_tombstones", "remembered_retention_ms"];
-            Vec::from_iter(names.into_iter().filter(|it| offered(it)).map(|it| (it, value)))
-        };
         // A program may limit metadata like the value of an entry. Adapters get deeper metadata.
         let metadata = ("m".to_owned(), nested(limits::VALUE_DEPTH, 1, 0));
-        let largest = NodeSettings {
+        let mut largest = NodeSettings {
             id: name(limits::NODE_ID.size()),
             cluster: if offered("cluster") { name(limits::CLUSTER.size()) } else { String::new() },
             metadata: Vec::from_iter(offered("metadata").then_some(metadata)),
             set: vec![(name(limits::KEY.size()), nested(limits::VALUE_DEPTH, 0, 0))],
-            limits: limits(MAX_PARAMETER.unsigned_abs()),
             ..NodeSettings::patient()
         };
-        let smallest = NodeSettings {
+        let mut smallest = NodeSettings {
             id: name(1),
             cluster: if offered("cluster") { name(1) } else { String::new() },
             set: vec![(name(1), json!("a=b")), ("0".to_owned(), json!(0))],
-            lease_ms: (offered("lease_ms") && harness.claims("leases"))
-                .then_some(limits::LEASE.least.unsigned_abs()),
             ..NodeSettings::patient()
         };
-        // Both nodes start, even if the first refuses its options.
-        let results = [largest, smallest].map(|settings| check_entries(harness, settings));
-        match results.into_iter().collect::<Result<Vec<bool>, _>>()?.contains(&false) {
-            true => {
-                Err(CaseError::Skipped("the node refuses an extreme value of an option".into()))
-            }
-            false => Ok(()),
+        let (mut highest, mut lowest) = (json!({}), json!({}));
+        for (placeholder, parameter) in MAXIMA.into_iter().filter(|(it, _)| offered(it)) {
+            largest.limits.push((placeholder, MAX_PARAMETER.unsigned_abs()));
+            highest[parameter] = json!(MAX_PARAMETER);
         }
+        if offered("lease_ms") && harness.claims("leases") {
+            smallest.lease_ms = Some(limits::LEASE.least.unsigned_abs());
+            lowest["lease"] = json!(limits::LEASE.least);
+        }
+        // The second node starts even if the first refuses its options.
+        let first = check_extremes(harness, largest, &highest);
+        if matches!(first, Ok(()) | Err(CaseError::Skipped(_))) {
+            check_extremes(harness, smallest, &lowest)?;
+        }
+        first
     })
 }
 
-/// Returns whether the node has started. The traffic checker compares its datagrams with the other
-/// settings.
-fn check_entries(harness: &UdpHarness<'_>, settings: NodeSettings) -> Result<bool, CaseError> {
-    let entries = settings.set.clone();
-    let Some(node) = harness.start_unless_declined(settings)? else { return Ok(false) };
+/// `parameters` has the `limits` and the lease of the settings. A node that refuses them starts again
+/// without them, so that the refusal hides no crash on another option.
+fn check_extremes(
+    harness: &UdpHarness<'_>,
+    settings: NodeSettings,
+    parameters: &Value,
+) -> Result<(), CaseError> {
+    let mut result = Ok(());
+    if *parameters != json!({}) {
+        match harness.start_with_extremes(settings.clone(), parameters) {
+            Err(refusal @ CaseError::Skipped(_)) => result = Err(refusal),
+            node => return check_entries(harness, &*node?),
+        }
+    }
+    let settings = NodeSettings { limits: Vec::new(), lease_ms: None, ..settings };
+    let node = harness.start_unless_declined(settings)?.ok_or_else(refused_option)?;
+    check_entries(harness, &node).and(result)
+}
+
+fn refused_option() -> CaseError {
+    CaseError::Skipped("the node refuses an extreme value of an option".into())
+}
+
+/// The traffic checker compares the node's datagrams with the other settings.
+fn check_entries(harness: &UdpHarness<'_>, node: &Node) -> Result<(), CaseError> {
+    let entries = &node.settings().set;
     let check = || {
-        let peer = member(harness, &node)?;
+        let peer = member(harness, node)?;
         entries.iter().try_for_each(|(key, value)| {
             let held = json!(peer.read_until(|| peer.read(key), Option::is_some)?);
             let expected = format!("the entry {} of the command line", short(&json!({key: value})));
@@ -91,7 +120,7 @@ fn check_entries(harness: &UdpHarness<'_>, settings: NodeSettings) -> Result<boo
     // valid, so an abort stays a crash.
     let exit = node.process().exit();
     exit.iter().for_each(|exit| exit.correct_stage(Stage::Running, Stage::Starting));
-    if exit.is_some_and(|exit| !exit.is_crash()) { Ok(false) } else { result.map(|()| true) }
+    if exit.is_some_and(|exit| !exit.is_crash()) { Err(refused_option()) } else { result }
 }
 
 fn member(harness: &UdpHarness<'_>, node: &Node) -> Result<UdpPeer, CaseError> {

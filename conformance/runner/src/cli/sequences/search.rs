@@ -70,7 +70,9 @@ impl<'a> Search<'a> {
                     eprintln!("warning: sequence {number} was not played to its end: {why}");
                 }
             }
-            self.tally.add(&sequence, &played);
+            if !matches!(end, End::Declined(_)) {
+                self.tally.add(&sequence, &played);
+            }
             for finding in &played.findings {
                 if !self.confirmed.contains(&finding.check) {
                     self.report(Counterexample::new(finding, &sequence, &played), number);
@@ -105,7 +107,7 @@ impl<'a> Search<'a> {
     fn exit_status(&self) -> u8 {
         if !self.confirmed.is_empty() {
             FOUND
-        } else if self.errors > 0 || !self.tally.failed.is_empty() {
+        } else if self.errors > 0 || !self.tally.failed.is_empty() || self.tally.sequences == 0 {
             BROKEN
         } else {
             0

@@ -20,7 +20,7 @@ use crate::lock;
 pub(crate) enum Stage {
     /// It had sent no datagram yet, and its settings are ones that no command has to support.
     OptionalStart,
-    /// It could still refuse its settings, which the case knows may be invalid.
+    /// It could still refuse its settings, which the case knows to be invalid or extreme.
     InvalidStart,
     /// It had sent no datagram yet.
     Starting,

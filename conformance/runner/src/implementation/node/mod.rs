@@ -18,6 +18,7 @@ use serde_json::Value;
 
 use crate::oracle::{Keyring, Plain};
 use crate::spec::parameters::scaled;
+use crate::spec::settings::permitted_refusal;
 pub use exit::Exit;
 use exit::{ExitKind, Stage};
 use key_file::KeyFile;
@@ -92,6 +93,16 @@ impl NotLaunched {
         let Some(exit) = self.exit() else { return self };
         exit.correct_stage(Stage::Starting, Stage::InvalidStart);
         Self::of(Arc::clone(exit))
+    }
+
+    /// Turns an exit before the first datagram into a reason to skip the case, if the process had
+    /// an extreme setting. `config` has its settings under the names of chapter 11.
+    pub(crate) fn with_config(self, config: &Value) -> Self {
+        let Some(reason) = permitted_refusal(config) else { return self };
+        match self.with_invalid_settings() {
+            Self::Ended(_) => Self::NotOffered(reason),
+            error => error,
+        }
     }
 
     /// Notes that a peer has received a datagram from the process, which had therefore started.

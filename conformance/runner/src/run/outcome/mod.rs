@@ -102,6 +102,15 @@ pub enum Omission {
     OutOfTime,
     /// No attempt at the timeline gave a reliable result.
     Unmeasured,
+    /// The node has refused an extreme setting, as it may.
+    RefusedSetting,
+}
+
+impl Omission {
+    /// Returns whether another run of the same node could give the case a result.
+    pub(crate) fn is_miss(self) -> bool {
+        !matches!(self, Self::Unclaimed | Self::RefusedSetting)
+    }
 }
 
 /// The earlier test cases on which a failure depends, because they used the same process.

@@ -15,6 +15,7 @@ use crate::implementation::AdapterError;
 use crate::oracle::model::{Changes, Check, Finding, Input, Model, Reads, Response, State, Time};
 use crate::oracle::pattern;
 use crate::oracle::store::Entry;
+use crate::spec::settings::permitted_refusal;
 use crate::verdict::CaseError;
 use crate::virtual_time::{AdapterNode, Effects, Now, WALL};
 
@@ -79,6 +80,20 @@ pub(crate) enum End {
 }
 
 impl End {
+    /// A node that has not started has received nothing, so it cannot have violated MGP1-ERR-004.
+    fn of_failed_start(error: CaseError, config: &Value, sequence: &Sequence) -> Self {
+        if !matches!(&error, CaseError::Adapter(error) if error.is_refused_config()) {
+            return Self::Failed(error);
+        }
+        match permitted_refusal(config) {
+            Some(reason) => Self::Declined(reason),
+            None if sequence.may_be_refused => {
+                Self::Declined(format!("the node refuses the valid settings {config}: {error}"))
+            }
+            None => Self::Failed(error),
+        }
+    }
+
     /// Says why the model could not check the sequence to its end, unless the reason is a finding.
     pub fn obstacle(&self) -> Option<String> {
         match self {
@@ -194,15 +209,8 @@ impl Subject<'_> {
         if detail > Detail::None {
             played.steps.push(format!("{:>6} ms  the node starts at {wall} with {config}", 0));
         }
-        let (node, effects) = match AdapterNode::create_unchecked(self.adapter, &config, now) {
-            Err(CaseError::Adapter(AdapterError::Refused { code, message, .. }))
-                if code == "bad-request" && sequence.may_be_refused =>
-            {
-                let why = format!("the node refuses the valid settings {config}: {message}");
-                return Err(End::Declined(why));
-            }
-            created => created?,
-        };
+        let (node, effects) = AdapterNode::create_unchecked(self.adapter, &config, now)
+            .map_err(|error| End::of_failed_start(error, &config, sequence))?;
         let mut player = Player {
             model: Model::new(&config, &self.profiles, implemented, (START, wall)),
             peers: Peers::new(&sequence.peers, address, config["cluster"].clone(), wall),

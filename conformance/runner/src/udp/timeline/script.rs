@@ -82,8 +82,8 @@ impl Script {
     }
 
     /// Returns the parameters that the timeline sets, as JSON.
-    pub(super) fn config(&self) -> String {
-        self.json.get("config").unwrap_or(&json!({})).to_string()
+    pub(super) fn config(&self) -> Value {
+        self.json.get("config").cloned().unwrap_or_else(|| json!({}))
     }
 
     /// Returns the text of the node's key file, if it has keys.

@@ -110,8 +110,9 @@ fn failed_after_first_datagram(error: NotLaunched, script: &Script) -> CaseError
     }
 }
 
-/// Other cases report a node that does not start at all, and a node may refuse unusual settings.
+/// Other cases report a node that does not start at all.
 fn not_started(error: NotLaunched, script: &Script) -> CaseError {
+    let error = error.with_config(&script.config());
     match error {
         NotLaunched::NotOffered(reason) => CaseError::Skipped(reason),
         NotLaunched::Failed(why) => CaseError::Suite(why),

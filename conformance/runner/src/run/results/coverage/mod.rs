@@ -54,7 +54,7 @@ impl Coverage {
             Self { implementation: name.clone(), selected: outcomes.len(), ..Self::default() };
         let mut unplayed = Vec::new();
         for outcome in &outcomes {
-            let is_missed = outcome.omission.is_some_and(|it| it != Omission::Unclaimed);
+            let is_missed = outcome.omission.is_some_and(Omission::is_miss);
             all.counts.add(outcome.status());
             if is_missed {
                 all.skipped_but_supported += 1;
