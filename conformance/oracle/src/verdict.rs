@@ -98,6 +98,8 @@ pub struct Violation {
     pub is_about_default: bool,
     /// Whether it comes from a check of the model that has not been tried on enough nodes.
     pub is_unvetted: bool,
+    /// Whether it is a crash that may only be a late refusal of invalid settings. It is a warning.
+    pub may_be_refusal: bool,
     /// The requirement whose check failed first, if that failure was then traced to `requirement`.
     pub symptom: Option<RequirementId>,
     /// The index in [`CHECKS`](crate::model::history::CHECKS), if the history found the violation.
@@ -121,6 +123,7 @@ impl Violation {
             may_be_symptom: false,
             is_about_default: false,
             is_unvetted: false,
+            may_be_refusal: false,
             symptom: None,
             history_check: None,
         }
@@ -155,6 +158,7 @@ impl Violation {
     pub fn is_warning(&self) -> bool {
         self.is_about_default
             || self.is_unvetted
+            || self.may_be_refusal
             || !self.requirement.requirement().keyword.is_absolute()
     }
 

@@ -103,7 +103,8 @@ impl Declaration {
         let declared = self.to_check.clone();
         let run = move |harness: &UdpHarness<'_>| {
             body(harness)?;
-            skip_unless_checked(&declared, |id| has_checked(id) || !harness.must_be_asserted(id))
+            skip_unless_checked(&declared, |id| has_checked(id) || !harness.must_be_asserted(id))?;
+            harness.warn_about_late_abort()
         };
         self.complete(Needs::Wire, Procedure::Wire(Box::new(run)))
     }

@@ -394,6 +394,21 @@ impl<'a> UdpHarness<'a> {
         !exit.is_crash()
     }
 
+    /// Warns if a node has answered and then [refused](Self::has_refused) its settings by aborting,
+    /// because a failed assertion looks the same.
+    pub(crate) fn warn_about_late_abort(&self) -> Result<(), CaseError> {
+        let mut exits = self.used_nodes().into_iter().filter_map(|node| node.process().exit());
+        let Some(exit) = exits.find(|it| it.is_abort() && it.kind() == ExitKind::Refusal) else {
+            return Ok(());
+        };
+        let expected =
+            "a node that refuses an invalid option before it answers, or with an exit status";
+        let last_lines = exit.message.as_deref().unwrap_or("it wrote nothing");
+        let actual = format!("a crash or a late refusal: {exit}\n{last_lines}");
+        let violation = Violation::proven("MGP1-ERR-004", expected, actual);
+        Err(Violation { may_be_refusal: true, ..violation }.into())
+    }
+
     /// Starts a node without the timing placeholders. Skips the case if the node needs them.
     pub fn start_with_default_timing(
         &self,

@@ -98,3 +98,18 @@ fn a_python_node_may_abort_on_an_extreme_setting_which_excuses_no_other_abort() 
     let crashing = outcomes("if 'n' * 64 in sys.argv: os.abort()", options, flags, 1);
     assert_eq!(crashing[0]["broken"], "MGP1-ERR-004");
 }
+
+#[test]
+fn a_python_node_that_aborts_after_a_join_gets_a_warning_with_its_last_words() {
+    let change = "
+has_large_entry = len(sys.argv[-1]) > 500
+if has_large_entry: del sys.argv[-2:]
+def got(message):
+    if has_large_entry and message['type'] == 'PONG':
+        print('assertion failed', file=sys.stderr, flush=True)
+        os.abort()";
+    let outcome = &outcomes(change, "--case MGP1-STO-005/too-large", "--set {set}", 0)[0];
+    assert_eq!(outcome["verdict"], "warning", "{outcome}");
+    let actual = outcome["actual"].as_str().unwrap();
+    assert!(actual.contains("SIGABRT") && actual.contains("assertion failed"), "{actual}");
+}

@@ -194,6 +194,10 @@ impl Exit {
         self.kind() == ExitKind::Crash
     }
 
+    pub(crate) fn is_abort(&self) -> bool {
+        self.ending == Ending::Abort
+    }
+
     /// Returns whether the suite had asked the node to leave.
     pub(crate) fn is_during_stop(&self) -> bool {
         matches!(self.stage(), Stage::Stopping | Stage::Interrupting)

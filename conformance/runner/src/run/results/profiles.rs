@@ -221,6 +221,8 @@ fn completion_of(case: &Case, outcome: &Outcome) -> Option<Completion> {
             undecided(&format!("relies on {}, which the node violates", it.requirement))
         }
         Verdict::Fail(violation) if !violation.is_warning() => undecided("failed"),
+        // The case reports this warning only after its own checks have held.
+        Verdict::Fail(violation) if violation.may_be_refusal => Completion::Passed,
         // A case about a MUST that stops at a violated SHOULD has not finished its own check.
         Verdict::Fail(_) if is_about_a_must(case) => undecided("stopped at a warning"),
         Verdict::Fail(_) => Completion::Warned,
