@@ -96,3 +96,10 @@ fn any_other_failure_to_create_a_python_node_is_an_error() {
         assert_eq!(with_verdict(&report, "error").len(), 2, "{condition}");
     }
 }
+
+#[test]
+fn run_says_which_of_the_first_checks_a_python_adapter_fails_and_how() {
+    let output = suite("assert op != 'decode'", &["run", "--case", "MGP1-FRM-005/empty"], 3);
+    assert!(output.contains("it fails the check that it accepts a valid"), "{output}");
+    assert!(output.contains("AssertionError"), "{output}");
+}
