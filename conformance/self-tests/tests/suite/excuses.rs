@@ -113,3 +113,12 @@ def got(message):
     let actual = outcome["actual"].as_str().unwrap();
     assert!(actual.contains("SIGABRT") && actual.contains("assertion failed"), "{actual}");
 }
+
+#[test]
+fn a_python_node_that_shortens_its_cluster_name_is_not_kept_for_the_whole_start_timeout() {
+    // The alarm signal would end the node as a crash.
+    let change = "import signal
+if len(sys.argv[-1]) == 33: sys.argv[-1] = 'short'; signal.alarm(90)";
+    let options = "--start-timeout 120 --case MGP1-ENV-001/invalid-options";
+    assert_eq!(outcomes(change, options, "--cluster {cluster}", 0)[0]["verdict"], "pass");
+}

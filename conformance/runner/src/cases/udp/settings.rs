@@ -4,6 +4,10 @@
 //! share a node. The cases for adapters try each setting alone.
 
 use std::net::Ipv4Addr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::thread;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
@@ -210,11 +214,15 @@ fn check_first_probe(
 ) -> Result<(), CaseError> {
     let no_socket = |error| CaseError::Suite(format!("no socket for a seed: {error}"));
     let seed = shortage::bind((LOCALHOST, 0)).map_err(no_socket)?;
-    seed.set_read_timeout(Some(harness.timeout())).map_err(no_socket)?;
+    seed.set_nonblocking(true).map_err(no_socket)?;
     settings.seeds.push(seed.local_addr().map_err(no_socket)?);
     let mut buffer = vec![0; limits::DATAGRAM.size()];
-    let length = match harness.try_to_start(settings).map_err(NotLaunched::with_invalid_settings) {
-        Ok(_) | Err(NotLaunched::Silent(_)) => seed.recv(&mut buffer).ok(),
+    let started = start_until(harness, settings, || seed.peek(&mut buffer).is_ok())?;
+    let length = match started.map_err(NotLaunched::with_invalid_settings) {
+        Ok(()) | Err(NotLaunched::Silent(_)) => {
+            harness.wait_until(|| Ok(seed.peek(&mut buffer).is_ok()))?;
+            seed.recv(&mut buffer).ok()
+        }
         Err(NotLaunched::Ended(_)) => None,
         Err(NotLaunched::Crashed(exit)) => return Err(crashed_at_start(&exit)),
         Err(NotLaunched::NotOffered(reason)) => return Err(CaseError::Skipped(reason)),
@@ -226,4 +234,28 @@ fn check_first_probe(
     });
     let expected = format!("an exit or only valid datagrams if {{{placeholder}}} is invalid");
     expect("MGP1-ENV-001", expected).none(rejection, |it| it)
+}
+
+/// Starts a node, but waits only briefly for its first answer once it `has_probed` its seed. A node
+/// that has replaced its cluster name never answers the launcher.
+fn start_until(
+    harness: &UdpHarness<'_>,
+    settings: NodeSettings,
+    mut has_probed: impl FnMut() -> bool,
+) -> Result<Result<(), NotLaunched>, CaseError> {
+    let is_canceled = Arc::clone(&settings.is_start_canceled);
+    thread::scope(|scope| {
+        let start = thread::Builder::new().spawn_scoped(scope, || harness.try_to_start(settings));
+        let start = start.map_err(|error| {
+            shortage::note(&error);
+            CaseError::Suite(format!("no thread to start a node: {error}"))
+        })?;
+        while !start.is_finished() && !has_probed() {
+            thread::sleep(Duration::from_millis(10));
+        }
+        // The node may still exit, or crash on the launcher's PING.
+        harness.wait_briefly(|| start.is_finished());
+        is_canceled.store(true, Ordering::Relaxed);
+        Ok(start.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)).map(drop))
+    })
 }

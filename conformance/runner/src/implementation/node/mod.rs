@@ -211,6 +211,9 @@ pub struct NodeSettings {
     pub plain: Plain,
     /// The process sets this before it tells the node to stop.
     pub is_stopping: Arc<AtomicBool>,
+    /// A case sets this once it no longer needs the node's first answer. The start then fails as if
+    /// its time were over.
+    pub is_start_canceled: Arc<AtomicBool>,
 }
 
 /// How long a node waits for a silent member. A case that does not test failure detection uses long
@@ -274,6 +277,7 @@ impl Default for NodeSettings {
             key_file: None,
             plain: Plain::Refuse,
             is_stopping: Arc::default(),
+            is_start_canceled: Arc::default(),
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Once;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
@@ -73,7 +74,7 @@ impl ReadinessProbe {
     ) -> Result<(), String> {
         let began = Instant::now();
         let mut wrong_since = None;
-        while began.elapsed() < within {
+        while began.elapsed() < within && !settings.is_start_canceled.load(Ordering::Relaxed) {
             if let Some(reason) = ended() {
                 return Err(reason);
             }
