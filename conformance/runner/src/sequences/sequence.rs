@@ -24,8 +24,7 @@ pub struct Sequence {
     /// never get through a wait of days.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) max_ticks: Option<usize>,
-    /// Whether the node may refuse its `config` even without an extreme parameter, because it has
-    /// an unusual address.
+    /// Whether the node may refuse its `config`, because no requirement obliges it to accept it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) may_be_refused: bool,
 }

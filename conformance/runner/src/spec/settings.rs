@@ -31,18 +31,16 @@ pub(crate) fn valid() -> Vec<Value> {
     all
 }
 
-/// The parameters whose smallest values are ordinary. The cases need small counts to fill a node's
-/// lists, and the lower end of each of these times only follows from another time.
-const ORDINARY_MINIMUM: [&str; 9] = [
-    "fanout",
-    "maxMembers",
-    "maxEntries",
-    "maxTombstones",
-    "suspectTimeout",
-    "failureTimeout",
-    "verifyTimeout",
-    "reconnectInterval",
-    "syncInterval",
+/// The settings whose smallest values are extreme. Many cases rely on the smallest values of the other
+/// parameters, such as to fill a list or a datagram, so a refusal would hide unrelated bugs.
+const EXTREME_MINIMUM: [&str; 7] = [
+    "gossipInterval",
+    "compressionThreshold",
+    "maxFutureSkew",
+    "tombstoneRetention",
+    "sealWindow",
+    "clockWarning",
+    "lease",
 ];
 
 /// Returns why a case is skipped if the node refuses this `config`, which names its *extreme*
@@ -56,7 +54,7 @@ pub(crate) fn permitted_refusal(config: &Value) -> Option<String> {
         {
             range.most = retention / limits::WINDOWS_PER_RETENTION.most;
         }
-        let is_low = value <= range.least + 1 && !ORDINARY_MINIMUM.contains(&name);
+        let is_low = value <= range.least + 1 && EXTREME_MINIMUM.contains(&name);
         let is_high = value >= range.most - 1 || value > i64::from(i32::MAX);
         if range.contains(value) && (is_low || is_high) {
             extreme.push(format!("`{name}` of {value}"));
@@ -112,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_may_refuse_only_huge_values_and_the_fixed_ends_of_a_range() {
+    fn a_node_may_refuse_only_the_ends_of_a_range_that_few_cases_need() {
         let may_refuse =
             |(name, value): (&str, i64)| permitted_refusal(&json!({name: value})).is_some();
         for setting in
@@ -120,12 +118,9 @@ mod tests {
         {
             assert!(may_refuse(setting), "{setting:?}");
         }
-        for setting in [
-            ("maxEntries", (1 << 31) - 1),
-            ("maxEntries", 1),
-            ("syncInterval", 1_000),
-            ("lease", 0),
-        ] {
+        for setting in
+            [("maxEntries", (1 << 31) - 1), ("maxEntries", 1), ("deadRetention", 0), ("lease", 0)]
+        {
             assert!(!may_refuse(setting), "{setting:?}");
         }
     }

@@ -91,15 +91,15 @@ fn a_python_adapter_may_refuse_an_extreme_setting() {
 
 #[test]
 fn any_other_failure_to_create_a_python_node_is_an_error() {
-    for (condition, code) in [("< 10", "bad-request"), (">= 2**31", "internal")] {
+    for (condition, code, errors) in [("< 10", "bad-request", 1), (">= 2**31", "internal", 2)] {
         let report = with_refused_limit(condition, code, 3);
-        assert_eq!(with_verdict(&report, "error").len(), 2, "{condition}");
+        assert_eq!(with_verdict(&report, "error").len(), errors, "{condition}");
     }
 }
 
 #[test]
 fn run_says_which_of_the_first_checks_a_python_adapter_fails_and_how() {
     let output = suite("assert op != 'decode'", &["run", "--case", "MGP1-FRM-005/empty"], 3);
-    assert!(output.contains("it fails the check that it accepts a valid"), "{output}");
+    assert!(output.contains("it fails the check \"it accepts a valid"), "{output}");
     assert!(output.contains("AssertionError"), "{output}");
 }

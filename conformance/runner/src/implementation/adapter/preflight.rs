@@ -70,7 +70,7 @@ pub fn capability(needs: Needs) -> &'static str {
 /// The failed step, with what it read and expected.
 pub fn check(adapter: &mut dyn Adapter) -> Result<AdapterInfo, String> {
     first_steps(adapter, &mut Steps::new(&mut |_| ())).map_err(|step| match step.result {
-        Err(problem) => format!("it fails the check that {}\n{problem}", step.name),
+        Err(problem) => format!("it fails the check \"{}\"\n{problem}", step.name),
         Ok(_) => step.name.to_owned(),
     })
 }

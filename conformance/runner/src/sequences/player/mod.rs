@@ -90,7 +90,7 @@ impl End {
             None if sequence.may_be_refused => {
                 Self::Declined(format!("the node refuses the valid settings {config}: {error}"))
             }
-            None => Self::Failed(error),
+            None => Self::Failed(CaseError::Suite(format!("{error}; the settings are {config}"))),
         }
     }
 

@@ -14,12 +14,10 @@ use crate::spec::{awkward, limits, settings};
 /// The number of local writes that share a node. The model reads them all after each request.
 const WRITES_PER_NODE: usize = 8;
 
-/// The parameters and the addresses, some of which a node may refuse.
+/// The settings that no requirement obliges a node to accept.
 pub(in crate::sequences) fn optional_sequences() -> Vec<Sequence> {
     let optional = settings::valid().into_iter().filter(|it| !is_obligatory(it));
-    let is_address =
-        |it: &Value| ["host", "port", "seeds"].iter().any(|name| it.get(name).is_some());
-    optional.map(|it| Sequence { may_be_refused: is_address(&it), ..with_settings(it) }).collect()
+    optional.map(|it| Sequence { may_be_refused: true, ..with_settings(it) }).collect()
 }
 
 /// Chapters 4 and 5 give every node any valid id and cluster name, and metadata of up to 512 bytes.

@@ -10,6 +10,7 @@ use crate::sequences::sequence::{
     Action, Body, EntryKind, Moment, Sequence, SymbolicEntry, SymbolicMessage,
 };
 use crate::spec::limits::{self, OFFSETS};
+use crate::virtual_time::WALL;
 
 /// Short timeouts need few ticks.
 const SUSPECT: Time = 1_300;
@@ -216,7 +217,8 @@ fn dated_entries(offset: Time) -> Sequence {
 fn earliest_registrations(offset: Time) -> Sequence {
     let dated = (limits::INTEGER.least + offset, Moment::Zero);
     let entries = ["p0", "away"].map(|writer| registration(writer, dated)).into();
-    joined(json!({"tombstoneRetention": limits::MAX_PARAMETER}), 1)
+    // This retention reaches back before 1970, and still fits into 64 bits of nanoseconds.
+    joined(json!({"tombstoneRetention": 2 * WALL}), 1)
         .send(SymbolicMessage { entries, ..absent_writer("away", SPAN) })
         .send(request())
 }
