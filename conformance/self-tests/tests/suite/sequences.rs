@@ -231,7 +231,20 @@ fn the_python_node_passes_the_saved_sequences() {
 /// These sequences showed a false alarm only on a node that differs from the reference nodes.
 #[test]
 fn permitted_variants_of_the_python_node_pass_their_saved_sequences() {
-    let saved: [(&str, &[&str]); 5] = [
+    let saved: [(&str, &[&str]); 9] = [
+        (
+            "deletion-makes-room-in-one-message",
+            &["applies the store's limits after each message", "goes on sending an entry after *"],
+        ),
+        (
+            "doubled-digit-brings-an-entry",
+            &["has one SYNC request open *", "requests a digit twice *"],
+        ),
+        (
+            "registration-at-the-horizon",
+            &["repairs its registrations as soon as *", "checks all its *"],
+        ),
+        ("repair-within-one-step", &["checks all its *"]),
         (
             "early-deletion-is-replaced",
             &["gives up a registration that it has evicted", "checks all its *"],

@@ -207,10 +207,13 @@ impl Exchange {
         let prefix = &response.prefix;
         self.has_brought |= has_brought;
         self.open.remove(prefix);
-        self.doubled.remove(prefix);
         if has_brought && !response.more.is_empty() {
+            // This request comes on top of a second request for a doubled digit.
             self.open.insert(prefix.clone(), None);
-        } else if prefix.len() < MAX_PREFIX {
+            return;
+        }
+        self.doubled.remove(prefix);
+        if prefix.len() < MAX_PREFIX {
             for digit in response.more.chars() {
                 let longer = format!("{prefix}{digit}");
                 if DOUBLED_DIGIT.allows(response.more.matches(digit).count() > 1) {

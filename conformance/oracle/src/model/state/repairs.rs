@@ -7,7 +7,7 @@ use super::me::Me;
 use super::members::Members;
 use super::store::Store;
 use crate::model::finding::Name;
-use crate::model::freedoms::{LATE_TICK, RESTART_FOR_REPAIR};
+use crate::model::freedoms::{LATE_TICK, RESTART_FOR_REPAIR, TIMERS_FIRST};
 use crate::model::stored::{Entries, Stored};
 use crate::model::time::{NEVER, Span, Time};
 use crate::store::MAX_ENTRY_SIZE;
@@ -75,8 +75,12 @@ impl Repairs {
             me.is_future(entry.time())
                 && self.future.as_ref().is_none_or(|it| !it.digests.contains(&entry.digest))
         };
+        // A registration that the node writes over such an entry is future-dated. The node can find
+        // and repair that registration within the step, so the store never shows it.
+        let is_at_horizon = |entry: &Stored| me.is_future(entry.time() + 1);
         RESTART_FOR_REPAIR.allows(
             me.was_just_set_back()
+                || store.arrivals().any(is_at_horizon)
                 || store.entries().values().chain(actual.values()).any(is_unknown)
                 || self.may_be_needed(me, store)
                     && exchange.started() <= found + me.config().tick(),
@@ -140,6 +144,10 @@ impl Repairs {
         store: &Store,
         ends: &[Option<Exchange>],
     ) {
+        // A node that runs its timers first can find the entries, start an exchange and end it in one step.
+        if TIMERS_FIRST.allows(self.future.is_none()) {
+            self.note_store(me, store);
+        }
         let Some(future) = &mut self.future else { return };
         let is_known = !ends.is_empty();
         if is_known && !ends.iter().flatten().any(|it| it.started() >= future.since.min) {
