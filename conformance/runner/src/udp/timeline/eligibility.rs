@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use serde::Deserialize;
 use serde_json::Value;
 
 use super::script::{NODE, Script, raw_datagram};
@@ -127,7 +126,7 @@ impl Script {
     }
 
     fn expectations(&self) -> impl Iterator<Item = Expect> {
-        self.steps().filter_map(|step| Expect::deserialize(step.get("expect")?).ok())
+        self.steps().filter_map(|step| Expect::read(step.get("expect")?))
     }
 
     /// `{set}` and `{register}` make each write once, before the first step.

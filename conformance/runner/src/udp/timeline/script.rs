@@ -64,6 +64,10 @@ pub(super) fn load() -> Vec<Vector<Script>> {
 
 impl Kind for Script {
     const FOLDER: &'static str = Timeline::FOLDER;
+
+    fn read(data: Value) -> serde_json::Result<Self> {
+        Ok(data.into())
+    }
 }
 
 impl Script {
