@@ -231,7 +231,7 @@ fn the_python_node_passes_the_saved_sequences() {
 /// These sequences showed a false alarm only on a node that differs from the reference nodes.
 #[test]
 fn permitted_variants_of_the_python_node_pass_their_saved_sequences() {
-    let saved: [(&str, &[&str]); 9] = [
+    let saved: [(&str, &[&str]); 8] = [
         (
             "deletion-makes-room-in-one-message",
             &["applies the store's limits after each message", "goes on sending an entry after *"],
@@ -245,31 +245,55 @@ fn permitted_variants_of_the_python_node_pass_their_saved_sequences() {
             &["repairs its registrations as soon as *", "checks all its *"],
         ),
         ("repair-within-one-step", &["checks all its *"]),
-        (
-            "early-deletion-is-replaced",
-            &["gives up a registration that it has evicted", "checks all its *"],
-        ),
         ("host-limit-ends", &["limits the probes to a host whose members are all DEAD"]),
         ("lost-registration-returns", &["drops an expired registration, *", "checks all its *"]),
         ("periodic-gossip-in-round", &["does not count a periodic GOSSIP *"]),
         ("rewrite-and-renewal-in-one-step", &["repairs its registrations as soon as *"]),
     ];
     for (name, variants) in saved {
-        let directory = tempfile::tempdir().unwrap();
-        let suite = |arguments: &[&str]| {
-            let mut command = Command::new(suite_binary());
-            let output = command.args(arguments).current_dir(&directory).output().unwrap();
-            assert!(output.status.success(), "{name}: {output:?}");
-            String::from_utf8(output.stdout).unwrap()
-        };
-        let mut write = vec!["audit", "--variants", "--write", "."];
-        write.extend(variants.iter().flat_map(|variant| ["--variant", variant]));
-        assert_eq!(suite(&write).lines().count(), 1, "{name} needs one node with all its variants");
-        let file =
-            in_checkout(&format!("conformance/self-tests/tests/suite/sequences/{name}.json"));
-        // The written implementation file calls `python3`, which may be too old.
-        let adapter = crate::python::python("1/python-node/adapter.py");
-        let replay = suite(&["sequences", "--replay", &file, "--adapter", &adapter]);
-        assert!(replay.ends_with("The model found nothing.\n"), "{name}: {replay}");
+        replay_on_variants(name, variants, None);
     }
+}
+
+/// Requires that a saved sequence passes on a node with these variants. `script` replaces its adapter.
+fn replay_on_variants(name: &str, variants: &[&str], script: Option<&str>) {
+    let directory = tempfile::tempdir().unwrap();
+    let suite = |arguments: &[&str]| {
+        let mut command = Command::new(suite_binary());
+        let output = command.args(arguments).current_dir(&directory).output().unwrap();
+        assert!(output.status.success(), "{name}: {output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let mut write = vec!["audit", "--variants", "--write", "."];
+    write.extend(variants.iter().flat_map(|variant| ["--variant", variant]));
+    assert_eq!(suite(&write).lines().count(), 1, "{name} needs one node with all its variants");
+    let file = in_checkout(&format!("conformance/self-tests/tests/suite/sequences/{name}.json"));
+    let mut adapter = "1/python-node/adapter.py";
+    if let Some(script) = script {
+        adapter = "1/python-node/changed.py";
+        std::fs::write(directory.path().join(adapter), script).unwrap();
+    }
+    // The written implementation file calls `python3`, which may be too old.
+    let adapter = crate::python::python(adapter);
+    let replay = suite(&["sequences", "--replay", &file, "--adapter", &adapter]);
+    assert!(replay.ends_with("The model found nothing.\n"), "{name}: {replay}");
+}
+
+/// The Python adapter, with a node that checks its timers before each datagram. The permitted variant
+/// checks them after each datagram too, which leaves nothing due for the next datagram.
+const TIMERS_FIRST: &str = "
+import sys, adapter
+from mumbai_gossip._protocol.machine import Machine, tick
+def timers_first(self, now, source, datagram, receive=Machine.receive):
+    tick._check(self._begin_step(now))
+    self._finish_step()
+    return receive(self, now, source, datagram)
+Machine.receive = timers_first
+adapter.serve(sys.stdin.buffer, sys.stdout.buffer)
+";
+
+#[test]
+fn a_python_node_may_send_its_own_deletion_that_the_same_step_replaces() {
+    let variants = ["gives up a registration that it has evicted"];
+    replay_on_variants("early-deletion-is-replaced", &variants, Some(TIMERS_FIRST));
 }
