@@ -40,7 +40,13 @@ pub fn run(
         && implementations.iter().any(|node| !node.limits.is_shared);
     // Measure the load before the test cases add to it.
     let slowdown = if starts_nodes { slowdown() } else { 1 };
+    // The cases over UDP mostly wait, so the CPUs would idle if every implementation ended with them.
+    // With two adapters, `run_one` starts with those cases instead. Only the last implementation is
+    // sure to get two, because the nodes of several implementations would overload a small machine.
+    let last = implementations.iter().rfind(|node| node.offers(Needs::Wire));
     let parts = in_parallel(&prepared, jobs, |(implementation, prepared)| {
+        let is_last = last.is_some_and(|last| std::ptr::eq(last, *implementation));
+        let adapters = if is_last { adapters.max(2).min(cpus).min(jobs) } else { adapters };
         // The adapter can replace the default profiles.
         let mut implementation = (*implementation).clone();
         let mut results = Results::default();
