@@ -108,7 +108,7 @@ def got(message):
     if has_large_entry and message['type'] == 'PONG':
         print('assertion failed', file=sys.stderr, flush=True)
         os.abort()";
-    let outcome = &outcomes(change, "--case MGP1-STO-005/too-large", "--set {set}", 0)[0];
+    let outcome = &outcomes(change, "--case MGP1-STO-005/too-large", "--register {register}", 0)[0];
     assert_eq!(outcome["verdict"], "warning", "{outcome}");
     let actual = outcome["actual"].as_str().unwrap();
     assert!(actual.contains("SIGABRT") && actual.contains("assertion failed"), "{actual}");
