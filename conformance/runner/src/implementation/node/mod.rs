@@ -100,7 +100,7 @@ impl NotLaunched {
     pub(crate) fn with_config(self, config: &Value) -> Self {
         let Some(reason) = permitted_refusal(config) else { return self };
         match self.with_invalid_settings() {
-            Self::Ended(_) => Self::NotOffered(reason),
+            Self::Ended(exit) => Self::NotOffered(format!("{reason}\n  {exit}")),
             error => error,
         }
     }
