@@ -217,28 +217,30 @@ fn register_keeps_to_a_name_that_has_worked() {
     assert!(proxy.default.try_iter().all(|request| request.starts_with("GET /ready")));
 }
 
-/// A proxy that responds to `/ready` itself, as HAProxy does with `monitor-uri /ready`.
-fn proxy_with_its_own_ready() -> Proxy {
-    Proxy::new(|request| match request {
-        "GET /ready" | "GET /ready?connected" => WEB_PAGE,
-        "GET /keys/k" => NO_SUCH_KEY,
-        _ => OK,
-    })
-}
-
 #[cfg(unix)]
 #[test]
-fn register_accepts_any_success_for_ready() {
-    let log = register_behind(&proxy_with_its_own_ready());
+fn register_accepts_a_proxys_own_response_to_ready() {
+    let proxy = Proxy::new(|request| match request {
+        "GET /ready" => WEB_PAGE,
+        "GET /keys/k" => NO_SUCH_KEY,
+        _ => OK,
+    });
+    let log = register_behind(&proxy);
     assert!(log.contains("registered k"), "{log}");
 }
 
-#[test]
-fn a_write_skips_a_site_without_an_agent_although_both_sites_seem_ready() {
-    let (web_site, proxy) = (Proxy::new(|_| WEB_PAGE), proxy_with_its_own_ready());
-    assert_eq!(proxy.says(&["set", "k", "1", "--http", &web_site.address]), "");
-    assert!(proxy.named.try_iter().any(|request| request == "PUT /keys/k"));
-    assert!(web_site.named.try_iter().all(|request| request.starts_with("GET")));
+#[tokio::test(flavor = "multi_thread")]
+async fn a_write_goes_to_the_next_agent_if_a_web_site_only_seems_ready() {
+    // Unlike a `Proxy`, this site keeps the connection open after the probe.
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let web_site = listener.local_addr().unwrap().to_string();
+    let pages = axum::Router::new().fallback(async || axum::response::Html("welcome"));
+    tokio::spawn(axum::serve(listener, pages).into_future());
+    let agent = Agent::new();
+    let _node = agent.start(&["--set=k=1"]);
+    until("a read works", async || says(&agent.port, &["get", "k"]) == "1\n").await;
+    assert_eq!(says(&agent.port, &["set", "k", "2", "--http", &web_site]), "");
+    assert_eq!(says(&agent.port, &["get", "k"]), "2\n");
 }
 
 #[tokio::test]
