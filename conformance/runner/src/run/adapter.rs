@@ -8,9 +8,10 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use super::outcome::precondition::blame_precondition;
+use super::case::run_case;
 use super::outcome::status::OutcomeStatus;
-use super::outcome::{CHECKED_REPLAYS, History, Omission, Outcome, run_case};
+use super::outcome::{CHECKED_REPLAYS, History, Omission, Outcome};
+use super::precondition::blame_precondition;
 use super::progress::Progress;
 use super::results::{NotRun, Part, Results};
 use crate::cases::{Case, Level, Needs, PREREQUISITE_OF_CLUSTERS, Procedure};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::adapter::{self, OpenAdapter};
-use super::outcome::{applies, needs_profile};
+use super::case::{applies, needs_profile};
 use super::results::{NotRun, Part, Results};
 use crate::cases::{Case, Needs};
 use crate::implementation::{Implementation, Transport};

@@ -33,6 +33,22 @@ const LAYERS: &[&str] = &[
     "cli",
 ];
 
+/// The modules of `run`, lowest first.
+const RUN_LAYERS: &[&str] = &[
+    "outcome",
+    "known_failures",
+    "case",
+    "results",
+    "progress",
+    "schedule",
+    "precondition",
+    "retry",
+    "adapter",
+    "udp",
+    "plan",
+    "runner",
+];
+
 pub fn rust_files(directory: &Path) -> Vec<PathBuf> {
     let paths = std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
     paths
@@ -66,25 +82,26 @@ fn names_below(root: &str, source: &str) -> Vec<String> {
     names
 }
 
-/// Describes each import in a source directory that violates the order of the layers.
-fn upward_imports(directory: &str) -> Vec<String> {
+/// Describes each import in a source directory that violates the order of the layers. `root` is
+/// the path of the directory's module.
+fn upward_imports(directory: &str, root: &str, layers: &[&str]) -> Vec<String> {
     let sources = Path::new(&in_checkout("conformance")).join(directory);
     let mut problems = Vec::new();
     for file in rust_files(&sources) {
         let source = std::fs::read_to_string(&file).unwrap();
         let file = file.strip_prefix(&sources).unwrap();
         let module = file.iter().next().unwrap().to_str().unwrap().trim_end_matches(".rs");
-        if module == "lib" {
+        if module == "lib" || module == "mod" {
             continue;
         }
-        let Some(layer) = LAYERS.iter().position(|layer| *layer == module) else {
-            problems.push(format!("{}: add `{module}` to LAYERS", file.display()));
+        let Some(layer) = layers.iter().position(|layer| *layer == module) else {
+            problems.push(format!("{}: add `{module}` to the layers", file.display()));
             continue;
         };
         let depth = file.iter().count() - usize::from(file.ends_with("mod.rs"));
-        for root in ["crate::".to_owned(), "super::".repeat(depth)] {
+        for root in [root.to_owned(), "super::".repeat(depth)] {
             let mut names = names_below(&root, &source);
-            names.retain(|name| LAYERS[layer + 1..].contains(&name.as_str()));
+            names.retain(|name| layers[layer + 1..].contains(&name.as_str()));
             problems.extend(names.iter().map(|name| format!("{} uses {name}", file.display())));
         }
     }
@@ -93,7 +110,12 @@ fn upward_imports(directory: &str) -> Vec<String> {
 
 #[test]
 fn a_module_imports_only_from_lower_layers() {
-    let problems = ["runner/src", "driver/src"].map(upward_imports).concat();
+    let problems = [
+        upward_imports("driver/src", "crate::", LAYERS),
+        upward_imports("runner/src", "crate::", LAYERS),
+        upward_imports("runner/src/run", "crate::run::", RUN_LAYERS),
+    ]
+    .concat();
     assert_none("imports violate the order of the layers", &problems);
 }
 

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Outcome;
-use crate::run::retry::attempts::Retry;
+use crate::run::outcome::attempt::Retry;
 use crate::verdict::Verdict;
 
 /// The explanations of an outcome. A test case that passed at the first attempt has none.

@@ -30,7 +30,7 @@ impl Outcome {
 
     /// Notes what follows if the sequences did not finish: a skipped case should have run, and the
     /// reports list an undecided failure as not confirmed.
-    pub(super) fn note_shortfall(&mut self) {
+    pub(in crate::run) fn note_shortfall(&mut self) {
         if self.checked.model.shortfall.is_some() && self.status() == OutcomeStatus::Skipped {
             self.omission = Some(Omission::OutOfTime);
         }

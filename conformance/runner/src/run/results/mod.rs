@@ -15,7 +15,7 @@ use self::coverage::Coverage;
 use self::profiles::{Claim, Conformance, ProfileVerdict};
 use super::known_failures::stale::StaleFailure;
 use super::outcome::Outcome;
-use super::retry::attempts::Retry;
+use super::outcome::attempt::Retry;
 use crate::cases::Needs;
 use crate::implementation::SetupTime;
 use crate::text::counted;

@@ -1,36 +1,14 @@
 //! The list of attempts at one case, and the outcome that reports show for the whole list.
 
-use serde::{Deserialize, Serialize};
-
 use super::capacity::Seat;
-use super::decision::{AttemptResult, Cause, Decision, Leniency, MAX_SHORTAGES, decide};
+use super::decision::{Decision, MAX_SHORTAGES, decide};
 use super::judgment::{Circumstances, skip};
 use crate::implementation::shortage::{self, Shortage};
 use crate::oracle::pattern::excerpt;
+use crate::run::outcome::attempt::{AttemptResult, Cause, Leniency, RecordedAttempt, Retry};
 use crate::run::outcome::status::OutcomeStatus;
 use crate::run::outcome::{Omission, Outcome};
 use crate::verdict::Verdict;
-
-/// How a test case passed after it had first failed.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Retry {
-    /// The factor by which timers were longer in the attempt that passed.
-    pub slowdown: u64,
-    /// What went wrong, as the rest of a sentence that begins with "The first attempt".
-    pub first_failure: String,
-}
-
-/// One attempt at a case.
-#[derive(Debug, Clone)]
-pub struct RecordedAttempt {
-    /// How much the attempt allowed the node.
-    pub leniency: Leniency,
-    /// How the attempt counts.
-    pub result: AttemptResult,
-    /// What the attempt observed.
-    pub outcome: Outcome,
-}
 
 impl RecordedAttempt {
     /// Returns whether a pass after this attempt counts as a pass after a retry. A late timeline is
@@ -45,20 +23,6 @@ impl RecordedAttempt {
 
     fn is_suite_error(&self) -> bool {
         matches!(self.result, AttemptResult::Suspect { status: OutcomeStatus::Error, .. })
-    }
-}
-
-impl AttemptResult {
-    /// Returns the name that reports use.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Pass => "pass",
-            Self::Proven => "proven",
-            Self::Expected => "expected",
-            Self::Suspect { .. } => "suspect",
-            Self::Void(_) => "void",
-            Self::Unsupported => "unsupported",
-        }
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! [`decide`] is the table in `docs/retries.md`, row by row. It does no I/O and reads no clock.
 
-use crate::run::outcome::status::OutcomeStatus;
+use crate::run::outcome::attempt::{AttemptResult, Cause, Leniency};
 
 /// The largest factor by which a retry lengthens the nodes' timers.
 const MAX_SLOWDOWN: u64 = 8;
@@ -16,66 +16,6 @@ const MAX_TIMELINE_ATTEMPTS: usize = 12;
 const MAX_REFUSALS: usize = 2;
 /// How many attempts may meet a shortage. The last of them runs alone.
 pub(in crate::run) const MAX_SHORTAGES: usize = 4;
-
-/// What one attempt has shown.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum AttemptResult {
-    /// Every check held.
-    Pass,
-    /// A crash, or a violation that no delay can explain.
-    Proven,
-    /// A known failure or another default, which a retry would not change.
-    Expected,
-    /// A problem that delay or loss may explain.
-    Suspect {
-        /// Two attempts confirm each other only if they have the same status, requirement and step.
-        status: OutcomeStatus,
-        /// The requirement that seems to be violated, if there is one.
-        requirement: Option<&'static str>,
-        /// The step of a timeline, or 0.
-        step: usize,
-        /// Whether the machine was busy.
-        is_busy: bool,
-    },
-    /// The attempt says nothing about the behavior that the case checks.
-    Void(Cause),
-    /// The command or the system cannot do what the case needs.
-    Unsupported,
-}
-
-/// Why an attempt does not count.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Cause {
-    /// Delay or loss spoiled the measurement.
-    Late,
-    /// The suite itself stalled for long enough to explain the problem.
-    Stall,
-    /// A timeline missed an expectation, but was too slow for that expectation to apply.
-    Slow,
-    /// The node of a timeline did not start, for example because it refuses the settings.
-    NoStart,
-    /// The machine lacked memory, threads, files or a port.
-    Shortage,
-    /// A shared node crashed. The crash fails the run, but another case may have caused it.
-    SharedCrash,
-}
-
-/// How much an attempt allows the node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Leniency {
-    /// The timers of a Rust case or a scenario are longer by this factor.
-    Slowdown(u64),
-    /// A timeline cannot be slowed down, but its player can wait longer for the node. Waiting
-    /// delays later inputs, so a problem has to occur both with and without it.
-    Patience(bool),
-}
-
-impl Leniency {
-    /// Returns the factor by which the nodes' timers are longer than usual.
-    pub fn slowdown(self) -> u64 {
-        if let Self::Slowdown(factor) = self { factor } else { 1 }
-    }
-}
 
 /// One attempt, as far as it matters for the decision.
 pub(super) type Summary = (Leniency, AttemptResult);
@@ -219,6 +159,7 @@ pub(super) mod tests {
     use super::Decision::*;
     use super::Leniency::*;
     use super::*;
+    use crate::run::outcome::status::OutcomeStatus;
 
     pub(in crate::run) const IDLE: AttemptResult =
         Suspect { status: OutcomeStatus::Fail, requirement: None, step: 0, is_busy: false };

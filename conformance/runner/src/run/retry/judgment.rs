@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use super::decision::{AttemptResult, Cause};
 use crate::cases::Level;
 use crate::implementation::node::ready::swallowed_sigterm;
 use crate::implementation::shortage::Shortage;
 use crate::run::outcome::Outcome;
+use crate::run::outcome::attempt::{AttemptResult, Cause};
 use crate::run::outcome::status::OutcomeStatus;
 use crate::udp::{Attempt, Obstacle};
 use crate::verdict::{Basis, CaseError, Verdict, Violation, verdict_of};

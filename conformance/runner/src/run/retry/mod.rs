@@ -16,8 +16,8 @@ pub(super) mod judgment;
 use std::time::Instant;
 
 use self::attempts::Attempts;
-use self::decision::{AttemptResult, Cause, Leniency};
 use self::judgment::Circumstances;
+use super::outcome::attempt::{AttemptResult, Cause, Leniency};
 use super::outcome::status::OutcomeStatus;
 use super::outcome::{Omission, Outcome};
 use crate::lock;

@@ -11,11 +11,12 @@ use crate::cases::{Case, Level, Procedure};
 use crate::implementation::Implementation;
 use crate::implementation::node::start_limit::Permit;
 use crate::lock;
-use crate::run::outcome::precondition::blame_dependent;
+use crate::run::case::run_case;
+use crate::run::outcome::attempt::Cause;
 use crate::run::outcome::status::OutcomeStatus;
-use crate::run::outcome::{CHECKED_REPLAYS, History, Outcome, run_case};
+use crate::run::outcome::{CHECKED_REPLAYS, History, Outcome};
+use crate::run::precondition::blame_dependent;
 use crate::run::retry::capacity::is_memory_tight;
-use crate::run::retry::decision::Cause;
 use crate::run::retry::judgment::{Circumstances, judge};
 use crate::spec::requirements::RequirementId;
 use crate::udp::timeline::{Approach, Findings};
@@ -258,8 +259,8 @@ mod tests {
     use super::*;
     use crate::implementation::node::start_limit::STARTS;
     use crate::implementation::{Launcher, NodeProcess, NodeSettings, NotLaunched, Timing};
+    use crate::run::outcome::attempt::Leniency;
     use crate::run::retry::attempts::Attempts;
-    use crate::run::retry::decision::Leniency;
 
     struct Panicking;
 

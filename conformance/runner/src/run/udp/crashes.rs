@@ -7,8 +7,9 @@
 use crate::cases::Case;
 use crate::implementation::Implementation;
 use crate::implementation::node::Exit;
+use crate::run::case::complete;
 use crate::run::outcome::status::OutcomeStatus;
-use crate::run::outcome::{History, MAX_TEXT, Outcome, complete};
+use crate::run::outcome::{History, MAX_TEXT, Outcome};
 use crate::run::retry::judgment::crash;
 use crate::text::shorten;
 use crate::verdict::Verdict;

@@ -14,10 +14,10 @@ use crate::cases::Case;
 use crate::implementation::node::start_limit::{Permit, Permits, STARTS};
 use crate::implementation::shortage;
 use crate::lock;
+use crate::run::outcome::attempt::{AttemptResult, Cause, Leniency};
 use crate::run::outcome::{Omission, Outcome};
 use crate::run::retry::attempts::Attempts;
 use crate::run::retry::capacity::Seat;
-use crate::run::retry::decision::{AttemptResult, Cause, Leniency};
 use crate::run::retry::judgment::Circumstances;
 use crate::udp::timeline::{Approach, Wakeups, wakeups};
 

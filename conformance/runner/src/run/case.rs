@@ -1,0 +1,156 @@
+//! Runs one test case, and completes its outcome.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Instant;
+
+use super::known_failures::apply_known_failures;
+use super::outcome::{Omission, Outcome};
+use crate::cases::Case;
+use crate::implementation::Implementation;
+use crate::spec::requirements;
+use crate::verdict::Verdict;
+
+/// Runs one test case, unless there is a [`reason_to_skip`] it. A panic becomes [`Verdict::Error`].
+pub fn run_case<R: Into<Outcome>>(
+    implementation: &Implementation,
+    case: &Case,
+    procedure: impl FnOnce() -> R,
+) -> Outcome {
+    let began = Instant::now();
+    let mut run: Outcome = match reason_to_skip(implementation, case) {
+        Some(reason) => Verdict::Skipped(reason).into(),
+        None => catch_unwind(AssertUnwindSafe(|| procedure().into())).unwrap_or_else(|panic| {
+            let message = panic
+                .downcast_ref::<String>()
+                .map(String::as_str)
+                .or_else(|| panic.downcast_ref::<&str>().copied());
+            let message = message.unwrap_or("no message");
+            Verdict::Error(format!("internal error in the suite: {message}")).into()
+        }),
+    };
+    if let Verdict::Fail(failure) = &run.verdict
+        && requirements::reason_not_to_judge(&failure.requirement, &implementation.profiles)
+            .is_some()
+    {
+        let id = failure.requirement;
+        run.omission = Some(Omission::Unclaimed);
+        run.verdict = Verdict::Skipped(format!("the case relies on {id}, which does not apply"));
+    }
+    // A procedure that waits for nodes to start measures its own time.
+    if run.took.is_zero() {
+        run.took = began.elapsed();
+    }
+    complete(implementation, case, run)
+}
+
+/// Names the implementation and the test case in an outcome, and applies the known failures.
+pub(super) fn complete(implementation: &Implementation, case: &Case, mut run: Outcome) -> Outcome {
+    if !run.is_problem() {
+        run.log = None;
+    }
+    let mut outcome = Outcome {
+        implementation: implementation.name.clone(),
+        arguments: implementation.arguments.clone(),
+        case: case.id.clone(),
+        needs: case.needs,
+        level: case.level,
+        requirements: case.requirements.clone(),
+        ..run
+    };
+    outcome.limit_size();
+    outcome.note_shortfall();
+    apply_known_failures(&mut outcome, &implementation.known_failures);
+    outcome
+}
+
+/// Returns whether a test case applies to an implementation that claims these profiles.
+pub fn applies(case: &Case, profiles: &[String]) -> bool {
+    case.applies_to(profiles)
+}
+
+/// Returns why a test case does not apply to the implementation, or cannot run on this machine.
+pub fn reason_to_skip(implementation: &Implementation, case: &Case) -> Option<String> {
+    if let Some(reason) = case.reason_not_to_apply(&implementation.profiles) {
+        return Some(reason);
+    }
+    let unavailable = implementation.unavailable_profile()?;
+    if !needs_profile(case, unavailable.profile) {
+        return None;
+    }
+    Some(unavailable.reason.to_string())
+}
+
+pub(super) fn needs_profile(case: &Case, profile: &str) -> bool {
+    let mut listed = case.requirements.iter().filter_map(|id| requirements::find(id));
+    case.profiles.contains(&profile) || listed.any(|requirement| requirement.profile == profile)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cases::{Needs, Procedure};
+    use crate::implementation::KnownFailure;
+    use crate::run::outcome::status::OutcomeStatus;
+
+    fn entry() -> KnownFailure {
+        KnownFailure {
+            case: "MGP1-FRM-010/known".to_owned(),
+            reason: "not yet".to_owned(),
+            place: "n.toml:7".to_owned(),
+            requirement: None,
+            crashes: false,
+            revision: None,
+        }
+    }
+
+    fn outcome(known: KnownFailure, run: impl Into<Outcome>) -> Outcome {
+        let mut implementation = Implementation::named("n", String::new());
+        implementation.known_failures.push(known);
+        let procedure = Procedure::Adapter(Box::new(|_| Verdict::Pass));
+        let case =
+            crate::cases::declare("MGP1-FRM-010/known", "").complete(Needs::Codec, procedure);
+        run_case(&implementation, &case, || run)
+    }
+
+    fn failure() -> Verdict {
+        Verdict::fail("MGP1-FRM-010", "x", "y")
+    }
+
+    #[test]
+    fn a_failure_that_the_implementation_file_lists_is_known() {
+        let known = outcome(entry(), failure());
+        assert_eq!(known.status(), OutcomeStatus::Known);
+        assert_eq!(known.known_failure.as_deref(), Some("not yet"));
+        assert_eq!(
+            outcome(entry(), Verdict::inconclusive("x", "y")).status(),
+            OutcomeStatus::Known
+        );
+        assert_eq!(outcome(entry(), Verdict::Pass).status(), OutcomeStatus::Pass);
+    }
+
+    #[test]
+    fn a_known_failure_covers_a_crash_only_if_it_says_so() {
+        let crash = || Outcome { has_crashed: true, ..failure().into() };
+        let changed = outcome(entry(), crash());
+        assert_eq!(changed.status(), OutcomeStatus::Fail);
+        assert!(changed.note.unwrap().contains("crashes = true"));
+        let requirement = Some("MGP1-LIV-001".to_owned());
+        let known = KnownFailure { crashes: true, requirement, ..entry() };
+        assert_eq!(outcome(known, crash()).status(), OutcomeStatus::Known);
+    }
+
+    #[test]
+    fn a_known_failure_covers_only_the_requirement_that_it_names() {
+        let known = KnownFailure { requirement: Some("MGP1-FRM-010".to_owned()), ..entry() };
+        assert_eq!(outcome(known.clone(), failure()).status(), OutcomeStatus::Known);
+        let changed = outcome(known, Verdict::fail("MGP1-JSN-009", "x", "y"));
+        assert_eq!(changed.status(), OutcomeStatus::Fail);
+        assert!(changed.note.unwrap().contains("n.toml:7 covers only MGP1-FRM-010"));
+    }
+
+    #[test]
+    fn a_failure_of_a_profile_that_is_not_claimed_does_not_count() {
+        let unclaimed = outcome(entry(), Verdict::fail("MGP1-LEG-001", "x", "y"));
+        assert_eq!(unclaimed.status(), OutcomeStatus::Skipped);
+    }
+}
