@@ -51,6 +51,7 @@ pub mod cases;
 pub mod cli;
 pub mod cluster;
 mod files;
+mod former_names;
 pub mod implementation;
 pub mod interop;
 pub mod observe;

@@ -12,13 +12,13 @@ impl<'a> Cluster<'a> {
     /// Creates a cluster and waits until all nodes have found each other.
     pub fn joined(adapter: &'a mut dyn Adapter, setup: Setup) -> Result<Self, CaseError> {
         let mut cluster = Self::new(adapter, setup)?;
-        cluster.run(Micros::seconds(1))?;
-        cluster.gather("after the start")?;
+        cluster.run_for(Micros::seconds(1))?;
+        cluster.expect_all_alive("after the start")?;
         Ok(cluster)
     }
 
     /// Reports a violation of `requirement` unless `holds`.
-    pub fn must(
+    pub fn expect_that(
         &self,
         holds: bool,
         requirement: &str,
@@ -29,27 +29,33 @@ impl<'a> Cluster<'a> {
     }
 
     /// Waits until all running nodes list each other as ALIVE.
-    pub fn gather(&mut self, when: &str) -> Result<(), CaseError> {
+    pub fn expect_all_alive(&mut self, when: &str) -> Result<(), CaseError> {
         let within = self.detection_time();
-        let done = self.until(within, |cluster| Ok(cluster.all_alive()))?;
+        let done = self.run_until(within, |cluster| Ok(cluster.all_alive()))?;
         let expected = format!("all nodes list each other as ALIVE within {within} {when}");
-        self.must(done.is_some(), "MGP1-LIV-015", &expected, &self.missing_members())
+        self.expect_that(done.is_some(), "MGP1-LIV-015", &expected, &self.missing_members())
     }
 
     /// Waits until all running nodes have this value for a key. Null means no value.
-    pub fn agree(&mut self, requirement: &str, key: &str, value: Value) -> Result<(), CaseError> {
-        self.agree_within(Micros(3 * self.detection_time().0), requirement, key, value)
+    pub fn expect_convergence(
+        &mut self,
+        requirement: &str,
+        key: &str,
+        value: Value,
+    ) -> Result<(), CaseError> {
+        self.expect_convergence_within(Micros(3 * self.detection_time().0), requirement, key, value)
     }
 
-    /// Like [`Cluster::agree`], with a time limit of the caller's choice.
-    pub fn agree_within(
+    /// Like [`Cluster::expect_convergence`], with a time limit of the caller's choice.
+    pub fn expect_convergence_within(
         &mut self,
         within: Micros,
         requirement: &str,
         key: &str,
         value: Value,
     ) -> Result<(), CaseError> {
-        let has_converged = self.until(within, |cluster| cluster.all_have(key, &value))?.is_some();
+        let has_converged =
+            self.run_until(within, |cluster| cluster.all_have(key, &value))?.is_some();
         let describe = |value: &Value| match value {
             Value::Null => "no value".to_owned(),
             value => value.to_string(),

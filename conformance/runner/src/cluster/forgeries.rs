@@ -67,7 +67,7 @@ pub fn send_forgeries(
         let kind = kind.unwrap_or_else(|| random.below(FORGERIES));
         let (from, bytes) = forgery(cluster, kind, target, &mut random);
         cluster.deliver(from, target, &bytes)?;
-        cluster.run(Micros(time.0 / count as u64))?;
+        cluster.run_for(Micros(time.0 / count as u64))?;
     }
     Ok(())
 }

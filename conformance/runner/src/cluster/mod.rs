@@ -587,14 +587,14 @@ impl<'a> Cluster<'a> {
     }
 
     /// Lets time pass.
-    pub fn run(&mut self, time: Micros) -> Result<(), CaseError> {
-        self.until(time, |_| Ok(false)).map(drop)
+    pub fn run_for(&mut self, time: Micros) -> Result<(), CaseError> {
+        self.run_until(time, |_| Ok(false)).map(drop)
     }
 
     /// Lets time pass until `goal` holds. Returns how long that took, or `None` after `limit`. The
     /// goal is checked after each report of a node, and at the end, because a node need not report a
     /// change that readers cannot see.
-    pub fn until(
+    pub fn run_until(
         &mut self,
         limit: Micros,
         mut goal: impl FnMut(&mut Self) -> Result<bool, CaseError>,

@@ -51,7 +51,7 @@ impl Observer {
         let log = DatagramLog::new(Arc::default());
         let peer = UdpPeer::bind(&id, (LOCALHOST, 0).into(), node, timeout, log)?;
         let address = relay.add(Role::Observer(number), peer.address())?;
-        peer.change(|behavior| {
+        peer.configure(|behavior| {
             behavior.address = address;
             // An answer with heartbeats would stop the node from probing its seeds (MGP1-LIV-014).
             behavior.heartbeats = Value::Null;
@@ -61,12 +61,12 @@ impl Observer {
 
     /// Encrypts all further datagrams with the suite's test key of this number.
     pub fn use_key(&self, key: u8) {
-        self.peer.change(|behavior| behavior.key = Some(key));
+        self.peer.configure(|behavior| behavior.key = Some(key));
     }
 
     /// Returns the node's answer to a probe, provided that it treats the observer as a member.
     fn probe(&self) -> Result<ReceivedDatagram, Unreadable> {
-        let answer = self.peer.heartbeats().map_err(|_| "does not answer probes")?;
+        let answer = self.peer.fetch_heartbeats().map_err(|_| "does not answer probes")?;
         if answer.get("data/heartbeats").is_null() {
             return Err("answers without heartbeats, so it does not accept new members");
         }
@@ -99,12 +99,12 @@ impl Observer {
             if requests > MAX_REQUESTS {
                 return Err("keeps naming more prefixes in its SYNC responses");
             }
-            let mark = self.peer.mark();
+            let mark = self.peer.received_count();
             for prefix in &batch {
                 self.request(prefix, &json!({}));
             }
             for prefix in &batch {
-                let response = match self.peer.response(prefix, mark, self.timeout) {
+                let response = match self.peer.wait_for_sync_response(prefix, mark, self.timeout) {
                     Some(response) => response,
                     None => self.sync(prefix, &json!({}))?,
                 };
@@ -125,11 +125,11 @@ impl Observer {
             self.request(prefix, digests);
             prefix.to_owned()
         };
-        self.peer.ask(request).map_err(|_| "does not respond to SYNC requests")
+        self.peer.fetch_sync_response(request).map_err(|_| "does not respond to SYNC requests")
     }
 
     fn request(&self, prefix: &str, digests: &Value) {
-        self.peer.request(prefix, digests);
+        self.peer.send_sync_request(prefix, digests);
     }
 
     /// Sends entries to the node, which is expected to store and broadcast them.

@@ -177,7 +177,7 @@ impl<'a> UdpHarness<'a> {
 
     /// Makes a control run. Its datagrams stay out of the case's report, but a crash or a proven
     /// violation counts like any other.
-    pub(crate) fn aside<T>(&self, control: impl FnOnce(&Self) -> T) -> T {
+    pub(crate) fn control_run<T>(&self, control: impl FnOnce(&Self) -> T) -> T {
         let aside = Self::new(self.case, self.nodes);
         let result = control(&aside);
         self.log.adopt_proofs(&aside.log);
@@ -269,6 +269,11 @@ impl<'a> UdpHarness<'a> {
         let result = work();
         *lock(&self.only_node) = None;
         result
+    }
+
+    /// Sleeps for this many milliseconds.
+    pub(crate) fn sleep_ms(&self, millis: u64) {
+        self.sleep_until(wall_ms() + millis);
     }
 
     /// Sleeps until the wall clock shows that many milliseconds.
@@ -539,37 +544,37 @@ impl<'a> UdpHarness<'a> {
         let mut peer = bound.map_err(|error| no_socket(&error))?;
         if let Some(node) = lock(&self.used).iter().rfind(|used| used.address == node) {
             peer.stop_waiting_after_exit_of(node);
-            peer.change(|behaviour| behaviour.cluster.clone_from(&node.settings().cluster));
+            peer.configure(|behaviour| behaviour.cluster.clone_from(&node.settings().cluster));
         }
         Ok(peer)
     }
 
-    /// A peer that is a member of the node.
-    pub fn member(&self, id: &str, node: &Node) -> Result<UdpPeer, CaseError> {
+    /// Creates a peer, and waits until it is a member of the node.
+    pub fn join_member(&self, id: &str, node: &Node) -> Result<UdpPeer, CaseError> {
         let peer = self.peer(id, node.address)?;
         self.join(&peer)?;
         Ok(peer)
     }
 
     /// Creates a member for each id, and stops at the first peer that cannot join.
-    pub fn members(&self, ids: &[&str], node: &Node) -> Result<Vec<UdpPeer>, CaseError> {
-        ids.iter().map(|id| self.member(id, node)).collect()
+    pub fn join_members(&self, ids: &[&str], node: &Node) -> Result<Vec<UdpPeer>, CaseError> {
+        ids.iter().map(|id| self.join_member(id, node)).collect()
     }
 
     /// Waits until a peer is a member: the node probes each new sender, and the peer answers.
     pub fn join(&self, peer: &UdpPeer) -> Result<(), CaseError> {
-        let mark = peer.mark();
-        let mut is_member = peer.is_member()?;
+        let seen = peer.received_count();
+        let mut is_member = peer.ask_if_member()?;
         // The first answer cannot have heartbeats yet, so waiting for it must not use up the time.
         let timeout = Timeout::after(self.timeout());
         while !is_member && !timeout.is_over() {
             // The peer has answered a probe by the time the probe is visible here.
-            peer.wait_within(mark, RETRY, ReceivedDatagram::is_probe);
+            peer.wait_within(seen, RETRY, ReceivedDatagram::is_probe);
             std::thread::sleep(RETRY / 10);
-            is_member = peer.is_member()?;
+            is_member = peer.ask_if_member()?;
         }
         // A node sends GOSSIPs only to members, so a GOSSIP after its PING shows that the peer joined.
-        let received = peer.received_since(mark);
+        let received = peer.received_since(seen);
         let mut after_ping = received.iter().skip_while(|message| message.kind() != "PING");
         let gets_gossip = after_ping.any(|message| message.kind() == "GOSSIP");
         let no_heartbeats = "an answer without `heartbeats`";

@@ -26,7 +26,7 @@ impl Pacer {
     ///
     /// # Errors
     /// MGP1-LIV-001 if the node stops answering while the condition does not hold.
-    pub fn within(
+    pub fn wait_until(
         &self,
         millis: u64,
         mut condition: impl FnMut() -> bool,
@@ -37,10 +37,10 @@ impl Pacer {
             if left.is_zero() {
                 return Ok(false);
             }
-            let (began, mark) = (Instant::now(), self.peer.mark());
+            let (began, seen) = (Instant::now(), self.peer.received_count());
             self.peer.send_probe("PING", json!({}));
             let is_answer = |received: &ReceivedDatagram| received.kind() == "PONG";
-            if self.peer.wait_within(mark, 4 * self.step, is_answer).is_some() {
+            if self.peer.wait_within(seen, 4 * self.step, is_answer).is_some() {
                 std::thread::sleep(self.step);
                 left = left.saturating_sub(began.elapsed().min(self.step * 3 / 2));
                 silence = Timeout::after(2 * self.timeout);
@@ -55,9 +55,9 @@ impl Pacer {
     /// Lets the node run for `millis` milliseconds.
     ///
     /// # Errors
-    /// As for [`Pacer::within`].
+    /// As for [`Pacer::wait_until`].
     pub fn wait(&self, millis: u64) -> Result<(), CaseError> {
-        self.within(millis, || false).map(drop)
+        self.wait_until(millis, || false).map(drop)
     }
 
     /// Lets the node read the datagrams that were sent so far, and do what it may leave to its next

@@ -28,7 +28,7 @@ pub(crate) fn relying_on_probe_types(
         if !matches!(result, Err(CaseError::Violated(_) | CaseError::Disturbed(_))) {
             return result;
         }
-        match harness.aside(check_probe_types) {
+        match harness.control_run(check_probe_types) {
             Err(CaseError::Violated(violation)) if violation.requirement == RULE => {
                 let why = "the node sends PINGs to live members";
                 let reason = format!("{why}; {PROBE_TYPES_CASE} must pass first");
@@ -44,26 +44,26 @@ pub(crate) fn relying_on_probe_types(
 pub(crate) fn check_probe_types(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
     let expected = "a GOSSIP with a `pingId` as each probe to a live member";
     let node = harness.uncrowded_node()?;
-    let watcher = harness.member("watcher", &node)?;
+    let watcher = harness.join_member("watcher", &node)?;
 
-    let left = harness.member("left", &node)?;
-    let mark = stop_answering(&left)?;
+    let left = harness.join_member("left", &node)?;
+    let seen = stop_answering(&left)?;
     // By then, MGP1-DIS-005 no longer keeps the node from probing the member at once.
     harness.sleep_until(wall_ms() + node.timing.gossip_interval * 3 / 4);
     let since = wall_ms();
     left.send("MEMBERSHIP", json!({}));
-    let ping = first_ping(&left, mark, since + node.timing.verify_timeout);
-    let answer = ping.as_ref().map(|_| watcher.heartbeats()).transpose()?;
+    let ping = first_ping(&left, seen, since + node.timing.verify_timeout);
+    let answer = ping.as_ref().map(|_| watcher.fetch_heartbeats()).transpose()?;
     expect(RULE, expected).showing(&ping).showing(&answer).that(
         answer.as_ref().is_none_or(|it| it.heartbeat(left.address()).is_none()),
         "a PING to an unverified member that the node still lists as ALIVE",
     )?;
 
     let since = wall_ms();
-    let silent = harness.member("silent", &node)?;
-    let mark = stop_answering(&silent)?;
-    let ping = first_ping(&silent, mark, since + node.timing.failure_timeout);
-    let answer = ping.as_ref().map(|_| silent.heartbeats()).transpose()?;
+    let silent = harness.join_member("silent", &node)?;
+    let seen = stop_answering(&silent)?;
+    let ping = first_ping(&silent, seen, since + node.timing.failure_timeout);
+    let answer = ping.as_ref().map(|_| silent.fetch_heartbeats()).transpose()?;
     expect(RULE, expected).showing(&ping).showing(&answer).that(
         answer.as_ref().is_none_or(|it| it.get("data/heartbeats").is_null()),
         "a PING to a silent member that the node still treats as verified",
@@ -73,12 +73,12 @@ pub(crate) fn check_probe_types(harness: &UdpHarness<'_>) -> Result<(), CaseErro
 /// Silences a member, and returns a mark after which no answer can bring it back from the DEAD.
 fn stop_answering(member: &UdpPeer) -> Result<usize, CaseError> {
     member.stop_answering();
-    member.probe("PING", json!({}))?;
-    Ok(member.mark())
+    member.probe_and_wait("PING", json!({}))?;
+    Ok(member.received_count())
 }
 
 /// Waits for a PING that the node sends before `deadline`, when the member may become DEAD.
-fn first_ping(member: &UdpPeer, mark: usize, deadline: u64) -> Option<ReceivedDatagram> {
+fn first_ping(member: &UdpPeer, seen: usize, deadline: u64) -> Option<ReceivedDatagram> {
     let timeout = Duration::from_millis(deadline.saturating_sub(wall_ms()));
-    member.wait_within(mark, timeout, |it| it.kind() == "PING").filter(|it| it.sent() < deadline)
+    member.wait_within(seen, timeout, |it| it.kind() == "PING").filter(|it| it.sent_at() < deadline)
 }

@@ -75,7 +75,7 @@ pub fn wire(launcher: &dyn Launcher, report: &mut dyn FnMut(&SmokeStep)) -> Resu
             .map(|node| (format!("a PONG from {}", node.address()), node))
             .map_err(|why| failed(why.to_string())),
     )?;
-    let answered = peer.probe("PING", json!({})).map_err(|error| match error {
+    let answered = peer.probe_and_wait("PING", json!({})).map_err(|error| match error {
         CaseError::Violated(failure) => Problem::new(
             failure.actual,
             &failure.expected,
@@ -87,7 +87,7 @@ pub fn wire(launcher: &dyn Launcher, report: &mut dyn FnMut(&SmokeStep)) -> Resu
         "the PONG has the pingId of the PING",
         answered.map(|answer| (describe(&answer), answer)),
     )?;
-    steps.step("its `timestamp` is the time of this host", is_now(answer.sent()))?;
+    steps.step("its `timestamp` is the time of this host", is_now(answer.sent_at()))?;
     let interval = launcher.timing(&settings).gossip_interval;
     let mut saw =
         |name, expected: &str, documented, predicate: &dyn Fn(&ReceivedDatagram) -> bool| {
@@ -107,7 +107,7 @@ pub fn wire(launcher: &dyn Launcher, report: &mut dyn FnMut(&SmokeStep)) -> Resu
             }
             let got = || {
                 Problem::new(
-                    format!("{} other datagrams; {}", peer.mark(), node.log_tail()),
+                    format!("{} other datagrams; {}", peer.received_count(), node.log_tail()),
                     expected,
                     documented,
                 )
@@ -150,7 +150,7 @@ pub fn wire(launcher: &dyn Launcher, report: &mut dyn FnMut(&SmokeStep)) -> Resu
         &|received| received.kind() == "SYNC" && received.get("data/digests").is_null(),
     )?;
     // Many JSON libraries write an empty map as `[]` or `null`.
-    let prefix = peer.request_entry("nothing");
+    let prefix = peer.send_entry_request("nothing");
     saw(
         "it responds for a prefix without entries",
         "a SYNC with the `prefix` of the request",

@@ -22,6 +22,7 @@ const LAYERS: &[&str] = &[
     "virtual_time",
     "udp",
     "cluster",
+    "former_names",
     "sequences",
     "search",
     "cases",

@@ -240,13 +240,13 @@ fn an_empty_datagram_is_rejected_with_its_reason() {
 fn nodes_that_resume_after_a_pause_violate_no_requirement() {
     let mut adapter = mixed(&["rust".to_owned()]).unwrap();
     let mut cluster = Cluster::new(&mut adapter, Setup::new(30, 1)).unwrap();
-    cluster.run(Micros::seconds(10)).unwrap();
+    cluster.run_for(Micros::seconds(10)).unwrap();
     for node in 0..30 {
         cluster.pause(node);
-        cluster.run(Micros::seconds(8)).unwrap();
+        cluster.run_for(Micros::seconds(8)).unwrap();
         cluster.resume(node).unwrap();
     }
-    cluster.run(Micros::seconds(1)).unwrap();
+    cluster.run_for(Micros::seconds(1)).unwrap();
 }
 
 #[test]

@@ -78,7 +78,7 @@ fn check_warnings(kind: &Implementation) -> Result<(), String> {
     const SAME_ID: [&str; 2] = ["this node's id", "has the same id"];
     let first = Node::start(kind, Vec::new())?;
     let second = Node::start(kind, vec![first.process.address()])?;
-    first.peer.change(|peer| peer.clock = 60_000);
+    first.peer.configure(|peer| peer.clock = 60_000);
 
     let logs = |node: &Node, address: SocketAddr, words: &[&str]| {
         let is_it = |line: &str| {
@@ -86,7 +86,7 @@ fn check_warnings(kind: &Implementation) -> Result<(), String> {
         };
         eventually(&format!("{address} with {words:?} in the log of {}", kind.name), || {
             // Whoever asks becomes a member. A node may leave a stranger waiting.
-            let _ = node.peer.heartbeats();
+            let _ = node.peer.fetch_heartbeats();
             node.process.log_tail().lines().any(is_it)
         })
         .map_err(|why| format!("{why}\n{}", node.process.log_tail()))
@@ -130,7 +130,7 @@ fn load_a_full_store(kind: &Implementation) -> Result<(), String> {
     for number in (0..KEYS).rev().step_by(2_048) {
         let (key, mut held) = (format!("key-{number}"), None);
         eventually(&format!("an answer of {}", kind.name), || {
-            held = peer.read(&key).ok();
+            held = peer.fetch_entry(&key).ok();
             held.is_some()
         })?;
         let value = held.flatten().map(|entry| entry["value"].clone());

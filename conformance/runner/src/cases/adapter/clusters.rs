@@ -89,12 +89,12 @@ fn no_eviction() -> Case {
         let dead = 5;
         cluster.kill(dead)?;
         send_forgeries(&mut cluster, None, 5_000, Micros::seconds(1))?;
-        cluster.gather("after forged datagrams")?;
-        cluster.run(cluster.detection_time())?;
+        cluster.expect_all_alive("after forged datagrams")?;
+        cluster.run_for(cluster.detection_time())?;
         let real: BTreeSet<SocketAddr> = cluster.nodes().iter().map(|node| node.address).collect();
         let listed = cluster.nodes().iter().flat_map(|node| node.members.keys());
         let forged: BTreeSet<_> = listed.filter(|address| !real.contains(address)).collect();
-        cluster.must(
+        cluster.expect_that(
             forged.is_empty(),
             "MGP1-LIV-003",
             "only members that have answered a probe",
@@ -105,16 +105,16 @@ fn no_eviction() -> Case {
             .iter()
             .find(|node| node.members.get(&address).is_some_and(|state| state != "DEAD"));
         let wrong_view = wrong_view.map(|node| format!("{} does not", node.id)).unwrap_or_default();
-        cluster.must(
+        cluster.expect_that(
             wrong_view.is_empty(),
             "MGP1-LIV-009",
             "all call the killed node DEAD",
             &wrong_view,
         )?;
         cluster.set(0, "key", 1)?;
-        cluster.agree("MGP1-DIS-003", "key", json!(1))?;
+        cluster.expect_convergence("MGP1-DIS-003", "key", json!(1))?;
         let wrong = cluster.wrong_deaths.first().map(|report| report.event.to_string());
-        cluster.must(
+        cluster.expect_that(
             wrong.is_none(),
             "MGP1-LIV-011",
             "no live member DEAD at any time",
@@ -128,9 +128,9 @@ fn idle_cluster() -> Case {
     let case = declare("MGP1-LIV-012/calm-cluster", "calls healthy members SUSPECT");
     case.through_adapter(Needs::Cluster, |adapter| {
         let mut cluster = Cluster::joined(adapter, Setup::new(12, 8))?;
-        cluster.run(Micros::seconds(30))?;
+        cluster.run_for(Micros::seconds(30))?;
         let actual = format!("{} times", cluster.suspicions);
-        cluster.must(
+        cluster.expect_that(
             cluster.suspicions == 0,
             "MGP1-LIV-012",
             "no healthy member called SUSPECT",
@@ -148,12 +148,12 @@ fn newcomer() -> Case {
         for number in 0..500 {
             cluster.set(number % 2, &format!("key-{number}"), number)?;
         }
-        cluster.run(Micros::seconds(10))?;
+        cluster.run_for(Micros::seconds(10))?;
         let node = cluster.join(None, 0)?;
         // The exchange starts within one `syncInterval`, and may last for ten (MGP1-SYN-006).
         let within =
             Micros::millis(11 * cluster.parameter("syncInterval")) + cluster.detection_time();
-        let done = cluster.until(within, |cluster| {
+        let done = cluster.run_until(within, |cluster| {
             Ok(cluster.reports_of(node, "synchronized").next().is_some())
         })?;
         let expected = format!("synchronized within {within}, with all entries");
@@ -161,7 +161,7 @@ fn newcomer() -> Case {
             format!("reported after {time}, and entries differ")
         });
         let holds = done.is_some() && cluster.all_equal()?;
-        cluster.must(holds, "MGP1-SYN-007", &expected, &actual)
+        cluster.expect_that(holds, "MGP1-SYN-007", &expected, &actual)
     })
 }
 
@@ -197,30 +197,30 @@ fn no_impersonation() -> Case {
         let (first, id) = (1, cluster.nodes()[1].id.clone());
         let second = cluster.join(Some(&id), -3_600_000)?;
         let addresses = [first, second].map(|node| cluster.nodes()[node].address.to_string());
-        let both = cluster.until(Micros::seconds(5), |cluster| {
+        let both = cluster.run_until(Micros::seconds(5), |cluster| {
             let reports = |node: usize, other: &String| {
                 cluster.reports_of(node, "idConflict").any(|event| event["address"] == **other)
             };
             Ok(reports(first, &addresses[1]) && reports(second, &addresses[0]))
         })?;
         let expected = "both report the address of the other one within 5 s";
-        cluster.must(both.is_some(), "MGP1-LIV-021", expected, "one of them does not")?;
-        cluster.gather("after a second process has come")?;
+        cluster.expect_that(both.is_some(), "MGP1-LIV-021", expected, "one of them does not")?;
+        cluster.expect_all_alive("after a second process has come")?;
         let held = holders(&mut cluster, &id)?;
         let expected = format!("{} is the holder of {id} at all nodes", addresses[1]);
-        cluster.must(
+        cluster.expect_that(
             held.iter().eq([&addresses[1]]),
             "MGP1-LIV-022",
             &expected,
             &format!("{held:?}"),
         )?;
         cluster.set(0, "key", 1)?;
-        cluster.agree("MGP1-DIS-003", "key", json!(1))?;
+        cluster.expect_convergence("MGP1-DIS-003", "key", json!(1))?;
         cluster.kill(second)?;
-        cluster.run(cluster.detection_time())?;
+        cluster.run_for(cluster.detection_time())?;
         let held = holders(&mut cluster, &id)?;
         let expected = format!("{} is the holder of {id} again", addresses[0]);
-        cluster.must(
+        cluster.expect_that(
             held.iter().eq([&addresses[0]]),
             "MGP1-LIV-022",
             &expected,
@@ -248,24 +248,24 @@ fn deleted_keys() -> Case {
             let expected =
                 "a write to be accepted, because tombstones do not count toward maxEntries";
             let actual = format!("refused with {}", refusal.as_deref().unwrap_or_default());
-            cluster.must(refusal.is_none(), "MGP1-STO-011", expected, &actual)?;
+            cluster.expect_that(refusal.is_none(), "MGP1-STO-011", expected, &actual)?;
             cluster.delete(number % 3, &key)?;
         }
         let keys = ["kept", "gone", "gone too"];
         for key in keys {
             cluster.set(0, key, 1)?;
-            cluster.agree("MGP1-DIS-003", key, json!(1))?;
+            cluster.expect_convergence("MGP1-DIS-003", key, json!(1))?;
         }
         cluster.separate(&[2]);
         cluster.delete(0, keys[1])?;
         cluster.delete(1, keys[2])?;
-        cluster.run(cluster.detection_time())?;
+        cluster.run_for(cluster.detection_time())?;
         cluster.rejoin(&[2]);
-        cluster.agree("MGP1-SYN-001", keys[1], Value::Null)?;
-        cluster.run(cluster.detection_time())?;
-        cluster.agree("MGP1-STO-006", keys[1], Value::Null)?;
-        cluster.agree("MGP1-STO-006", keys[2], Value::Null)?;
-        cluster.agree("MGP1-STO-006", keys[0], json!(1))
+        cluster.expect_convergence("MGP1-SYN-001", keys[1], Value::Null)?;
+        cluster.run_for(cluster.detection_time())?;
+        cluster.expect_convergence("MGP1-STO-006", keys[1], Value::Null)?;
+        cluster.expect_convergence("MGP1-STO-006", keys[2], Value::Null)?;
+        cluster.expect_convergence("MGP1-STO-006", keys[0], json!(1))
     })
 }
 
@@ -288,7 +288,7 @@ fn full_stores() -> Case {
         }
         cluster.network().heal(&all, &all);
         keys.sort_by_key(|key| path(key));
-        cluster.until(Micros::seconds(60), |cluster| {
+        cluster.run_until(Micros::seconds(60), |cluster| {
             for node in cluster.up() {
                 let entries = cluster.state(node)?["entries"].take();
                 if keys[..2 * LIMIT].iter().any(|key| entries.get(key).is_none()) {
@@ -300,14 +300,14 @@ fn full_stores() -> Case {
         // Nodes may relay dropped entries forever, and hold them until their next tick. So stop the
         // traffic, and wait for the last datagrams and the tick after them.
         cluster.network().cut(&all, &all);
-        cluster.run(Micros::millis(cluster.parameter("gossipInterval")))?;
+        cluster.run_for(Micros::millis(cluster.parameter("gossipInterval")))?;
         let mut sizes = Vec::new();
         for node in all {
             sizes.push(cluster.state(node)?["entries"].as_object().map_or(0, serde_json::Map::len));
         }
         let expected = format!("all nodes hold the same {} entries", 2 * LIMIT);
         let holds = cluster.all_equal()? && sizes.iter().all(|size| *size == 2 * LIMIT);
-        cluster.must(holds, "MGP1-STO-012", &expected, &format!("{sizes:?} entries"))
+        cluster.expect_that(holds, "MGP1-STO-012", &expected, &format!("{sizes:?} entries"))
     })
 }
 
@@ -335,12 +335,12 @@ fn wrong_clocks() -> Case {
         let missing = |cluster: &Cluster<'_>| {
             pairs.iter().find(|(node, other)| !named(cluster, *node, *other)).copied()
         };
-        cluster.until(Micros::seconds(60), |cluster| Ok(missing(cluster).is_none()))?;
+        cluster.run_until(Micros::seconds(60), |cluster| Ok(missing(cluster).is_none()))?;
         let unreported = missing(&cluster);
         let (node, other) = unreported.unwrap_or_default();
         let expected = format!("{} and its difference reported", cluster.nodes()[other].id);
         let actual = format!("{} does not within a minute", cluster.nodes()[node].id);
-        cluster.must(unreported.is_none(), "MGP1-LIV-023", &expected, &actual)
+        cluster.expect_that(unreported.is_none(), "MGP1-LIV-023", &expected, &actual)
     })
 }
 
@@ -372,12 +372,12 @@ fn no_amplification() -> Case {
                 cluster.deliver(from, usize::from(number), text.as_bytes())?;
             }
         }
-        cluster.run(Micros::seconds(60))?;
+        cluster.run_for(Micros::seconds(60))?;
         for (place, sent) in sent.iter().enumerate() {
             let victim = std::net::IpAddr::from([10, 9, 2, place as u8]);
             let got = cluster.bytes_to_others.get(&victim).copied().unwrap_or_default();
             let actual = format!("{got} bytes after {} messages of {sent} bytes", KINDS[place / 2]);
-            cluster.must(
+            cluster.expect_that(
                 got <= 10 * sent,
                 "MGP1-DIS-006",
                 "at most ten times as many bytes to a host that never answered",
@@ -402,11 +402,11 @@ fn registrations() -> Case {
         for writer in 1..NODES {
             let key = format!("service-{writer}");
             cluster.register(writer, &key, "up")?;
-            cluster.agree("MGP1-DIS-003", &key, json!("up"))?;
+            cluster.expect_convergence("MGP1-DIS-003", &key, json!("up"))?;
             cluster.separate(&[writer]);
             is_hidden(&mut cluster, writer, &key)?;
             cluster.rejoin(&[writer]);
-            cluster.agree("MGP1-STO-014", &key, json!("up"))?;
+            cluster.expect_convergence("MGP1-STO-014", &key, json!("up"))?;
             // One leaves, the others crash.
             if writer == 1 {
                 cluster.leave(writer)?;
@@ -418,13 +418,13 @@ fn registrations() -> Case {
             // The writer may learn of the registration only in its first periodic exchange.
             let within =
                 cluster.detection_time() + Micros::millis(cluster.parameter("syncInterval"));
-            let deleted = cluster.until(within, |cluster| {
+            let deleted = cluster.run_until(within, |cluster| {
                 (0..NODES).try_fold(true, |gone, node| {
                     Ok(gone && cluster.state(node)?["entries"][&key]["deleted"] == true)
                 })
             })?;
             let expected = "the writer deletes its registration of an earlier start";
-            cluster.must(
+            cluster.expect_that(
                 deleted.is_some(),
                 "MGP1-STO-015",
                 expected,
@@ -438,9 +438,9 @@ fn registrations() -> Case {
 /// Checks that the other nodes hide the registration of an absent writer.
 fn is_hidden(cluster: &mut Cluster<'_>, writer: usize, key: &str) -> Result<(), CaseError> {
     let others: Vec<usize> = (0..cluster.nodes().len()).filter(|node| *node != writer).collect();
-    let hidden = cluster.until(cluster.detection_time(), |cluster| {
+    let hidden = cluster.run_until(cluster.detection_time(), |cluster| {
         others.iter().try_fold(true, |gone, node| Ok(gone && cluster.get(*node, key)?.is_null()))
     })?;
     let expected = "other nodes hide the registration when its writer is DEAD";
-    cluster.must(hidden.is_some(), "MGP1-STO-014", expected, "still visible")
+    cluster.expect_that(hidden.is_some(), "MGP1-STO-014", expected, "still visible")
 }

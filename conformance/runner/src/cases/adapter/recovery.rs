@@ -108,16 +108,21 @@ fn own_writes_arrive() -> Case {
     );
     case.through_adapter(Needs::Cluster, |adapter| {
         let mut cluster = Cluster::joined(adapter, Setup::new(3, 1))?;
-        cluster.run(Micros::seconds(2))?;
+        cluster.run_for(Micros::seconds(2))?;
         for writer in 0..3 {
             let (written, deleted) = (format!("written-{writer}"), format!("deleted-{writer}"));
             cluster.step_clock(writer, TWO_DAYS);
             cluster.set(writer, &written, "new")?;
             cluster.set(writer, &deleted, "old")?;
             cluster.delete(writer, &deleted)?;
-            cluster.run(Micros::seconds(2))?;
+            cluster.run_for(Micros::seconds(2))?;
             cluster.step_clock(writer, -TWO_DAYS);
-            cluster.agree_within(Micros::seconds(30), "MGP1-REC-007", &written, json!("new"))?;
+            cluster.expect_convergence_within(
+                Micros::seconds(30),
+                "MGP1-REC-007",
+                &written,
+                json!("new"),
+            )?;
             // Readers cannot tell a tombstone from a missing key, so look into the stores.
             let mut lacking = Vec::new();
             for _ in 0..30 {
@@ -130,11 +135,11 @@ fn own_writes_arrive() -> Case {
                 if lacking.is_empty() {
                     break;
                 }
-                cluster.run(Micros::seconds(1))?;
+                cluster.run_for(Micros::seconds(1))?;
             }
             let expected = format!("a tombstone for {deleted:?} at all nodes within 30 s");
             let actual = format!("none at {}", lacking.join(", "));
-            cluster.must(lacking.is_empty(), "MGP1-REC-007", &expected, &actual)?;
+            cluster.expect_that(lacking.is_empty(), "MGP1-REC-007", &expected, &actual)?;
         }
         Ok(())
     })
@@ -146,9 +151,9 @@ fn newest_value_stays(
     wrong: fn(&mut Cluster<'_>) -> Result<(), CaseError>,
 ) -> Result<(), CaseError> {
     let mut cluster = Cluster::new(adapter, Setup::new(4, 1))?;
-    cluster.run(Micros::seconds(3))?;
+    cluster.run_for(Micros::seconds(3))?;
     wrong(&mut cluster)?;
-    cluster.agree_within(Micros::seconds(40), "MGP1-REC-012", "key", json!("new"))
+    cluster.expect_convergence_within(Micros::seconds(40), "MGP1-REC-012", "key", json!("new"))
 }
 
 fn step_clocks(
@@ -158,13 +163,13 @@ fn step_clocks(
     seconds: u64,
 ) -> Result<(), CaseError> {
     nodes.iter().for_each(|node| cluster.step_clock(*node, by));
-    cluster.run(Micros::seconds(seconds))
+    cluster.run_for(Micros::seconds(seconds))
 }
 
 fn writer_is_gone(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
     step_clocks(cluster, &[0, 3], TWO_DAYS, 0)?;
     cluster.set(3, "key", "new")?;
-    cluster.run(Micros::seconds(1))?;
+    cluster.run_for(Micros::seconds(1))?;
     cluster.kill(3)?;
     step_clocks(cluster, &[0], -TWO_DAYS, 0)
 }
@@ -172,18 +177,18 @@ fn writer_is_gone(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
 fn writer_goes_on(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
     // Node 0 learns the writer's clock only from an answer, and it probes members at random.
     cluster.step_clock(3, TWO_DAYS);
-    cluster.until(Micros::seconds(60), |cluster| {
+    cluster.run_until(Micros::seconds(60), |cluster| {
         Ok(cluster.reports_of(0, "clockSkew").next().is_some())
     })?;
     cluster.step_clock(0, TWO_DAYS);
     cluster.set(3, "key", "old")?;
-    cluster.run(Micros::seconds(1))?;
+    cluster.run_for(Micros::seconds(1))?;
     step_clocks(cluster, &[0], -TWO_DAYS, 12)?;
     // Once the writer's clock is right, node 0 may adopt "old" before the writer rewrites "new".
     cluster.separate(&[0]);
     cluster.set(3, "key", "new")?;
     cluster.step_clock(3, -TWO_DAYS);
-    cluster.until(Micros::seconds(40), |cluster| {
+    cluster.run_until(Micros::seconds(40), |cluster| {
         Ok(cluster.get(1, "key")?["value"] == "new" && cluster.get(2, "key")?["value"] == "new")
     })?;
     cluster.rejoin(&[0]);
@@ -192,10 +197,10 @@ fn writer_goes_on(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
 
 fn clocks_are_slow(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
     cluster.set(3, "key", "old")?;
-    cluster.run(Micros::seconds(1))?;
+    cluster.run_for(Micros::seconds(1))?;
     cluster.separate(&[2]);
     cluster.set(3, "key", "new")?;
-    cluster.run(Micros::seconds(1))?;
+    cluster.run_for(Micros::seconds(1))?;
     cluster.kill(3)?;
     step_clocks(cluster, &[0, 1], -TWO_DAYS, 20)?;
     cluster.rejoin(&[2]);
@@ -209,13 +214,18 @@ fn oldest_is_fast() -> Case {
     );
     case.through_adapter(Needs::Cluster, |adapter| {
         let mut cluster = Cluster::new(adapter, Setup::new(2, 1))?;
-        cluster.run(Micros::seconds(3))?;
+        cluster.run_for(Micros::seconds(3))?;
         let oldest = usize::from(cluster.nodes()[1].updated < cluster.nodes()[0].updated);
         cluster.step_clock(oldest, TWO_DAYS);
         let new = cluster.join(None, 0)?;
         let done = cluster
-            .until(Micros::seconds(25), |cluster| Ok(cluster.nodes()[new].is_synchronized))?;
-        cluster.must(done.is_some(), "MGP1-REC-013", "a new node is synchronized", "not after 25 s")
+            .run_until(Micros::seconds(25), |cluster| Ok(cluster.nodes()[new].is_synchronized))?;
+        cluster.expect_that(
+            done.is_some(),
+            "MGP1-REC-013",
+            "a new node is synchronized",
+            "not after 25 s",
+        )
     })
 }
 

@@ -41,7 +41,7 @@ impl<'a> BusyCluster<'a> {
         for _ in 0..4 {
             self.cluster.set(self.writes % NODES, &format!("key-{}", self.writes), self.writes)?;
             self.writes += 1;
-            self.cluster.run(Micros::millis(250))?;
+            self.cluster.run_for(Micros::millis(250))?;
         }
         Ok(())
     }
@@ -51,8 +51,8 @@ impl<'a> BusyCluster<'a> {
         let Self { cluster, writes } = &mut self;
         let expected = format!("no member SUSPECT while {during}");
         let actual = format!("{} times", cluster.suspicions);
-        cluster.must(cluster.suspicions == 0, requirement, &expected, &actual)?;
-        cluster.until(Micros::seconds(30), Cluster::all_equal)?;
+        cluster.expect_that(cluster.suspicions == 0, requirement, &expected, &actual)?;
+        cluster.run_until(Micros::seconds(30), Cluster::all_equal)?;
         let mut gaps = Vec::new();
         for node in 0..NODES {
             let entries = cluster.state(node)?["entries"].take();
@@ -63,7 +63,7 @@ impl<'a> BusyCluster<'a> {
             }
         }
         let expected = format!("all {writes} entries at all nodes after {during}");
-        cluster.must(gaps.is_empty(), requirement, &expected, &gaps.join(", "))
+        cluster.expect_that(gaps.is_empty(), requirement, &expected, &gaps.join(", "))
     }
 }
 
@@ -87,7 +87,8 @@ fn enable() -> Case {
                 busy.run()?;
                 // The entries are lost if all nodes restart before they have loaded them.
                 let limit = Micros::seconds(12);
-                busy.cluster.until(limit, |cluster| Ok(cluster.nodes()[node].is_synchronized))?;
+                busy.cluster
+                    .run_until(limit, |cluster| Ok(cluster.nodes()[node].is_synchronized))?;
             }
         }
         busy.check("MGP1-SEA-001", "a cluster changes to sealed datagrams")
@@ -115,7 +116,7 @@ fn replace_keys() -> Case {
             let actual = format!("{}: {counters}", busy.cluster.nodes()[node].id);
             let expected = "no datagram rejected for its key, and those with the old key counted";
             let is_right = counters["seal.key"].is_null() && !counters["seal.other-key"].is_null();
-            busy.cluster.must(is_right, "MGP1-SEA-015", expected, &actual)?;
+            busy.cluster.expect_that(is_right, "MGP1-SEA-015", expected, &actual)?;
         }
         busy.check("MGP1-SEA-005", "keys are replaced")
     })
@@ -141,7 +142,7 @@ fn attack_without_key() -> Case {
 fn send_empty_datagrams(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
     (0..COUNT).try_for_each(|number| {
         cluster.deliver(([10, 9, 9, 9], 9_100).into(), number % NODES, &[])?;
-        cluster.run(Micros(TIME.0 / COUNT as u64))
+        cluster.run_for(Micros(TIME.0 / COUNT as u64))
     })
 }
 

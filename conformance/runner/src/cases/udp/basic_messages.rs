@@ -23,13 +23,13 @@ fn plain_ping() -> Case {
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
         // A sender that never becomes a member must get an answer too.
-        harness.silent_peer("stranger", node.address)?.probe("PING", json!({}))?;
+        harness.silent_peer("stranger", node.address)?.ping_and_wait()?;
         let peer = harness.peer("ping", node.address)?;
         let elsewhere = harness.silent_peer("elsewhere", node.address)?;
-        peer.change(|behaviour| behaviour.address = elsewhere.address());
-        let answered = peer.probe("PING", json!({}));
+        peer.configure(|behaviour| behaviour.address = elsewhere.address());
+        let answered = peer.ping_and_wait();
         let misdirected = elsewhere
-            .received_since(0)
+            .all_received()
             .into_iter()
             .find(|it| it.kind() == "PONG" && answered.is_err());
         let expected = format!("the answer to a PING at its UDP source address {}", peer.address());
@@ -47,7 +47,7 @@ fn plain_sync() -> Case {
         .basic_for(Scope::SyncRequests);
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
-        let held = harness.member("sync", &node)?.read("nothing")?;
+        let held = harness.join_member("sync", &node)?.fetch_entry("nothing")?;
         expect("MGP1-SYN-003", "no entry for a key that nobody wrote")
             .none(held, |entry| entry.to_string())
     })
@@ -62,17 +62,17 @@ fn plain_gossip() -> Case {
     .basic_for(Scope::Entries);
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
-        let peer = harness.member("gossip", &node)?;
+        let peer = harness.join_member("gossip", &node)?;
         let (now, id) = (wall_ms(), "gossip");
         for (key, sent) in [("plain", entry(json!(1), now, id)), ("deleted", tombstone(now, id))] {
             peer.send_entries(json!({key: sent}));
             let gossip = peer.last_sent();
-            let read = || peer.ask(|| peer.request_entry(key));
-            let response = peer.confirm(read, |response| response.entry(key).is_some())?;
+            let read = || peer.fetch_sync_response(|| peer.send_entry_request(key));
+            let response = peer.poll_for_effect(read, |response| response.entry(key).is_some())?;
             let is_in_response = response.entry(key).is_some();
             // A node that has stored the entry passes it on in its broadcast or its probes.
             let is_stored = is_in_response
-                || peer.received_since(0).iter().any(|message| message.entry(key).is_some());
+                || peer.all_received().iter().any(|message| message.entry(key).is_some());
             // Few cases need tombstones, so a node that ignores them must not block all other cases.
             if !is_stored && key == "deleted" {
                 continue;
@@ -99,5 +99,5 @@ fn plain_pong() -> Case {
     let case = declare("MGP1-LIV-003/plain-pong", "does not add a peer that answers its probe")
         .also(&["MGP1-LIV-001", "MGP1-LIV-002", "MGP1-LIV-005"])
         .at_level(Level::Basic);
-    case.over_udp(|harness| harness.member("pong", &*harness.shared_node()?).map(drop))
+    case.over_udp(|harness| harness.join_member("pong", &*harness.shared_node()?).map(drop))
 }

@@ -7,7 +7,7 @@ use rand::RngExt;
 use serde_json::{Value, json};
 
 use super::own_data::start_with_largest_metadata;
-use super::sync::hold;
+use super::sync::send_until_stored;
 use super::{Case, declare};
 use crate::cases::seed::Seed;
 use crate::checks::expect;
@@ -32,11 +32,11 @@ fn newest_heartbeats(seed: Seed) -> Case {
         if times.suspect_timeout < 3_000 {
             return Err(CaseError::Skipped("the command has no {failure_timeout_ms}".to_owned()));
         }
-        let watcher = harness.member("watcher", &node)?;
+        let watcher = harness.join_member("watcher", &node)?;
         let Crowd { active, silent } =
             harness.in_any_order(|| join_crowd(harness, &node, &watcher, seed))?;
         // Heartbeats count tenths of a second, so the two groups must be several tenths apart.
-        harness.sleep_until(wall_ms() + 400);
+        harness.sleep_ms(400);
         let refreshed = wall_ms();
         active.iter().try_for_each(|member| harness.join(member))?;
         // A member that was SUSPECT is ALIVE again only after the node's next tick.
@@ -50,15 +50,15 @@ fn newest_heartbeats(seed: Seed) -> Case {
         let has_heartbeats = |(_, gossip): &(SocketAddr, ReceivedDatagram)| {
             gossip.get("data/heartbeats").as_object().is_some_and(|ages| !ages.is_empty())
         };
-        watcher.change(|behaviour| behaviour.updated += 1);
+        watcher.configure(|behaviour| behaviour.updated += 1);
         harness.wait_longer(Duration::from_millis(times.suspect_timeout), || {
             watcher.send("GOSSIP", json!({}));
-            harness.sleep_until(wall_ms() + times.gossip_interval / 2);
+            harness.sleep_ms(times.gossip_interval / 2);
             gossips.clear();
             for member in active.iter().chain(&silent).chain([&watcher]) {
-                let probes = member.probes_since(0).into_iter();
+                let probes = member.all_probes().into_iter();
                 let probes =
-                    probes.filter(|it| it.kind() == "GOSSIP" && window.contains(&it.sent()));
+                    probes.filter(|it| it.kind() == "GOSSIP" && window.contains(&it.sent_at()));
                 gossips.extend(probes.map(|gossip| (member.address(), gossip)));
             }
             Ok(gossips.iter().any(has_heartbeats) || wall_ms() > window.end)
@@ -76,7 +76,7 @@ fn newest_heartbeats(seed: Seed) -> Case {
             let missing = others.find(|address| gossip.heartbeat(*address).is_none());
             let ages = gossip.get("data/heartbeats").as_object().into_iter().flatten();
             let oldest = ages.filter_map(|(_, age)| age.as_u64()).max().unwrap_or_default();
-            let newest_missing = (gossip.sent() - refreshed) / 100 + 1;
+            let newest_missing = (gossip.sent_at() - refreshed) / 100 + 1;
             let is_wrong = oldest > newest_missing + 1;
             expect("MGP1-DIS-002", "the newest heartbeats in a GOSSIP that has no room for all")
                 .showing(gossip)
@@ -169,7 +169,7 @@ fn recent_entries(seed: Seed) -> Case {
         // With the largest metadata, an answer of 1,232 bytes has no room for the largest entry.
         let text = |size| dense_noise(&mut random, size);
         let node = start_with_largest_metadata(harness, &NodeSettings::patient(), text)?;
-        let member = harness.member("member", &node)?;
+        let member = harness.join_member("member", &node)?;
         let recent = RecentEntries { harness, node: &node, member };
 
         let now = wall_ms();
@@ -203,12 +203,12 @@ impl RecentEntries<'_> {
             data["prefix"] = json!("");
         }
         let mut sent = 0;
-        let datagram = hold(member, key, || {
+        let datagram = send_until_stored(member, key, || {
             sent = wall_ms();
             member.send(kind, data.clone());
         })?;
-        let answer = member.heartbeats()?;
-        let probe = member.wait_since(member.mark(), |it| it.kind() == "GOSSIP" && it.is_probe());
+        let answer = member.fetch_heartbeats()?;
+        let probe = member.wait_for_next(|it| it.is_gossip_probe());
         let probe = expect("MGP1-DIS-001", "a GOSSIP every gossipInterval").some(probe, "none")?;
         for (requirement, message) in [("MGP1-LIV-002", &answer), ("MGP1-DIS-002", &probe)] {
             let has_entry = self.has_any(message, sent, &[key])?;
@@ -227,9 +227,9 @@ impl RecentEntries<'_> {
         let (member, sent) = (&self.member, wall_ms());
         let small = entry(json!(1), first["timestamp"].as_u64().unwrap_or(sent), "w");
         for (key, entry) in [("a", first), ("b", small), ("c", last)] {
-            hold(member, key, || member.send_entries(json!({key: entry})))?;
+            send_until_stored(member, key, || member.send_entries(json!({key: entry})))?;
         }
-        let answer = member.heartbeats()?;
+        let answer = member.fetch_heartbeats()?;
         // The node may choose any recent entry, including one that it has written itself.
         let has_own = member.own_activity().entries.keys().any(|key| answer.entry(key).is_some());
         let has_entry = has_own || self.has_any(&answer, sent, &["b", "a", "c"])?;
@@ -245,8 +245,8 @@ impl RecentEntries<'_> {
         sent: u64,
         keys: &[&str],
     ) -> Result<bool, CaseError> {
-        let has_entry = keys.iter().any(|key| self.member.has_entry(message, key));
-        if !has_entry && message.sent() > sent + 5 * self.node.timing.gossip_interval / 2 {
+        let has_entry = keys.iter().any(|key| self.member.wait_for_entry_with(message, key));
+        if !has_entry && message.sent_at() > sent + 5 * self.node.timing.gossip_interval / 2 {
             return Err(CaseError::disturbed("a message while the entry is still recent"));
         }
         Ok(has_entry)

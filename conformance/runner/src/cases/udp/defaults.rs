@@ -33,19 +33,20 @@ fn failure_detection() -> Case {
     .optional();
     case.over_udp(relying_on_probe_types(only_warning(|harness| {
         let node = harness.start_with_default_timing(NodeSettings::default())?;
-        let watcher = Watcher::new(harness.member("watcher", &node)?);
+        let watcher = Watcher::new(harness.join_member("watcher", &node)?);
         watcher.check_interval("MGP1-DIS-001", "gossipInterval", &watcher.member, is_gossip)?;
 
-        let (lost, left) = (harness.member("lost", &node)?, harness.member("left", &node)?);
+        let (lost, left) =
+            (harness.join_member("lost", &node)?, harness.join_member("left", &node)?);
         lost.stop_answering();
         left.stop_answering();
         left.send("MEMBERSHIP", json!({}));
-        let since = lost.heartbeats()?.sent();
+        let since = lost.fetch_heartbeats()?.sent_at();
         let end = since + node.timing.failure_timeout + 2 * node.timing.gossip_interval;
         watcher.watch(end, || false)?;
         let last = |peer: &UdpPeer, is_match: &dyn Fn(&ReceivedDatagram) -> bool| {
-            let last = peer.received_since(0).into_iter().rfind(is_match);
-            last.map_or(0, |message| message.sent().saturating_sub(since))
+            let last = peer.all_received().into_iter().rfind(is_match);
+            last.map_or(0, |message| message.sent_at().saturating_sub(since))
         };
         // Only an ALIVE member has a heartbeat, and a member gets GOSSIPs until it is DEAD.
         let alive = last(&watcher.member, &|answer| answer.heartbeat(lost.address()).is_some());
@@ -82,15 +83,15 @@ fn reconnect_interval() -> Case {
             seeds,
             ..NodeSettings::default()
         })?;
-        let probe = silent.wait_since(0, ReceivedDatagram::is_probe);
+        let probe = silent.wait_for(ReceivedDatagram::is_probe);
         expect("MGP1-LIV-014", "a probe to each seed at the start").some(probe, "none")?;
         harness.join(&live)?;
         // Until an answer has had heartbeats, the node probes its seeds more often (MGP1-LIV-014).
         live.wait_within(0, Duration::from_millis(2 * node.timing.gossip_interval), is_gossip);
-        harness.sleep_until(wall_ms() + node.timing.gossip_interval);
-        let (watcher, mark) = (Watcher::new(live), silent.mark());
+        harness.sleep_ms(node.timing.gossip_interval);
+        let (watcher, seen) = (Watcher::new(live), silent.received_count());
         watcher.watch(wall_ms() + 2 * node.timing.gossip_interval, || false)?;
-        if has_joining_rate(&silent.probes_since(mark), node.timing) {
+        if has_joining_rate(&silent.probes_since(seen), node.timing) {
             // Only a remembered address would show the interval, and that takes over a minute.
             let reason =
                 "the node probes each seed until it answers, which hides reconnectInterval";
@@ -115,19 +116,19 @@ fn sync_interval() -> Case {
     case.over_udp(only_warning(|harness| {
         let node = harness.start_with_default_timing(NodeSettings::default())?;
         let member = harness.peer("member", node.address)?;
-        member.change(|behaviour| behaviour.sync = Some(json!({})));
+        member.start_responding_to_sync();
         harness.join(&member)?;
         // A node that does not even respond to SYNC is not worth half a minute of waiting.
-        member.read("nothing")?;
+        member.fetch_entry("nothing")?;
         // The first exchange may start early (MGP1-SYN-008), so it is not measured.
-        harness.sleep_until(wall_ms() + 2 * node.timing.gossip_interval);
+        harness.sleep_ms(2 * node.timing.gossip_interval);
         let watcher = Watcher::new(member);
         watcher.check_interval("MGP1-SYN-001", "syncInterval", &watcher.member, starts_exchange)
     }))
 }
 
 fn is_gossip(message: &ReceivedDatagram) -> bool {
-    message.is_probe() && message.kind() == "GOSSIP"
+    message.is_gossip_probe()
 }
 
 /// Turns every violation that `body` finds into a warning, because unusual defaults can make any
@@ -161,7 +162,7 @@ impl Watcher {
     fn watch(&self, end: u64, has_seen_enough: impl Fn() -> bool) -> Result<(), CaseError> {
         while wall_ms() < end && !has_seen_enough() {
             std::thread::sleep(Self::PROBE_INTERVAL);
-            self.member.heartbeats()?;
+            self.member.fetch_heartbeats()?;
         }
         Ok(())
     }
@@ -175,9 +176,9 @@ impl Watcher {
         recipient: &UdpPeer,
         is_match: fn(&ReceivedDatagram) -> bool,
     ) -> Result<(), CaseError> {
-        let (default, mark) = (parameters::default(parameter), recipient.mark());
+        let (default, seen) = (parameters::default(parameter), recipient.received_count());
         let gaps = || {
-            let messages = recipient.received_since(mark).into_iter().filter(is_match);
+            let messages = recipient.received_since(seen).into_iter().filter(is_match);
             sorted_gaps(&Vec::from_iter(messages))
         };
         // The jitter of MGP1-DIS-001 is 10%, and longer timers expire only in a tick.

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use super::sync::hold;
+use super::sync::send_until_stored;
 use super::{Case, Level, OVER_UDP, declare};
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
@@ -32,7 +32,7 @@ pub(super) fn single_vectors() -> impl Iterator<Item = Case> {
 /// each.
 fn canonical_form(id: &str, fault: &str, only: Option<usize>) -> Case {
     declare(id, fault).at_level(Level::Entries).over_udp(move |harness| {
-        let peer = harness.member("digests", &*harness.shared_node()?)?;
+        let peer = harness.join_member("digests", &*harness.shared_node()?)?;
         let mut has_digests = false;
         for (index, vector) in load::<Digest>().0.iter().enumerate() {
             // An earlier vector must first show that the node compares digests at all.
@@ -44,7 +44,7 @@ fn canonical_form(id: &str, fault: &str, only: Option<usize>) -> Case {
                 let key = format!("{key}-digest-{index}");
                 let sent = with(sent.clone(), "timestamp", json!(wall_ms()));
                 let Ok(entry) = Entry::check(&key, &sent) else { continue };
-                hold(&peer, &key, || send_reversed(&peer, &key, &sent))?;
+                send_until_stored(&peer, &key, || send_reversed(&peer, &key, &sent))?;
                 let (canonical, hashed) =
                     (entry.canonical(&key), hashed_text(&peer, &key, &entry)?);
                 let actual = match &hashed {
@@ -71,7 +71,7 @@ fn canonical_form(id: &str, fault: &str, only: Option<usize>) -> Case {
 
 /// Sends an entry whose fields are not in the canonical order.
 fn send_reversed(peer: &UdpPeer, key: &str, entry: &Value) {
-    let message = peer.message("GOSSIP", json!({"localData": {key: entry}}));
+    let message = peer.build_message("GOSSIP", json!({"localData": {key: entry}}));
     peer.send_bytes(REVERSED.text(&message).as_bytes());
 }
 
@@ -99,14 +99,15 @@ pub(super) fn hashed_text(
 fn has_digest(peer: &UdpPeer, key: &str, digest: &str, attempt: usize) -> Result<bool, CaseError> {
     let path = path(key);
     let (prefix, rest) = path.split_at(16 + attempt);
-    let response = peer.ask(|| peer.request(prefix, &json!({&rest[..1]: digest})))?;
+    let response =
+        peer.fetch_sync_response(|| peer.send_sync_request(prefix, &json!({&rest[..1]: digest})))?;
     Ok(response.entry(key).is_none())
 }
 
 /// The digest in the SYNC requests of a node that holds only this entry, if it sends any.
 fn shown_digest(harness: &UdpHarness<'_>, key: &str, entry: &Value) -> Option<String> {
     let node = harness.start_node(NodeSettings::default()).ok()?;
-    let peer = harness.member("digests", &node).ok()?;
+    let peer = harness.join_member("digests", &node).ok()?;
     if !peer.own_activity().entries.is_empty() {
         return None;
     }
@@ -114,6 +115,6 @@ fn shown_digest(harness: &UdpHarness<'_>, key: &str, entry: &Value) -> Option<St
     let shown = |received: &ReceivedDatagram| {
         Some(received.get("data/digests").as_object()?.values().next()?.clone())
     };
-    peer.wait_since(0, |message| shown(message).is_some())
+    peer.wait_for(|message| shown(message).is_some())
         .and_then(|request| shown(&request)?.as_str().map(str::to_owned))
 }

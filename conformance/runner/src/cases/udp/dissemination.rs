@@ -29,17 +29,14 @@ pub(super) fn cases() -> Vec<Case> {
 
 /// How often the node broadcast an entry to a peer.
 fn broadcasts(peer: &UdpPeer, key: &str) -> usize {
-    let received = peer.received_since(0);
+    let received = peer.all_received();
     let is_broadcast = |(index, gossip): &(usize, &ReceivedDatagram)| {
         // A node with keys sends recent entries right after its probes and answers, too.
         let before = index.checked_sub(1).map(|index| &received[index]);
         let belongs_to = |other: &ReceivedDatagram| {
             peer.has_keys() && gossip.follows(other) && !other.get("data/pingId").is_null()
         };
-        gossip.kind() == "GOSSIP"
-            && !gossip.is_probe()
-            && gossip.entry(key).is_some()
-            && !before.is_some_and(belongs_to)
+        gossip.is_broadcast() && gossip.entry(key).is_some() && !before.is_some_and(belongs_to)
     };
     received.iter().enumerate().filter(is_broadcast).count()
 }
@@ -48,8 +45,8 @@ fn broadcasts(peer: &UdpPeer, key: &str) -> usize {
 fn gossips_since(peers: &[UdpPeer], time: u64) -> (Vec<&UdpPeer>, Vec<ReceivedDatagram>) {
     let probes = |peer| UdpPeer::probes_since(peer, 0).into_iter().map(move |probe| (peer, probe));
     let mut gossips: Vec<_> = peers.iter().flat_map(probes).collect();
-    gossips.retain(|(_, received)| received.kind() == "GOSSIP" && received.sent() > time);
-    gossips.sort_by_key(|(_, received)| received.sent());
+    gossips.retain(|(_, received)| received.kind() == "GOSSIP" && received.sent_at() > time);
+    gossips.sort_by_key(|(_, received)| received.sent_at());
     gossips.into_iter().unzip()
 }
 
@@ -110,14 +107,14 @@ impl Gaps {
 fn periodic_gaps(harness: &UdpHarness<'_>, settings: NodeSettings) -> Result<Gaps, CaseError> {
     let node = harness.start_node(settings)?;
     let interval = node.timing.gossip_interval;
-    let peers = harness.members(&["first", "second", "third", "fourth"], &node)?;
+    let peers = harness.join_members(&["first", "second", "third", "fourth"], &node)?;
     let started = wall_ms() + interval;
     let (mut gaps, mut is_random) =
         (Gaps { interval, sorted: Vec::new(), delays: Vec::new() }, false);
     for rounds in 1..=40 {
         let asked = wall_ms();
-        let answer = harness.in_any_order(|| peers[0].probe("PING", json!({})))?;
-        gaps.delays.push(answer.sent().saturating_sub(asked));
+        let answer = harness.in_any_order(|| peers[0].ping_and_wait())?;
+        gaps.delays.push(answer.sent_at().saturating_sub(asked));
         gaps.delays.sort_unstable();
         // Members that are not silent get no other probes.
         keep_alive(harness, &peers);
@@ -155,7 +152,7 @@ fn six_members() -> Case {
     case.over_udp(relying_on_probe_types(|harness| {
         let node = harness.start_node(NodeSettings::default())?;
         let ids = ["first", "second", "third", "fourth", "fifth", "sixth"];
-        let peers = harness.members(&ids, &node)?;
+        let peers = harness.join_members(&ids, &node)?;
         let started = wall_ms();
         let recent = entry(json!(1), started, "second");
         peers[1].send_entries(json!({"recent-1": recent, "recent-2": recent}));
@@ -201,14 +198,14 @@ fn check_heartbeats_are_complete(
         .iter()
         .flat_map(|gossip| peers.iter().map(move |peer| (gossip, peer.address())))
         .filter_map(|(gossip, address)| {
-            let heard = gossip.sent().saturating_sub(100 * gossip.heartbeat(address)?);
+            let heard = gossip.sent_at().saturating_sub(100 * gossip.heartbeat(address)?);
             Some((address, heard + 100 + times.gossip_interval / 2..heard + times.suspect_timeout))
         })
         .collect();
     let is_incomplete = |(to, gossip): &(&&UdpPeer, &ReceivedDatagram)| {
         let is_missing = |(of, period): &(SocketAddr, Range<u64>)| {
             *of != to.address()
-                && period.contains(&gossip.sent())
+                && period.contains(&gossip.sent_at())
                 && gossip.heartbeat(*of).is_none()
         };
         alive.is_empty() || alive.iter().any(is_missing)
@@ -223,13 +220,14 @@ fn check_heartbeats_are_complete(
 
 fn check_recent_entries(peers: &[UdpPeer], written: u64, times: Timing) -> Result<(), CaseError> {
     // The entries are recent from some time between `written` and the first message that has them.
-    let messages = peers.iter().flat_map(|peer| peer.received_since(0));
-    let stored = messages.filter(|it| it.entry("recent-1").is_some()).map(|it| it.sent()).min();
+    let messages = peers.iter().flat_map(|peer| peer.all_received());
+    let stored = messages.filter(|it| it.entry("recent-1").is_some()).map(|it| it.sent_at()).min();
     let (recipients, gossips) = gossips_since(peers, written.max(stored.unwrap_or_default()));
     for (peer, gossip) in recipients.iter().zip(&gossips) {
-        let age = gossip.sent() - written;
+        let age = gossip.sent_at() - written;
         if (times.gossip_interval / 2..5 * times.gossip_interval / 2).contains(&age) {
-            let has_both = ["recent-1", "recent-2"].iter().all(|key| peer.has_entry(gossip, key));
+            let has_both =
+                ["recent-1", "recent-2"].iter().all(|key| peer.wait_for_entry_with(gossip, key));
             let expected = format!("two entries that the node received {age} ms ago in its GOSSIP");
             expect("MGP1-DIS-002", expected)
                 .showing(gossip)
@@ -248,11 +246,11 @@ fn broadcast_recipients() -> Case {
     case.over_udp(|harness| {
         const KEYS: [&str; 4] = ["new-1", "new-2", "new-3", "new-4"];
         let node = harness.start_node(NodeSettings::default())?;
-        let ring = Ring(harness.members(&Ring::IDS, &node)?);
+        let ring = Ring(harness.join_members(&Ring::IDS, &node)?);
         KEYS.iter().try_for_each(|key| ring.write_twice(harness, key))?;
         let entries = json!({"in-sync": entry(json!(1), wall_ms(), "a1")});
         ring.0[0].send("SYNC", json!({"prefix": "", "localData": entries}));
-        harness.sleep_until(wall_ms() + 2 * node.timing.gossip_interval);
+        harness.sleep_ms(2 * node.timing.gossip_interval);
         ring.check_recipients(&KEYS)?;
         ring.check_dead_neighbor_is_replaced(harness, node.timing)?;
         let synced = ring.recipients("in-sync");
@@ -324,7 +322,7 @@ impl Ring {
     ) -> Result<(), CaseError> {
         let dead = &self.0[5];
         dead.stop_answering();
-        harness.sleep_until(wall_ms() + times.failure_timeout + 3 * times.gossip_interval);
+        harness.sleep_ms(times.failure_timeout + 3 * times.gossip_interval);
         self.0[0].send_entries(json!({"later": entry(json!(1), wall_ms(), "a1")}));
         let is_sent =
             harness.wait_until(|| Ok(self.has_reached("later", ["a4", "a5", "m1", "m2"])))?;
@@ -345,7 +343,8 @@ fn broadcast_at_once() -> Case {
     case.over_udp(|harness| {
         // The datagrams of another case would wake a node that has forgotten its timer.
         let node = harness.start_node(slow_node())?;
-        let (writer, reader) = (harness.member("writer", &node)?, harness.member("reader", &node)?);
+        let (writer, reader) =
+            (harness.join_member("writer", &node)?, harness.join_member("reader", &node)?);
         // `broadcastInterval` is 10 ms, however long the rounds are.
         let limit = (node.timing.gossip_interval / 10).min(500);
         let send = |key: &str| {
@@ -361,12 +360,12 @@ fn broadcast_at_once() -> Case {
             send(&key);
             let sent = wall_ms();
             let has_key = |it: &ReceivedDatagram| it.is_broadcast() && it.entry(&key).is_some();
-            let broadcast = reader.wait_since(0, has_key);
-            let delay = broadcast.map_or(wall_ms(), |it| it.sent()).saturating_sub(sent);
-            let had_to_wait = reader.received_since(0).iter().any(|it| {
+            let broadcast = reader.wait_for(has_key);
+            let delay = broadcast.map_or(wall_ms(), |it| it.sent_at()).saturating_sub(sent);
+            let had_to_wait = reader.all_received().iter().any(|it| {
                 it.is_broadcast()
                     && !has_key(it)
-                    && sent < it.sent() + parameters::default("broadcastInterval")
+                    && sent < it.sent_at() + parameters::default("broadcastInterval")
             });
             (had_to_wait || delay > limit).then_some(delay)
         };
@@ -384,7 +383,7 @@ fn broadcast_at_once() -> Case {
             send(&format!("quick-{index}"));
             std::thread::sleep(Duration::from_millis(3));
         }
-        let last = reader.wait_since(0, |message| message.entry("quick-29").is_some());
+        let last = reader.wait_for(|message| message.entry("quick-29").is_some());
         expect("MGP1-DIS-003", "a broadcast of each new entry")
             .that(last.is_some(), "none of the last one")
     })
@@ -400,15 +399,15 @@ fn compresses() -> Case {
     case.over_udp(|harness| {
         // Long entries leave less room for heartbeats, so this is not the node of most cases.
         let node = harness.shared_node_with("vectors", NodeSettings::default())?;
-        let peer = harness.member("compresses", &node)?;
+        let peer = harness.join_member("compresses", &node)?;
         if peer.has_keys() {
             let why = "nodes with keys do not compress entries (MGP1-SEA-002)";
             return Err(CaseError::Skipped(why.to_owned()));
         }
         let value = Value::from("a text that repeats ".repeat(20));
         peer.send_entries(json!({"long": entry(value, wall_ms(), "compresses")}));
-        peer.confirm(|| peer.read("long"), Option::is_some)?;
-        let long = peer.wait_since(0, |message| message.entry("long").is_some());
+        peer.poll_for_effect(|| peer.fetch_entry("long"), Option::is_some)?;
+        let long = peer.wait_for(|message| message.entry("long").is_some());
         let long = expect("MGP1-SYN-003", "the entry in the response to a SYNC request")
             .some(long, "no entry")?;
         // These entries would fit into one compressed datagram, but their text exceeds 16,384 bytes.
@@ -420,8 +419,8 @@ fn compresses() -> Case {
             harness.in_any_order(|| peer.send_entries(entries.collect()));
         }
         // The entries may no longer be recent once they have settled.
-        harness.in_any_order(|| peer.probe("GOSSIP", json!({})))?;
-        peer.probe("GOSSIP", json!({}))?;
+        harness.in_any_order(|| peer.probe_and_wait("GOSSIP", json!({})))?;
+        peer.probe_and_wait("GOSSIP", json!({}))?;
         let advice = oracle::check_datagram(&long.bytes, &Sender::default(), None)?.advice;
         let (expected, actual) = advice.map(|it| (it.expected, it.actual)).unzip();
         expect("MGP1-FRM-003", expected.unwrap_or_default())

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use serde_json::{Value, json};
 
 use super::own_data::{OwnDigits, unless_own_tombstones};
-use super::sync::{hold, is_request};
+use super::sync::{is_request, send_until_stored};
 use super::vectors::HOUR;
 use super::{Case, declare};
 use crate::checks::expect;
@@ -40,17 +40,19 @@ fn heartbeat_units() -> Case {
         if times.suspect_timeout < 3 * SILENCE {
             return Err(CaseError::Skipped("the command has no {failure_timeout_ms}".to_owned()));
         }
-        let (watcher, quiet) = (harness.member("watcher", &node)?, harness.member("quiet", &node)?);
+        let (watcher, quiet) =
+            (harness.join_member("watcher", &node)?, harness.join_member("quiet", &node)?);
         quiet.stop_answering();
-        let heard = wall_ms()..=quiet.heartbeats()?.sent();
+        let heard = wall_ms()..=quiet.fetch_heartbeats()?.sent_at();
         let due = heard.end() + SILENCE;
         harness.sleep_until(due);
-        check_heartbeat("MGP1-LIV-002", &watcher.heartbeats()?, &quiet, &heard)?;
+        check_heartbeat("MGP1-LIV-002", &watcher.fetch_heartbeats()?, &quiet, &heard)?;
 
         // A node need not name the recipient of a GOSSIP, so the case may wait for several rounds.
         let periodic = || {
-            let mut probes = watcher.probes_since(0).into_iter().chain(quiet.probes_since(0));
-            probes.find(|probe| probe.sent() >= due && probe.heartbeat(quiet.address()).is_some())
+            let mut probes = watcher.all_probes().into_iter().chain(quiet.all_probes());
+            probes
+                .find(|probe| probe.sent_at() >= due && probe.heartbeat(quiet.address()).is_some())
         };
         let nearly_suspect = heard.start() + times.suspect_timeout - times.gossip_interval;
         harness.wait_until(|| Ok(periodic().is_some() || wall_ms() > nearly_suspect))?;
@@ -60,11 +62,11 @@ fn heartbeat_units() -> Case {
 
         // This heartbeat is newer than the member's own last message, unless it is read as seconds.
         let earliest = wall_ms() - 500;
-        let answer =
-            watcher.probe("GOSSIP", json!({"heartbeats": {quiet.address().to_string(): 5}}))?;
-        let heard = earliest..=answer.sent() - 500;
+        let answer = watcher
+            .probe_and_wait("GOSSIP", json!({"heartbeats": {quiet.address().to_string(): 5}}))?;
+        let heard = earliest..=answer.sent_at() - 500;
         let check = |it: &ReceivedDatagram| check_heartbeat("MGP1-LIV-008", it, &quiet, &heard);
-        check(&watcher.read_until(|| watcher.heartbeats(), |it| check(it).is_ok())?)
+        check(&watcher.poll_until(|| watcher.fetch_heartbeats(), |it| check(it).is_ok())?)
     })
 }
 
@@ -75,13 +77,13 @@ fn check_heartbeat(
     member: &UdpPeer,
     heard: &RangeInclusive<u64>,
 ) -> Result<(), CaseError> {
-    let tenths = |since: &u64| message.sent().saturating_sub(*since) / 100 + 1;
+    let tenths = |since: &u64| message.sent_at().saturating_sub(*since) / 100 + 1;
     let (least, most) = (tenths(heard.end()) - 1, tenths(heard.start()) + 1);
     let age = message.heartbeat(member.address());
     let expected = format!(
         "a heartbeat from {least} to {most} in a {}, for a sign of life {} ms earlier",
         message.kind(),
-        message.sent().saturating_sub(*heard.end())
+        message.sent_at().saturating_sub(*heard.end())
     );
     let actual = age.map_or("none".to_owned(), |age| format!("the heartbeat {age}"));
     expect(requirement, expected)
@@ -101,19 +103,18 @@ fn ring_wraps_around() -> Case {
         for (letter, place) in [('m', "first"), ('a', "last")] {
             let id = |index: usize| format!("{letter}{index:02}");
             for (index, peer) in peers.iter().enumerate() {
-                peer.change(|it| (it.id, it.updated) = (id(index), it.updated + 1));
+                peer.configure(|it| (it.id, it.updated) = (id(index), it.updated + 1));
                 harness.join(peer)?;
             }
             // The random recipients may happen to include the neighbors once, but not three times.
             for round in 0..3 {
                 let key = format!("{place}-{round}");
                 let entries = json!({&key: entry(json!(1), wall_ms(), "writer")});
-                hold(&peers[5], &key, || peers[5].send_entries(entries.clone()))?;
-                let is_broadcast = |it: &ReceivedDatagram| {
-                    it.kind() == "GOSSIP" && !it.is_probe() && it.entry(&key).is_some()
-                };
+                send_until_stored(&peers[5], &key, || peers[5].send_entries(entries.clone()))?;
+                let is_broadcast =
+                    |it: &ReceivedDatagram| it.is_broadcast() && it.entry(&key).is_some();
                 for index in [0, 1, MEMBERS - 2, MEMBERS - 1] {
-                    let broadcast = peers[index].wait_since(0, is_broadcast);
+                    let broadcast = peers[index].wait_for(is_broadcast);
                     let expected = format!(
                         "a node that comes {place} in the order of ids to broadcast to the \
                              first two and the last two members"
@@ -134,14 +135,14 @@ fn no_longer_recent() -> Case {
     );
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
-        let member = harness.member("recent", &node)?;
+        let member = harness.join_member("recent", &node)?;
         let key = format!("recent-{}", member.address().port());
         let entries = json!({&key: entry(json!(1), wall_ms(), "recent")});
-        hold(&member, &key, || member.send_entries(entries.clone()))?;
+        send_until_stored(&member, &key, || member.send_entries(entries.clone()))?;
         let limit = 3 * node.timing.gossip_interval;
         harness.pacer(&node)?.wait(limit * 3 / 2)?;
         harness.join(&member)?;
-        let is_repeated = member.has_entry(&member.heartbeats()?, &key);
+        let is_repeated = member.wait_for_entry_with(&member.fetch_heartbeats()?, &key);
         let expected = format!("only the entries of the last {limit} ms in an answer");
         expect("MGP1-LIV-002", expected)
             .that(!is_repeated, format!("an entry that is more than {} ms old", limit * 3 / 2))
@@ -158,7 +159,7 @@ fn own_tombstones() -> Case {
 
         let limits = vec![("max_tombstones", MAX_TOMBSTONES as u64)];
         let node = harness.start_node(NodeSettings { limits, ..NodeSettings::patient() })?;
-        let member = harness.member("member", &node)?;
+        let member = harness.join_member("member", &node)?;
         let keys: Vec<String> = (0..5).map(|number| format!("previous-{number}")).collect();
         let previous = registration(json!(1), wall_ms() - HOUR, "iut");
         member.send_entries(keys.iter().map(|key| (key.clone(), previous.clone())).collect());
@@ -167,7 +168,7 @@ fn own_tombstones() -> Case {
         let is_trimmed = harness.wait_until(|| {
             held.clear();
             for key in &keys {
-                held.extend(member.read(key)?);
+                held.extend(member.fetch_entry(key)?);
             }
             Ok(held.len() == MAX_TOMBSTONES && held.iter().all(is_deleted))
         })?;
@@ -190,8 +191,8 @@ fn digests_in_requests() -> Case {
     case.over_udp(|harness| {
         let node = harness
             .start_node(NodeSettings { sync_intervals: Some(2), ..NodeSettings::patient() })?;
-        let member = harness.member("member", &node)?;
-        member.change(|behaviour| behaviour.sync = Some(json!({})));
+        let member = harness.join_member("member", &node)?;
+        member.start_responding_to_sync();
         let own = OwnDigits::of(&member, "");
         let mut keys = (0..200).map(|number| format!("key-{number}"));
         let Some(key) = &keys.find(|key| !own.cover_key(key)) else {
@@ -203,10 +204,12 @@ fn digests_in_requests() -> Case {
             |sent: &Value| Entry::check(key, sent).map(|it| it.digest(key)).unwrap_or_default();
         let mut values = (0..10_000).map(|value| entry(json!(value), now, "member"));
         let last = values.find(|sent| digest(sent).starts_with("00")).unwrap_or_default();
-        hold(&member, key, || member.send_entries(json!({key: entry(json!(0), now - 1, "w")})))?;
+        send_until_stored(&member, key, || {
+            member.send_entries(json!({key: entry(json!(0), now - 1, "w")}))
+        })?;
         let is_replaced = harness.wait_until(|| {
             member.send_entries(json!({key: last}));
-            Ok(member.read(key)?.is_some_and(|held| held["timestamp"] == now))
+            Ok(member.fetch_entry(key)?.is_some_and(|held| held["timestamp"] == now))
         })?;
         expect("MGP1-STO-006", "the entry with the greater timestamp")
             .that(is_replaced, "the older one")?;
@@ -214,7 +217,7 @@ fn digests_in_requests() -> Case {
         let is_right =
             |digests: &Value| OwnDigits::of(&member, "").agree_elsewhere(digests, &wanted);
         // A repeated request may still have the digests of its first copy (chapter 8).
-        let request = member.read_until(
+        let request = member.poll_until(
             || Ok(next_request(harness, &member, node.timing.sync_interval)),
             |request| request.as_ref().is_some_and(|it| is_right(it.get("data/digests"))),
         )?;
@@ -231,5 +234,5 @@ fn next_request(
     sync_interval: u64,
 ) -> Option<ReceivedDatagram> {
     let timeout = std::time::Duration::from_millis(sync_interval) + harness.timeout();
-    member.wait_within(member.mark(), timeout, is_request)
+    member.wait_within(member.received_count(), timeout, is_request)
 }

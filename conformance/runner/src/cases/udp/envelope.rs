@@ -15,12 +15,13 @@ pub(super) fn cases() -> Vec<Case> {
 
 /// Whether the node answers a PING with another value in one field. Null leaves the field out.
 pub(super) fn is_answered(peer: &UdpPeer, field: &str, value: Value) -> Result<bool, CaseError> {
-    let (ping, mark) = (peer.message("PING", json!({"pingId": "changed"})), peer.mark());
+    let (ping, seen) =
+        (peer.build_message("PING", json!({"pingId": "changed"})), peer.received_count());
     let ping = if value.is_null() { without(ping, field) } else { with(ping, field, value) };
-    peer.send_bytes(ping.to_string().as_bytes());
+    peer.send_message(&ping);
     // A node that answers nothing must not pass.
-    peer.probe("PING", json!({}))?;
-    Ok(peer.received_since(mark).iter().any(ReceivedDatagram::answers_written_probe))
+    peer.ping_and_wait()?;
+    Ok(peer.received_since(seen).iter().any(ReceivedDatagram::answers_handmade_probe))
 }
 
 fn clusters() -> Case {
@@ -34,8 +35,8 @@ fn clusters() -> Case {
     case.over_udp(|harness| {
         let (cluster, started) = ("prod".to_owned(), wall_ms());
         let node = harness.start_node(NodeSettings { cluster, ..NodeSettings::default() })?;
-        let peer = harness.member("peer", &node)?;
-        let updated = peer.heartbeats()?.get("updated").as_u64().unwrap_or_default();
+        let peer = harness.join_member("peer", &node)?;
+        let updated = peer.fetch_heartbeats()?.get("updated").as_u64().unwrap_or_default();
         let expected = format!("the wall clock at its start as `updated`, about {started}");
         expect("MGP1-ENV-001", expected)
             .that((started..=wall_ms()).contains(&updated), updated.to_string())?;

@@ -46,19 +46,20 @@ pub(super) fn parts() -> Vec<Case> {
 
 /// Checks that a node admits members, gossips, broadcasts and detects a failure.
 fn check_duties(harness: &UdpHarness<'_>, node: &Node) -> Result<(), CaseError> {
-    let (reader, writer) = (harness.member("reader", node)?, harness.member("writer", node)?);
+    let (reader, writer) =
+        (harness.join_member("reader", node)?, harness.join_member("writer", node)?);
     let (pacer, timing) = (harness.pacer(node)?, node.timing);
-    let (key, mark) = (format!("duty-{}", writer.address().port()), reader.mark());
+    let (key, seen) = (format!("duty-{}", writer.address().port()), reader.received_count());
     // Even a member that is never drawn at random gets a probe before it becomes SUSPECT.
     let limit = 2 * timing.suspect_timeout;
-    let is_probed = pacer.within(limit, || !reader.probes_since(mark).is_empty())?;
+    let is_probed = pacer.wait_until(limit, || !reader.probes_since(seen).is_empty())?;
     expect("MGP1-DIS-001", "periodic GOSSIPs").that(is_probed, format!("none for {limit} ms"))?;
     writer.send_entries(json!({&key: entry(json!(1), wall_ms(), "writer")}));
-    let broadcast = reader.wait_since(mark, |it| it.is_broadcast() && it.entry(&key).is_some());
+    let broadcast = reader.wait_since(seen, |it| it.is_broadcast() && it.entry(&key).is_some());
     expect("MGP1-DIS-003", "a broadcast of a new entry").some(broadcast, "none")?;
     writer.stop_answering();
     let silence = Duration::from_millis(timing.suspect_timeout);
-    let is_suspect = harness.wait_longer(silence, || Ok(!reader.sees_alive(&writer)?))?;
+    let is_suspect = harness.wait_longer(silence, || Ok(!reader.ask_if_alive(&writer)?))?;
     expect("MGP1-LIV-008", "a silent member to become SUSPECT").that(is_suspect, "it stays ALIVE")
 }
 
@@ -70,24 +71,23 @@ fn steady_traffic() -> Case {
     case.conditional().over_udp(|harness| {
         let node = harness
             .start_node(NodeSettings { gossip_interval_ms: 400, ..NodeSettings::patient() })?;
-        let peer = harness.member("steady", &node)?;
+        let peer = harness.join_member("steady", &node)?;
         let interval = Duration::from_millis(node.timing.gossip_interval);
         let (timeout, mut steady, mut gossips) = (Timeout::after(30 * interval), Duration::ZERO, 0);
-        let (mut mark, mut last) = (peer.mark(), Instant::now());
+        let (mut seen, mut last) = (peer.received_count(), Instant::now());
         while gossips < 2 && steady < 8 * interval {
             if timeout.is_over() {
                 return Err(CaseError::disturbed("PINGs without long gaps"));
             }
             std::thread::sleep(Duration::from_millis(2));
-            peer.probe("PING", json!({}))?;
-            let received = peer.received_since(mark);
+            peer.ping_and_wait()?;
+            let received = peer.received_since(seen);
             let gap = std::mem::replace(&mut last, Instant::now()).elapsed();
-            mark += received.len();
+            seen += received.len();
             // A busy machine causes gaps, in which even a broken node runs its timers.
             if gap < interval / 8 {
                 steady += gap;
-                gossips +=
-                    received.iter().filter(|it| it.is_probe() && it.kind() == "GOSSIP").count();
+                gossips += received.iter().filter(|it| it.is_gossip_probe()).count();
             }
         }
         expect("MGP1-DIS-001", "periodic GOSSIPs while a PING arrives every few milliseconds")
@@ -117,7 +117,7 @@ fn send_errors() -> Case {
             }
             check_batches(harness, &node, named)?;
             // The node keeps probing the addresses in these answers as candidates.
-            first.change(|it| (it.answers, it.heartbeats) = (true, heartbeats(named)));
+            first.configure(|it| (it.answers, it.heartbeats) = (true, heartbeats(named)));
             harness.join(&first)?;
             check_duties(harness, &node).map(Some)
         };
@@ -153,20 +153,20 @@ fn check_batches(
     node: &Node,
     unreachable: &[SocketAddr],
 ) -> Result<(), CaseError> {
-    let member = harness.member("batches", node)?;
+    let member = harness.join_member("batches", node)?;
     for address in unreachable {
         // The node answers this PING, and probes its `address`.
         let id = format!("unreachable-{}", address.is_ipv4());
         let ping = with(
-            member.message("PING", json!({"pingId": id})),
+            member.build_message("PING", json!({"pingId": id})),
             "address",
             json!(address.to_string()),
         );
-        member.send_bytes(ping.to_string().as_bytes());
-        member.answer(&id)?;
+        member.send_message(&ping);
+        member.wait_for_answer(&id)?;
     }
     // By then, MGP1-DIS-005 lets the node probe all candidates in the same step.
-    harness.sleep_until(wall_ms() + node.timing.gossip_interval);
+    harness.sleep_ms(node.timing.gossip_interval);
     // In the order of a hash table, the unreachable addresses are unlikely to come last of eight.
     let mut candidates = Vec::new();
     for _ in 0..3 {
@@ -177,7 +177,7 @@ fn check_batches(
     harness.join(&neighbor)?;
     let named = candidates.iter().map(UdpPeer::address).chain(unreachable.iter().copied());
     let named = heartbeats(&Vec::from_iter(named));
-    [&member, &neighbor].iter().for_each(|peer| peer.change(|it| it.heartbeats = named.clone()));
+    [&member, &neighbor].iter().for_each(|peer| peer.configure(|it| it.heartbeats = named.clone()));
     candidates.iter().try_for_each(|candidate| {
         expect("MGP1-LIV-015", "repeated probes to each address in the heartbeats of an answer")
             .some(candidate.wait_since(2, ReceivedDatagram::is_probe).map(drop), "fewer than three")
@@ -205,14 +205,14 @@ fn closed_ports() -> Case {
     let case = declare("MGP1-ERR-004/closed-ports", "stops when it sends to a port that is closed");
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
-        let peer = harness.member("stays", &node)?;
+        let peer = harness.join_member("stays", &node)?;
         for id in ["closed-1", "closed-2", "closed-3"] {
-            drop(harness.member(id, &node)?);
+            drop(harness.join_member(id, &node)?);
         }
         // The node probes the closed ports until these members are DEAD.
         let end = wall_ms() + node.timing.failure_timeout;
         while wall_ms() < end {
-            let is_member = harness.wait_until(|| peer.is_member())?;
+            let is_member = harness.wait_until(|| peer.ask_if_member())?;
             let expected = "a node that keeps its members while other ports are closed";
             expect("MGP1-ERR-004", expected).that(is_member, "an answer without heartbeats")?;
             std::thread::sleep(Duration::from_millis(node.timing.gossip_interval / 2));
@@ -235,16 +235,16 @@ fn restored_key_file() -> Case {
         let settings =
             NodeSettings { key_file: Some(file.clone()), exact_timing, ..NodeSettings::default() };
         let node = harness.start_node(settings)?;
-        let peer = harness.member("restored", &node)?;
+        let peer = harness.join_member("restored", &node)?;
         wait_for_gossip(&peer)?;
-        let mark = peer.mark() - 1;
+        let seen = peer.received_count() - 1;
         harness.change_keys(&node, &[0, 2].map(key_line).concat());
         file.set_modified(SystemTime::now() - Duration::from_secs(3_600));
         let has_new_key = harness.wait_longer(KEY_CHANGE, || {
-            let ping = peer.message("PING", json!({"pingId": "restored"})).to_string();
+            let ping = peer.build_message("PING", json!({"pingId": "restored"})).to_string();
             peer.send_unsealed(&own_key(2).seal(ping.as_bytes(), wall_ms()));
             let pause = Duration::from_millis(100);
-            Ok(peer.wait_within(mark, pause, ReceivedDatagram::answers_written_probe).is_some())
+            Ok(peer.wait_within(seen, pause, ReceivedDatagram::answers_handmade_probe).is_some())
         })?;
         expect(
             "MGP1-SEA-013",
@@ -252,14 +252,14 @@ fn restored_key_file() -> Case {
         )
         .that(has_new_key, "no answer to a PING with the new key")?;
         wait_for_gossip(&peer)?;
-        let gap = sorted_gaps(&peer.probes_since(mark)).pop().unwrap_or_default();
+        let gap = sorted_gaps(&peer.probes_since(seen)).pop().unwrap_or_default();
         expect("MGP1-DIS-001", "a GOSSIP every 100 ms while the node reads its changed key file")
             .that(gap <= MAX_GAP, format!("none for {gap} ms"))
     })
 }
 
 fn wait_for_gossip(peer: &UdpPeer) -> Result<(), CaseError> {
-    let gossip = peer.wait_since(peer.mark(), |it| it.is_probe() && it.kind() == "GOSSIP");
+    let gossip = peer.wait_for_next(|it| it.is_gossip_probe());
     expect("MGP1-DIS-001", "a GOSSIP to the only member").some(gossip, "none").map(drop)
 }
 
@@ -281,8 +281,8 @@ fn each_start() -> Case {
             expect("MGP1-LIV-014", "repeated probes to a silent seed")
                 .some(seed.wait_since(2, ReceivedDatagram::is_probe), "fewer than three")?;
             // The probes to a member may get their ids elsewhere.
-            seed.change(|it| it.answers = true);
-            wait_for_gossip(&seed).map(|()| seed.probes_since(0))
+            seed.start_answering();
+            wait_for_gossip(&seed).map(|()| seed.all_probes())
         };
         // If both nodes start within one second, a random seed such as `time(NULL)` shows too.
         harness.sleep_until(wall_ms().next_multiple_of(1_000) + 10);

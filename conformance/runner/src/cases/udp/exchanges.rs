@@ -82,8 +82,8 @@ fn next_requests() -> Case {
     case.over_udp(|harness| {
         let settings = NodeSettings { sync_intervals: Some(30), ..NodeSettings::patient() };
         let node = harness.start_node(settings)?;
-        let partner = harness.member("partner", &node)?;
-        let started = first_request(harness, &partner, node.timing)?.sent();
+        let partner = harness.join_member("partner", &node)?;
+        let started = first_request(harness, &partner, node.timing)?.sent_at();
         let mut exchange = Exchange {
             harness,
             times: node.timing,
@@ -94,7 +94,7 @@ fn next_requests() -> Case {
             last_response: None,
             cause: "its first request".to_owned(),
         };
-        let (other, mut script) = (harness.member("other", &node)?, script());
+        let (other, mut script) = (harness.join_member("other", &node)?, script());
         // Each round takes one response from the script, in the order of the node's requests.
         while !exchange.open.is_empty() {
             let prefix = exchange.check_next_request()?;
@@ -145,14 +145,14 @@ impl Exchange<'_> {
     /// node repeats because it still has no response, until the last response shows its effect.
     fn check_next_request(&self) -> Result<String, CaseError> {
         let next_request = || {
-            self.partner.settle();
-            Ok(self.partner.wait_since(self.partner.mark(), is_request))
+            self.partner.wait_until_handled();
+            Ok(self.partner.wait_for_next(is_request))
         };
         let is_final = |request: &Option<ReceivedDatagram>| {
             self.check_request(request.as_ref()).is_ok()
                 || wall_ms() + self.times.gossip_interval > self.next_exchange()
         };
-        self.check_request(self.partner.read_until(next_request, is_final)?.as_ref())
+        self.check_request(self.partner.poll_until(next_request, is_final)?.as_ref())
     }
 
     /// From this time on, the node may start its next exchange although this one is still running.
@@ -163,7 +163,7 @@ impl Exchange<'_> {
     fn check_request(&self, request: Option<&ReceivedDatagram>) -> Result<String, CaseError> {
         let prefix = request.map(prefix_of);
         let is_open = prefix.is_some_and(|prefix| self.open.contains(prefix));
-        if !is_open && request.is_some_and(|it| it.sent() > self.next_exchange()) {
+        if !is_open && request.is_some_and(|it| it.sent_at() > self.next_exchange()) {
             return Err(CaseError::disturbed("an exchange that ends within syncInterval"));
         }
         let open = Vec::from_iter(&self.open);
@@ -204,11 +204,11 @@ impl Exchange<'_> {
     /// Checks that the node keeps repeating its requests, and ignores the `more` of a stray
     /// response.
     fn check_all_requests_are_open(&self) -> Result<(), CaseError> {
-        let mark = self.partner.mark();
+        let seen = self.partner.received_count();
         self.check_next_request()?;
-        self.harness.sleep_until(wall_ms() + self.times.gossip_interval / 4);
+        self.harness.sleep_ms(self.times.gossip_interval / 4);
         let is_stray = |it: &ReceivedDatagram| is_request(it) && prefix_of(it).ends_with('c');
-        let stray = self.partner.received_since(mark).into_iter().find(is_stray);
+        let stray = self.partner.received_since(seen).into_iter().find(is_stray);
         expect("MGP1-SYN-005", format!("no new request after {}", self.cause))
             .showing(&self.last_response)
             .showing(&stray)
@@ -226,7 +226,7 @@ fn another_partner() -> Case {
         const EXCHANGES: usize = 10;
         let node =
             harness.start_node(NodeSettings { sync_intervals: Some(5), ..Default::default() })?;
-        let (times, members) = (node.timing, harness.members(&["one", "other"], &node)?);
+        let (times, members) = (node.timing, harness.join_members(&["one", "other"], &node)?);
         let (joined, period) = (wall_ms(), times.sync_interval.max(times.suspect_timeout));
         let longest = times.suspect_timeout + 3 * times.gossip_interval / 2;
         // Without the timing placeholders, the case settles for fewer exchanges.
@@ -235,9 +235,10 @@ fn another_partner() -> Case {
         while turns.len() < EXCHANGES && wall_ms() < end {
             // Both members stay ALIVE, but never respond to a request.
             keep_alive(harness, &members);
-            harness.sleep_until(wall_ms() + times.gossip_interval);
+            harness.sleep_ms(times.gossip_interval);
             turns = turns_since(&members, joined);
-            let too_long = turns.iter().find(|(first, last)| last.sent() > first.sent() + longest);
+            let too_long =
+                turns.iter().find(|(first, last)| last.sent_at() > first.sent_at() + longest);
             let expected = format!(
                 "a change of partner after {} ms (suspectTimeout) without a response",
                 times.suspect_timeout
@@ -245,7 +246,10 @@ fn another_partner() -> Case {
             expect("MGP1-SYN-006", expected)
                 .showing(&too_long.map(|(first, last)| vec![first, last]))
                 .none(too_long, |(first, last)| {
-                    format!("requests to the same member for {} ms", last.sent() - first.sent())
+                    format!(
+                        "requests to the same member for {} ms",
+                        last.sent_at() - first.sent_at()
+                    )
                 })?;
         }
         expect("MGP1-SYN-001", format!("a SYNC exchange every {} ms", times.sync_interval))
@@ -257,10 +261,10 @@ fn another_partner() -> Case {
 fn turns_since(members: &[UdpPeer], time: u64) -> Vec<(ReceivedDatagram, ReceivedDatagram)> {
     let mut requests = Vec::new();
     for member in members {
-        let received = member.received_since(0).into_iter().filter(is_request);
-        requests.extend(received.filter(|it| it.sent() > time).map(|it| (member.address(), it)));
+        let received = member.all_received().into_iter().filter(is_request);
+        requests.extend(received.filter(|it| it.sent_at() > time).map(|it| (member.address(), it)));
     }
-    requests.sort_by_key(|(_, request)| request.sent());
+    requests.sort_by_key(|(_, request)| request.sent_at());
     let turns = requests.chunk_by(|one, next| one.0 == next.0);
     turns.map(|turn| (turn[0].1.clone(), turn[turn.len() - 1].1.clone())).collect()
 }
@@ -279,7 +283,7 @@ fn endless_exchange() -> Case {
         if times.sync_interval > SYNC_INTERVALS * times.gossip_interval {
             return Err(CaseError::Skipped("the command has no {sync_interval_ms}".to_owned()));
         }
-        let partner = harness.member("partner", &node)?;
+        let partner = harness.join_member("partner", &node)?;
         let first = first_request(harness, &partner, times)?;
         partner.send("SYNC", json!({"prefix": "", "more": "0"}));
 
@@ -287,7 +291,7 @@ fn endless_exchange() -> Case {
         // response overtakes another. Later exchanges get no response, so they never reach "0".
         let (mut keys, limit) = (keys_below("0"), 10 * times.sync_interval);
         let mut responded = wall_ms();
-        while responded < first.sent() + limit + 6 * times.gossip_interval {
+        while responded < first.sent_at() + limit + 6 * times.gossip_interval {
             harness.sleep_until(responded + times.gossip_interval / 2);
             let entries = json!({keys.next().unwrap_or_default(): entry(json!(1), responded, "w")});
             let response = json!({"prefix": "0", "localData": entries, "more": "f"});
@@ -295,8 +299,8 @@ fn endless_exchange() -> Case {
             responded = wall_ms();
         }
         let is_further = |it: &ReceivedDatagram| is_request(it) && !prefix_of(it).is_empty();
-        let last = partner.received_since(0).into_iter().rfind(is_further);
-        let lasted = last.as_ref().map_or(0, |last| last.sent().saturating_sub(first.sent()));
+        let last = partner.all_received().into_iter().rfind(is_further);
+        let lasted = last.as_ref().map_or(0, |last| last.sent_at().saturating_sub(first.sent_at()));
         let is_early = lasted < limit - 6 * times.gossip_interval;
         let actual = format!("its last request after {lasted} ms");
         let expected = format!("an exchange to continue for {limit} ms while its partner responds");
@@ -316,14 +320,14 @@ fn only_requests() -> Case {
     );
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
-        let members = harness.members(&["verified", "restarted", "left"], &node)?;
+        let members = harness.join_members(&["verified", "restarted", "left"], &node)?;
         let (verified, restarted, left) = (&members[0], &members[1], &members[2]);
         restarted.stop_answering();
-        restarted.change(|behaviour| behaviour.updated += 1);
+        restarted.configure(|behaviour| behaviour.updated += 1);
         left.stop_answering();
         left.send("MEMBERSHIP", json!({}));
         // The request must not overtake this message. Other cases report a node that ignores it.
-        left.confirm(|| left.is_member(), |is_member| !is_member)?;
+        left.poll_for_effect(|| left.ask_if_member(), |is_member| !is_member)?;
         let request = |prefix: &str| json!({"prefix": prefix, "digests": {}});
         // Each message has a prefix of its own, and this many responses at most.
         let messages = [
@@ -337,10 +341,10 @@ fn only_requests() -> Case {
             member.last_sent()
         });
         // A node that responds to nothing must not pass.
-        verified.read("any key")?;
-        harness.sleep_until(wall_ms() + node.timing.gossip_interval);
+        verified.fetch_entry("any key")?;
+        harness.sleep_ms(node.timing.gossip_interval);
         for ((member, data, most, expected), sent) in messages.iter().zip(sent) {
-            let mut responses = member.received_since(0);
+            let mut responses = member.all_received();
             responses.retain(|it| !is_request(it) && *it.get("data/prefix") == data["prefix"]);
             expect("MGP1-SYN-002", *expected)
                 .showing(&sent)

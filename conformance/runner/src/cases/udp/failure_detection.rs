@@ -29,8 +29,8 @@ pub(super) fn latest(time: u64, gossip_interval: u64) -> u64 {
 /// `since`. A pause is a gap in the node's answers to `prober`, which must probe it continuously.
 /// A long pause extends the timer (MGP1-LIV-013). A short pause matters only once the timer is due.
 pub(super) fn pauses(prober: &UdpPeer, since: u64, limit: u64, gossip_interval: u64) -> u64 {
-    let sent = prober.received_since(0);
-    let sent = sent.iter().map(ReceivedDatagram::sent).filter(|sent| *sent >= since);
+    let sent = prober.all_received();
+    let sent = sent.iter().map(ReceivedDatagram::sent_at).filter(|sent| *sent >= since);
     // The time until the first answer counts as a gap too.
     let times: Vec<u64> = std::iter::once(since).chain(sent).collect();
     let gaps =
@@ -48,7 +48,7 @@ fn signs_of_life() -> Case {
     case.over_udp(|harness| {
         let node = harness.uncrowded_node()?;
         let signs = Signs::join(harness, &node)?;
-        signs.watcher.settle();
+        signs.watcher.wait_until_handled();
         harness.in_any_order(|| signs.check_valid_signs_count(node.timing))?;
         signs.check_invalid_signs_do_not_count()
     })
@@ -78,18 +78,18 @@ impl Signs {
     fn join(harness: &UdpHarness<'_>, node: &Node) -> Result<Self, CaseError> {
         let with_clock = |id: &str, clock: i64| {
             let peer = harness.peer(id, node.address)?;
-            peer.change(|behaviour| behaviour.clock = clock);
+            peer.configure(|behaviour| behaviour.clock = clock);
             harness.join(&peer).map(|()| peer)
         };
         let signs = Self {
-            watcher: harness.member("watcher", node)?,
+            watcher: harness.join_member("watcher", node)?,
             stranger: harness.silent_peer("not-a-member", node.address)?,
             sender: with_clock("sender", -Self::HOUR)?,
             replayed: with_clock("replayed", Self::HOUR)?,
-            vouched_for: harness.member("vouched-for", node)?,
-            rumored: harness.member("rumored", node)?,
-            misnamed: harness.member("misnamed", node)?,
-            present: harness.member("present", node)?,
+            vouched_for: harness.join_member("vouched-for", node)?,
+            rumored: harness.join_member("rumored", node)?,
+            misnamed: harness.join_member("misnamed", node)?,
+            present: harness.join_member("present", node)?,
         };
         for peer in
             [&signs.replayed, &signs.rumored, &signs.misnamed, &signs.sender, &signs.vouched_for]
@@ -103,8 +103,8 @@ impl Signs {
     /// Keeps sending all the messages for longer than `failureTimeout`.
     fn check_valid_signs_count(&self, times: Timing) -> Result<(), CaseError> {
         let hour_ago = json!(wall_ms().saturating_add_signed(-Self::HOUR));
-        let outdated = with(self.present.message("GOSSIP", json!({})), "timestamp", hour_ago);
-        let copy = self.replayed.message("GOSSIP", json!({})).to_string();
+        let outdated = with(self.present.build_message("GOSSIP", json!({})), "timestamp", hour_ago);
+        let copy = self.replayed.build_message("GOSSIP", json!({})).to_string();
         let [valid, invalid, rumored] =
             [&self.vouched_for, &self.misnamed, &self.rumored].map(|it| it.address().to_string());
         let (started, mut missing) = (wall_ms(), [0; 3]);
@@ -114,11 +114,11 @@ impl Signs {
         let mut answers_left = 8;
         while wall_ms() < end || answers_left > 0 {
             self.watcher.send("GOSSIP", json!({"heartbeats": {&valid: 1, &invalid: 0}}));
-            self.present.send_bytes(outdated.to_string().as_bytes());
+            self.present.send_message(&outdated);
             self.sender.send("GOSSIP", json!({}));
             self.replayed.send_bytes(copy.as_bytes());
             self.stranger.send("GOSSIP", json!({"heartbeats": {&rumored: 1}}));
-            let answer = self.watcher.heartbeats()?;
+            let answer = self.watcher.fetch_heartbeats()?;
             answers_left -= usize::from(answers_left > 0 && wall_ms() > would_be_suspect);
             let signs = [
                 (&self.vouched_for, "that only has heartbeats from another member"),
@@ -131,7 +131,7 @@ impl Signs {
                 let is_alive = age.is_some_and(|tenths| tenths <= times.failure_timeout / 100 + 1);
                 *missing = if is_alive { 0 } else { *missing + 1 };
                 let expected = format!("a member {sign} to stay ALIVE");
-                let after = answer.sent().saturating_sub(started);
+                let after = answer.sent_at().saturating_sub(started);
                 expect("MGP1-LIV-011", expected)
                     .showing(&answer)
                     .that(*missing <= 4, format!("no recent heartbeat of it after {after} ms"))?;
@@ -142,7 +142,7 @@ impl Signs {
     }
 
     fn check_invalid_signs_do_not_count(&self) -> Result<(), CaseError> {
-        let answer = self.watcher.heartbeats()?;
+        let answer = self.watcher.fetch_heartbeats()?;
         for (peer, requirement, message) in [
             (&self.misnamed, "MGP1-MSG-003", "heartbeats of it with the invalid value 0"),
             (&self.replayed, "MGP1-LIV-008", "copies of one old GOSSIP"),
@@ -166,7 +166,7 @@ fn leave_and_restart() -> Case {
     case.over_udp(|harness| {
         check_probe_types(harness)?;
         let node = harness.uncrowded_node()?;
-        let watcher = harness.member("watcher", &node)?;
+        let watcher = harness.join_member("watcher", &node)?;
         for departure in [Departure::Leave, Departure::Restart] {
             check_answering_member_stays(harness, &node, &watcher, departure)?;
             check_silent_member_dies(harness, &node, &watcher, departure)?;
@@ -194,7 +194,7 @@ impl Departure {
         match self {
             Self::Leave => peer.send("MEMBERSHIP", json!({})),
             Self::Restart => {
-                peer.change(|behaviour| behaviour.updated += 1);
+                peer.configure(|behaviour| behaviour.updated += 1);
                 peer.send("GOSSIP", json!({}));
             }
         }
@@ -212,15 +212,15 @@ fn check_answering_member_stays(
     watcher: &UdpPeer,
     departure: Departure,
 ) -> Result<(), CaseError> {
-    let (present, event) = (harness.member("present", node)?, departure.name());
-    let mark = present.mark();
+    let (present, event) = (harness.join_member("present", node)?, departure.name());
+    let seen = present.received_count();
     departure.announce(&present);
-    let probe = present.wait_since(mark, ReceivedDatagram::is_probe);
+    let probe = present.wait_since(seen, ReceivedDatagram::is_probe);
     expect("MGP1-LIV-010", format!("a probe to a member after {event}"))
         .showing(&present)
         .some(probe, "no probe")?;
     harness.join(&present)?;
-    let is_alive = watcher.read_until(|| watcher.sees_alive(&present), |is_alive| *is_alive)?;
+    let is_alive = watcher.poll_until(|| watcher.ask_if_alive(&present), |is_alive| *is_alive)?;
     expect("MGP1-LIV-011", format!("a member that answers after {event} to stay ALIVE"))
         .that(is_alive, "no heartbeat of it")
 }
@@ -233,14 +233,14 @@ fn check_silent_member_dies(
 ) -> Result<(), CaseError> {
     let (interval, limit) = (node.timing.gossip_interval, verification_time(node.timing));
     let (joined, event) = (wall_ms(), departure.name());
-    let gone = harness.member("gone", node)?;
+    let gone = harness.join_member("gone", node)?;
     gone.stop_answering();
-    gone.settle();
-    let (mark, sent) = (gone.mark(), wall_ms());
+    gone.wait_until_handled();
+    let (seen, sent) = (gone.received_count(), wall_ms());
     departure.announce(&gone);
     let announcement = gone.last_sent();
     // Only an answer verifies the member again, so its PINGs and these heartbeats must not.
-    let first_ping = || gone.probes_since(mark).into_iter().find(|probe| probe.kind() == "PING");
+    let first_ping = || gone.probes_since(seen).into_iter().find(|probe| probe.kind() == "PING");
     harness.wait_until(|| {
         harness.in_any_order(|| {
             gone.send_probe("PING", json!({}));
@@ -250,7 +250,7 @@ fn check_silent_member_dies(
         Ok(first_ping().is_some())
     })?;
     let ping = first_ping();
-    let dead = ping.as_ref().map(|ping| ping.sent().saturating_sub(sent));
+    let dead = ping.as_ref().map(|ping| ping.sent_at().saturating_sub(sent));
     let actual = dead.map_or("not DEAD".to_owned(), |after| format!("DEAD after {after} ms"));
     let is_early =
         |after: u64| after + 2 < limit && sent + after < joined + node.timing.failure_timeout;
@@ -269,14 +269,14 @@ fn same_id() -> Case {
     let case = declare("MGP1-LIV-011/same-id", "replaces a member by another one with the same id");
     case.over_udp(|harness| {
         let node = harness.uncrowded_node()?;
-        let watcher = harness.member("watcher", &node)?;
+        let watcher = harness.join_member("watcher", &node)?;
         // The last member has the id of the node itself.
-        let twins = harness.members(&["twin", "twin", "iut"], &node)?;
-        harness.sleep_until(wall_ms() + node.timing.failure_timeout + node.timing.gossip_interval);
+        let twins = harness.join_members(&["twin", "twin", "iut"], &node)?;
+        harness.sleep_ms(node.timing.failure_timeout + node.timing.gossip_interval);
         let are_alive = harness.wait_until(|| {
             // On a busy machine, a late answer can make a member DEAD. A GOSSIP lets it join again.
-            twins.iter().try_for_each(|twin| twin.is_member().map(drop))?;
-            let answer = watcher.heartbeats()?;
+            twins.iter().try_for_each(|twin| twin.ask_if_member().map(drop))?;
+            let answer = watcher.fetch_heartbeats()?;
             Ok(twins.iter().all(|twin| answer.heartbeat(twin.address()).is_some()))
         })?;
         let expected = "members with one id and different addresses to stay ALIVE";
@@ -291,15 +291,15 @@ fn paused_process() -> Case {
     );
     case.over_udp(relying_on_probe_types(|harness| {
         let node = harness.start_node(NodeSettings::default())?;
-        let members = [harness.member("one", &node)?, harness.member("other", &node)?];
+        let members = [harness.join_member("one", &node)?, harness.join_member("other", &node)?];
         // This member has some of its `verifyTimeout` left when the node is paused.
-        let unverified = harness.member("unverified", &node)?;
+        let unverified = harness.join_member("unverified", &node)?;
         unverified.stop_answering();
-        unverified.settle();
-        let mark = unverified.mark();
+        unverified.wait_until_handled();
+        let seen = unverified.received_count();
         unverified.send("MEMBERSHIP", json!({}));
-        unverified.settle();
-        unverified.wait_since(mark, ReceivedDatagram::is_probe);
+        unverified.wait_until_handled();
+        unverified.wait_since(seen, ReceivedDatagram::is_probe);
         if !node.process().stop() {
             let reason = match cfg!(unix) {
                 true => "SIGSTOP does not reach the node behind a client such as `docker run`",
@@ -307,18 +307,18 @@ fn paused_process() -> Case {
             };
             return Err(CaseError::Skipped(reason.to_owned()));
         }
-        harness.sleep_until(wall_ms() + 2 * node.timing.failure_timeout);
-        let marks = members.each_ref().map(UdpPeer::mark);
-        let mark = unverified.mark();
+        harness.sleep_ms(2 * node.timing.failure_timeout);
+        let marks = members.each_ref().map(UdpPeer::received_count);
+        let seen = unverified.received_count();
         node.process().go_on();
         let resumed = Instant::now();
         while resumed.elapsed() < Duration::from_millis(node.timing.suspect_timeout / 2) {
-            let is_alive = members[0].sees_alive(&members[1])?;
+            let is_alive = members[0].ask_if_alive(&members[1])?;
             let is_ping = |received: &ReceivedDatagram| received.kind() == "PING";
             let is_dead = members
                 .iter()
                 .zip(marks)
-                .any(|(member, mark)| member.probes_since(mark).iter().any(is_ping));
+                .any(|(member, seen)| member.probes_since(seen).iter().any(is_ping));
             let expected = "ALIVE members when the process of the node resumes after SIGSTOP";
             let actual =
                 if is_dead { "a PING, as to a DEAD member" } else { "no heartbeat of one" };
@@ -326,7 +326,7 @@ fn paused_process() -> Case {
         }
         let expected = "a GOSSIP to a member that left just before the pause";
         expect("MGP1-LIV-013", expected).that(
-            !unverified.probes_since(mark).iter().all(|probe| probe.kind() == "PING"),
+            !unverified.probes_since(seen).iter().all(|probe| probe.kind() == "PING"),
             "none, as to a DEAD member",
         )
     }))

@@ -43,13 +43,13 @@ pub(super) struct AttackedNode {
 
 impl AttackedNode {
     pub(super) fn new(harness: &UdpHarness<'_>, node: Arc<Node>) -> Result<Self, CaseError> {
-        let watcher = harness.member("watcher", &node)?;
+        let watcher = harness.join_member("watcher", &node)?;
         let [first, second, outside, attacker] =
             if harness.lacks_hosts(&HOSTS, &node) { [Ipv4Addr::LOCALHOST; 4] } else { HOSTS };
         let peer_on = |host, id: &str| harness.peer_on(IpAddr::V4(host), id, node.address);
         let victims = [peer_on(first, "victim-2")?, peer_on(second, "victim-3")?];
         victims.iter().try_for_each(|victim| harness.join(victim))?;
-        let joined = victims.each_ref().map(UdpPeer::mark);
+        let joined = victims.each_ref().map(UdpPeer::received_count);
         let outsiders = [outside; 8].into_iter().chain([attacker]);
         let outsiders =
             outsiders.map(|host| peer_on(host, "outsider")).collect::<Result<Vec<_>, _>>()?;
@@ -65,7 +65,7 @@ impl AttackedNode {
         let [victim, other] = &self.victims;
         let (outsider, attacker) = (&self.outsiders[0], &self.outsiders[8]);
         let ping_id = || json!(format!("{:016x}", rand::random::<u64>()));
-        let message = |kind: &str, data: Value| victim.message(kind, data);
+        let message = |kind: &str, data: Value| victim.build_message(kind, data);
         let heartbeats =
             json!({other.address().to_string(): 99_999, outsider.address().to_string(): 1});
         let gossip = |data: Value| message("GOSSIP", data);
@@ -117,7 +117,7 @@ impl AttackedNode {
     ) -> Result<(), CaseError> {
         self.check_members(after)?;
         for victim in &self.victims {
-            let is_alive = harness.wait_until(|| self.watcher.sees_alive(victim))?;
+            let is_alive = harness.wait_until(|| self.watcher.ask_if_alive(victim))?;
             let expected = format!("{} to stay ALIVE after {after}", victim.address());
             expect("MGP1-LIV-011", expected).that(is_alive, "no heartbeat of it")?;
         }
@@ -141,12 +141,12 @@ fn forged_datagrams() -> Case {
     case.over_udp(relying_on_probe_types(|harness| {
         let attacked = AttackedNode::new(harness, harness.uncrowded_node()?)?;
         for (sender, what, message) in attacked.forged() {
-            let marks = attacked.victims.each_ref().map(UdpPeer::mark);
+            let marks = attacked.victims.each_ref().map(UdpPeer::received_count);
             sender.send_bytes(&datagram(&message));
-            for (victim, mark) in attacked.victims.iter().zip(marks) {
-                if !attacked.watcher.sees_alive(victim)? {
+            for (victim, seen) in attacked.victims.iter().zip(marks) {
+                if !attacked.watcher.ask_if_alive(victim)? {
                     // The next probe shows whether it is DEAD.
-                    victim.wait_since(mark, ReceivedDatagram::is_probe);
+                    victim.wait_since(seen, ReceivedDatagram::is_probe);
                 }
             }
             let (named, source) = (&message["address"], sender.address());
@@ -154,7 +154,7 @@ fn forged_datagrams() -> Case {
         }
         // Until an unverified or silent member would be DEAD.
         let times = attacked.node.timing;
-        harness.sleep_until(wall_ms() + times.failure_timeout + times.gossip_interval);
+        harness.sleep_ms(times.failure_timeout + times.gossip_interval);
         attacked.check_all_alive(harness, "forged datagrams")
     }))
 }
@@ -193,13 +193,13 @@ fn flood() -> Case {
             harness.in_any_order(|| sender.send_bytes(&bytes));
             if index % 20 == 19 {
                 // Wait until the node has read the datagrams, because a full socket would drop answers.
-                harness.in_any_order(|| attacked.watcher.probe("PING", json!({})))?;
+                harness.in_any_order(|| attacked.watcher.ping_and_wait())?;
                 attacked.check_members("a flood of forged datagrams")?;
             }
             let due = pause * u32::try_from(index).unwrap_or(0);
             std::thread::sleep(due.saturating_sub(started.elapsed()));
         }
-        let received = attacked.outsiders.iter().flat_map(|peer| peer.received_since(0));
+        let received = attacked.outsiders.iter().flat_map(|peer| peer.all_received());
         let received: usize = received.map(|datagram| datagram.bytes.len()).sum();
         let expected = format!(
             "at most {LARGEST_GAIN} bytes to hosts that never answered for each byte of forged \
@@ -209,7 +209,7 @@ fn flood() -> Case {
             .that(received <= LARGEST_GAIN * sent, format!("{received} bytes for {sent}"))?;
         attacked.watcher.send_entries(json!({"afterwards": entry(json!(1), wall_ms(), "watcher")}));
         let is_stored =
-            harness.wait_until(|| Ok(attacked.watcher.read("afterwards")?.is_some()))?;
+            harness.wait_until(|| Ok(attacked.watcher.fetch_entry("afterwards")?.is_some()))?;
         let expected = "a node that stores the entries of a member after a flood";
         expect("MGP1-ERR-004", expected).that(is_stored, "no entry")?;
         attacked.check_all_alive(harness, "a flood of forged datagrams")
@@ -226,12 +226,12 @@ fn ask_for_probes_to_many_ports(
     let strangers = strangers.collect::<Result<Vec<_>, _>>()?;
     for _ in 0..4 {
         for stranger in &strangers {
-            harness.in_any_order(|| stranger.probe("PING", json!({})))?;
+            harness.in_any_order(|| stranger.ping_and_wait())?;
         }
-        harness.sleep_until(wall_ms() + node.timing.gossip_interval);
+        harness.sleep_ms(node.timing.gossip_interval);
     }
     let is_probed =
-        harness.wait_until(|| Ok(strangers.iter().any(|it| !it.probes_since(0).is_empty())))?;
+        harness.wait_until(|| Ok(strangers.iter().any(|it| !it.all_probes().is_empty())))?;
     expect("MGP1-LIV-005", "a PING to a new sender after its PING").that(is_probed, "no probe")?;
     Ok(strangers)
 }

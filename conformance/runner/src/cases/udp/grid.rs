@@ -22,15 +22,16 @@ const REPEATS: usize = 3;
 pub(super) fn cases() -> Vec<Case> {
     let fault = "crashes on an unusual type or value in some field, or misjudges it";
     vec![declare("MGP1-ENV-005/awkward-datagrams", fault).over_udp(|harness| {
-        let peer = harness.member(Author::ID, &*harness.start_node(NodeSettings::patient())?)?;
+        let peer =
+            harness.join_member(Author::ID, &*harness.start_node(NodeSettings::patient())?)?;
         let author =
             Author { address: peer.address(), updated: peer.behaviour().updated, now: wall_ms() };
         let (cells, mut sent) = (author.cells(), Vec::new());
         for batch in cells.chunks(BATCH) {
             sent.extend(harness.in_any_order(|| send(harness, &peer, batch))?);
         }
-        peer.settle();
-        let received = peer.received_since(0);
+        peer.wait_until_handled();
+        let received = peer.all_received();
         let replies = BTreeSet::from_iter(received.iter().filter_map(reply_id));
         for (cell, datagram) in cells.iter().zip(&sent) {
             if accepted(cell).is_none() {
@@ -77,15 +78,15 @@ fn send(
     peer: &UdpPeer,
     batch: &[Cell],
 ) -> Result<Vec<Option<LoggedDatagram>>, CaseError> {
-    let mark = peer.mark();
+    let seen = peer.received_count();
     let sent = Vec::from_iter(
         batch.iter().map(|cell| (peer.send_bytes(&cell.datagram), peer.last_sent()).1),
     );
-    peer.probe("PING", json!({}))?;
+    peer.ping_and_wait()?;
     for (cell, datagram) in batch.iter().zip(&sent) {
         let Some(id) = accepted(cell).and_then(request_id) else { continue };
         let is_answered = || {
-            peer.wait_within(mark, harness.timeout() / 4, |it| reply_id(it) == Some(id)).is_some()
+            peer.wait_within(seen, harness.timeout() / 4, |it| reply_id(it) == Some(id)).is_some()
         };
         let repeat = |_| {
             peer.send_bytes(&cell.datagram);
@@ -103,20 +104,20 @@ fn check_entries(
     peer: &UdpPeer,
     batch: &[(&Cell, &Option<LoggedDatagram>)],
 ) -> Result<(), CaseError> {
-    let (mark, mut reads) = (peer.mark(), Vec::new());
+    let (seen, mut reads) = (peer.received_count(), Vec::new());
     for (cell, datagram) in batch.iter().filter(|(cell, _)| cell.message["type"] == "GOSSIP") {
         // An awkward value in place of `localData` can have a key that another cell writes.
         let entries = cell.message["data"]["localData"].as_object().into_iter().flatten();
         for (key, entry) in entries.filter(|(_, entry)| entry.is_object()) {
             let wanted = accepted(cell).and_then(|_| winner(key, None, entry));
-            reads.push((cell, datagram, key, json!(wanted), peer.request_entry(key)));
+            reads.push((cell, datagram, key, json!(wanted), peer.send_entry_request(key)));
         }
     }
     reads.into_iter().try_for_each(|(cell, datagram, key, wanted, prefix)| {
         let is_wanted = |held: &Option<Value>| json_equal(&json!(held), &wanted);
-        let held = match peer.entry(key, &prefix, mark) {
+        let held = match peer.wait_for_entry(key, &prefix, seen) {
             Ok(held) if is_wanted(&held) => held,
-            _ => peer.read_until(|| peer.read(key), is_wanted)?,
+            _ => peer.poll_until(|| peer.fetch_entry(key), is_wanted)?,
         };
         // Only a node, and not a decoder, can tell that a valid entry is too far in the future.
         let is_future = wanted.is_null()

@@ -35,14 +35,14 @@ fn silent_seeds() -> Case {
         let listen = harness.free_address()?;
         let silent = harness.silent_peer("silent", listen)?;
         let incomplete = harness.peer("incomplete", listen)?;
-        incomplete.change(|behaviour| behaviour.heartbeats = Value::Null);
+        incomplete.configure(|behaviour| behaviour.heartbeats = Value::Null);
         let seeds = vec![silent.address(), incomplete.address()];
         let node = harness.start_node(NodeSettings { listen, seeds, ..NodeSettings::default() })?;
         let times = node.timing;
 
         for seed in [&silent, &incomplete] {
-            harness.wait_until(|| Ok(seed.probes_since(0).len() >= PROBES))?;
-            let probes = seed.probes_since(0);
+            harness.wait_until(|| Ok(seed.all_probes().len() >= PROBES))?;
+            let probes = seed.all_probes();
             let gap = median_gap(&probes).unwrap_or_default();
             let expected = format!(
                 "a probe to each seed every {} ms until an answer has `heartbeats`",
@@ -54,13 +54,13 @@ fn silent_seeds() -> Case {
                 .that(probes.len() >= PROBES && has_joining_rate(&probes, times), actual)?;
         }
 
-        incomplete.change(|behaviour| behaviour.heartbeats = json!({}));
+        incomplete.configure(|behaviour| behaviour.heartbeats = json!({}));
         harness.join(&incomplete)?;
         if !harness.claims("membership") {
             return Ok(());
         }
-        let mark = incomplete.mark();
-        incomplete.wait_since(mark, ReceivedDatagram::is_probe);
+        let seen = incomplete.received_count();
+        incomplete.wait_since(seen, ReceivedDatagram::is_probe);
         check_seed_is_reconnected(harness, &silent, times)
     })
 }
@@ -84,9 +84,9 @@ fn check_seed_is_reconnected(
 ) -> Result<(), CaseError> {
     let time = 2 * (times.reconnect_interval + 2 * times.gossip_interval);
     let watch = || {
-        let mark = seed.mark();
-        harness.sleep_until(wall_ms() + time);
-        seed.probes_since(mark)
+        let seen = seed.received_count();
+        harness.sleep_ms(time);
+        seed.probes_since(seen)
     };
     let check = |count: usize, is_too_often: bool, which: &str| {
         let interval = times.reconnect_interval;
@@ -104,12 +104,12 @@ fn check_seed_is_reconnected(
     }
 
     // A node may continue with each seed until that seed has answered with heartbeats (chapter 5).
-    let mark = seed.mark();
-    seed.change(|behaviour| behaviour.answers = true);
+    let seen = seed.received_count();
+    seed.start_answering();
     harness.join(seed)?;
-    seed.wait_since(mark, |it| it.is_probe() && it.kind() == "GOSSIP");
+    seed.wait_since(seen, |it| it.is_gossip_probe());
     seed.stop_answering();
-    harness.sleep_until(wall_ms() + latest(times.failure_timeout, times.gossip_interval));
+    harness.sleep_ms(latest(times.failure_timeout, times.gossip_interval));
     // A DEAD seed is also the random DEAD address, and MGP1-REC-008 can shorten the interval.
     let count = watch().len();
     check(count, count as u64 > time / times.gossip_interval, "that has answered and is now DEAD")
@@ -132,8 +132,8 @@ fn no_members_left() -> Case {
         })?;
         harness.join(&seed)?;
         // Until the seed has answered a GOSSIP, the node probes it in any case (MGP1-LIV-014).
-        seed.wait_since(0, |received| received.is_probe() && received.kind() == "GOSSIP");
-        let member = harness.member("member", &node)?;
+        seed.wait_for(|received| received.is_gossip_probe());
+        let member = harness.join_member("member", &node)?;
         seed.stop_answering();
         member.stop_answering();
         let (silent, times, interval) = (wall_ms(), node.timing, node.timing.gossip_interval);
@@ -144,12 +144,13 @@ fn no_members_left() -> Case {
 
         let check_is_probed = |peer: &UdpPeer, name: &str, if_forgotten: &str| {
             let expected = format!("a PING to {name} every {interval} ms while no member answers");
-            let next_probe = |mark| {
+            let next_probe = |seen| {
                 let left =
                     Duration::from_millis((removed + 8 * interval).saturating_sub(wall_ms()));
-                let is_late =
-                    |received: &ReceivedDatagram| received.is_probe() && received.sent() > removed;
-                peer.wait_within(mark, left.max(harness.timeout()), is_late)
+                let is_late = |received: &ReceivedDatagram| {
+                    received.is_probe() && received.sent_at() > removed
+                };
+                peer.wait_within(seen, left.max(harness.timeout()), is_late)
             };
             let check = |requirement: &str, is_probed: bool, count: usize| {
                 expect(requirement, &expected)
@@ -159,11 +160,11 @@ fn no_members_left() -> Case {
             let is_probed = next_probe(0).is_some();
             // A node that only forgets the address has at least probed it while the member was DEAD.
             let is_ping =
-                |probe: &ReceivedDatagram| probe.kind() == "PING" && probe.sent() > silent;
-            check("MGP1-LIV-017", is_probed || peer.probes_since(0).iter().any(is_ping), 0)?;
+                |probe: &ReceivedDatagram| probe.kind() == "PING" && probe.sent_at() > silent;
+            check("MGP1-LIV-017", is_probed || peer.all_probes().iter().any(is_ping), 0)?;
             check(if_forgotten, is_probed, 0)?;
             (1..3).try_for_each(|count| {
-                check("MGP1-LIV-018", next_probe(peer.mark()).is_some(), count)
+                check("MGP1-LIV-018", next_probe(peer.received_count()).is_some(), count)
             })
         };
         // The rate comes before the former member, whom a node that probes seldom may not pick in time.
@@ -184,7 +185,7 @@ fn no_members_left() -> Case {
 }
 
 fn check_probe_rate(seed: &UdpPeer, since: u64, interval: u64) -> Result<(), CaseError> {
-    let probes: Vec<_> = seed.probes_since(0).into_iter().filter(|it| it.sent() > since).collect();
+    let probes: Vec<_> = seed.all_probes().into_iter().filter(|it| it.sent_at() > since).collect();
     let gap = median_gap(&probes).unwrap_or_default();
     expect(
         "MGP1-LIV-018",
@@ -204,7 +205,7 @@ fn candidates() -> Case {
     case.over_udp(relying_on_probe_types(|harness| {
         let node = harness.shared_node()?;
         let (interval, limit) = (node.timing.gossip_interval, node.timing.failure_timeout);
-        let member = harness.member("member", &node)?;
+        let member = harness.join_member("member", &node)?;
         let in_gossip = harness.silent_peer("in-gossip", node.address)?;
         let named = (0..NAMED).map(|_| harness.silent_peer("candidate", node.address));
         let named = named.collect::<Result<Vec<_>, _>>()?;
@@ -216,15 +217,15 @@ fn candidates() -> Case {
         heartbeats[node.address.to_string()] = json!(1);
         let misnamed = harness.silent_peer("misnamed", node.address)?;
         heartbeats[format!("127.0.0.1:0{}", misnamed.address().port())] = json!(1);
-        member.change(|behaviour| behaviour.heartbeats = heartbeats);
-        let gossip = member.wait_since(member.mark(), ReceivedDatagram::is_probe);
+        member.configure(|behaviour| behaviour.heartbeats = heartbeats);
+        let gossip = member.wait_for_next(ReceivedDatagram::is_probe);
         expect("MGP1-DIS-001", "a GOSSIP to each member now and then").some(gossip, "no GOSSIP")?;
-        member.change(|behaviour| behaviour.heartbeats = json!({}));
+        member.configure(|behaviour| behaviour.heartbeats = json!({}));
         // By this answer, the node has handled every answer that names the candidates.
-        let started = member.probe("PING", json!({}))?.sent();
+        let started = member.ping_and_wait()?.sent_at();
         // The answers to these PINGs show whether the node was paused.
         while wall_ms() < started + latest(limit, interval) + interval {
-            member.probe("PING", json!({}))?;
+            member.ping_and_wait()?;
             std::thread::sleep(Duration::from_millis(interval / 8));
         }
 
@@ -237,14 +238,14 @@ fn candidates() -> Case {
         let expected = "no PING to 127.0.0.1:0…, which is not an address in its only valid form";
         expect("MGP1-MSG-003", expected)
             .showing(&misnamed)
-            .that(misnamed.probes_since(0).is_empty(), "a PING")?;
-        let count = in_gossip.probes_since(0).len();
+            .that(misnamed.all_probes().is_empty(), "a PING")?;
+        let count = in_gossip.all_probes().len();
         let expected =
             "at most one PING to an address that is only in the heartbeats of one GOSSIP";
         expect("MGP1-LIV-015", expected)
             .showing(&in_gossip)
             .that(count <= 1, format!("{count} PINGs"))?;
-        let is_unlisted = member.heartbeats()?.heartbeat(node.address).is_none();
+        let is_unlisted = member.fetch_heartbeats()?.heartbeat(node.address).is_none();
         expect("MGP1-LIV-003", "no heartbeat of the node itself").that(is_unlisted, "a heartbeat")
     }))
 }
@@ -259,7 +260,7 @@ fn check_candidates_are_probed(
     let (interval, limit) = (times.gossip_interval, times.failure_timeout);
     let sent: Vec<Vec<u64>> = named
         .iter()
-        .map(|peer| peer.probes_since(0).iter().map(ReceivedDatagram::sent).collect())
+        .map(|peer| peer.all_probes().iter().map(ReceivedDatagram::sent_at).collect())
         .collect();
     // A busy node misses some probes, so a quarter of the required number is enough.
     let least = usize::try_from(limit / interval / 2).unwrap_or_default();
@@ -293,7 +294,7 @@ fn while_pinging<T>(peer: &UdpPeer, action: impl FnOnce() -> T) -> T {
     const MAX_PINGS: usize = 2_000;
     // A few unanswered PINGs keep the node busy without overflowing a socket buffer.
     const UNANSWERED: usize = 8;
-    let (is_done, first) = (AtomicBool::new(false), peer.mark());
+    let (is_done, first) = (AtomicBool::new(false), peer.received_count());
     std::thread::scope(|scope| {
         scope.spawn(|| {
             for count in (0..MAX_PINGS).take_while(|_| !is_done.load(Ordering::Relaxed)) {
@@ -315,10 +316,10 @@ fn leaves(harness: &UdpHarness<'_>, signal: &str) -> Result<(), CaseError> {
         return Err(CaseError::Skipped(format!("this system has no {signal}")));
     }
     let node = harness.start_node(NodeSettings::default())?;
-    let (alive, joins) = (harness.member("alive", &node)?, wall_ms());
-    let suspect = harness.member("suspect", &node)?;
+    let (alive, joins) = (harness.join_member("alive", &node)?, wall_ms());
+    let suspect = harness.join_member("suspect", &node)?;
     suspect.stop_answering();
-    harness.wait_until(|| alive.sees_alive(&suspect).map(|is_alive| !is_alive))?;
+    harness.wait_until(|| alive.ask_if_alive(&suspect).map(|is_alive| !is_alive))?;
     // A node that has only just joined may wait before it leaves, even if it has written nothing.
     let deadline = Duration::from_millis(LEAVE_TIMEOUT) + harness.timeout();
     let status = harness.in_any_order(|| {
@@ -349,8 +350,8 @@ fn leaves(harness: &UdpHarness<'_>, signal: &str) -> Result<(), CaseError> {
         }
         let expected = format!("a MEMBERSHIP message to {} member after {signal}", name(peer));
         expect("MGP1-LIV-019", expected).that(leave.is_some() || may_be_dead, "none")?;
-        left = leave.map(|leave| leave.sent());
-        let received = peer.received_since(0);
+        left = leave.map(|leave| leave.sent_at());
+        let received = peer.all_received();
         let next = received.iter().skip_while(|message| !is_leave(message)).nth(1);
         let expected = "no datagram after the MEMBERSHIP message";
         expect("MGP1-LIV-019", expected)

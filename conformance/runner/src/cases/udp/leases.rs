@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::sync::hold;
+use super::sync::send_until_stored;
 use super::vectors::HOUR;
 use super::{Case, declare};
 use crate::checks::expect;
@@ -46,10 +46,10 @@ impl Agent {
         let peer = harness.peer("agent", node.address)?;
         let (id, started) =
             (format!("agent-{:08x}", rand::random::<u32>()), peer.behaviour().updated);
-        peer.change(|behaviour| (behaviour.id, behaviour.lease) = (id.clone(), lease));
+        peer.configure(|behaviour| (behaviour.id, behaviour.lease) = (id.clone(), lease));
         harness.join(&peer)?;
         let entries = json!({&id: registration(json!(1), started, &id)});
-        hold(&peer, &id, || peer.send_entries(entries.clone()))?;
+        send_until_stored(&peer, &id, || peer.send_entries(entries.clone()))?;
         Ok(Self { peer, id, started })
     }
 
@@ -62,7 +62,7 @@ impl Agent {
     /// Starts a new run with this lease, and returns its `updated`.
     fn restart(&self, harness: &UdpHarness<'_>, lease: Value) -> Result<u64, CaseError> {
         let updated = wall_ms().max(self.peer.behaviour().updated + 1);
-        self.peer.change(|behaviour| {
+        self.peer.configure(|behaviour| {
             (behaviour.updated, behaviour.lease, behaviour.answers) = (updated, lease, true);
         });
         harness.join(&self.peer).map(|()| updated)
@@ -73,13 +73,13 @@ impl Agent {
 pub(super) fn node_and_reader(harness: &UdpHarness<'_>) -> Result<(Arc<Node>, UdpPeer), CaseError> {
     let settings = NodeSettings { dead_retention_ms: Some(100), ..NodeSettings::patient() };
     let node = harness.shared_node_with("leases", settings)?;
-    let reader = harness.member("reader", &node)?;
+    let reader = harness.join_member("reader", &node)?;
     Ok((node, reader))
 }
 
 /// The item for `writer` in a SYNC response with the registration `key`, unless its time is 0.
 fn item_for(reader: &UdpPeer, key: &str, writer: &str) -> Result<Option<LeaseItem>, CaseError> {
-    let response = reader.ask(|| reader.request_entry(key))?;
+    let response = reader.fetch_sync_response(|| reader.send_entry_request(key))?;
     Ok(response.extensions.leases.get(writer).copied().filter(|item| item.time > 0))
 }
 
@@ -93,7 +93,7 @@ fn check_item(
     agent: &Agent,
     check: impl Fn(Option<LeaseItem>) -> Result<(), CaseError>,
 ) -> Result<(), CaseError> {
-    check(reader.read_until(|| item_of(reader, agent), |item| check(*item).is_ok())?)
+    check(reader.poll_until(|| item_of(reader, agent), |item| check(*item).is_ok())?)
 }
 
 fn check_named_in_response(reader: &UdpPeer, agent: &Agent) -> Result<(), CaseError> {
@@ -139,7 +139,7 @@ fn live_writer() -> Case {
             harness.wait_until(|| {
                 // Renewing the registration keeps it recent.
                 peer.send_entries(json!({id: registration(json!(1), wall_ms(), id)}));
-                peer.heartbeats()?;
+                peer.fetch_heartbeats()?;
                 found =
                     peer.wait_within(0, harness.timeout() / 40, |message| carries(kind, message));
                 Ok(found.is_some())
@@ -170,7 +170,7 @@ fn countdown() -> Case {
         let removed = times.dead_retention.min(times.failure_timeout) + 2 * times.gossip_interval;
         let delay = Duration::from_millis(times.verify_timeout + removed);
         let has_counted_down = harness.wait_longer(delay, || {
-            harness.sleep_until(wall_ms() + times.gossip_interval / 4);
+            harness.sleep_ms(times.gossip_interval / 4);
             let item = item_of(&reader, &long)?;
             let elapsed = wall_ms() - left;
             let expected = format!("a running lease with its member's cutoff {}", long.started);
@@ -203,9 +203,9 @@ fn last_answer() -> Case {
     case.over_udp(|harness| {
         let (node, reader) = node_and_reader(harness)?;
         let agent = Agent::join(harness, &node, json!(HOUR))?;
-        let gossip = with(agent.peer.message("GOSSIP", json!({})), "lease", json!(2 * HOUR));
+        let gossip = with(agent.peer.build_message("GOSSIP", json!({})), "lease", json!(2 * HOUR));
         check_named_in_response(&reader, &agent)?;
-        agent.peer.send_bytes(gossip.to_string().as_bytes());
+        agent.peer.send_message(&gossip);
         let item = item_of(&reader, &agent)?;
         expect("MGP1-LEA-001", "a `lease` in a GOSSIP to be ignored")
             .that(item.is_some_and(|item| item.time <= HOUR), shown(item))?;
@@ -292,11 +292,11 @@ fn new_address() -> Case {
         let agent = Agent::join(harness, &node, json!(HOUR))?;
         check_named_in_response(&reader, &agent)?;
         let moved = harness.peer(&agent.id, node.address)?;
-        moved.change(|it| (it.updated, it.lease) = (it.updated + 1, json!(2 * HOUR)));
+        moved.configure(|it| (it.updated, it.lease) = (it.updated + 1, json!(2 * HOUR)));
         harness.join(&moved)?;
         let check = |when: &str| {
             let has_longest = |item: &Option<LeaseItem>| item.is_some_and(|it| it.time == 2 * HOUR);
-            let item = reader.read_until(|| item_of(&reader, &agent), has_longest)?;
+            let item = reader.poll_until(|| item_of(&reader, &agent), has_longest)?;
             expect("MGP1-LEA-004", format!("the longest lease of the writer's id {when}"))
                 .that(has_longest(&item), shown(item))?;
             expect("MGP1-LEA-002", format!("a cutoff of at most {} {when}", agent.started))
@@ -324,19 +324,19 @@ fn own_lease() -> Case {
         let restarted = |lease: u64| {
             let settings = NodeSettings { lease_ms: Some(lease), ..NodeSettings::patient() };
             let node = harness.start_node(settings)?;
-            let member = harness.member("member", &node)?;
+            let member = harness.join_member("member", &node)?;
             for kind in ["PING", "GOSSIP"] {
-                let announced = member.probe(kind, json!({}))?.extensions.lease;
+                let announced = member.probe_and_wait(kind, json!({}))?.extensions.lease;
                 let expected = format!("the configured `lease` {lease} in the answer to a {kind}");
                 expect("MGP1-LEA-001", expected)
                     .that(announced == lease, format!("a lease of {announced} ms"))?;
             }
             let entries = json!({"previous": registration(json!(1), wall_ms() - HOUR, "iut")});
-            hold(&member, "previous", || member.send_entries(entries.clone()))?;
+            send_until_stored(&member, "previous", || member.send_entries(entries.clone()))?;
             Ok::<_, CaseError>((node, member))
         };
         let is_deleted = |member: &UdpPeer| {
-            Ok(member.read("previous")?.is_some_and(|entry| entry["deleted"] == true))
+            Ok(member.fetch_entry("previous")?.is_some_and(|entry| entry["deleted"] == true))
         };
 
         let (node, member) = restarted(HOUR)?;
@@ -362,10 +362,10 @@ fn own_lease() -> Case {
 pub(super) fn accepts_item(sender: &UdpPeer, member: &UdpPeer) -> Result<bool, CaseError> {
     let (writer, cutoff) = (format!("away-{:08x}", rand::random::<u32>()), wall_ms());
     let entries = json!({&writer: registration(json!(1), cutoff, &writer)});
-    let gossip = sender.message("GOSSIP", json!({"localData": entries}));
+    let gossip = sender.build_message("GOSSIP", json!({"localData": entries}));
     let gossip = with(gossip, "leases", json!({"a": [1], &writer: [HOUR, cutoff], "z": "x"}));
-    hold(member, &writer, || {
-        sender.send_bytes(gossip.to_string().as_bytes());
+    send_until_stored(member, &writer, || {
+        sender.send_message(&gossip);
         member.send_entries(entries.clone());
     })?;
     let item = item_for(member, &writer, &writer)?;
@@ -408,10 +408,10 @@ fn new_node() -> Case {
         if !harness.claims("anti-entropy") {
             return Ok(());
         }
-        seed.change(|behaviour| behaviour.sync = Some(json!({})));
+        seed.start_responding_to_sync();
         let has_stopped =
             harness.wait_longer(Duration::from_millis(node.timing.sync_interval), || {
-                harness.sleep_until(wall_ms() + node.timing.gossip_interval);
+                harness.sleep_ms(node.timing.gossip_interval);
                 Ok(!accepts_item(&seed, &seed)?)
             })?;
         let expected = "`leases` to be ignored from one gossipInterval after the first exchange";

@@ -22,7 +22,7 @@ pub(super) fn single_vectors() -> impl Iterator<Item = Case> {
         case.needs_profile("legacy").over_udp(move |harness| {
             let settings = NodeSettings { legacy: true, ..NodeSettings::default() };
             let member =
-                harness.member("member", &*harness.shared_node_with("legacy", settings)?)?;
+                harness.join_member("member", &*harness.shared_node_with("legacy", settings)?)?;
             check(harness, &member, &vector)
         })
     })
@@ -40,7 +40,8 @@ fn datagrams() -> Case {
     .also(&["MGP1-LEG-002", "MGP1-LEG-003", "MGP1-LEG-005", "MGP1-LEG-006"]);
     case.over_udp(|harness| {
         let settings = NodeSettings { legacy: true, ..NodeSettings::default() };
-        let member = harness.member("member", &*harness.shared_node_with("legacy", settings)?)?;
+        let member =
+            harness.join_member("member", &*harness.shared_node_with("legacy", settings)?)?;
         load::<Legacy>().0.iter().try_for_each(|vector| check(harness, &member, vector))
     })
 }
@@ -59,27 +60,28 @@ fn check(
         return Ok(());
     }
     let entries = message["data"]["localData"].as_object().cloned().unwrap_or_default();
-    let before = entries.keys().map(|key| member.read(key)).collect::<Result<Vec<_>, _>>()?;
+    let before =
+        entries.keys().map(|key| member.fetch_entry(key)).collect::<Result<Vec<_>, _>>()?;
     let old = harness.silent_peer("old", member.node())?;
     old.send_unsealed(datagram);
-    member.probe("PING", json!({}))?;
+    member.ping_and_wait()?;
 
     let expect = |requirement: &str, expected: &str| {
         let expected = format!("{expected} (vector {}: a node that {})", vector.id, vector.fault);
         expect(requirement, expected).showing(&old)
     };
     expect("MGP1-LEG-006", "no heartbeat of a node of version 0")
-        .that(!member.sees_alive(&old)?, "a heartbeat")?;
+        .that(!member.ask_if_alive(&old)?, "a heartbeat")?;
     let is_ping = message["type"] == "PING";
     if is_ping {
         expect("MGP1-LEG-005", "an answer to a PING of version 0")
-            .some(old.wait_since(0, |_| true), "no answer")?;
-        let answers = old.received_since(0);
+            .some(old.wait_for(|_| true), "no answer")?;
+        let answers = old.all_received();
         let is_version_0 = answers[0].get("protocolVersion") != 1;
         expect("MGP1-LEG-001", "a PING of version 0 to be treated as such")
             .that(is_version_0, "a message of version 1 in return")?;
     }
-    let count = old.mark();
+    let count = old.received_count();
     let requirement =
         if decoded.message().is_some() { "MGP1-LEG-006" } else { &vector.requirements[0] };
     expect(requirement, "nothing but one answer to a valid PING of version 0")
@@ -94,7 +96,7 @@ fn check(
         };
         let is_right =
             |held: &Option<Value>| *held == wanted || held.as_ref().is_some_and(is_own_write);
-        let held = member.read_until(|| member.read(key), is_right)?;
+        let held = member.poll_until(|| member.fetch_entry(key), is_right)?;
         expect("MGP1-LEG-003", &format!("for the key {key:?} the entry {}", json!(wanted)))
             .that(is_right(&held), json!(held).to_string())?;
     }
@@ -122,7 +124,7 @@ fn no_member_from_invalid_messages() -> Case {
             // A member that stayed silent would become DEAD and make room for the peer.
             harness.in_any_order(|| invalid.iter().for_each(|it| old.send_unsealed(it)));
             std::thread::sleep(Duration::from_millis(node.timing.gossip_interval / 2));
-            peer.is_member()
+            peer.ask_if_member()
         })?;
         let expected = "room for a member with maxMembers 1 after only invalid version 0 messages";
         expect("MGP1-LEG-002", expected).showing(&old).that(has_joined, "a peer cannot join")

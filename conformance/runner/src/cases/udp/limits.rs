@@ -43,8 +43,9 @@ fn check_refused(
     harness.shared_node()?;
     let held = match harness.start_unless_refused(settings)? {
         Some(node) => {
-            let read_all = |peer: UdpPeer| keys.iter().map(|key| peer.read(key)).collect();
-            let held: Result<Option<Value>, _> = harness.member("reader", &node).and_then(read_all);
+            let read_all = |peer: UdpPeer| keys.iter().map(|key| peer.fetch_entry(key)).collect();
+            let held: Result<Option<Value>, _> =
+                harness.join_member("reader", &node).and_then(read_all);
             // A node may answer its first PING before it writes its entries and exits.
             if harness.has_refused(&node) { None } else { held? }
         }
@@ -63,8 +64,8 @@ fn metadata() -> Case {
         let text = |size: usize| "é".repeat(size / 2) + &"x".repeat(size % 2);
         let node = start_with_largest_metadata(harness, &NodeSettings::default(), text)?;
         // The traffic checker compares the metadata in each answer.
-        harness.silent_peer("stranger", node.address)?.probe("PING", json!({}))?;
-        harness.member("member", &node)?.heartbeats()?;
+        harness.silent_peer("stranger", node.address)?.ping_and_wait()?;
+        harness.join_member("member", &node)?.fetch_heartbeats()?;
         // `{"m":"…"}` has eight bytes beside the text.
         let metadata = vec![("m".to_owned(), json!(text(513 - 8)))];
         let is_started = harness.is_started(NodeSettings { metadata, ..Default::default() })?;
@@ -88,7 +89,7 @@ fn full_store() -> Case {
         }
         let register = vec![("service".to_owned(), json!("new"))];
         let node = harness.start_node(NodeSettings { register, limits, ..Default::default() })?;
-        let peer = harness.member("peer", &node)?;
+        let peer = harness.join_member("peer", &node)?;
         let first_written = registered_at(&peer)?;
         let pacer = harness.pacer(&node)?;
         check_greatest_paths_are_dropped(&peer, &pacer)?;
@@ -119,7 +120,10 @@ fn full_store() -> Case {
 }
 
 fn registered_at(peer: &UdpPeer) -> Result<u64, CaseError> {
-    Ok(peer.read("service")?.and_then(|entry| entry["timestamp"].as_u64()).unwrap_or_default())
+    Ok(peer
+        .fetch_entry("service")?
+        .and_then(|entry| entry["timestamp"].as_u64())
+        .unwrap_or_default())
 }
 
 fn check_greatest_paths_are_dropped(peer: &UdpPeer, pacer: &Pacer) -> Result<(), CaseError> {
@@ -142,7 +146,8 @@ fn check_greatest_paths_are_dropped(peer: &UdpPeer, pacer: &Pacer) -> Result<(),
     );
     for key in &keys {
         let is_kept = paths[..kept].contains(&path(key));
-        let is_held = peer.read_until(|| peer.read(key), |it| it.is_some() == is_kept)?.is_some();
+        let is_held =
+            peer.poll_until(|| peer.fetch_entry(key), |it| it.is_some() == is_kept)?.is_some();
         let actual = format!("it {} holds {key:?}", if is_held { "still" } else { "no longer" });
         expect("MGP1-STO-012", &expected).that(is_held == is_kept, actual)?;
     }
@@ -157,7 +162,8 @@ fn check_oldest_tombstones_are_dropped(peer: &UdpPeer, pacer: &Pacer) -> Result<
     pacer.wait_for_tick()?;
     for age in ages {
         let (key, is_kept) = (format!("deleted-{age}"), age <= 3);
-        let is_held = peer.read_until(|| peer.read(&key), |it| it.is_some() == is_kept)?.is_some();
+        let is_held =
+            peer.poll_until(|| peer.fetch_entry(&key), |it| it.is_some() == is_kept)?.is_some();
         let actual = if is_held { "an older one remains" } else { "a newer one is missing" };
         expect("MGP1-STO-013", "of 6 tombstones with maxTombstones 3, the newest 3")
             .that(is_held == is_kept, actual)
@@ -191,9 +197,7 @@ fn full_lists() -> Case {
         }
         let remove = |members: &[UdpPeer]| {
             members.iter().for_each(UdpPeer::stop_answering);
-            harness.sleep_until(
-                wall_ms() + times.failure_timeout + times.dead_retention + 2 * interval,
-            );
+            harness.sleep_ms(times.failure_timeout + times.dead_retention + 2 * interval);
         };
         remove(&members);
         members.extend(fill_member_list(harness, &node)?);
@@ -213,21 +217,21 @@ fn full_lists() -> Case {
 }
 
 fn fill_member_list(harness: &UdpHarness<'_>, node: &Node) -> Result<Vec<UdpPeer>, CaseError> {
-    harness.members(&["member"; MAX_MEMBERS], node)
+    harness.join_members(&["member"; MAX_MEMBERS], node)
 }
 
 /// Waits for this many milliseconds, and returns the last probe that each peer got in that time.
 fn probes_during(harness: &UdpHarness<'_>, peers: &[UdpPeer], time: u64) -> Vec<ReceivedDatagram> {
-    let marks: Vec<usize> = peers.iter().map(UdpPeer::mark).collect();
-    harness.sleep_until(wall_ms() + time);
-    peers.iter().zip(marks).filter_map(|(peer, mark)| peer.probes_since(mark).pop()).collect()
+    let marks: Vec<usize> = peers.iter().map(UdpPeer::received_count).collect();
+    harness.sleep_ms(time);
+    peers.iter().zip(marks).filter_map(|(peer, seen)| peer.probes_since(seen).pop()).collect()
 }
 
 fn check_no_further_member_joins(harness: &UdpHarness<'_>, node: &Node) -> Result<(), CaseError> {
     let extra = harness.peer("extra", node.address)?;
     for _ in 0..5 {
         expect("MGP1-LIV-007", format!("at most {MAX_MEMBERS} members, as maxMembers says"))
-            .that(!extra.is_member()?, "one more")?;
+            .that(!extra.ask_if_member()?, "one more")?;
         std::thread::sleep(Duration::from_millis(node.timing.gossip_interval / 2));
     }
     Ok(())
@@ -241,15 +245,15 @@ fn check_candidates_are_limited(
     let named = (0..4 * MAX_MEMBERS).map(|_| harness.silent_peer("candidate", node.address));
     let named = named.collect::<Result<Vec<_>, _>>()?;
     let heartbeats: Value = named.iter().map(|it| (it.address().to_string(), json!(1))).collect();
-    member.change(|behaviour| behaviour.heartbeats = heartbeats);
-    member.wait_since(member.mark(), ReceivedDatagram::is_probe);
-    member.change(|behaviour| behaviour.heartbeats = json!({}));
+    member.configure(|behaviour| behaviour.heartbeats = heartbeats);
+    member.wait_for_next(ReceivedDatagram::is_probe);
+    member.configure(|behaviour| behaviour.heartbeats = json!({}));
     // A node may probe each address while it reads the answer, and then forget it for the next one.
     // Only later probes show which addresses it remembers.
-    let read = member.probe("PING", json!({}))?.sent();
+    let read = member.ping_and_wait()?.sent_at();
     harness.sleep_until(read + node.timing.failure_timeout);
-    let last_probes = named.iter().filter_map(|peer| peer.probes_since(0).pop());
-    let probes: Vec<_> = last_probes.filter(|probe| probe.sent() > read).collect();
+    let last_probes = named.iter().filter_map(|peer| peer.all_probes().pop());
+    let probes: Vec<_> = last_probes.filter(|probe| probe.sent_at() > read).collect();
     expect("MGP1-LIV-007", format!("probes to at most {MAX_MEMBERS} new addresses (maxMembers)"))
         .showing(&probes)
         .that(probes.len() <= MAX_MEMBERS, format!("probes to {}", probes.len()))

@@ -5,7 +5,7 @@
 //! nodes, so each case needs its own peers and keys. Whatever a case is about, the [traffic
 //! checker](crate::oracle::TrafficChecker) also checks every datagram that the node sends. Peers
 //! keep their datagrams in order, even for a concurrent node, except within `in_any_order`. Check
-//! for an effect with `read_until`, and wait for that effect before you send anything that relies
+//! for an effect with `poll_until`, and wait for that effect before you send anything that relies
 //! on it. Measure times with the timestamps in the node's messages, because a busy machine delays
 //! the suite too. The runner discards a failure if the suite itself has stalled, so a case need not
 //! look for that. If loss or a slow node spoils a measurement, return
@@ -114,7 +114,7 @@ fn keep_alive(harness: &UdpHarness<'_>, members: &[UdpPeer]) {
 /// Returns the milliseconds between consecutive messages by the node's clock, in ascending order. A
 /// busy machine changes only a few of these gaps, but a wrong interval changes most of them.
 fn sorted_gaps(received: &[ReceivedDatagram]) -> Vec<u64> {
-    let gap = |pair: &[ReceivedDatagram]| pair[1].sent().saturating_sub(pair[0].sent());
+    let gap = |pair: &[ReceivedDatagram]| pair[1].sent_at().saturating_sub(pair[0].sent_at());
     let mut gaps: Vec<u64> = received.windows(2).map(gap).collect();
     gaps.sort_unstable();
     gaps

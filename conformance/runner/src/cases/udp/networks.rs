@@ -4,7 +4,7 @@
 use rand::RngExt;
 use serde_json::{Value, json};
 
-use super::sync::hold;
+use super::sync::send_until_stored;
 use super::{Case, declare};
 use crate::cases::adapter::{SAFE_SIZE, check_sizes};
 use crate::cases::noise;
@@ -34,10 +34,10 @@ pub(super) fn cases(seed: Seed) -> Vec<Case> {
 /// A peer with this `run`, and a second socket that sends messages in the peer's name.
 fn with_nat(harness: &UdpHarness<'_>, node: &Node, run: Value) -> Result<[UdpPeer; 2], CaseError> {
     let member = harness.peer("behind-nat", node.address)?;
-    member.change(|behaviour| behaviour.run = run);
+    member.configure(|behaviour| behaviour.run = run);
     let nat = harness.peer("nat", node.address)?;
     let original = member.behaviour();
-    nat.change(|behaviour| *behaviour = original);
+    nat.configure(|behaviour| *behaviour = original);
     nat.stop_answering();
     Ok([member, nat])
 }
@@ -73,12 +73,12 @@ fn every_message() -> Case {
     );
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
-        let member = harness.member("run", &node)?;
+        let member = harness.join_member("run", &node)?;
         let (key, entries) = new_entry(&member, "run");
-        hold(&member, &key, || member.send_entries(entries.clone()))?;
-        member.probe("PING", json!({}))?;
-        member.wait_since(0, |message| message.kind() == "GOSSIP" && message.is_probe());
-        common_run(&member.received_since(0)).map(drop)
+        send_until_stored(&member, &key, || member.send_entries(entries.clone()))?;
+        member.ping_and_wait()?;
+        member.wait_for(|message| message.is_gossip_probe());
+        common_run(&member.all_received()).map(drop)
     })
 }
 
@@ -91,15 +91,15 @@ fn each_start() -> Case {
     );
     case.over_udp(|harness| {
         let first =
-            common_run(&harness.member("run", &*harness.shared_node()?)?.received_since(0))?;
+            common_run(&harness.join_member("run", &*harness.shared_node()?)?.all_received())?;
         let node = harness.start_node(NodeSettings::default())?;
-        let member = harness.member("run", &node)?;
+        let member = harness.join_member("run", &node)?;
         let (key, entries) = new_entry(&member, "run");
-        hold(&member, &key, || member.send_entries(entries.clone()))?;
+        send_until_stored(&member, &key, || member.send_entries(entries.clone()))?;
         harness.pacer(&node)?.wait(node.timing.gossip_interval)?;
         node.process().terminate(harness.timeout());
         member.wait_within(0, harness.timeout() / 4, |message| message.kind() == "MEMBERSHIP");
-        let second = common_run(&member.received_since(0))?;
+        let second = common_run(&member.all_received())?;
         // The chance that two random runs differ in fewer places is below one in a million.
         let expected = "a new `run` with 64 random bits at each start";
         expect("MGP1-NET-001", expected).that(
@@ -117,24 +117,24 @@ fn behind_nat() -> Case {
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
         // The node probes a host without members more slowly.
-        let _neighbor = harness.member("neighbor", &node)?;
+        let _neighbor = harness.join_member("neighbor", &node)?;
         let [member, nat] = with_nat(harness, &node, json!(RUN))?;
         member.stop_answering();
         let has_joined = harness.wait_until(|| {
-            if let Some(probe) = member.probes_since(0).last() {
+            if let Some(probe) = member.all_probes().last() {
                 nat.send("PONG", json!({"pingId": probe.get("data/pingId")}));
             }
-            member.is_member()
+            member.ask_if_member()
         })?;
         let expected = "a PONG with the `pingId` of an open probe to make its sender a member, \
             whatever its source address";
         expect("MGP1-NET-002", expected).that(has_joined, "the sender is still not verified")?;
 
-        member.change(|behaviour| behaviour.answers = true);
+        member.start_answering();
         let (key, entries) = new_entry(&nat, "proved");
         let is_stored = harness.wait_until(|| {
             nat.send_entries(entries.clone());
-            Ok(member.read(&key)?.is_some())
+            Ok(member.fetch_entry(&key)?.is_some())
         })?;
         let expected = "the entries of a GOSSIP with the member's `run` to be stored";
         expect("MGP1-NET-002", expected).that(is_stored, "no entry")?;
@@ -143,9 +143,9 @@ fn behind_nat() -> Case {
         // Datagrams can be lost. The member's own probes keep it from dying of its silence.
         let leave = || {
             nat.send("MEMBERSHIP", json!({}));
-            member.is_member()
+            member.ask_if_member()
         };
-        let is_verified = member.read_until(leave, |is_verified| !is_verified)?;
+        let is_verified = member.poll_until(leave, |is_verified| !is_verified)?;
         let expected = "a MEMBERSHIP message with the member's `run` to make it unverified";
         expect("MGP1-NET-002", expected)
             .that(!is_verified, "it still gets answers with `heartbeats`")
@@ -164,7 +164,7 @@ fn without_proof() -> Case {
             let (key, entries) = new_entry(forger, kind);
             let ping_id = (kind == "PONG").then_some("never-sent");
             forger.send(kind, json!({"pingId": ping_id, "localData": entries}));
-            let is_ignored = member.read(&key)?.is_none();
+            let is_ignored = member.fetch_entry(&key)?.is_none();
             let expected =
                 format!("the entries of {what} from another source address to be ignored");
             expect("MGP1-NET-002", expected).that(is_ignored, "the node stored them")
@@ -179,7 +179,7 @@ fn without_proof() -> Case {
             (json!(RUN), other.behaviour().run, "a GOSSIP with the `run` of another member"),
         ] {
             let [member, forger] = with_nat(harness, &node, known)?;
-            forger.change(|behaviour| behaviour.run = sent);
+            forger.configure(|behaviour| behaviour.run = sent);
             is_ignored(&member, &forger, "GOSSIP", what)?;
         }
 
@@ -191,9 +191,9 @@ fn without_proof() -> Case {
             "a PONG that has the right `run` but answers no probe",
         )?;
         // The member restarts as a node without the profile.
-        member.change(|behaviour| behaviour.run = Value::Null);
+        member.configure(|behaviour| behaviour.run = Value::Null);
         for peer in [&member, &forger] {
-            peer.change(|behaviour| behaviour.updated += 1);
+            peer.configure(|behaviour| behaviour.updated += 1);
         }
         is_ignored(&member, &forger, "GOSSIP", "a GOSSIP with the `run` of an earlier answer")
     })
@@ -211,7 +211,7 @@ fn where_replies_go() -> Case {
         let probe = |kind: &str| {
             let id = nat.send_probe(kind, json!({}));
             let answer = |peer: &UdpPeer| {
-                let mut received = peer.received_since(0).into_iter();
+                let mut received = peer.all_received().into_iter();
                 received
                     .find(|message| message.kind() == "PONG" && message.get("data/pingId") == &*id)
             };
@@ -253,15 +253,15 @@ fn where_replies_go() -> Case {
         let has_response = harness.wait_until(|| {
             harness.join(&member)?;
             nat.send("SYNC", json!({"prefix": prefix, "digests": {}}));
-            Ok(member.response(&prefix, 0, harness.timeout() / 20).is_some())
+            Ok(member.wait_for_sync_response(&prefix, 0, harness.timeout() / 20).is_some())
         })?;
         let expected = "the response to a SYNC request through NAT at the member's address";
         expect("MGP1-NET-002", expected).that(has_response, "none")?;
 
         // The right `run` does not verify a member whose `updated` has changed.
-        nat.change(|behaviour| behaviour.updated += 1);
+        nat.configure(|behaviour| behaviour.updated += 1);
         probe("GOSSIP")?;
-        nat.change(|behaviour| behaviour.run = json!("run-of-somebody-else"));
+        nat.configure(|behaviour| behaviour.run = json!("run-of-somebody-else"));
         probe("GOSSIP").map(drop)
     })
 }
@@ -274,14 +274,14 @@ fn heartbeat_keeps_aging() -> Case {
     );
     case.over_udp(|harness| {
         let node = harness.start_node(NodeSettings::patient())?;
-        let watcher = harness.member("watcher", &node)?;
+        let watcher = harness.join_member("watcher", &node)?;
         let [member, nat] = with_nat(harness, &node, json!(RUN))?;
         // A node that ignores all messages through NAT would pass.
         let (key, entries) = new_entry(&nat, "aging");
         let is_proved = harness.wait_until(|| {
             harness.join(&member)?;
             nat.send_entries(entries.clone());
-            Ok(watcher.read(&key)?.is_some())
+            Ok(watcher.fetch_entry(&key)?.is_some())
         })?;
         let expected = "the entries of a GOSSIP with the member's `run` to be stored";
         expect("MGP1-NET-002", expected).that(is_proved, "no entry")?;
@@ -292,11 +292,11 @@ fn heartbeat_keeps_aging() -> Case {
             harness.in_any_order(|| {
                 nat.send("GOSSIP", json!({}));
                 nat.send_probe("PING", json!({}));
-                nat.request_entry(&key);
+                nat.send_entry_request(&key);
             });
-            let answer = watcher.heartbeats()?;
+            let answer = watcher.fetch_heartbeats()?;
             age = answer.heartbeat(member.address());
-            Ok(age.is_some_and(|age| age > answer.sent().saturating_sub(sent) / 100 + 2))
+            Ok(age.is_some_and(|age| age > answer.sent_at().saturating_sub(sent) / 100 + 2))
         })?;
         let expected = "the heartbeat of a member to age while it only sends through NAT";
         expect("MGP1-NET-004", expected)
@@ -325,7 +325,7 @@ fn check_full_datagrams(
     seed: Seed,
 ) -> Result<(), CaseError> {
     let node = harness.start_node(settings)?;
-    let member = harness.member("member", &node)?;
+    let member = harness.join_member("member", &node)?;
     let mut random = seed.rng("full datagrams");
     for batch in 0..24 {
         let entries = (0..12).map(|index| {
@@ -334,11 +334,13 @@ fn check_full_datagrams(
             (format!("key-{batch}-{index}"), entry(value, wall_ms(), "member"))
         });
         let entries: Value = entries.collect();
-        hold(&member, &format!("key-{batch}-0"), || member.send_entries(entries.clone()))?;
-        member.probe("GOSSIP", json!({}))?;
+        send_until_stored(&member, &format!("key-{batch}-0"), || {
+            member.send_entries(entries.clone())
+        })?;
+        member.probe_and_wait("GOSSIP", json!({}))?;
         for prefix in [String::new(), format!("{:x}", batch % 16)] {
-            member.ask(|| member.request(&prefix, &json!({})))?;
+            member.fetch_sync_response(|| member.send_sync_request(&prefix, &json!({})))?;
         }
     }
-    check_sizes(&member.received_since(0), |message| message.bytes.len(), SAFE_SIZE)
+    check_sizes(&member.all_received(), |message| message.bytes.len(), SAFE_SIZE)
 }

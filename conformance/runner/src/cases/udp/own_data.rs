@@ -91,7 +91,7 @@ pub(super) fn start_with_largest_metadata(
     }
     // The refusal was right if the program adds fields of its own, so leave room for those fields.
     let node = harness.start_node(with_text(0))?;
-    let answer = harness.silent_peer("stranger", node.address)?.probe("PING", json!({}))?;
+    let answer = harness.silent_peer("stranger", node.address)?.ping_and_wait()?;
     let used = canonical(answer.get("data/metadata")).len();
     harness.start_node(with_text(ROOM.min(512 - used)))
 }

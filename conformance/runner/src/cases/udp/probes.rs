@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::sync::hold;
+use super::sync::send_until_stored;
 use super::{Case, declare};
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
@@ -23,18 +23,19 @@ fn answers() -> Case {
     .also(&["MGP1-LIV-002", "MGP1-LIV-005"]);
     case.over_udp(|harness| {
         let node = harness.uncrowded_node()?;
-        let (member, other) = (harness.member("member", &node)?, harness.member("other", &node)?);
+        let (member, other) =
+            (harness.join_member("member", &node)?, harness.join_member("other", &node)?);
         let elsewhere = harness.silent_peer("elsewhere", node.address)?;
         let sender = harness.silent_peer("sender", node.address)?;
-        sender.change(|behaviour| behaviour.address = elsewhere.address());
-        sender.probe("PING", json!({}))?;
-        sender.probe("GOSSIP", json!({}))?;
-        let probe = elsewhere.wait_since(0, ReceivedDatagram::is_probe);
+        sender.configure(|behaviour| behaviour.address = elsewhere.address());
+        sender.ping_and_wait()?;
+        sender.probe_and_wait("GOSSIP", json!({}))?;
+        let probe = elsewhere.wait_for(ReceivedDatagram::is_probe);
         let expected = "a PING to the `address` in a message whose source is another address";
         expect("MGP1-LIV-005", expected).some(probe, "no probe")?;
 
         // The traffic checker reports any heartbeats in the answer to this PING.
-        member.probe("PING", json!({}))?;
+        member.ping_and_wait()?;
         check_answer_has_recent_entry(harness, &node, &member, &other)?;
         check_answer_has_newer_heartbeats(harness, &member, &other)
     })
@@ -48,15 +49,15 @@ fn check_answer_has_recent_entry(
 ) -> Result<(), CaseError> {
     let interval = node.timing.gossip_interval;
     // With keys, entries follow the answers to a member only once per half interval (chapter 15).
-    harness.sleep_until(wall_ms() + interval);
+    harness.sleep_ms(interval);
     let mut written = 0;
-    hold(writer, "answered", || {
+    send_until_stored(writer, "answered", || {
         written = wall_ms();
         writer.send_entries(json!({"answered": entry(json!(1), written, "other")}));
     })?;
-    let answer = member.probe("GOSSIP", json!({}))?;
-    let has_entry = member.has_entry(&answer, "answered");
-    if !has_entry && answer.sent() > written + 2 * interval {
+    let answer = member.probe_and_wait("GOSSIP", json!({}))?;
+    let has_entry = member.wait_for_entry_with(&answer, "answered");
+    if !has_entry && answer.sent_at() > written + 2 * interval {
         return Err(CaseError::disturbed("an answer while the entry is still recent"));
     }
     expect("MGP1-LIV-002", "an entry that the node has just received in its answer to a GOSSIP")
@@ -75,7 +76,7 @@ fn check_answer_has_newer_heartbeats(
         // A busy machine can make the other member SUSPECT for a moment.
         let mut data = Value::Null;
         let is_right = harness.wait_until(|| {
-            let answer = member.probe("GOSSIP", json!({"heartbeats": sent}))?;
+            let answer = member.probe_and_wait("GOSSIP", json!({"heartbeats": sent}))?;
             data = answer.get("data").clone();
             Ok(answer.heartbeat(other.address()).is_some() == is_wanted)
         })?;
@@ -89,9 +90,10 @@ fn check_answer_has_newer_heartbeats(
     // No heartbeat is less than 1, so the traffic checker reports the member's heartbeat in the
     // answer to this probe, although the probe seems to have been in transit for ten seconds.
     other.send("GOSSIP", json!({}));
-    let probe = member.message("GOSSIP", json!({"pingId": "delayed", "heartbeats": {&address: 1}}));
+    let probe =
+        member.build_message("GOSSIP", json!({"pingId": "delayed", "heartbeats": {&address: 1}}));
     member.send_bytes(with(probe, "timestamp", json!(wall_ms() - 10_000)).to_string().as_bytes());
-    member.answer("delayed").map(drop)
+    member.wait_for_answer("delayed").map(drop)
 }
 
 fn unsolicited_answers() -> Case {
@@ -103,39 +105,39 @@ fn unsolicited_answers() -> Case {
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
         // Without a member on this host, the node would not probe two of its addresses at a time.
-        let member = harness.member("member", &node)?;
+        let member = harness.join_member("member", &node)?;
         let probed = harness.silent_peer("probed", node.address)?;
         let other = harness.silent_peer("other", node.address)?;
         let send_pong = |peer: &UdpPeer, ping_id: &Value, which: &str| {
             let entries = json!({"unsolicited": entry(json!(1), wall_ms(), "other")});
             peer.send("PONG", json!({"pingId": ping_id, "heartbeats": {}, "localData": entries}));
-            let is_member = peer.is_member()?;
+            let is_member = peer.ask_if_member()?;
             expect("MGP1-LIV-004", format!("{which} to be rejected"))
                 .that(!is_member, "its sender is a member")
         };
         send_pong(&other, &json!("never-sent"), "a PONG with a `pingId` that the node never sent")?;
-        let mark = probed.mark();
-        probed.probe("PING", json!({}))?;
-        let ping = probed.wait_since(mark, ReceivedDatagram::is_probe);
+        let seen = probed.received_count();
+        probed.ping_and_wait()?;
+        let ping = probed.wait_since(seen, ReceivedDatagram::is_probe);
         let ping = expect("MGP1-LIV-005", "a PING to a new sender after its PING")
             .some(ping, "no probe")?;
         let ping_id = ping.get("data/pingId");
         send_pong(&other, ping_id, "a PONG from another address than the probed one")?;
         // A valid `pingId` proves only the address that was probed.
         let impostor = harness.silent_peer("impostor", node.address)?;
-        impostor.probe("PING", json!({}))?;
-        if let Some(ping) = impostor.wait_since(0, ReceivedDatagram::is_probe) {
-            impostor.change(|behaviour| behaviour.address = other.address());
+        impostor.ping_and_wait()?;
+        if let Some(ping) = impostor.wait_for(ReceivedDatagram::is_probe) {
+            impostor.configure(|behaviour| behaviour.address = other.address());
             impostor.send("PONG", json!({"pingId": ping.get("data/pingId"), "heartbeats": {}}));
-            let is_member = other.is_member()?;
+            let is_member = other.ask_if_member()?;
             let expected = "no new member by a PONG whose `address` is not its source";
             expect("MGP1-LIV-003", expected).that(!is_member, "the `address` is a member")?;
         }
         let limit = node.timing.failure_timeout;
-        harness.sleep_until(ping.sent() + limit + node.timing.gossip_interval);
+        harness.sleep_until(ping.sent_at() + limit + node.timing.gossip_interval);
         let late = format!("a PONG more than {limit} ms (failureTimeout) after the probe");
         send_pong(&probed, ping_id, &late)?;
-        let is_ignored = member.read("unsolicited")?.is_none();
+        let is_ignored = member.fetch_entry("unsolicited")?.is_none();
         expect("MGP1-ERR-002", "the entries of rejected PONGs to be ignored")
             .that(is_ignored, "an entry")
     })
@@ -154,7 +156,7 @@ fn unverified_senders() -> Case {
     .also(&["MGP1-LIV-006"]);
     case.over_udp(|harness| {
         let node = harness.shared_node_with("slow", slow_node())?;
-        let member = harness.member("member", &node)?;
+        let member = harness.join_member("member", &node)?;
         let entries = json!({"unverified": entry(json!(1), wall_ms(), "sender")});
         for (kind, data) in [
             ("PING", json!({"pingId": "p"})),
@@ -163,12 +165,12 @@ fn unverified_senders() -> Case {
             ("MEMBERSHIP", json!({})),
         ] {
             let sender = harness.silent_peer("sender", node.address)?;
-            sender.settle();
+            sender.wait_until_handled();
             let sent = wall_ms();
             sender.send(kind, data);
             let delay = sender
-                .wait_since(0, ReceivedDatagram::is_probe)
-                .map(|probe| probe.sent().saturating_sub(sent));
+                .wait_for(ReceivedDatagram::is_probe)
+                .map(|probe| probe.sent_at().saturating_sub(sent));
             let limit = node.timing.gossip_interval / 10;
             let expected = format!("a PING to a new sender within {limit} ms of its {kind}");
             let actual = delay.map_or("no PING".to_owned(), |delay| format!("after {delay} ms"));
@@ -177,6 +179,6 @@ fn unverified_senders() -> Case {
         }
         let expected = "the entries of a sender that has not answered a probe to be ignored";
         expect("MGP1-LIV-006", expected)
-            .none(member.read("unverified")?, |entry| format!("the node holds {entry}"))
+            .none(member.fetch_entry("unverified")?, |entry| format!("the node holds {entry}"))
     })
 }

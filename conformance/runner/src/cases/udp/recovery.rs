@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::leases::{accepts_item, node_and_reader, unsynchronized_node};
 use super::own_data::unless_own_tombstones;
-use super::sync::{hold, starts_exchange};
+use super::sync::{send_until_stored, starts_exchange};
 use super::vectors::HOUR;
 use super::{Case, declare};
 use crate::checks::expect;
@@ -57,7 +57,7 @@ impl QuietCluster {
         let node = harness.start_node(settings)?;
         let member = |number| {
             let peer = harness.peer(&format!("member-{number}"), node.address)?;
-            peer.change(|behaviour| behaviour.sync = Some(json!({})));
+            peer.start_responding_to_sync();
             harness.join(&peer).map(|()| peer)
         };
         let members = (0..5).map(member).collect::<Result<_, _>>()?;
@@ -72,14 +72,14 @@ impl QuietCluster {
         &self,
         requirement: &str,
         member: &UdpPeer,
-        mark: usize,
+        seen: usize,
         cause: &str,
     ) -> Result<(), CaseError> {
         // On a busy machine, four members that were SUSPECT for a moment can be queued first.
         let interval = self.node.timing.gossip_interval;
         let is_asked = self
             .pacer
-            .within(6 * interval, || member.received_since(mark).iter().any(starts_exchange))?;
+            .wait_until(6 * interval, || member.received_since(seen).iter().any(starts_exchange))?;
         let expected = format!("a SYNC request to a member within {interval} ms after {cause}");
         expect(requirement, expected).that(is_asked, format!("none in {} ms", 6 * interval))
     }
@@ -93,25 +93,27 @@ fn both_triggers() -> Case {
     case.over_udp(relying_on_probe_types(|harness| {
         let cluster = QuietCluster::start(harness, Patience::Long)?;
         let requester = &cluster.members[4];
-        let mark = requester.mark();
-        requester.ask(|| requester.request("", &json!({"0": "0123456789abcdef"})))?;
+        let seen = requester.received_count();
+        requester.fetch_sync_response(|| {
+            requester.send_sync_request("", &json!({"0": "0123456789abcdef"}))
+        })?;
         cluster.expect_exchange(
             "MGP1-REC-001",
             requester,
-            mark,
+            seen,
             "its request with other digests",
         )?;
 
         // A node that picks a random partner is unlikely to pick the right one every time.
         for member in &cluster.members[2..4] {
             make_dead(harness, &cluster.node, member)?;
-            let mark = member.mark();
-            member.change(|behaviour| behaviour.answers = true);
+            let seen = member.received_count();
+            member.start_answering();
             harness.join(member)?;
             cluster.expect_exchange(
                 "MGP1-REC-001",
                 member,
-                mark,
+                seen,
                 "it answered while it was DEAD",
             )?;
         }
@@ -122,11 +124,11 @@ fn both_triggers() -> Case {
 /// Lets a member leave, and waits until it is DEAD: then its probes are PINGs.
 fn make_dead(harness: &UdpHarness<'_>, node: &Node, member: &UdpPeer) -> Result<(), CaseError> {
     member.stop_answering();
-    let mark = member.mark();
+    let seen = member.received_count();
     let is_dead = harness.wait_longer(Duration::from_millis(node.timing.verify_timeout), || {
         member.send("MEMBERSHIP", json!({}));
         let is_ping = |message: &ReceivedDatagram| message.kind() == "PING";
-        Ok(member.wait_within(mark, harness.timeout() / 40, is_ping).is_some())
+        Ok(member.wait_within(seen, harness.timeout() / 40, is_ping).is_some())
     })?;
     expect("MGP1-LIV-010", "a member that left and does not answer to be DEAD")
         .that(is_dead, "no PING to it")
@@ -142,18 +144,18 @@ fn suspect_answers() -> Case {
             member.stop_answering();
             let is_suspect = harness
                 .wait_longer(Duration::from_millis(times.suspect_timeout), || {
-                    Ok(!watcher.sees_alive(member)?)
+                    Ok(!watcher.ask_if_alive(member)?)
                 })?;
             expect("MGP1-LIV-008", "a silent member to become SUSPECT")
                 .that(is_suspect, "a heartbeat of it")?;
             // The member sends nothing else, because any other message would make it ALIVE too.
-            let mark = member.mark();
-            member.change(|behaviour| behaviour.answers = true);
-            member.wait_since(mark, ReceivedDatagram::is_probe);
+            let seen = member.received_count();
+            member.start_answering();
+            member.wait_since(seen, ReceivedDatagram::is_probe);
             cluster.expect_exchange(
                 "MGP1-REC-009",
                 member,
-                mark,
+                seen,
                 "it answered while it was SUSPECT",
             )?;
         }
@@ -172,7 +174,7 @@ fn older_newcomer() -> Case {
         let mut newcomers = Vec::new();
         for (clock, running) in [(0, HOUR), (3 * HOUR, 2 * HOUR)] {
             let newcomer = harness.peer("newcomer", cluster.node.address)?;
-            newcomer.change(|behaviour| {
+            newcomer.configure(|behaviour| {
                 behaviour.clock = clock.cast_signed();
                 behaviour.updated = behaviour.updated + clock - running;
                 behaviour.sync = Some(json!({}));
@@ -196,20 +198,20 @@ fn probes_after_a_death() -> Case {
         let node = harness.start_node(NodeSettings::patient())?;
         let interval = node.timing.gossip_interval;
         // Without a live member, MGP1-LIV-018 would apply.
-        let _live = harness.member("live", &node)?;
-        let (dead, pacer) = (harness.member("dead", &node)?, harness.pacer(&node)?);
+        let _live = harness.join_member("live", &node)?;
+        let (dead, pacer) = (harness.join_member("dead", &node)?, harness.pacer(&node)?);
         make_dead(harness, &node, &dead)?;
-        dead.probe("PING", json!({}))?;
-        let mark = dead.mark();
-        let count = || dead.probes_since(mark).len() as u64;
+        dead.ping_and_wait()?;
+        let seen = dead.received_count();
+        let count = || dead.probes_since(seen).len() as u64;
         let limit = (3 * PROBES + 4) * interval;
         let expected = format!("a PING every {} ms to a member that has just died", 3 * interval);
-        let is_probed = pacer.within(limit, || count() >= PROBES)?;
+        let is_probed = pacer.wait_until(limit, || count() >= PROBES)?;
         expect("MGP1-REC-008", &expected)
             .showing(&dead)
             .that(is_probed, format!("{} in {limit} ms", count()))?;
-        let probes = dead.probes_since(mark);
-        let span = probes[probes.len() - 1].sent().saturating_sub(probes[0].sent());
+        let probes = dead.probes_since(seen);
+        let span = probes[probes.len() - 1].sent_at().saturating_sub(probes[0].sent_at());
         // The first PING may still be a reaction to the member's own messages.
         expect("MGP1-REC-008", &expected)
             .showing(&dead)
@@ -223,7 +225,7 @@ struct LeavingNode {
     pacer: Pacer,
     member: UdpPeer,
     /// The member's datagram count and the wall clock just before the signal.
-    mark: usize,
+    seen: usize,
     signaled: u64,
 }
 
@@ -236,22 +238,22 @@ impl LeavingNode {
         let node = harness.start_node(NodeSettings { set, ..NodeSettings::patient() })?;
         let member = harness.peer("member", node.address)?;
         // An answer without heartbeats keeps the member ALIVE, but confirms nothing.
-        member.change(|behaviour| behaviour.heartbeats = Value::Null);
+        member.configure(|behaviour| behaviour.heartbeats = Value::Null);
         harness.join(&member)?;
         let pacer = harness.pacer(&node)?;
         // By then, the entry is no longer recent.
         pacer.wait(4 * node.timing.gossip_interval)?;
         node.process().wait_until_signals_arrive();
-        let (mark, signaled) = (member.mark(), wall_ms());
+        let (seen, signaled) = (member.received_count(), wall_ms());
         node.process().terminate(Duration::ZERO);
-        Ok(Self { node, pacer, member, mark, signaled })
+        Ok(Self { node, pacer, member, seen, signaled })
     }
 
     /// How many milliseconds after the signal the node sent its leave message, if it has.
     fn left_after(&self) -> Option<u64> {
-        let received = self.member.received_since(self.mark);
+        let received = self.member.received_since(self.seen);
         let leave = received.iter().find(|message| message.kind() == "MEMBERSHIP")?;
-        Some(leave.sent().saturating_sub(self.signaled))
+        Some(leave.sent_at().saturating_sub(self.signaled))
     }
 
     /// How long the node waits is only a SHOULD, but it must leave and exit in the end.
@@ -303,22 +305,22 @@ fn repeats_until_answered() -> Case {
         let leaving = LeavingNode::start(harness)?;
         let interval = leaving.node.timing.gossip_interval;
         let count = || {
-            let received = leaving.member.received_since(leaving.mark);
+            let received = leaving.member.received_since(leaving.seen);
             received.iter().filter(|it| !it.is_probe() && it.entry("last").is_some()).count()
         };
         let has_left = || leaving.left_after().is_some();
-        leaving.pacer.within(3 * interval, || count() >= 3 || has_left())?;
+        leaving.pacer.wait_until(3 * interval, || count() >= 3 || has_left())?;
         leaving.check_has_waited()?;
         let expected = format!("its last write in a broadcast every {} ms", interval / 2);
         expect("MGP1-REC-010", expected)
             .that(count() >= 3, format!("{} broadcasts after SIGTERM", count()))?;
-        leaving.member.change(|behaviour| behaviour.heartbeats = json!({}));
+        leaving.member.configure(|behaviour| behaviour.heartbeats = json!({}));
         // Leaving at once is only recommended, but the rounds must end. With keys, the write also
         // follows each probe in a GOSSIP of its own for as long as the write is recent.
         let intervals = if leaving.member.has_keys() { 5 } else { 2 };
-        leaving.pacer.within(intervals * interval, has_left)?;
+        leaving.pacer.wait_until(intervals * interval, has_left)?;
         let before = count();
-        leaving.pacer.within(3 * interval, has_left)?;
+        leaving.pacer.wait_until(3 * interval, has_left)?;
         let further = count() - before;
         expect("MGP1-REC-010", "no further round once a member has answered a round")
             .showing(&leaving.member)
@@ -340,26 +342,28 @@ fn dropped_at_once() -> Case {
     );
     case.over_udp(|harness| {
         let node = small_store(harness)?;
-        let (_exclusive, sender) = (node.exclusive(), harness.member("member", &node)?);
-        let (other, now) = (harness.member("other", &node)?, wall_ms());
+        let (_exclusive, sender) = (node.exclusive(), harness.join_member("member", &node)?);
+        let (other, now) = (harness.join_member("other", &node)?, wall_ms());
         for key in ["kept-1", "kept-2"] {
-            hold(&sender, key, || sender.send_entries(json!({key: tombstone(now, "member")})))?;
+            send_until_stored(&sender, key, || {
+                sender.send_entries(json!({key: tombstone(now, "member")}))
+            })?;
         }
         let replaced = json!({"replaced": entry(json!(1), now - 2_000, "member")});
-        hold(&sender, "replaced", || sender.send_entries(replaced.clone()))?;
+        send_until_stored(&sender, "replaced", || sender.send_entries(replaced.clone()))?;
         let old = tombstone(now - 1_000, "member");
         sender.send_entries(json!({"dropped": old, "replaced": old}));
-        other.heartbeats()?;
+        other.fetch_heartbeats()?;
         // A later entry shows that the node has broadcast what it considers new.
         let marker = json!({"marker": entry(json!(1), now, "member")});
-        hold(&sender, "marker", || sender.send_entries(marker.clone()))?;
-        let broadcast = other.wait_since(0, |message| message.entry("marker").is_some());
+        send_until_stored(&sender, "marker", || sender.send_entries(marker.clone()))?;
+        let broadcast = other.wait_for(|message| message.entry("marker").is_some());
         expect("MGP1-DIS-003", "a broadcast of a new entry").some(broadcast, "none")?;
-        let value = || Ok(sender.read("replaced")?.filter(|held| held["deleted"] == false));
-        let value = sender.read_until(value, Option::is_none)?;
+        let value = || Ok(sender.fetch_entry("replaced")?.filter(|held| held["deleted"] == false));
+        let value = sender.poll_until(value, Option::is_none)?;
         expect("MGP1-REC-003", "a tombstone that is dropped at once to delete an older value")
             .none(value, |held| held.to_string())?;
-        let relayed = other.received_since(0).into_iter().find(|it| it.entry("dropped").is_some());
+        let relayed = other.all_received().into_iter().find(|it| it.entry("dropped").is_some());
         expect("MGP1-REC-003", "a tombstone that is older than a full list not to be passed on")
             .showing(&relayed)
             .none(relayed.as_ref(), |message| format!("a {} with it", message.kind()))
@@ -373,7 +377,7 @@ fn equal_timestamps() -> Case {
     );
     case.over_udp(|harness| {
         let node = small_store(harness)?;
-        let (_exclusive, member) = (node.exclusive(), harness.member("member", &node)?);
+        let (_exclusive, member) = (node.exclusive(), harness.join_member("member", &node)?);
         let (keys, now): (Vec<String>, _) =
             ((0..8).map(|n| format!("key-{n}")).collect(), wall_ms());
         let mut wanted = keys.clone();
@@ -388,7 +392,7 @@ fn equal_timestamps() -> Case {
         harness.wait_until(|| {
             held.clear();
             for key in &keys {
-                held.extend(member.read(key)?.map(|_| key.clone()));
+                held.extend(member.fetch_entry(key)?.map(|_| key.clone()));
             }
             Ok(held == wanted)
         })?;
@@ -410,7 +414,7 @@ fn backdated_tombstone() -> Case {
             let mut held = Value::Null;
             let is_deleted = harness.wait_until(|| {
                 member.send_entries(json!({key: registration(json!(1), written, "iut")}));
-                held = member.read(key)?.unwrap_or_default();
+                held = member.fetch_entry(key)?.unwrap_or_default();
                 Ok(held["deleted"] == true)
             })?;
             let expected = "a tombstone for a registration of the node's previous run";
@@ -433,10 +437,10 @@ fn stays_unsynchronized(
     spoil: impl FnOnce(&mut Behaviour),
 ) -> Result<(), CaseError> {
     let (node, seed) = unsynchronized_node(harness)?;
-    seed.change(spoil);
+    seed.configure(spoil);
     harness.join(&seed)?;
     let patience = Duration::from_millis(node.timing.sync_interval) + harness.timeout();
-    let request = seed.wait_within(seed.mark(), patience, starts_exchange);
+    let request = seed.wait_within(seed.received_count(), patience, starts_exchange);
     expect("MGP1-SYN-001", "a SYNC request every syncInterval").some(request, "none")?;
     harness.pacer(&node)?.wait(2 * node.timing.gossip_interval)?;
     let is_accepted = harness.wait_until(|| accepts_item(&seed, &seed))?;
@@ -456,7 +460,7 @@ fn fast_partners() -> Case {
         let listen = harness.free_address()?;
         let partners = [harness.peer("one", listen)?, harness.peer("other", listen)?];
         for partner in &partners {
-            partner.change(|it| (it.clock, it.sync) = (TWO_DAYS.cast_signed(), Some(json!({}))));
+            partner.configure(|it| (it.clock, it.sync) = (TWO_DAYS.cast_signed(), Some(json!({}))));
         }
         let node = harness.start_node(NodeSettings {
             listen,
@@ -469,13 +473,13 @@ fn fast_partners() -> Case {
             return Err(CaseError::Skipped("the command has no {sync_interval_ms}".to_owned()));
         }
         partners.iter().try_for_each(|partner| harness.join(partner))?;
-        let marks = partners.each_ref().map(UdpPeer::mark);
+        let marks = partners.each_ref().map(UdpPeer::received_count);
         // The time and the partner of each exchange.
         let exchanges = || {
             let mut requests = Vec::new();
-            for (partner, mark) in partners.iter().zip(marks) {
-                let received = partner.received_since(mark).into_iter().filter(starts_exchange);
-                requests.extend(received.map(|request| (request.sent(), partner.address())));
+            for (partner, seen) in partners.iter().zip(marks) {
+                let received = partner.received_since(seen).into_iter().filter(starts_exchange);
+                requests.extend(received.map(|request| (request.sent_at(), partner.address())));
             }
             requests.sort_unstable();
             // A request is repeated if its response is late.
@@ -485,7 +489,8 @@ fn fast_partners() -> Case {
             requests
         };
         let limit = 2 * EXCHANGES as u64 * times.sync_interval;
-        let are_enough = harness.pacer(&node)?.within(limit, || exchanges().len() >= EXCHANGES)?;
+        let are_enough =
+            harness.pacer(&node)?.wait_until(limit, || exchanges().len() >= EXCHANGES)?;
         let expected = format!("an exchange every {} ms", times.sync_interval);
         expect("MGP1-SYN-001", expected)
             .that(are_enough, format!("{} in {limit} ms", exchanges().len()))?;

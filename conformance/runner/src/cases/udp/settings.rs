@@ -114,7 +114,7 @@ fn check_entries(harness: &UdpHarness<'_>, node: &Node) -> Result<(), CaseError>
     let check = || {
         let peer = member(harness, node)?;
         entries.iter().try_for_each(|(key, value)| {
-            let held = json!(peer.read_until(|| peer.read(key), Option::is_some)?);
+            let held = json!(peer.poll_until(|| peer.fetch_entry(key), Option::is_some)?);
             let expected = format!("the entry {} of the command line", short(&json!({key: value})));
             expect("MGP1-STO-008", expected).that(json_equal(&held["value"], value), short(&held))
         })
@@ -129,7 +129,7 @@ fn check_entries(harness: &UdpHarness<'_>, node: &Node) -> Result<(), CaseError>
 
 fn member(harness: &UdpHarness<'_>, node: &Node) -> Result<UdpPeer, CaseError> {
     let peer = harness.peer("reader", node.address)?;
-    peer.change(|behaviour| behaviour.cluster.clone_from(&node.settings().cluster));
+    peer.configure(|behaviour| behaviour.cluster.clone_from(&node.settings().cluster));
     harness.join(&peer).map(|_| peer)
 }
 
@@ -165,7 +165,9 @@ fn check_refused_or_harmless(
     let no_valid_answer =
         match harness.try_to_start(settings).map_err(NotLaunched::with_invalid_settings) {
             Ok(node) => {
-                let request_all = |peer: UdpPeer| peer.ask(|| peer.request("", &json!({})));
+                let request_all = |peer: UdpPeer| {
+                    peer.fetch_sync_response(|| peer.send_sync_request("", &json!({})))
+                };
                 let result = member(harness, &node).and_then(request_all);
                 if !harness.has_refused(&node) {
                     result?;

@@ -73,14 +73,14 @@ fn probe_rate() -> Case {
     case.over_udp(relying_on_probe_types(|harness| {
         let node = slow_node(harness)?;
         let (times, interval) = (node.timing, node.timing.gossip_interval);
-        let silent = harness.members(&["s1", "s2", "s3", "s4", "s5", "s6"], &node)?;
-        let leaving = harness.members(&["u1", "u2", "u3", "u4", "u5", "u6"], &node)?;
+        let silent = harness.join_members(&["s1", "s2", "s3", "s4", "s5", "s6"], &node)?;
+        let leaving = harness.join_members(&["u1", "u2", "u3", "u4", "u5", "u6"], &node)?;
         // Each member has a last message, and the time of the node's answer to it.
         let last_message = |peer: &UdpPeer, kind| {
             harness.join(peer)?;
             peer.stop_answering();
             peer.send(kind, json!({}));
-            peer.probe("PING", json!({})).map(|answer| answer.sent())
+            peer.ping_and_wait().map(|answer| answer.sent_at())
         };
         let mut groups = Vec::new();
         for (state, peers, kind, delay) in [
@@ -94,10 +94,10 @@ fn probe_rate() -> Case {
         harness.pacer(&node)?.wait(times.suspect_timeout + duration)?;
         for (state, peers, starts) in groups {
             let shortest_gap = |(peer, start): (&UdpPeer, u64)| {
-                let mut probes = peer.probes_since(0);
+                let mut probes = peer.all_probes();
                 // The probe of MGP1-LIV-005 comes before the start or right after it.
                 let window = start + 3..start + duration;
-                probes.retain(|it| it.kind() == "GOSSIP" && window.contains(&it.sent()));
+                probes.retain(|it| it.kind() == "GOSSIP" && window.contains(&it.sent_at()));
                 sorted_gaps(&probes).first().copied()
             };
             let gaps = peers.iter().zip(starts).filter_map(shortest_gap);
@@ -145,26 +145,27 @@ impl Silence {
     fn observe(harness: &UdpHarness<'_>) -> Result<Self, CaseError> {
         let node = slow_node(harness)?;
         let (times, interval) = (node.timing, node.timing.gossip_interval);
-        let watcher = harness.member("watcher", &node)?;
-        let (lost, late) = (harness.member("lost", &node)?, harness.member("late", &node)?);
+        let watcher = harness.join_member("watcher", &node)?;
+        let (lost, late) =
+            (harness.join_member("lost", &node)?, harness.join_member("late", &node)?);
         harness.join(&lost)?;
         lost.stop_answering();
         late.stop_answering();
         // Both members send their last signs of life between two answers that are close together.
-        let (mut earliest, mut start) = (0, watcher.heartbeats()?.sent());
+        let (mut earliest, mut start) = (0, watcher.fetch_heartbeats()?.sent_at());
         for _ in 0..20 {
             let answer = harness.in_any_order(|| {
                 late.send("GOSSIP", json!({}));
-                lost.heartbeats()
+                lost.fetch_heartbeats()
             })?;
             let answer = Some(answer).filter(is_for_a_member);
-            (earliest, start) = (start, answer.ok_or_else(busy)?.sent());
+            (earliest, start) = (start, answer.ok_or_else(busy)?.sent_at());
             if start <= earliest + interval / 10 {
                 break;
             }
         }
 
-        let (mark, first_probe) = (watcher.mark(), lost.mark());
+        let (seen, first_probe) = (watcher.received_count(), lost.received_count());
         // This heartbeat is too old to be a sign of life, unless the node reads it as milliseconds.
         let old =
             json!({"heartbeats": {lost.address().to_string(): times.suspect_timeout * 3 / 4}});
@@ -180,16 +181,16 @@ impl Silence {
             std::thread::sleep(Duration::from_millis(interval / 10));
         }
 
-        let mut answers = watcher.received_since(mark);
+        let mut answers = watcher.received_since(seen);
         answers.retain(|answer| answer.kind() == "PONG" && is_for_a_member(answer));
         let was_steady = sorted_gaps(&answers).last().is_some_and(|gap| *gap <= interval / 2);
         let has_heartbeat = |answer: &ReceivedDatagram| answer.heartbeat(lost.address()).is_some();
         // A member that was SUSPECT just before the start is ALIVE again only at the next tick.
-        answers.retain(|answer| has_heartbeat(answer) || answer.sent() >= start + interval / 2);
+        answers.retain(|answer| has_heartbeat(answer) || answer.sent_at() >= start + interval / 2);
         let (while_alive, afterward) = answers.into_iter().partition(has_heartbeat);
         let (gossips, pings) =
             lost.probes_since(first_probe).into_iter().partition(|it| it.kind() == "GOSSIP");
-        let late_answer = late_probe.and_then(|id| late.answer(&id).ok());
+        let late_answer = late_probe.and_then(|id| late.wait_for_answer(&id).ok());
         Ok(Self {
             times,
             watcher,
@@ -207,7 +208,7 @@ impl Silence {
 
     /// Returns how long the member had been silent when the node sent a message, or 0 without one.
     fn elapsed(&self, message: Option<&ReceivedDatagram>) -> u64 {
-        message.map_or(0, |message| message.sent().saturating_sub(self.start))
+        message.map_or(0, |message| message.sent_at().saturating_sub(self.start))
     }
 
     /// Returns whether the node acted on a timeout in time. If only a pause of the node excuses a
@@ -223,7 +224,7 @@ impl Silence {
 
     fn check_heartbeats_age(&self) -> Result<(), CaseError> {
         let too_old = self.while_alive.iter().find(|answer| {
-            let tenths = answer.sent().saturating_sub(self.earliest) / 100;
+            let tenths = answer.sent_at().saturating_sub(self.earliest) / 100;
             answer.heartbeat(self.lost.address()) > Some(tenths + 2)
         });
         expect("MGP1-LIV-002", "the tenths of a second since the last sign of life of a member")
@@ -244,13 +245,13 @@ impl Silence {
 
         let first = self.afterward.first().ok_or_else(busy)?;
         let elapsed = self.elapsed(Some(first));
-        let is_early = first.sent() + self.times.gossip_interval / 10 < self.earliest + limit;
+        let is_early = first.sent_at() + self.times.gossip_interval / 10 < self.earliest + limit;
         let expected = format!("a heartbeat of a member until it has been silent for {limit} ms");
         expect("MGP1-LIV-011", expected)
             .showing(first)
             .that(!is_early, format!("no heartbeat after {elapsed} ms"))?;
         // An answer about a member that is already DEAD says nothing about the state SUSPECT.
-        if elapsed > self.times.failure_timeout { Err(busy()) } else { Ok(first.sent()) }
+        if elapsed > self.times.failure_timeout { Err(busy()) } else { Ok(first.sent_at()) }
     }
 
     fn check_becomes_dead(&self) -> Result<(), CaseError> {
@@ -280,7 +281,8 @@ impl Silence {
         let (interval, limit) = (self.times.gossip_interval, self.times.failure_timeout);
         let last = self.gossips.last();
         let elapsed = self.elapsed(last);
-        let count = self.gossips.iter().filter(|gossip| gossip.sent() > suspect_at).count() as u64;
+        let count =
+            self.gossips.iter().filter(|gossip| gossip.sent_at() > suspect_at).count() as u64;
         let while_suspect = limit.saturating_sub(suspect_at.saturating_sub(self.earliest));
         // A node whose probes stop exactly at `suspectTimeout` marks the member DEAD too early,
         // which the second assertion reports.
@@ -314,15 +316,15 @@ impl Silence {
             .showing(pings)
             .that(pings.len() <= 2, format!("{} in {} ms", pings.len(), 3 * interval))?;
         for _ in 0..3 {
-            let (mark, started) = (lost.mark(), wall_ms());
+            let (seen, started) = (lost.received_count(), wall_ms());
             harness.wait_until(|| {
                 let news = json!({"heartbeats": {lost.address().to_string(): 1}});
                 harness.in_any_order(|| watcher.send_probe("GOSSIP", news));
                 let quarter = Duration::from_millis(interval / 4);
-                Ok(lost.wait_within(mark, quarter, ReceivedDatagram::is_probe).is_some())
+                Ok(lost.wait_within(seen, quarter, ReceivedDatagram::is_probe).is_some())
             })?;
             let due = started + 2 * interval + pauses(watcher, started, 0, interval);
-            let is_probed = lost.probes_since(mark).first().is_some_and(|it| it.sent() <= due);
+            let is_probed = lost.probes_since(seen).first().is_some_and(|it| it.sent_at() <= due);
             expect(
                 "MGP1-LIV-024",
                 "a PING to a DEAD member after another sent a new heartbeat of it",
@@ -336,10 +338,10 @@ impl Silence {
     fn check_only_an_answer_revives(&self, harness: &UdpHarness<'_>) -> Result<(), CaseError> {
         let Self { watcher, lost, .. } = self;
         let expected = "a member to stay DEAD until it answers, whatever others send about it";
-        expect("MGP1-LIV-003", expected).that(!watcher.sees_alive(lost)?, "a heartbeat of it")?;
-        lost.change(|behaviour| behaviour.answers = true);
+        expect("MGP1-LIV-003", expected).that(!watcher.ask_if_alive(lost)?, "a heartbeat of it")?;
+        lost.start_answering();
         harness.join(lost)?;
-        let is_alive = harness.wait_until(|| watcher.sees_alive(lost))?;
+        let is_alive = harness.wait_until(|| watcher.ask_if_alive(lost))?;
         expect("MGP1-LIV-008", "a heartbeat of a member that answers again")
             .that(is_alive, "no heartbeat")
     }

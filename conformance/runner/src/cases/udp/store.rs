@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::own_data::OwnDigits;
-use super::sync::{Held, PeerStore, hold, starts_exchange};
+use super::sync::{Held, PeerStore, send_until_stored, starts_exchange};
 use super::vectors::HOUR;
 use super::{Case, declare};
 use crate::checks::expect;
@@ -28,7 +28,7 @@ fn expiry() -> Case {
     case.over_udp(|harness| {
         const KEYS: [&str; 2] = ["old-tombstone", "old-registration"];
         let node = harness.shared_node()?;
-        let (peer, interval) = (harness.member("expiry", &node)?, node.timing.gossip_interval);
+        let (peer, interval) = (harness.join_member("expiry", &node)?, node.timing.gossip_interval);
         // Both entries reach the age of a day while the case waits.
         let expires = wall_ms() + 10 * interval;
         let written = expires - 24 * HOUR;
@@ -37,14 +37,14 @@ fn expiry() -> Case {
             KEYS[1]: registration(json!(1), written, "expiry"),
         }));
         // A node may drop entries only in its next tick.
-        harness.sleep_until(wall_ms() + 2 * interval);
+        harness.sleep_ms(2 * interval);
         for key in KEYS {
-            let is_held = peer.read_until(|| peer.read(key), Option::is_some)?.is_some();
+            let is_held = peer.poll_until(|| peer.fetch_entry(key), Option::is_some)?.is_some();
             expect("MGP1-STO-010", format!("the entry {key:?} until it is 24 hours old"))
                 .that(is_held, "no entry")?;
         }
         for key in KEYS {
-            let is_dropped = harness.wait_until(|| Ok(peer.read(key)?.is_none()))?;
+            let is_dropped = harness.wait_until(|| Ok(peer.fetch_entry(key)?.is_none()))?;
             expect("MGP1-STO-010", format!("no entry {key:?} once it is more than 24 hours old"))
                 .that(is_dropped, "the entry")?;
         }
@@ -94,8 +94,8 @@ impl<'a> Writer<'a> {
             ..NodeSettings::default()
         })?;
         // The node must keep its entries queued until it has a member.
-        harness.sleep_until(wall_ms() + 2 * node.timing.gossip_interval);
-        peer.change(|behaviour| behaviour.answers = true);
+        harness.sleep_ms(2 * node.timing.gossip_interval);
+        peer.start_answering();
         harness.join(&peer)?;
         Ok(Self { harness, node, peer, started })
     }
@@ -110,7 +110,7 @@ impl<'a> Writer<'a> {
     ) -> Result<Value, CaseError> {
         let mut held = Value::Null;
         let holds = self.harness.wait_until(|| {
-            held = self.peer.read(key)?.unwrap_or_default();
+            held = self.peer.fetch_entry(key)?.unwrap_or_default();
             Ok(is_right(&held))
         })?;
         expect(requirement, expected).that(holds, describe(&held)).map(|()| held)
@@ -123,16 +123,14 @@ impl<'a> Writer<'a> {
         key: &str,
         is_right: impl Fn(&Value) -> bool,
     ) -> Result<(), CaseError> {
-        let held = self.peer.read(key)?.unwrap_or_default();
+        let held = self.peer.fetch_entry(key)?.unwrap_or_default();
         expect(requirement, expected).that(is_right(&held), describe(&held))
     }
 
     fn check_entries_of_command(&self) -> Result<(), CaseError> {
-        let is_broadcast = |it: &ReceivedDatagram| {
-            it.kind() == "GOSSIP" && !it.is_probe() && it.entry("plain").is_some()
-        };
+        let is_broadcast = |it: &ReceivedDatagram| it.is_broadcast() && it.entry("plain").is_some();
         let expected = "a broadcast of the entries of the command as soon as there is a member";
-        expect("MGP1-DIS-004", expected).some(self.peer.wait_since(0, is_broadcast), "none")?;
+        expect("MGP1-DIS-004", expected).some(self.peer.wait_for(is_broadcast), "none")?;
         for (key, value, registered) in
             [("plain", Self::plain_value(), false), ("service", json!("new"), true)]
         {
@@ -162,7 +160,7 @@ impl<'a> Writer<'a> {
     }
 
     fn check_own_registration_is_restored(&self) -> Result<(), CaseError> {
-        let own = timestamp(&self.peer.read("service")?.unwrap_or_default());
+        let own = timestamp(&self.peer.fetch_entry("service")?.unwrap_or_default());
         // To replace a future-dated entry, the node must also date its write after that entry.
         for (old, requirement) in [(own + 1, "MGP1-STO-016"), (self.started + HOUR, "MGP1-STO-008")]
         {
@@ -189,7 +187,7 @@ impl<'a> Writer<'a> {
         }
         let (peer, mut store) = (&self.peer, PeerStore::default());
         for key in ["plain", "service", "old", "value"] {
-            let entry = peer.read(key)?.as_ref().and_then(Entry::read);
+            let entry = peer.fetch_entry(key)?.as_ref().and_then(Entry::read);
             store.0.extend(entry.map(|entry| (key.to_owned(), Held::new(key, entry))));
         }
         let (wanted, mut sent) = (Value::Object(store.digests("")), Value::Null);
@@ -197,7 +195,7 @@ impl<'a> Writer<'a> {
         let times = self.node.timing;
         let delay = Duration::from_millis(times.suspect_timeout + times.sync_interval);
         let is_right = self.harness.wait_longer(delay, || {
-            let request = peer.received_since(0).into_iter().rfind(starts_exchange);
+            let request = peer.all_received().into_iter().rfind(starts_exchange);
             sent = json!(request.as_ref().map(|it| it.get("data/digests")));
             Ok(OwnDigits::of(peer, "").agree_elsewhere(&sent, &wanted))
         })?;
@@ -211,13 +209,15 @@ impl<'a> Writer<'a> {
     fn check_only_holder_deletes(&self) -> Result<(), CaseError> {
         let before = self.started - HOUR;
         let theirs = entry(json!("theirs"), self.started + 2 * HOUR, "peer");
-        hold(&self.peer, "service", || self.peer.send_entries(json!({"service": theirs})))?;
+        send_until_stored(&self.peer, "service", || {
+            self.peer.send_entries(json!({"service": theirs}))
+        })?;
         // A member with the same id that started earlier is the holder of the id.
         let holder = self.harness.peer("iut", self.node.address)?;
-        holder.change(|behaviour| behaviour.updated = before);
+        holder.configure(|behaviour| behaviour.updated = before);
         self.harness.join(&holder)?;
         self.peer.send_entries(json!({"of-holder": previous(before)}));
-        self.harness.sleep_until(wall_ms() + 3 * self.node.timing.gossip_interval);
+        self.harness.sleep_ms(3 * self.node.timing.gossip_interval);
         let expected = "a registration to stay while another member is the holder of its id";
         self.check_now("MGP1-LIV-022", expected, "of-holder", |held| !is_deleted(held))?;
         let expected = "a registration to stay as another node overwrote it";
@@ -249,12 +249,16 @@ fn newer_entry() -> Case {
     let case =
         declare("MGP1-STO-006/newer-entry", "keeps the first entry that it receives for a key");
     case.over_udp(|harness| {
-        let peer = harness.member("newer", &*harness.shared_node()?)?;
+        let peer = harness.join_member("newer", &*harness.shared_node()?)?;
         let (key, now) = (format!("newer-{}", peer.address().port()), wall_ms());
         for (value, timestamp) in [("older", now - 1), ("newer", now)] {
             peer.send_entries(json!({&key: entry(json!(value), timestamp, "newer")}));
         }
-        let held = json!(peer.confirm(|| peer.read(&key), |held| json!(held)["value"] == "newer")?);
+        let held =
+            json!(peer.poll_for_effect(
+                || peer.fetch_entry(&key),
+                |held| json!(held)["value"] == "newer"
+            )?);
         expect("MGP1-STO-006", format!("the newer of two entries for the key {key:?}"))
             .that(held["value"] == "newer", held.to_string())
     })

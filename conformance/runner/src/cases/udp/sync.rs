@@ -98,19 +98,19 @@ impl PeerStore {
 
 /// Sends an entry until the node holds it, because datagrams can be lost. Returns the last datagram
 /// that `send` has sent from `peer`.
-pub(super) fn hold(
+pub(super) fn send_until_stored(
     peer: &UdpPeer,
     key: &str,
     mut send: impl FnMut(),
 ) -> Result<Option<LoggedDatagram>, CaseError> {
     const ATTEMPTS: usize = 4;
     // A node that was already running can have the key from an earlier run of the suite.
-    let (before, mut held, mut datagram) = (peer.read(key)?, None, None);
+    let (before, mut held, mut datagram) = (peer.fetch_entry(key)?, None, None);
     let is_new = |held: &Option<Value>| held.is_some() && *held != before;
     for _ in 0..ATTEMPTS {
         send();
         datagram = peer.last_sent();
-        held = peer.confirm(|| peer.read(key), is_new)?;
+        held = peer.poll_for_effect(|| peer.fetch_entry(key), is_new)?;
         if is_new(&held) {
             break;
         }
@@ -182,17 +182,21 @@ fn responses(seed: Seed) -> Case {
     .also(&["MGP1-SYN-002", "MGP1-SYN-004", "MGP1-FRM-002"]);
     case.over_udp(move |harness| {
         let node = harness.start_node(NodeSettings::default())?;
-        let peer = harness.member("peer", &node)?;
+        let peer = harness.join_member("peer", &node)?;
         let store = PeerStore::random(seed);
         for (key, entry) in store.below("") {
-            hold(&peer, &key, || peer.send_entries(json!({&key: entry})))?;
+            send_until_stored(&peer, &key, || peer.send_entries(json!({&key: entry})))?;
         }
 
         // Datagrams can be lost.
         let request = |prefix: &str, digests: &Value| {
-            let mark = peer.mark();
+            let seen = peer.received_count();
             (0..4).find_map(|_| {
-                peer.response(&peer.request(prefix, digests), mark, harness.timeout() / 4)
+                peer.wait_for_sync_response(
+                    &peer.send_sync_request(prefix, digests),
+                    seen,
+                    harness.timeout() / 4,
+                )
             })
         };
         let mut loaded = PeerStore::default();
@@ -264,9 +268,9 @@ impl Partners {
         let seeds = vec![mute.address(), lossy.address()];
         let node = harness.start_node(NodeSettings { listen, seeds, ..NodeSettings::default() })?;
         // The first exchange is with `mute`, so that the node has to give up an exchange.
-        let is_asked = || Ok(mute.received_since(0).iter().any(is_request));
+        let is_asked = || Ok(mute.all_received().iter().any(is_request));
         harness.wait_longer(Duration::from_millis(node.timing.sync_interval), is_asked)?;
-        lossy.change(|behaviour| behaviour.answers = true);
+        lossy.start_answering();
         harness.join(&lossy)?;
         Ok(Self { node, mute, lossy, store, handled: 0, lost: BTreeSet::new() })
     }
@@ -287,14 +291,14 @@ impl Partners {
             Duration::from_millis(5 * self.node.timing.sync_interval),
             || {
                 self.respond();
-                while held < keys.len() && self.lossy.read(&keys[held])?.is_some() {
+                while held < keys.len() && self.lossy.fetch_entry(&keys[held])?.is_some() {
                     held += 1;
                 }
                 Ok(held == keys.len())
             },
         )?;
         let has_asked_lossy = !self.lost.is_empty();
-        let has_asked_mute = self.mute.received_since(0).iter().any(is_request);
+        let has_asked_mute = self.mute.all_received().iter().any(is_request);
         let expected = format!("a node that loads all {ENTRIES} entries of a member by SYNC");
         expect("MGP1-SYN-001", &expected)
             .that(has_asked_lossy || has_asked_mute, "no SYNC request")?;
@@ -310,8 +314,10 @@ impl Partners {
         let expected = "an exchange that begins with a request for the empty prefix";
         let [lost, repeated] = expect("MGP1-SYN-001", expected)
             .some(requests.first_chunk(), "requests for longer prefixes only")?;
-        let (delay, half) =
-            (repeated.sent().saturating_sub(lost.sent()), self.node.timing.gossip_interval / 2);
+        let (delay, half) = (
+            repeated.sent_at().saturating_sub(lost.sent_at()),
+            self.node.timing.gossip_interval / 2,
+        );
         expect(
             "MGP1-SYN-005",
             format!("a request without a response to be repeated after {half} ms"),
@@ -341,6 +347,6 @@ impl Partners {
 
 /// Returns the requests for the empty prefix that the node sent to a peer after this time.
 fn first_requests(peer: &UdpPeer, after: u64) -> Vec<ReceivedDatagram> {
-    let received = peer.received_since(0).into_iter();
-    received.filter(|request| starts_exchange(request) && request.sent() > after).collect()
+    let received = peer.all_received().into_iter();
+    received.filter(|request| starts_exchange(request) && request.sent_at() > after).collect()
 }

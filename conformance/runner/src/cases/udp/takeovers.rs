@@ -90,10 +90,10 @@ impl<'a> Takeover<'a> {
         node: &'a Node,
         keys: [&'static str; 3],
     ) -> Result<Self, CaseError> {
-        let member = harness.member("member", node)?;
+        let member = harness.join_member("member", node)?;
         for key in keys {
             let is_written =
-                harness.wait_until(|| Ok(member.read(key)?.as_ref().is_some_and(is_own)))?;
+                harness.wait_until(|| Ok(member.fetch_entry(key)?.as_ref().is_some_and(is_own)))?;
             expect("MGP1-STO-008", format!("the registration {key:?} of the command line"))
                 .that(is_written, "none")?;
         }
@@ -107,7 +107,7 @@ impl<'a> Takeover<'a> {
             format!("after {}", keys[0]): tombstone(time + 1, "member"),
         }));
         let datagram = member.last_sent();
-        if member.probe("PING", json!({}))?.sent() >= time {
+        if member.ping_and_wait()?.sent_at() >= time {
             return Err(CaseError::disturbed("entries that arrive before their `timestamp`"));
         }
         Ok(Self { harness, node, member, keys, time, datagram })
@@ -119,7 +119,7 @@ impl<'a> Takeover<'a> {
         for _ in 0..intervals.div_ceil(3) {
             pacer.wait(3 * self.node.timing.gossip_interval)?;
             for key in self.keys {
-                let response = member.ask(|| member.request_entry(key))?;
+                let response = member.fetch_sync_response(|| member.send_entry_request(key))?;
                 let expected = format!("the registration {key:?} to stay gone after {cause}");
                 expect("MGP1-STO-016", expected)
                     .showing(&self.datagram)

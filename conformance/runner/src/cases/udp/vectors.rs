@@ -83,12 +83,12 @@ fn next_datagram(mut vectors: Vec<Vector<Decode>>) -> Case {
     );
     case.conditional().over_udp(move |harness| {
         // A datagram of another case would meet the stale state first.
-        let peer = harness.member("next", &*harness.start_node(NodeSettings::patient())?)?;
+        let peer = harness.join_member("next", &*harness.start_node(NodeSettings::patient())?)?;
         let is_answered = || {
-            let (id, mark) = (format!("{NEXT_PREFIX}{}", later()), peer.mark());
-            let ping = peer.message("PING", json!({"pingId": id})).to_string();
+            let (id, seen) = (format!("{NEXT_PREFIX}{}", later()), peer.received_count());
+            let ping = peer.build_message("PING", json!({"pingId": id})).to_string();
             peer.send_bytes(&oracle::frame::deflate(ping.as_bytes(), 6));
-            peer.wait_since(mark, |it| it.get("data/pingId") == &*id).is_some()
+            peer.wait_since(seen, |it| it.get("data/pingId") == &*id).is_some()
         };
         expect("MGP1-FRM-009", "an answer to a compressed PING").that(is_answered(), "none")?;
         for (index, Vector { id, data, .. }) in vectors.iter().enumerate() {
@@ -115,9 +115,9 @@ fn next_datagram(mut vectors: Vec<Vector<Decode>>) -> Case {
 /// The start of the `pingId` of each PING that follows a vector in [`next_datagram`].
 const NEXT_PREFIX: &str = "next-";
 
-fn has_answered_vector(peer: &UdpPeer, mark: usize) -> bool {
-    peer.received_since(mark).iter().any(|it| {
-        it.answers_written_probe()
+fn has_answered_vector(peer: &UdpPeer, seen: usize) -> bool {
+    peer.received_since(seen).iter().any(|it| {
+        it.answers_handmade_probe()
             && it.get("data/pingId").as_str().is_some_and(|id| !id.starts_with(NEXT_PREFIX))
     })
 }
@@ -125,13 +125,13 @@ fn has_answered_vector(peer: &UdpPeer, mark: usize) -> bool {
 /// Sends an invalid vector alone, and blames an answer on the rule that the vector breaks. The
 /// traffic checker cannot read the vector's `pingId`, so it sees only a PONG without a probe.
 fn check_rejected(peer: &UdpPeer, vector: &Vector<Decode>) -> Result<(), CaseError> {
-    peer.settle();
-    let mark = peer.mark();
+    peer.wait_until_handled();
+    let seen = peer.received_count();
     peer.send_bytes(&vector.data.datagram);
     let sent = SentVector::by(peer, vector);
     sent.check_node_answers(peer, "PING")?;
-    peer.settle();
-    match sent.check_effect(true, has_answered_vector(peer, mark), "PONG") {
+    peer.wait_until_handled();
+    match sent.check_effect(true, has_answered_vector(peer, seen), "PONG") {
         Err(CaseError::Violated(cause)) => {
             Err(Violation { symptom: Some(RequirementId::new("MGP1-LIV-001")), ..*cause }.into())
         }
@@ -307,7 +307,7 @@ impl<'a> VectorSender<'a> {
     fn join(harness: &'a UdpHarness<'a>, reads: Reads) -> Result<Self, CaseError> {
         let node = vectors_node(harness)?;
         let member = harness.peer("p1", node.address)?;
-        member.change(|behaviour| behaviour.updated = TIME);
+        member.configure(|behaviour| behaviour.updated = TIME);
         harness.join(&member)?;
         Ok(Self { harness, node, member, reads })
     }
@@ -319,9 +319,9 @@ impl<'a> VectorSender<'a> {
         is_seen: impl Fn() -> Result<bool, CaseError>,
     ) -> Result<bool, CaseError> {
         if is_expected && self.reads == Reads::UntilDeadline {
-            return self.member.confirm(is_seen, |is_seen| *is_seen);
+            return self.member.poll_for_effect(is_seen, |is_seen| *is_seen);
         }
-        self.member.settle();
+        self.member.wait_until_handled();
         is_seen()
     }
 
@@ -332,10 +332,12 @@ impl<'a> VectorSender<'a> {
         before: &Option<Value>,
         wanted: &Option<Value>,
     ) -> Result<Option<Value>, CaseError> {
-        let read = || self.member.read(key);
+        let read = || self.member.fetch_entry(key);
         let is_wanted = |held: &Option<Value>| json_equal(&json!(held), &json!(wanted));
         match self.reads {
-            Reads::UntilDeadline if !is_wanted(before) => self.member.confirm(read, is_wanted),
+            Reads::UntilDeadline if !is_wanted(before) => {
+                self.member.poll_for_effect(read, is_wanted)
+            }
             _ => read(),
         }
     }
@@ -343,7 +345,7 @@ impl<'a> VectorSender<'a> {
     /// Creates another peer for a vector that would change the state of the member.
     fn new_peer(&self) -> Result<UdpPeer, CaseError> {
         let peer = self.harness.peer("p1", self.member.node())?;
-        peer.change(|behaviour| behaviour.updated = TIME);
+        peer.configure(|behaviour| behaviour.updated = TIME);
         Ok(peer)
     }
 
@@ -382,15 +384,15 @@ impl<'a> VectorSender<'a> {
 
     /// A probe is answered unless it is rejected.
     fn probe<'t>(&'t self, vector: &'t Vector<Decode>) -> Result<LaterCheck<'t>, CaseError> {
-        let mark = self.member.mark();
+        let seen = self.member.received_count();
         self.member.send_bytes(&vector.data.datagram);
         let sent = SentVector::by(&self.member, vector);
         Ok(Box::new(move || {
             sent.check_node_answers(&self.member, "PING")?;
             let is_probe = !vector.data.expect["message"]["data"]["pingId"].is_null();
             let is_answered = self.has_effect(is_probe && sent.is_accepted(), || {
-                let received = self.member.received_since(mark);
-                Ok(received.iter().any(ReceivedDatagram::answers_written_probe))
+                let received = self.member.received_since(seen);
+                Ok(received.iter().any(ReceivedDatagram::answers_handmade_probe))
             })?;
             sent.check_effect(is_probe, is_answered, "PONG")
         }))
@@ -402,7 +404,7 @@ impl<'a> VectorSender<'a> {
         peer.stop_answering();
         peer.send("PING", json!({"pingId": "q"}));
         Ok(Box::new(move || {
-            let ping = peer.wait_since(0, ReceivedDatagram::is_probe);
+            let ping = peer.wait_for(ReceivedDatagram::is_probe);
             let ping = expect("MGP1-LIV-005", "a PING to a new sender after its PING")
                 .some(ping, "no probe")?;
             let id = ping.get("data/pingId");
@@ -410,12 +412,12 @@ impl<'a> VectorSender<'a> {
             let bytes = replace(&vector.data.datagram, "\"pingId\":\"q\"", &named);
             peer.send_bytes(&replace(&bytes, HOME, &peer.address().to_string()));
             let sent = SentVector::by(&peer, vector);
-            let is_member = self.has_effect(sent.is_accepted(), || peer.is_member())?;
+            let is_member = self.has_effect(sent.is_accepted(), || peer.ask_if_member())?;
             sent.check_effect(true, is_member, "new member")?;
             if vector.data.expect["verdict"] == "rejected" {
                 peer.send("PONG", json!({"pingId": id, "heartbeats": {}}));
                 sent.expect("a new member after a valid PONG that follows the invalid one")
-                    .that(self.has_effect(true, || peer.is_member())?, "no member")?;
+                    .that(self.has_effect(true, || peer.ask_if_member())?, "no member")?;
             }
             Ok(())
         }))
@@ -431,7 +433,7 @@ impl<'a> VectorSender<'a> {
         let is_leave = message["type"] == "MEMBERSHIP";
         if is_leave {
             // An answer that the node handles after this message would verify the peer again.
-            peer.settle();
+            peer.wait_until_handled();
         }
         let own = peer.address().to_string();
         let (key, datagram) = (format!("in-sync-{}", later()), &vector.data.datagram);
@@ -442,7 +444,7 @@ impl<'a> VectorSender<'a> {
             sent.check_node_answers(&peer, "GOSSIP")?;
             if is_leave {
                 let expected = "a member that has to answer again after its MEMBERSHIP message";
-                let is_unverified = self.has_effect(true, || Ok(!peer.is_member()?))?;
+                let is_unverified = self.has_effect(true, || Ok(!peer.ask_if_member()?))?;
                 return expect("MGP1-LIV-010", expected)
                     .showing(&sent.datagrams)
                     .that(is_unverified, "`heartbeats` in the next answer to it");
@@ -451,10 +453,10 @@ impl<'a> VectorSender<'a> {
             let has_response = self.has_effect(is_request && sent.is_accepted(), || {
                 let is_response =
                     |it: &ReceivedDatagram| it.kind() == "SYNC" && !sync::is_request(it);
-                Ok(peer.received_since(0).iter().any(is_response))
+                Ok(peer.all_received().iter().any(is_response))
             })?;
             // A node that sends no requests gets no responses in practice, so it may lack the entry.
-            if self.member.read(&key)?.is_some() {
+            if self.member.fetch_entry(&key)?.is_some() {
                 return sent.check_effect(true, true, "new entry of this SYNC response");
             }
             sent.check_effect(is_request, has_response, "SYNC response")
@@ -476,19 +478,19 @@ impl<'a> VectorSender<'a> {
             entries.as_object().into_iter().flat_map(Map::keys).map(String::as_str).chain(names);
         let mut changes = Vec::new();
         for key in keys.filter(|key| (1..=256).contains(&key.len())) {
-            let before = self.member.read(key)?;
+            let before = self.member.fetch_entry(key)?;
             changes.push((key, winner(key, before.clone(), &entries[key]), before));
         }
         // Only reading an unchanged key waits for the whole datagram to settle.
         changes.sort_by_key(|(_, wanted, before)| wanted != before);
 
-        let mark = self.member.mark();
+        let seen = self.member.received_count();
         self.member.send_bytes(&datagram);
         let sent = SentVector::by(&self.member, vector);
         self.harness.in_any_order(|| sent.check_node_answers(&self.member, "PING"))?;
         if !data["pingId"].is_null() {
             // The next vector from this socket must not get the credit for this answer.
-            self.member.wait_since(mark, ReceivedDatagram::answers_written_probe);
+            self.member.wait_since(seen, ReceivedDatagram::answers_handmade_probe);
         }
         for (key, wanted, before) in changes {
             match sent.check_entry(key, self.read_entry(key, &before, &wanted)?, wanted) {
@@ -509,7 +511,7 @@ impl<'a> VectorSender<'a> {
         let (mut expected, mut gossips) = (BTreeMap::new(), Vec::new());
         for step in forward.iter().zip(forward.iter().rev()) {
             // The two orders have different keys, so they do not wait for each other.
-            self.member.settle();
+            self.member.wait_until_handled();
             for (entries, suffix) in <[_; 2]>::from(step).into_iter().zip(suffixes) {
                 let mut sent = Map::new();
                 for (key, entry) in entries.as_object().into_iter().flatten() {
@@ -527,7 +529,7 @@ impl<'a> VectorSender<'a> {
                 gossips.extend(SentVector::by(&self.member, vector).datagrams);
             }
         }
-        self.member.settle();
+        self.member.wait_until_handled();
         for (key, wanted) in expected.into_iter().filter(|(key, _)| !key.is_empty()) {
             let has_key = |gossip: &&LoggedDatagram| {
                 let decoded = oracle::decode(&sealed::readable(&gossip.bytes));
@@ -609,7 +611,7 @@ impl<'t, D> SentVector<'t, D> {
 
     fn check_node_answers(&self, peer: &UdpPeer, kind: &str) -> Result<(), CaseError> {
         self.expect("a node that answers the next probe after this datagram")
-            .that(peer.probe(kind, json!({})).is_ok(), "no answer")
+            .that(peer.probe_and_wait(kind, json!({})).is_ok(), "no answer")
     }
 }
 

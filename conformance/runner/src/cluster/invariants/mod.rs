@@ -198,7 +198,7 @@ impl<'s> InvariantChecker<'s> {
     ) -> Result<(), CaseError> {
         let end = cluster.now() + time;
         loop {
-            cluster.until(end.since(cluster.now()).min(POLL_INTERVAL), |cluster| {
+            cluster.run_until(end.since(cluster.now()).min(POLL_INTERVAL), |cluster| {
                 on_report(cluster);
                 self.observe(cluster).map(|()| false)
             })?;

@@ -86,7 +86,7 @@ impl InvariantChecker<'_> {
             return Ok(());
         }
         cluster.set(nodes[0], KEY, 1)?;
-        cluster.run(SPREAD_TIME)?;
+        cluster.run_for(SPREAD_TIME)?;
         let mut reached = 0;
         for node in &nodes {
             reached += usize::from(!cluster.get(*node, KEY)?.is_null());
@@ -125,13 +125,13 @@ fn break_link(cluster: &mut Cluster<'_>, [a, b]: [usize; 2]) -> Result<CheckResu
         let seen = cluster.reports.len();
         cluster.network().cut(&[a], &[b]);
         cluster.network().cut(&[b], &[a]);
-        cluster.run(time)?;
+        cluster.run_for(time)?;
         cluster.network().heal(&[a], &[b]);
         cluster.network().heal(&[b], &[a]);
         if cluster.reports.drain(seen..).all(|report| report.event["to"] != "DEAD") {
             return Ok(CheckResult::Held);
         }
-        cluster.run(time)?;
+        cluster.run_for(time)?;
     }
     let [a, b] = [a, b].map(|node| &cluster.nodes()[node].id);
     let actual = format!("without the link between {a} and {b}, a member is marked DEAD");

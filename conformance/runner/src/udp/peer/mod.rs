@@ -37,14 +37,24 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// A peer shows the last datagram that the case sent from it, and the last three that it received.
 impl Evidence for UdpPeer {
     fn datagrams(&self) -> Vec<LoggedDatagram> {
-        let received = self.received_since(self.mark().saturating_sub(3));
+        let received = self.received_since(self.received_count().saturating_sub(3));
         self.last_sent().into_iter().chain(received.datagrams()).collect()
     }
 }
 
 /// A scripted peer of one node. It receives on a thread of its own until it is dropped.
 ///
-/// The peers of a test case let the earlier inputs settle before they send or read.
+/// A method's name says whether it waits for the node:
+///
+/// | name | what the method does |
+/// |---|---|
+/// | `send…` | sends one datagram, and expects no reply |
+/// | `wait…` | waits for a datagram until a timeout |
+/// | `fetch…`, `ask…`, `…_and_wait` | sends a request, repeats it if necessary, and waits for the reply |
+/// | `poll…` | repeats such a request until the reply is as wanted, or until a timeout |
+/// | any other | only reads or changes the peer itself |
+///
+/// Before a peer sends anything, it lets the node handle the earlier inputs of the test case.
 pub struct UdpPeer {
     shared: Arc<PeerState>,
     receiver: Option<JoinHandle<()>>,
@@ -145,9 +155,9 @@ impl UdpPeer {
         self.shared.log.key(self.node()).is_some()
     }
 
-    /// Whether the node sent an entry with that message. A node with keys sends it right after the
-    /// message, in a GOSSIP of its own (MGP1-SEA-002).
-    pub fn has_entry(&self, message: &ReceivedDatagram, key: &str) -> bool {
+    /// Returns whether the node sent an entry with that message. It waits only for a node with keys,
+    /// which sends the entry right after the message, in a GOSSIP of its own (MGP1-SEA-002).
+    pub fn wait_for_entry_with(&self, message: &ReceivedDatagram, key: &str) -> bool {
         let follows = |received: &ReceivedDatagram| {
             received.follows(message)
                 && received.kind() == "GOSSIP"
@@ -164,7 +174,7 @@ impl UdpPeer {
     }
 
     /// Changes its behaviour. A reply that it has begun is sent before this returns.
-    pub fn change(&self, change: impl FnOnce(&mut Behaviour)) {
+    pub fn configure(&self, change: impl FnOnce(&mut Behaviour)) {
         let inbox = lock(&self.shared.inbox);
         change(&mut lock(&self.shared.behaviour));
         // The node may still be working on an automatic reply with the old behaviour.
@@ -175,11 +185,21 @@ impl UdpPeer {
 
     /// Answers no more probes.
     pub fn stop_answering(&self) {
-        self.change(|behaviour| behaviour.answers = false);
+        self.configure(|behaviour| behaviour.answers = false);
     }
 
-    /// A message of that type from this peer.
-    pub fn message(&self, kind: &str, data: Value) -> Value {
+    /// Answers probes from now on.
+    pub(crate) fn start_answering(&self) {
+        self.configure(|behaviour| behaviour.answers = true);
+    }
+
+    /// Sends an empty response to each SYNC request from now on.
+    pub(crate) fn start_responding_to_sync(&self) {
+        self.configure(|behaviour| behaviour.sync = Some(json!({})));
+    }
+
+    /// Returns a message of that type from this peer, without sending it.
+    pub fn build_message(&self, kind: &str, data: Value) -> Value {
         self.shared.message(kind, data)
     }
 
@@ -222,7 +242,12 @@ impl UdpPeer {
     pub fn send(&self, kind: &str, data: Value) {
         // The message has the time of sending.
         self.wait_for_turn();
-        self.send_bytes(self.message(kind, data).to_string().as_bytes());
+        self.send_message(&self.build_message(kind, data));
+    }
+
+    /// Sends a complete message as JSON text.
+    pub(crate) fn send_message(&self, message: &Value) {
+        self.send_bytes(message.to_string().as_bytes());
     }
 
     /// Sends entries in a GOSSIP without a `pingId`.
@@ -230,29 +255,45 @@ impl UdpPeer {
         self.send("GOSSIP", json!({"localData": entries}));
     }
 
-    /// The number of datagrams received so far, for the methods that take a mark.
-    pub fn mark(&self) -> usize {
+    /// The number of datagrams received so far. Pass it as `seen` to ignore these datagrams.
+    pub fn received_count(&self) -> usize {
         lock(&self.shared.inbox).len()
     }
 
-    /// Waits for a datagram after a mark that satisfies the predicate.
-    pub fn wait_since(
+    /// Waits for a datagram that satisfies the predicate. It may have arrived already.
+    pub(crate) fn wait_for(
         &self,
-        mark: usize,
         predicate: impl FnMut(&ReceivedDatagram) -> bool,
     ) -> Option<ReceivedDatagram> {
-        self.wait_within(mark, self.timeout, predicate)
+        self.wait_since(0, predicate)
+    }
+
+    /// Waits like [`UdpPeer::wait_for`], but ignores the datagrams that have arrived so far.
+    pub(crate) fn wait_for_next(
+        &self,
+        predicate: impl FnMut(&ReceivedDatagram) -> bool,
+    ) -> Option<ReceivedDatagram> {
+        self.wait_since(self.received_count(), predicate)
+    }
+
+    /// Waits for a datagram that satisfies the predicate, and ignores the first `seen` datagrams.
+    pub fn wait_since(
+        &self,
+        seen: usize,
+        predicate: impl FnMut(&ReceivedDatagram) -> bool,
+    ) -> Option<ReceivedDatagram> {
+        self.wait_within(seen, self.timeout, predicate)
     }
 
     /// Waits like [`UdpPeer::wait_since`], but with this timeout.
     pub fn wait_within(
         &self,
-        mark: usize,
+        seen: usize,
         timeout: Duration,
         mut predicate: impl FnMut(&ReceivedDatagram) -> bool,
     ) -> Option<ReceivedDatagram> {
-        let mut next = mark;
-        let found = self.wait_for(timeout, |inbox| {
+        let mut next = seen;
+        let found = self.wait_on_inbox(timeout, |inbox| {
             let unseen = &inbox[next.min(inbox.len())..];
             next = next.max(inbox.len());
             unseen.iter().find(|received| predicate(received)).cloned()
@@ -262,7 +303,7 @@ impl UdpPeer {
     }
 
     /// Calls `find` with the inbox after each datagram, until it finds something.
-    fn wait_for<T>(
+    fn wait_on_inbox<T>(
         &self,
         timeout: Duration,
         mut find: impl FnMut(&[ReceivedDatagram]) -> Option<T>,
@@ -290,19 +331,29 @@ impl UdpPeer {
         self.shared.log.blocker().is_some()
     }
 
-    /// The probes that were received after a mark.
-    pub fn probes_since(&self, mark: usize) -> Vec<ReceivedDatagram> {
-        self.received_since(mark).into_iter().filter(ReceivedDatagram::is_probe).collect()
+    /// All datagrams that were received so far.
+    pub(crate) fn all_received(&self) -> Vec<ReceivedDatagram> {
+        self.received_since(0)
     }
 
-    /// Empties the inbox, so that a long case needs little memory. Earlier marks become invalid.
+    /// All probes that were received so far.
+    pub(crate) fn all_probes(&self) -> Vec<ReceivedDatagram> {
+        self.probes_since(0)
+    }
+
+    /// The probes that were received after the first `seen` datagrams.
+    pub fn probes_since(&self, seen: usize) -> Vec<ReceivedDatagram> {
+        self.received_since(seen).into_iter().filter(ReceivedDatagram::is_probe).collect()
+    }
+
+    /// Empties the inbox, so that a long case needs little memory. Earlier counts become invalid.
     pub(crate) fn take_received(&self) -> Vec<ReceivedDatagram> {
         std::mem::take(&mut lock(&self.shared.inbox))
     }
 
-    /// All datagrams that were received after a mark.
-    pub fn received_since(&self, mark: usize) -> Vec<ReceivedDatagram> {
-        lock(&self.shared.inbox)[mark..].to_vec()
+    /// All datagrams that were received after the first `seen` datagrams.
+    pub fn received_since(&self, seen: usize) -> Vec<ReceivedDatagram> {
+        lock(&self.shared.inbox)[seen..].to_vec()
     }
 }
 
@@ -344,9 +395,9 @@ mod tests {
         // A peer answers a probe before it is visible here.
         assert!(peer.wait_since(0, ReceivedDatagram::is_probe).is_some());
         peer.stop_answering();
-        let mark = peer.mark();
+        let seen = peer.received_count();
         probe();
-        assert!(peer.wait_since(mark, ReceivedDatagram::is_probe).is_some());
+        assert!(peer.wait_since(seen, ReceivedDatagram::is_probe).is_some());
         assert_eq!(log.datagrams().len(), 3);
     }
 }

@@ -12,7 +12,7 @@ use crate::oracle::store;
 use crate::spec::message;
 use crate::verdict::CaseError;
 
-/// The start of the `pingId` of every probe that [`UdpPeer::probe`] or [`UdpPeer::send_probe`]
+/// The start of the `pingId` of every probe that [`UdpPeer::probe_and_wait`] or [`UdpPeer::send_probe`]
 /// sends.
 pub(super) const PROBE_PREFIX: &str = "peer-";
 
@@ -20,10 +20,10 @@ impl UdpPeer {
     /// Sends a message that only reads the node's state, so that later datagrams need not wait.
     fn send_read(&self, kind: &str, data: Value) {
         self.wait_for_turn();
-        self.transmit(&self.shared.seal(self.message(kind, data).to_string().as_bytes()));
+        self.transmit(&self.shared.seal(self.build_message(kind, data).to_string().as_bytes()));
     }
 
-    /// Sends a PING or GOSSIP and returns its `pingId`, for [`UdpPeer::answer`].
+    /// Sends a PING or GOSSIP and returns its `pingId`, for [`UdpPeer::wait_for_answer`].
     pub fn send_probe(&self, kind: &str, data: Value) -> String {
         let id = new_ping_id();
         self.send(kind, message::with(data, "pingId", json!(id)));
@@ -34,7 +34,7 @@ impl UdpPeer {
     ///
     /// # Errors
     /// MGP1-LIV-001 after a timeout.
-    pub fn answer(&self, id: &str) -> Result<ReceivedDatagram, CaseError> {
+    pub fn wait_for_answer(&self, id: &str) -> Result<ReceivedDatagram, CaseError> {
         let is_answer = |received: &ReceivedDatagram| {
             received.kind() == "PONG" && received.get("data/pingId") == id
         };
@@ -52,7 +52,7 @@ impl UdpPeer {
 
     /// Sends a PING or GOSSIP and returns the answer. Datagrams can be lost, so it sends up to
     /// four.
-    pub fn probe(&self, kind: &str, data: Value) -> Result<ReceivedDatagram, CaseError> {
+    pub fn probe_and_wait(&self, kind: &str, data: Value) -> Result<ReceivedDatagram, CaseError> {
         let has_items = |field: &Value| field.as_object().is_some_and(|items| !items.is_empty());
         let send = || {
             let id = new_ping_id();
@@ -64,52 +64,62 @@ impl UdpPeer {
             id
         };
         for _ in 0..3 {
-            let (mark, id) = (self.mark(), send());
+            let (seen, id) = (self.received_count(), send());
             let is_answer = |received: &ReceivedDatagram| {
                 received.kind() == "PONG" && received.get("data/pingId") == &*id
             };
-            if let Some(answer) = self.wait_within(mark, self.timeout / 4, is_answer) {
+            if let Some(answer) = self.wait_within(seen, self.timeout / 4, is_answer) {
                 return Ok(answer);
             }
         }
-        self.answer(&send())
+        self.wait_for_answer(&send())
+    }
+
+    /// Sends a plain PING and returns the answer.
+    pub(crate) fn ping_and_wait(&self) -> Result<ReceivedDatagram, CaseError> {
+        self.probe_and_wait("PING", json!({}))
     }
 
     /// Whether it is a verified member: only then do answers have heartbeats (MGP1-LIV-002).
-    pub fn is_member(&self) -> Result<bool, CaseError> {
-        Ok(!self.probe("GOSSIP", json!({}))?.get("data/heartbeats").is_null())
+    pub fn ask_if_member(&self) -> Result<bool, CaseError> {
+        Ok(!self.probe_and_wait("GOSSIP", json!({}))?.get("data/heartbeats").is_null())
     }
 
     /// An answer with the heartbeats of all members that are ALIVE for the node.
-    pub fn heartbeats(&self) -> Result<ReceivedDatagram, CaseError> {
-        self.probe("GOSSIP", json!({"heartbeats": {}}))
+    pub fn fetch_heartbeats(&self) -> Result<ReceivedDatagram, CaseError> {
+        self.probe_and_wait("GOSSIP", json!({"heartbeats": {}}))
     }
 
     /// Whether another member is ALIVE for the node.
-    pub fn sees_alive(&self, other: &Self) -> Result<bool, CaseError> {
-        Ok(self.heartbeats()?.heartbeat(other.address()).is_some())
+    pub fn ask_if_alive(&self, other: &Self) -> Result<bool, CaseError> {
+        Ok(self.fetch_heartbeats()?.heartbeat(other.address()).is_some())
     }
 
-    /// Requests the entry of one key by SYNC, and returns the prefix for [`UdpPeer::entry`].
-    pub fn request_entry(&self, key: &str) -> String {
+    /// Requests the entry of one key by SYNC, and returns the prefix for [`UdpPeer::wait_for_entry`].
+    pub fn send_entry_request(&self, key: &str) -> String {
         // No other key has such a long prefix in common with this key. Each request uses another
         // length, so that the prefix identifies the response.
         let count = self.requests.fetch_add(1, Ordering::Relaxed);
-        self.request(&store::path(key)[..16 + count % 48], &json!({}))
+        self.send_sync_request(&store::path(key)[..16 + count % 48], &json!({}))
     }
 
-    /// Sends a SYNC request, and returns its prefix for [`UdpPeer::ask`].
-    pub(crate) fn request(&self, prefix: &str, digests: &Value) -> String {
+    /// Sends a SYNC request, and returns its prefix for [`UdpPeer::fetch_sync_response`].
+    pub(crate) fn send_sync_request(&self, prefix: &str, digests: &Value) -> String {
         self.send_read("SYNC", json!({"prefix": prefix, "digests": digests}));
         prefix.to_owned()
     }
 
-    /// Waits for the response to [`UdpPeer::request_entry`].
+    /// Waits for the response to [`UdpPeer::send_entry_request`].
     ///
     /// # Errors
     /// MGP1-SYN-002 after a timeout.
-    pub fn entry(&self, key: &str, prefix: &str, mark: usize) -> Result<Option<Value>, CaseError> {
-        let response = self.response(prefix, mark, self.timeout);
+    pub fn wait_for_entry(
+        &self,
+        key: &str,
+        prefix: &str,
+        seen: usize,
+    ) -> Result<Option<Value>, CaseError> {
+        let response = self.wait_for_sync_response(prefix, seen, self.timeout);
         Ok(self.expect_response(prefix, response)?.entry(key).cloned())
     }
 
@@ -127,22 +137,25 @@ impl UdpPeer {
     ///
     /// # Errors
     /// MGP1-SYN-002 after a timeout.
-    pub fn ask(&self, request: impl Fn() -> String) -> Result<ReceivedDatagram, CaseError> {
+    pub fn fetch_sync_response(
+        &self,
+        request: impl Fn() -> String,
+    ) -> Result<ReceivedDatagram, CaseError> {
         for _ in 0..3 {
-            let (mark, prefix) = (self.mark(), request());
-            if let Some(response) = self.response(&prefix, mark, self.timeout / 4) {
+            let (seen, prefix) = (self.received_count(), request());
+            if let Some(response) = self.wait_for_sync_response(&prefix, seen, self.timeout / 4) {
                 return self.expect_response(&prefix, Some(response));
             }
         }
-        let (mark, prefix) = (self.mark(), request());
-        self.expect_response(&prefix, self.response(&prefix, mark, self.timeout))
+        let (seen, prefix) = (self.received_count(), request());
+        self.expect_response(&prefix, self.wait_for_sync_response(&prefix, seen, self.timeout))
     }
 
     /// Waits for the response to a SYNC request for that prefix.
-    pub fn response(
+    pub fn wait_for_sync_response(
         &self,
         prefix: &str,
-        mark: usize,
+        seen: usize,
         timeout: Duration,
     ) -> Option<ReceivedDatagram> {
         let is_response = |received: &ReceivedDatagram| {
@@ -150,12 +163,12 @@ impl UdpPeer {
                 && received.get("data/prefix") == prefix
                 && received.get("data/digests").is_null()
         };
-        self.wait_within(mark, timeout, is_response)
+        self.wait_within(seen, timeout, is_response)
     }
 
     /// The entry that the node holds for a key, tombstones included.
-    pub fn read(&self, key: &str) -> Result<Option<Value>, CaseError> {
-        Ok(self.ask(|| self.request_entry(key))?.entry(key).cloned())
+    pub fn fetch_entry(&self, key: &str) -> Result<Option<Value>, CaseError> {
+        Ok(self.fetch_sync_response(|| self.send_entry_request(key))?.entry(key).cloned())
     }
 }
 

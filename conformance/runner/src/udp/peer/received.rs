@@ -44,13 +44,13 @@ impl ReceivedDatagram {
 
     /// The node's wall clock when it sent this, in milliseconds. Delays of the suite do not
     /// change it.
-    pub fn sent(&self) -> u64 {
+    pub fn sent_at(&self) -> u64 {
         self.get("timestamp").as_u64().unwrap_or_default()
     }
 
     /// Whether the node sent this at the same time as another message, or right after it.
     pub fn follows(&self, other: &Self) -> bool {
-        (other.sent()..other.sent() + 5).contains(&self.sent())
+        (other.sent_at()..other.sent_at() + 5).contains(&self.sent_at())
     }
 
     /// The entry with that key, if the message has it.
@@ -64,7 +64,7 @@ impl ReceivedDatagram {
     }
 
     /// Whether it is a PONG whose `pingId` the case has chosen itself, for example in a vector.
-    pub(crate) fn answers_written_probe(&self) -> bool {
+    pub(crate) fn answers_handmade_probe(&self) -> bool {
         self.kind() == "PONG" && !self.has_ping_id_with(PROBE_PREFIX)
     }
 
@@ -75,6 +75,11 @@ impl ReceivedDatagram {
     /// Whether it is a GOSSIP without a `pingId`.
     pub fn is_broadcast(&self) -> bool {
         self.kind() == "GOSSIP" && !self.is_probe()
+    }
+
+    /// Whether it is a GOSSIP with a `pingId`.
+    pub(crate) fn is_gossip_probe(&self) -> bool {
+        self.kind() == "GOSSIP" && self.is_probe()
     }
 
     /// Whether it is a probe: a PING, or a GOSSIP with a `pingId`.

@@ -15,7 +15,7 @@ use crate::udp::DatagramLog;
 use crate::udp::order::BARRIER_PREFIX;
 use crate::verdict::Violation;
 
-/// What a peer sends. A case changes it at any time with [`change`](super::UdpPeer::change).
+/// What a peer sends. A case changes it at any time with [`configure`](super::UdpPeer::configure).
 #[derive(Debug, Clone)]
 pub struct Behaviour {
     /// Its node id.
@@ -133,7 +133,7 @@ impl PeerState {
                 data["heartbeats"] = heartbeats;
             }
             // The node measures clock skew with this timestamp, so it must not include delays.
-            let timestamp = json!(received.sent().saturating_add_signed(clock));
+            let timestamp = json!(received.sent_at().saturating_add_signed(clock));
             let answer = message::with(self.message("PONG", data), "timestamp", timestamp);
             self.reply(&answer);
         }

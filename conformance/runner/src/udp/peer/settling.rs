@@ -23,7 +23,7 @@ impl UdpPeer {
 
     /// Waits until the node has handled all inputs of the case so far. Sending and reading do that
     /// by themselves, so a case needs it only before it reads a clock or looks at the inbox.
-    pub(crate) fn settle(&self) {
+    pub(crate) fn wait_until_handled(&self) {
         const BARRIERS: u32 = 4;
         let Some(order) = self.order.as_ref().filter(|it| it.take_inputs(self.node())) else {
             return;
@@ -36,16 +36,16 @@ impl UdpPeer {
 
     fn passes_barrier(&self, timeout: Duration) -> bool {
         let id = json!(format!("{BARRIER_PREFIX}{:016x}", rand::random::<u64>()));
-        let ping = message::without(self.message("PING", json!({"pingId": id})), "run");
+        let ping = message::without(self.build_message("PING", json!({"pingId": id})), "run");
         let address = barrier_address(self.address()).to_string();
         self.shared.reply(&message::with(ping, "address", json!(address)));
-        self.wait_for(timeout, |_| lock(&self.shared.barriers).contains(&id).then_some(()))
+        self.wait_on_inbox(timeout, |_| lock(&self.shared.barriers).contains(&id).then_some(()))
             .is_some()
     }
 
     pub(super) fn wait_for_turn(&self) {
         if self.order.as_ref().is_some_and(|order| !order.is_suspended()) {
-            self.settle();
+            self.wait_until_handled();
         }
     }
 
@@ -58,7 +58,7 @@ impl UdpPeer {
     /// Repeats a read until its result is as wanted, or until the deadline for an effect. Returns
     /// the last result. The first read waits for the earlier inputs, so the wanted state may be the
     /// old one.
-    pub(crate) fn read_until<T>(
+    pub(crate) fn poll_until<T>(
         &self,
         read: impl Fn() -> Result<T, CaseError>,
         is_wanted: impl Fn(&T) -> bool,
@@ -73,9 +73,9 @@ impl UdpPeer {
         }
     }
 
-    /// Works like [`Self::read_until`] for a state that only the last input can have caused. That
+    /// Works like [`Self::poll_until`] for a state that only the last input can have caused. That
     /// input need not settle if its effect is visible already, which saves time.
-    pub(crate) fn confirm<T>(
+    pub(crate) fn poll_for_effect<T>(
         &self,
         read: impl Fn() -> Result<T, CaseError>,
         is_effect: impl Fn(&T) -> bool,
@@ -87,6 +87,6 @@ impl UdpPeer {
                 return Ok(result);
             }
         }
-        self.read_until(read, is_effect)
+        self.poll_until(read, is_effect)
     }
 }

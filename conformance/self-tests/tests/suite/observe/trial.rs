@@ -44,7 +44,7 @@ pub fn traffic(suspect: Box<dyn Adapter>) -> Result<Vec<Recorded>, CaseError> {
 /// Some minutes in the life of a cluster.
 fn story(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
     const SUSPECT: usize = SUSPECT_NUMBER;
-    let seconds = |cluster: &mut Cluster<'_>, count: u64| cluster.run(Micros::seconds(count));
+    let seconds = |cluster: &mut Cluster<'_>, count: u64| cluster.run_for(Micros::seconds(count));
     let write = |cluster: &mut Cluster<'_>, node: usize, key: &str, value: Value| {
         // A broken node can refuse a write.
         match cluster.command(node, "set", json!({"key": key, "value": value})) {
@@ -78,7 +78,7 @@ fn story(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
         // Too little in common to make a zlib stream much shorter.
         let value: String = (0..18).map(|_| format!("{:016x}", random.bits())).collect();
         write(cluster, number % 3, &format!("many/{number}"), json!(value))?;
-        cluster.run(Micros::millis(20))?;
+        cluster.run_for(Micros::millis(20))?;
     }
     seconds(cluster, 5)?;
     // A correct node crashes and comes back.
@@ -122,14 +122,14 @@ pub fn long_traffic(adapter: &mut dyn Adapter) -> Result<Vec<Recorded>, CaseErro
     let mut setup = Setup::new(3, 1);
     setup.is_recorded = true;
     let mut cluster = Cluster::new(adapter, setup)?;
-    cluster.run(Micros::seconds(1))?;
+    cluster.run_for(Micros::seconds(1))?;
     for minute in 0..60 {
         match minute {
             10 => cluster.kill(2)?,
             50 => cluster.start(2)?,
             _ => cluster.set(minute % 2, "minute", minute)?,
         }
-        cluster.run(Micros::seconds(60))?;
+        cluster.run_for(Micros::seconds(60))?;
     }
     Ok(std::mem::take(&mut cluster.recorded))
 }
@@ -206,7 +206,7 @@ pub fn random_traffic(adapter: &mut dyn Adapter, seed: u64) -> Result<Vec<Record
             17..=20 if !is_up && cluster.nodes()[node].has_started() => cluster.start(node)?,
             _ => {}
         }
-        cluster.run(Micros::millis(interval * u64::from(random.below(5)) / 2))?;
+        cluster.run_for(Micros::millis(interval * u64::from(random.below(5)) / 2))?;
     }
     Ok(std::mem::take(&mut cluster.recorded))
 }

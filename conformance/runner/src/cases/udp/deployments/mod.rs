@@ -211,7 +211,7 @@ fn run(case: &Case, harness: &UdpHarness<'_>) -> Result<(), CaseError> {
 /// Returns whether a case does not pass with its usual settings either. That bug has nothing to do
 /// with a deployment, and must not fail every row. One failure could be due to a busy machine.
 fn fails_anyway(harness: &UdpHarness<'_>, case: &Case) -> bool {
-    (0..2).all(|_| matches!(harness.aside(|it| run(case, it)), Err(CaseError::Violated(_))))
+    (0..2).all(|_| matches!(harness.control_run(|it| run(case, it)), Err(CaseError::Violated(_))))
 }
 
 fn skipped_for(harness: &UdpHarness<'_>, error: CaseError, case: &Case) -> CaseError {

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::Deployment;
 use crate::cases::udp::envelope::is_answered;
-use crate::cases::udp::sync::{hold, starts_exchange};
+use crate::cases::udp::sync::{send_until_stored, starts_exchange};
 use crate::cases::udp::vectors::HOUR;
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
@@ -56,7 +56,7 @@ impl<'a> Deployed<'a> {
         settings.lease_ms = (offers("lease_ms") && harness.claims("leases")).then_some(HOUR);
         settings.metadata = pair("metadata", "http");
         (settings.set, settings.register) = (pair("set", "config"), pair("register", "service"));
-        seed.change(|behaviour| {
+        seed.configure(|behaviour| {
             (behaviour.cluster, behaviour.sync) = (settings.cluster.clone(), Some(json!({})));
         });
         // An exit says something about the deployment only if the node starts without it.
@@ -70,7 +70,7 @@ impl<'a> Deployed<'a> {
         let Self { harness, node, seed, .. } = self;
         if !node.settings().seeds.is_empty() {
             expect("MGP1-LIV-014", "a probe to the seed at the start")
-                .some(seed.wait_since(0, ReceivedDatagram::is_probe), "none")?;
+                .some(seed.wait_for(ReceivedDatagram::is_probe), "none")?;
         }
         harness.join(seed)?;
         if harness.claims("anti-entropy") {
@@ -79,9 +79,9 @@ impl<'a> Deployed<'a> {
                 .some(seed.wait_within(0, timeout, starts_exchange), "none")?;
         }
         let candidate = harness.silent_peer("candidate", node.address)?;
-        seed.change(|it| it.heartbeats = json!({candidate.address().to_string(): 1}));
-        let probe = candidate.wait_since(0, ReceivedDatagram::is_probe);
-        seed.change(|it| it.heartbeats = json!({}));
+        seed.configure(|it| it.heartbeats = json!({candidate.address().to_string(): 1}));
+        let probe = candidate.wait_for(ReceivedDatagram::is_probe);
+        seed.configure(|it| it.heartbeats = json!({}));
         expect("MGP1-LIV-015", "a probe to an address in the heartbeats of an answer")
             .that(probe.is_some(), "none")
     }
@@ -92,12 +92,12 @@ impl<'a> Deployed<'a> {
         let (seed, settings) = (&self.seed, self.node.settings());
         self.harness.join(seed)?;
         for (key, value) in settings.set.iter().chain(&settings.register) {
-            let held = json!(seed.read_until(|| seed.read(key), Option::is_some)?);
+            let held = json!(seed.poll_until(|| seed.fetch_entry(key), Option::is_some)?);
             expect("MGP1-STO-008", format!("the entry {key:?} of the command line"))
                 .that(held["value"] == *value, held.to_string())?;
             if held["registered"] == true && self.harness.claims("leases") {
                 // The node can have changed its metadata, and so its `updated`, since the write.
-                let received = seed.received_since(0);
+                let received = seed.all_received();
                 let updated = received.iter().filter_map(|it| it.get("updated").as_u64()).min();
                 expect(
                     "MGP1-LEA-003",
@@ -107,7 +107,7 @@ impl<'a> Deployed<'a> {
             }
         }
         if let Some(lease) = settings.lease_ms {
-            let answer = seed.probe("PING", json!({}))?;
+            let answer = seed.ping_and_wait()?;
             expect("MGP1-LEA-001", format!("the configured `lease` {lease} in each PONG"))
                 .showing(&answer)
                 .that(answer.extensions.lease == lease, answer.extensions.lease.to_string())?;
@@ -135,9 +135,9 @@ impl<'a> Deployed<'a> {
 
     fn check_plaintext(&self, plain: Plain) -> Result<(), CaseError> {
         let peer = self.harness.peer("plaintext", self.node.address)?;
-        peer.change(|behaviour| behaviour.seals = false);
+        peer.configure(|behaviour| behaviour.seals = false);
         let (ping, accepts) =
-            (peer.message("PING", json!({"pingId": "p"})), plain != Plain::Refuse);
+            (peer.build_message("PING", json!({"pingId": "p"})), plain != Plain::Refuse);
         let is_answered = self.is_plaintext_answered(&peer, &ping.to_string(), accepts)?;
         let (expected, actual) = match accepts {
             true => ("an answer to a plain PING, because `plain` is send or accept", "none"),
@@ -147,7 +147,7 @@ impl<'a> Deployed<'a> {
         if accepts {
             self.harness.join(&peer)?;
             let entries = json!({"plaintext": entry(json!(1), wall_ms(), "plaintext")});
-            hold(&peer, "plaintext", || peer.send_entries(entries.clone()))?;
+            send_until_stored(&peer, "plaintext", || peer.send_entries(entries.clone()))?;
         }
         Ok(())
     }
@@ -161,8 +161,8 @@ impl<'a> Deployed<'a> {
     ) -> Result<bool, CaseError> {
         let send = || {
             peer.send_unsealed(text.as_bytes());
-            self.seed.probe("PING", json!({})).map(|_| peer.mark() > 0)
+            self.seed.ping_and_wait().map(|_| peer.received_count() > 0)
         };
-        peer.read_until(send, |is_answered| *is_answered || !is_expected)
+        peer.poll_until(send, |is_answered| *is_answered || !is_expected)
     }
 }

@@ -116,7 +116,7 @@ impl<'a> BusyNode<'a> {
             settings.cluster = "0".to_owned();
         }
         let run = Run::start(harness, settings, limits)?;
-        run.senders.answerer.change(|it| it.answers = limits.is_some());
+        run.senders.answerer.configure(|it| it.answers = limits.is_some());
         Ok(Self {
             run,
             crowd: Crowd::new(crowd),
@@ -223,7 +223,7 @@ impl<'a> BusyNode<'a> {
             self.steps.push(format!("{sent} for {key:?} in {}", operation.carrier.description()));
             let datagram = self.run.senders.deliver(self.run.harness, &operation)?;
             if self.run.store.get(key) == before.as_ref() {
-                self.run.senders.member.settle();
+                self.run.senders.member.wait_until_handled();
             }
             self.run.origins.insert(key.clone(), datagram.clone());
             self.wait_for_entry(
@@ -249,12 +249,12 @@ impl<'a> BusyNode<'a> {
         let (member, wanted) =
             (&self.run.senders.member, self.run.store.get(key).map(Entry::to_value));
         let is_right = |it: &ReceivedDatagram| json_equal(&json!(it.entry(key)), &json!(wanted));
-        let mut response = member.read_until(|| self.run.read(key), is_right)?;
+        let mut response = member.poll_until(|| self.run.read(key), is_right)?;
         let copy = copy.filter(|_| !is_right(&response) && !self.has_received(key));
         for copy in std::iter::repeat_n(&copy, COPIES - 1).flatten() {
             if !is_right(&response) {
-                member.probe("GOSSIP", json!({"localData": copy}))?;
-                response = member.read_until(|| self.run.read(key), is_right)?;
+                member.probe_and_wait("GOSSIP", json!({"localData": copy}))?;
+                response = member.poll_until(|| self.run.read(key), is_right)?;
             }
         }
         expect(requirement, format!("{} for the key {key:?}", describe(wanted.as_ref())))
@@ -272,7 +272,7 @@ impl<'a> BusyNode<'a> {
         let is_answer = |it: &ReceivedDatagram| {
             Some(it.get("data/pingId")) == id && it.get("data/heartbeats").is_object()
         };
-        self.run.senders.member.received_since(0).iter().any(is_answer)
+        self.run.senders.member.all_received().iter().any(is_answer)
     }
 
     /// Requests a prefix as a peer would that lacks some digits, or that has an older store.
@@ -292,7 +292,7 @@ impl<'a> BusyNode<'a> {
         let (prefix, digests) = &self.requests[self.requests.len().saturating_sub(age)];
         let peer = self.crowd.live().choose(&mut self.random).unwrap_or(&self.run.senders.member);
         self.steps.push(format!("{} requests the prefix {prefix:?}", peer.address()));
-        peer.ask(|| peer.request(prefix, digests)).map(drop)
+        peer.fetch_sync_response(|| peer.send_sync_request(prefix, digests)).map(drop)
     }
 
     fn send_invalid(&mut self) {
@@ -301,7 +301,7 @@ impl<'a> BusyNode<'a> {
             json!({"pingId": id, "localData": {"invalid": entry(json!(id), wall_ms(), "w")}});
         let key = member.has_keys().then(|| sealed::own_key(0));
         if let Some((datagram, requirement)) =
-            invalid::spoil(&mut self.random, &member.message("GOSSIP", data), key)
+            invalid::spoil(&mut self.random, &member.build_message("GOSSIP", data), key)
         {
             self.steps.push(format!("a datagram that {requirement} rejects"));
             member.send_unsealed(&datagram);
@@ -329,7 +329,8 @@ impl<'a> BusyNode<'a> {
         let (member, mut answer) = (&self.run.senders.member, None);
         let is_listed = self.run.harness.wait_until(|| {
             peer.send("GOSSIP", json!({}));
-            let answer = answer.insert(member.probe("GOSSIP", json!({"heartbeats": heartbeats}))?);
+            let answer =
+                answer.insert(member.probe_and_wait("GOSSIP", json!({"heartbeats": heartbeats}))?);
             Ok(answer.heartbeat(peer.address()).is_some())
         })?;
         expect("MGP1-LIV-002", format!("a heartbeat for {}, which is ALIVE", peer.address()))
@@ -361,7 +362,7 @@ impl<'a> BusyNode<'a> {
     }
 
     fn check_rejections(&self) -> Result<(), CaseError> {
-        for answer in self.run.senders.member.received_since(0) {
+        for answer in self.run.senders.member.all_received() {
             if let Some((requirement, probe)) =
                 answer.get("data/pingId").as_str().and_then(|it| self.invalid.get(it))
             {
@@ -440,9 +441,9 @@ impl<'a> BusyNode<'a> {
     /// Checks that no step has stopped the node's exchanges.
     fn check_exchanges(&self) -> Result<(), CaseError> {
         let Run { harness, timing, .. } = &self.run;
-        let marks = Vec::from_iter(self.peers().map(|peer| (peer, peer.mark())));
+        let marks = Vec::from_iter(self.peers().map(|peer| (peer, peer.received_count())));
         let has_request = || {
-            marks.iter().any(|(peer, mark)| peer.received_since(*mark).iter().any(starts_exchange))
+            marks.iter().any(|(peer, seen)| peer.received_since(*seen).iter().any(starts_exchange))
         };
         if !harness.claims("anti-entropy") {
             return Ok(());

@@ -82,7 +82,7 @@ impl Crowd {
         );
         if matches!(state, State::Live) && choice < 7 {
             let answered = peer
-                .probes_since(0)
+                .all_probes()
                 .last()
                 .map_or(json!("unknown"), |it| it.get("data/pingId").clone());
             *state = State::Gone { answered };
@@ -97,7 +97,7 @@ impl Crowd {
             0..3 => "returns".to_owned(),
             3 | 7 => {
                 peer.stop_answering();
-                peer.settle();
+                peer.wait_until_handled();
                 send_copies(peer, "MEMBERSHIP");
                 let moved = new_member(run, &peer.behaviour().id)?;
                 self.abandoned.push(std::mem::replace(peer, moved));
@@ -107,7 +107,7 @@ impl Crowd {
                 // A restart can correct a clock, so `updated` need not grow.
                 let (step, is_renamed) =
                     (random.random_range(-60_000..600_000), random.random_bool(0.5));
-                peer.change(|it| {
+                peer.configure(|it| {
                     it.updated = it.updated.saturating_add_signed(step);
                     it.run = json!(format!("run-{}", it.updated));
                     it.id = if is_renamed { id.to_owned() } else { it.id.clone() };
@@ -115,8 +115,8 @@ impl Crowd {
                 format!("restarts as {:?}", peer.behaviour().id)
             }
         };
-        peer.settle();
-        peer.change(|it| it.answers = true);
+        peer.wait_until_handled();
+        peer.start_answering();
         *state = State::Live;
         join(run, peer).map(|()| format!("{name} {what}"))
     }
@@ -150,7 +150,9 @@ fn send_copies(peer: &UdpPeer, kind: &str) {
 
 fn new_member(run: &Run<'_>, id: &str) -> Result<UdpPeer, CaseError> {
     let peer = run.harness.peer(id, run.senders.member.node())?;
-    peer.change(|it| (it.sync, it.run) = (Some(json!({})), json!(format!("run-{}", it.updated))));
+    peer.configure(|it| {
+        (it.sync, it.run) = (Some(json!({})), json!(format!("run-{}", it.updated)))
+    });
     join(run, &peer).map(|()| peer)
 }
 
@@ -159,9 +161,9 @@ fn join(run: &Run<'_>, peer: &UdpPeer) -> Result<(), CaseError> {
     let pause = Duration::from_millis(run.timing.gossip_interval / 5);
     let has_joined =
         run.harness.wait_longer(Duration::from_millis(run.timing.failure_timeout), || {
-            let (mark, is_member) = (peer.mark(), peer.is_member()?);
+            let (seen, is_member) = (peer.received_count(), peer.ask_if_member()?);
             if !is_member {
-                peer.wait_within(mark, pause, ReceivedDatagram::is_probe);
+                peer.wait_within(seen, pause, ReceivedDatagram::is_probe);
             }
             Ok(is_member)
         })?;

@@ -149,7 +149,7 @@ impl<'a> Run<'a> {
     /// Sends one message, and checks all that the node must do with its entries.
     fn apply(&mut self, mut operation: Operation) -> Result<(), CaseError> {
         operation.carrier = self.offered(operation.carrier);
-        let (carrier, mark) = (operation.carrier, self.senders.agent.mark());
+        let (carrier, seen) = (operation.carrier, self.senders.agent.received_count());
         let datagram = self.senders.deliver(self.harness, &operation)?;
         for (key, sent) in &operation.entries {
             let effect = match carrier.ignored_under() {
@@ -168,7 +168,7 @@ impl<'a> Run<'a> {
             self.new_entries.insert(entry.canonical(key));
             self.check_digest(key, &entry)?;
             if carrier != Carrier::SyncResponse {
-                self.check_broadcast(key, &entry, mark)?;
+                self.check_broadcast(key, &entry, seen)?;
             }
         }
         let last_key = operation.entries.keys().next_back().map_or("", String::as_str);
@@ -183,7 +183,7 @@ impl<'a> Run<'a> {
 
     fn read(&self, key: &str) -> Result<ReceivedDatagram, CaseError> {
         let member = &self.senders.member;
-        member.ask(|| member.request_entry(key))
+        member.fetch_sync_response(|| member.send_entry_request(key))
     }
 
     fn check_entry(
@@ -198,7 +198,7 @@ impl<'a> Run<'a> {
         let is_right = |it: &ReceivedDatagram| {
             json_equal(&json!(it.entry(key)), &json!(wanted.map(Entry::to_value)))
         };
-        let response = self.senders.member.read_until(|| self.read(key), is_right)?;
+        let response = self.senders.member.poll_until(|| self.read(key), is_right)?;
         let held = response.entry(key);
         // A node that holds the right write with another value has merged correctly.
         let is_changed = held.and_then(Entry::read).zip(wanted).is_some_and(|(held, wanted)| {
@@ -290,7 +290,9 @@ impl<'a> Run<'a> {
         datagram: &Option<LoggedDatagram>,
     ) -> Result<(), CaseError> {
         let member = &self.senders.member;
-        let response = member.ask(|| member.request(prefix, &json!(self.store.digests(prefix))))?;
+        let response = member.fetch_sync_response(|| {
+            member.send_sync_request(prefix, &json!(self.store.digests(prefix)))
+        })?;
         let own = OwnDigits::of(member, prefix);
         let more = response.get("data/more").as_str().unwrap_or_default();
         let mut entries = response.get("data/localData").as_object().into_iter().flatten();
@@ -303,9 +305,9 @@ impl<'a> Run<'a> {
             .that(is_empty || !self.compares_digests, response.get("data").to_string())
     }
 
-    fn check_broadcast(&self, key: &str, entry: &Entry, mark: usize) -> Result<(), CaseError> {
+    fn check_broadcast(&self, key: &str, entry: &Entry, seen: usize) -> Result<(), CaseError> {
         let wanted = entry.to_value();
-        let broadcast = self.senders.agent.wait_since(mark, |message| {
+        let broadcast = self.senders.agent.wait_since(seen, |message| {
             message.is_broadcast() && message.entry(key).is_some_and(|it| json_equal(it, &wanted))
         });
         expect("MGP1-DIS-003", format!("a broadcast of the new entry {}", entry.canonical(key)))
@@ -317,7 +319,7 @@ impl<'a> Run<'a> {
     /// because a response says nothing about digits below which the node has no entries.
     fn check_all_entries_fit(&self) -> Result<(), CaseError> {
         let member = &self.senders.member;
-        let response = member.ask(|| member.request("", &json!({})))?;
+        let response = member.fetch_sync_response(|| member.send_sync_request("", &json!({})))?;
         let more = response.get("data/more").as_str().unwrap_or_default();
         self.store.entries().iter().try_for_each(|(key, held)| {
             let is_held = response.entry(key).is_some() || more.contains(&held.path[..1]);

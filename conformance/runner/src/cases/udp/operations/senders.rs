@@ -34,12 +34,12 @@ impl Senders {
     pub(super) fn join(harness: &UdpHarness<'_>, node: &Node) -> Result<Self, CaseError> {
         let (member, agent) =
             (harness.peer(SENDER, node.address)?, harness.peer(AGENT, node.address)?);
-        agent.change(|behaviour| behaviour.lease = json!(LEASE));
+        agent.configure(|behaviour| behaviour.lease = json!(LEASE));
         for peer in [&member, &agent] {
-            peer.change(|behaviour| behaviour.sync = Some(json!({})));
+            peer.start_responding_to_sync();
             harness.join(peer)?;
         }
-        let answerer = harness.member("answerer", node)?;
+        let answerer = harness.join_member("answerer", node)?;
         answerer.stop_answering();
         Ok(Self { member, agent, answerer, stranger: harness.silent_peer(SENDER, node.address)? })
     }
@@ -51,7 +51,8 @@ impl Senders {
         operation: &Operation,
     ) -> Result<Option<LoggedDatagram>, CaseError> {
         let ping_id = format!("{:016x}", rand::random::<u64>());
-        let of_member = |kind: &str, data: Value| (&self.member, self.member.message(kind, data));
+        let of_member =
+            |kind: &str, data: Value| (&self.member, self.member.build_message(kind, data));
         let (sender, message) = match operation.carrier {
             Carrier::Broadcast => of_member("GOSSIP", json!({})),
             Carrier::Probe => of_member("GOSSIP", json!({"pingId": ping_id})),
@@ -61,15 +62,15 @@ impl Senders {
             Carrier::SyncRequest => {
                 of_member("SYNC", json!({"prefix": "0".repeat(15), "digests": {}}))
             }
-            Carrier::Stranger => (&self.stranger, self.stranger.message("GOSSIP", json!({}))),
-            Carrier::Impostor => (&self.stranger, self.member.message("GOSSIP", json!({}))),
+            Carrier::Stranger => (&self.stranger, self.stranger.build_message("GOSSIP", json!({}))),
+            Carrier::Impostor => (&self.stranger, self.member.build_message("GOSSIP", json!({}))),
             Carrier::Restarted => {
-                self.answerer.change(|behaviour| behaviour.updated += 1);
-                (&self.answerer, self.answerer.message("GOSSIP", json!({})))
+                self.answerer.configure(|behaviour| behaviour.updated += 1);
+                (&self.answerer, self.answerer.build_message("GOSSIP", json!({})))
             }
             Carrier::Answer => {
                 let data = json!({"pingId": self.provoke_probe(harness)?.get("data/pingId")});
-                (&self.answerer, self.answerer.message("PONG", data))
+                (&self.answerer, self.answerer.build_message("PONG", data))
             }
         };
         let message = with(
@@ -80,19 +81,19 @@ impl Senders {
         if operation.is_scrambled {
             sender.send_bytes(&frame::deflate(REVERSED.text(&message).as_bytes(), 6));
         } else {
-            sender.send_bytes(message.to_string().as_bytes());
+            sender.send_message(&message);
         }
         Ok(sender.last_sent())
     }
 
     /// Restarts the answerer, so that the node probes it (MGP1-LIV-005). Returns that probe.
     fn provoke_probe(&self, harness: &UdpHarness<'_>) -> Result<ReceivedDatagram, CaseError> {
-        self.answerer.change(|behaviour| behaviour.updated += 1);
-        let mark = self.answerer.mark();
+        self.answerer.configure(|behaviour| behaviour.updated += 1);
+        let seen = self.answerer.received_count();
         // The node may have to wait before it probes the same address again (MGP1-DIS-005).
         let probe = (0..40).find_map(|_| {
             self.answerer.send("GOSSIP", json!({}));
-            self.answerer.wait_within(mark, harness.timeout() / 40, ReceivedDatagram::is_probe)
+            self.answerer.wait_within(seen, harness.timeout() / 40, ReceivedDatagram::is_probe)
         });
         expect("MGP1-LIV-005", "a probe to a member with a new `updated`").some(probe, "none")
     }

@@ -28,7 +28,7 @@ fn check_rejected(
     requirement: &str,
     datagrams: &[(String, Change)],
 ) -> Result<(), CaseError> {
-    let peer = harness.member("sealed", &*shared_node(harness)?)?;
+    let peer = harness.join_member("sealed", &*shared_node(harness)?)?;
     check_not_answered(harness, &peer, requirement, datagrams)
 }
 
@@ -157,7 +157,7 @@ pub(super) fn time_window() -> Case {
         // The distance from the edge of the window, which is far longer than any delay in sending.
         const MARGIN: i64 = 20_000;
         let node = harness.start_node(with_keys(&[0, 1]))?;
-        let peer = harness.member("clock", &node)?;
+        let peer = harness.join_member("clock", &node)?;
         let window = parameters::default("sealWindow").cast_signed();
         let at = |offset: i64| {
             datagram_of(&format!("a datagram from {offset} ms after now"), move |text| {
@@ -166,7 +166,7 @@ pub(super) fn time_window() -> Case {
         };
         // The node warns only if the source is not a member (MGP1-SEA-010).
         let other = harness.silent_peer("wrong-clock", node.address)?;
-        let ping = other.message("PING", json!({"pingId": "late"})).to_string();
+        let ping = other.build_message("PING", json!({"pingId": "late"})).to_string();
         let earlier_log = node.process().log_tail();
         let send_old_ping = || other.send_unsealed(&at(HOURS_7).1(ping.as_bytes()));
         send_old_ping();
@@ -178,7 +178,7 @@ pub(super) fn time_window() -> Case {
         )?;
         for offset in [MARGIN - window, window - 1] {
             let answer =
-                peer.read_until(|| answered(harness, &peer, &[at(offset)]), Option::is_some)?;
+                peer.poll_until(|| answered(harness, &peer, &[at(offset)]), Option::is_some)?;
             let expected = format!("an answer to a datagram from {offset} ms after now");
             expect("MGP1-SEA-008", expected).some(answer, "none")?;
         }
@@ -231,7 +231,8 @@ pub(super) fn plain_warning(id: &str, plain: Plain) -> Case {
         let node = harness.start_node(NodeSettings { plain, ..with_keys(&[0]) })?;
         // This peer never becomes a member, so the node has nothing else to log.
         let peer = harness.silent_peer("plain-warning", node.address)?;
-        let ping = || peer.message("PING", json!({"pingId": "plain"})).to_string().into_bytes();
+        let ping =
+            || peer.build_message("PING", json!({"pingId": "plain"})).to_string().into_bytes();
         let send_plain = || peer.send_unsealed(&ping());
         let send_sealed = || peer.send_unsealed(&seal(&own_key(0), &ping()));
         let logs_any_datagram = count_new_lines(harness, &node, |_| true, send_sealed)? > 1;
@@ -269,8 +270,8 @@ pub(super) fn message_types() -> Case {
     let case = declare("MGP1-SEA-003/message-types", "accepts a plain message of some type");
     case.over_udp(|harness| {
         let node = shared_node(harness)?;
-        let peer = harness.member("plain-types", &node)?;
-        let mark = peer.mark();
+        let peer = harness.join_member("plain-types", &node)?;
+        let seen = peer.received_count();
         let entries = json!({"plain-types": entry(json!(1), wall_ms(), "plain-types")});
         for (kind, data) in [
             ("PING", json!({"pingId": "plain-ping"})),
@@ -279,9 +280,9 @@ pub(super) fn message_types() -> Case {
             ("SYNC", json!({"prefix": "", "localData": entries})),
             ("MEMBERSHIP", json!({})),
         ] {
-            peer.send_unsealed(peer.message(kind, data).to_string().as_bytes());
+            peer.send_unsealed(peer.build_message(kind, data).to_string().as_bytes());
         }
-        let is_member = peer.is_member()?;
+        let is_member = peer.ask_if_member()?;
         let expected = "a member that stays verified after a plain MEMBERSHIP message";
         expect("MGP1-SEA-003", expected).that(is_member, "an answer without heartbeats")?;
         let is_answer = |received: &&ReceivedDatagram| {
@@ -292,21 +293,21 @@ pub(super) fn message_types() -> Case {
                         .as_str()
                         .is_some_and(|id| id.starts_with("plain-"))
         };
-        let answer = peer.received_since(mark).iter().find(is_answer).cloned();
+        let answer = peer.received_since(seen).iter().find(is_answer).cloned();
         expect("MGP1-SEA-003", "no answer to a plain message")
             .showing(&answer)
             .none(answer.as_ref(), |answer| format!("a {}", answer.kind()))?;
         expect("MGP1-SEA-003", "no entry of a plain message")
-            .none(peer.read("plain-types")?, |entry| entry.to_string())?;
+            .none(peer.fetch_entry("plain-types")?, |entry| entry.to_string())?;
         // A plain answer makes no member.
         let newcomer = harness.silent_peer("plain-pong", node.address)?;
-        newcomer.probe("PING", json!({}))?;
-        let probe = newcomer.wait_since(0, ReceivedDatagram::is_probe);
+        newcomer.ping_and_wait()?;
+        let probe = newcomer.wait_for(ReceivedDatagram::is_probe);
         let probe = expect("MGP1-LIV-005", "a PING to a new sender after its PING")
             .some(probe, "no probe")?;
         let data = json!({"pingId": probe.get("data/pingId"), "metadata": {}});
-        newcomer.send_unsealed(newcomer.message("PONG", data).to_string().as_bytes());
-        let is_member = newcomer.is_member()?;
+        newcomer.send_unsealed(newcomer.build_message("PONG", data).to_string().as_bytes());
+        let is_member = newcomer.ask_if_member()?;
         expect("MGP1-SEA-003", "no member after a plain PONG").that(!is_member, "a member")
     })
 }
@@ -320,13 +321,13 @@ pub(super) fn forged_datagrams() -> Case {
     .at_level(Level::Flood);
     case.over_udp(relying_on_probe_types(|harness| {
         let attacked = AttackedNode::new(harness, shared_node(harness)?)?;
-        let mark = attacked.watcher.mark();
+        let seen = attacked.watcher.received_count();
         for (sender, _, message) in attacked.forged() {
             harness.in_any_order(|| sender.send_unsealed(&datagram(&message)));
         }
         let times = attacked.node.timing;
-        harness.sleep_until(wall_ms() + times.failure_timeout + times.gossip_interval);
-        let received = attacked.outsiders.iter().flat_map(|peer| peer.received_since(0)).next();
+        harness.sleep_ms(times.failure_timeout + times.gossip_interval);
+        let received = attacked.outsiders.iter().flat_map(|peer| peer.all_received()).next();
 
         let expected = "nothing sent to hosts that only plain datagrams come from or name";
         expect("MGP1-SEA-003", expected)
@@ -334,7 +335,7 @@ pub(super) fn forged_datagrams() -> Case {
             .none(received.as_ref(), |received| format!("a {}", received.kind()))?;
         let changes = |received: &ReceivedDatagram| received.entry("numbers").is_some();
         expect("MGP1-SEA-003", "no entry of a plain datagram")
-            .that(!attacked.watcher.received_since(mark).iter().any(changes), "an entry")?;
+            .that(!attacked.watcher.received_since(seen).iter().any(changes), "an entry")?;
         attacked.check_all_alive(harness, "plain datagrams")
     }))
 }
@@ -349,29 +350,30 @@ pub(super) fn flood() -> Case {
     case.over_udp(|harness| {
         const DATAGRAMS: usize = 20_000;
         let node = harness.start_node(with_keys(&[0, 1]))?;
-        let (peer, other) = (harness.member("flood-1", &node)?, harness.member("flood-2", &node)?);
+        let (peer, other) =
+            (harness.join_member("flood-1", &node)?, harness.join_member("flood-2", &node)?);
         let attacker = harness.silent_peer("attacker", node.address)?;
-        let pacer = harness.member("flood-3", &node)?;
+        let pacer = harness.join_member("flood-3", &node)?;
         let mut datagram = seal(&own_key(0), &vec![b'x'; 1_300]);
         for count in 0..DATAGRAMS {
             datagram[11..19].copy_from_slice(&count.to_be_bytes());
             harness.in_any_order(|| attacker.send_unsealed(&datagram));
             if count % 40 == 0 {
                 // Wait for the node, because a full socket would drop the answers of the members.
-                harness.in_any_order(|| pacer.probe("PING", json!({})))?;
+                harness.in_any_order(|| pacer.ping_and_wait())?;
                 std::thread::sleep(Duration::from_millis(
                     node.timing.gossip_interval.min(600) / 25,
                 ));
             }
             // A busy machine can make a member SUSPECT for a moment, whatever the node receives.
-            let are_alive = || Ok(peer.sees_alive(&other)? && other.sees_alive(&peer)?);
+            let are_alive = || Ok(peer.ask_if_alive(&other)? && other.ask_if_alive(&peer)?);
             if count % 1_000 == 999 {
                 let expected = "all members to stay ALIVE in a flood of datagrams with wrong tags";
                 expect("MGP1-SEA-006", expected)
                     .that(harness.wait_until(are_alive)?, "an answer without one of them")?;
             }
         }
-        let reply = attacker.received_since(0).into_iter().next();
+        let reply = attacker.all_received().into_iter().next();
         expect("MGP1-ERR-002", "nothing sent to the attacker")
             .showing(&reply)
             .none(reply.as_ref(), |reply| format!("a {}", reply.kind()))
@@ -383,18 +385,18 @@ pub(super) fn reflected_datagram() -> Case {
         declare("MGP1-SEA-009/reflected-datagram", "answers its own probe when it is sent back")
             .also(&["MGP1-ENV-006"]);
     case.over_udp(|harness| {
-        let peer = harness.member("mirror", &*shared_node(harness)?)?;
-        let probe = peer.wait_since(peer.mark(), ReceivedDatagram::is_probe);
+        let peer = harness.join_member("mirror", &*shared_node(harness)?)?;
+        let probe = peer.wait_for_next(ReceivedDatagram::is_probe);
         let probe =
             expect("MGP1-DIS-001", "a GOSSIP with a `pingId` to a member").some(probe, "none")?;
-        let mark = peer.mark();
+        let seen = peer.received_count();
         peer.send_unsealed(&probe.bytes);
-        let answer = peer.probe("PING", json!({})).ok();
+        let answer = peer.ping_and_wait().ok();
         expect("MGP1-SEA-009", "an answer to a sealed PING after the reflected datagram")
             .some(answer, "none")?;
         let id = probe.get("data/pingId");
         let pong = peer
-            .received_since(mark)
+            .received_since(seen)
             .into_iter()
             .find(|it| it.kind() == "PONG" && it.get("data/pingId") == id);
         expect("MGP1-ENV-006", "no answer to a probe of the node itself")
@@ -415,7 +417,7 @@ pub(super) fn replayed_datagrams() -> Case {
     case.over_udp(|harness| {
         const KEYS: [&str; 2] = ["replayed", "replayed-deleted"];
         let (node, other_node) = (shared_node(harness)?, harness.start_node(with_keys(&[0, 1]))?);
-        let peer = harness.member("replayed", &node)?;
+        let peer = harness.join_member("replayed", &node)?;
         // At the other node, the sender of the datagrams and the attacker are not members.
         let sender = harness.silent_peer("sender", other_node.address)?;
         let attackers =
@@ -439,12 +441,14 @@ pub(super) fn replayed_datagrams() -> Case {
                 ("SYNC", json!({"prefix": "", "digests": {}})),
                 ("MEMBERSHIP", json!({})),
             ]
-            .map(|(kind, data)| seal(&own_key(0), peer.message(kind, data).to_string().as_bytes()))
+            .map(|(kind, data)| {
+                seal(&own_key(0), peer.build_message(kind, data).to_string().as_bytes())
+            })
         };
         let datagrams = recorded(&peer);
         datagrams.iter().for_each(|datagram| peer.send_unsealed(datagram));
         expect("MGP1-SEA-009", "an answer to the sealed PING when it first arrives")
-            .some(peer.answer("replayed-ping").ok(), "none")?;
+            .some(peer.wait_for_answer("replayed-ping").ok(), "none")?;
         // The replayed datagrams must not undo these later writes.
         let write = || {
             // The node ignores them if it handles the MEMBERSHIP message only just before.
@@ -453,12 +457,13 @@ pub(super) fn replayed_datagrams() -> Case {
                 KEYS[0]: entry(json!(2), started + 2, "replayed"),
                 KEYS[1]: tombstone(started + 2, "replayed"),
             }));
-            peer.read(KEYS[0])
+            peer.fetch_entry(KEYS[0])
         };
-        peer.read_until(write, |held| json!(held)["value"] == 2)?;
+        peer.poll_until(write, |held| json!(held)["value"] == 2)?;
         let check = |when: &str| -> Result<(), CaseError> {
             harness.join(&peer)?;
-            let (written, deleted) = (json!(peer.read(KEYS[0])?), json!(peer.read(KEYS[1])?));
+            let (written, deleted) =
+                (json!(peer.fetch_entry(KEYS[0])?), json!(peer.fetch_entry(KEYS[1])?));
             let expected = format!("no change of entries by datagrams that are repeated {when}");
             expect("MGP1-STO-006", expected).that(
                 written["value"] == 2 && deleted["deleted"] == true,
@@ -470,17 +475,17 @@ pub(super) fn replayed_datagrams() -> Case {
             check(when)?;
             datagrams.iter().for_each(|datagram| attacker.send_unsealed(datagram));
             check(when)?;
-            harness.sleep_until(wall_ms() + 2 * node.timing.gossip_interval);
+            harness.sleep_ms(2 * node.timing.gossip_interval);
         }
 
         recorded(&sender).iter().for_each(|datagram| other_attacker.send_unsealed(datagram));
-        harness.sleep_until(wall_ms() + 4 * node.timing.gossip_interval);
+        harness.sleep_ms(4 * node.timing.gossip_interval);
         // Each replay of the two probes earns its attacker two answers. The node also probes the
         // sender that the datagrams name.
         for (name, peer, most) in
             [("attacker", &attacker, 4), ("attacker", &other_attacker, 2), ("sender", &sender, 7)]
         {
-            let received = peer.received_since(0);
+            let received = peer.all_received();
             let is_small = |received: &ReceivedDatagram| matches!(received.kind(), "PING" | "PONG");
             let kinds: Vec<&str> = received.iter().map(ReceivedDatagram::kind).collect();
             let expected =
@@ -501,10 +506,10 @@ pub(super) fn plain() -> Case {
     case.over_udp(|harness| {
         for (plain, name) in [(Plain::Send, "send"), (Plain::Accept, "accept")] {
             let node = harness.start_node(NodeSettings { plain, ..with_keys(&[0, 1]) })?;
-            let peer = harness.member(name, &node)?;
+            let peer = harness.join_member(name, &node)?;
             let as_it_is = [datagram_of("a plain datagram", <[u8]>::to_vec)];
             let answer =
-                peer.read_until(|| answered(harness, &peer, &as_it_is), Option::is_some)?;
+                peer.poll_until(|| answered(harness, &peer, &as_it_is), Option::is_some)?;
             let expected = format!("an answer to a plain PING with `plain` = {name}");
             expect("MGP1-SEA-003", expected).some(answer, "none")?;
         }

@@ -49,9 +49,9 @@ fn check_accepted(harness: &UdpHarness<'_>, what: &str, text: &str) -> Result<()
     let refusal = node.as_ref().err().filter(|error| matches!(error, CaseError::Suite(_)));
     expect("MGP1-SEA-011", format!("a node that starts with a key file that has {what}"))
         .none(refusal, CaseError::to_string)?;
-    let peer = harness.member("key-file", &*node?)?;
-    peer.change(|behaviour| behaviour.key = Some(0));
-    peer.probe("PING", json!({})).map(drop)
+    let peer = harness.join_member("key-file", &*node?)?;
+    peer.configure(|behaviour| behaviour.key = Some(0));
+    peer.ping_and_wait().map(drop)
 }
 
 /// Checks that the node exits at its start. A crash is not a refusal.
@@ -128,14 +128,15 @@ impl<'a> Rotation<'a> {
         harness: &'a UdpHarness<'a>,
         node: &Arc<Node>,
     ) -> Result<Self, CaseError> {
-        let peers = [harness.member("rotation-1", node)?, harness.member("rotation-2", node)?];
+        let peers =
+            [harness.join_member("rotation-1", node)?, harness.join_member("rotation-2", node)?];
         let rotation = Self { harness, node: Arc::clone(node), peers };
         rotation.seal_with(0);
         Ok(rotation)
     }
 
     fn seal_with(&self, key: u8) {
-        self.peers.iter().for_each(|peer| peer.change(|behaviour| behaviour.key = Some(key)));
+        self.peers.iter().for_each(|peer| peer.configure(|behaviour| behaviour.key = Some(key)));
     }
 
     pub(in crate::cases::udp) fn change_keys(&self, text: &str) {
@@ -157,22 +158,24 @@ impl<'a> Rotation<'a> {
             let value = json!([now, "x".repeat(300)]);
             peer.send_entries(json!({"rotation": entry(value, now, "rotation-1")}));
             let expected = format!("members that stay ALIVE while {while_}");
-            let actual =
-                match peer.sees_alive(other).and_then(|sees| Ok(sees && other.sees_alive(peer)?)) {
-                    Ok(true) => None,
-                    Ok(false) => Some("an answer without one of them"),
-                    Err(CaseError::Violated(_)) if !self.node.process().is_running() => {
-                        return Err(CaseError::violated(
-                            "MGP1-SEA-014",
-                            expected,
-                            "the process exited",
-                        ));
-                    }
-                    Err(CaseError::Violated(failure)) if failure.requirement == "MGP1-LIV-001" => {
-                        Some("no answer to datagrams with the key that it had")
-                    }
-                    Err(other) => return Err(other),
-                };
+            let actual = match peer
+                .ask_if_alive(other)
+                .and_then(|sees| Ok(sees && other.ask_if_alive(peer)?))
+            {
+                Ok(true) => None,
+                Ok(false) => Some("an answer without one of them"),
+                Err(CaseError::Violated(_)) if !self.node.process().is_running() => {
+                    return Err(CaseError::violated(
+                        "MGP1-SEA-014",
+                        expected,
+                        "the process exited",
+                    ));
+                }
+                Err(CaseError::Violated(failure)) if failure.requirement == "MGP1-LIV-001" => {
+                    Some("no answer to datagrams with the key that it had")
+                }
+                Err(other) => return Err(other),
+            };
 
             expect("MGP1-SEA-013", expected).none(actual, |actual| actual)?;
             if condition()? {
@@ -217,7 +220,7 @@ impl<'a> Rotation<'a> {
     }
 
     pub(in crate::cases::udp) fn seals_with(&self, key: u8) -> Result<bool, CaseError> {
-        let pong = self.peers[0].probe("PING", json!({}))?;
+        let pong = self.peers[0].ping_and_wait()?;
         Ok(pong.bytes.get(1..5) == Some(&own_key(key).id()[..]))
     }
 }

@@ -64,18 +64,18 @@ fn answered(
     peer: &UdpPeer,
     datagrams: &[(String, Change)],
 ) -> Result<Option<(String, LoggedDatagram)>, CaseError> {
-    let mark = peer.mark();
+    let seen = peer.received_count();
     let token = format!("{:016x}", rand::random::<u64>());
     let mut sent = Vec::new();
     for (index, (what, change)) in datagrams.iter().enumerate() {
         let ping_id = json!(format!("{token}-{index}"));
-        let ping = peer.message("PING", json!({"pingId": ping_id}));
+        let ping = peer.build_message("PING", json!({"pingId": ping_id}));
         harness.in_any_order(|| peer.send_unsealed(&change(ping.to_string().as_bytes())));
         sent.extend(peer.last_sent().map(|logged| (ping_id, what.clone(), logged)));
     }
     // A node that answers nothing must not pass.
-    peer.probe("PING", json!({}))?;
-    let received = peer.received_since(mark);
+    peer.ping_and_wait()?;
+    let received = peer.received_since(seen);
     let is_answered = |ping_id: &Value| {
         received.iter().any(|it| it.kind() == "PONG" && it.get("data/pingId") == ping_id)
     };
