@@ -1,10 +1,24 @@
 //! The test cases.
 //!
-//! Each golden vector becomes a case. Every other case is a function that [`declare`]s the case and
-//! contains its body, which asserts with [`expect`](crate::checks::expect). The cases in `udp` talk
-//! to node processes, and the cases in `adapter` run protocol code in virtual time.
+//! The cases in `udp` talk to node processes, and the cases in `adapter` run protocol code in virtual
+//! time. Both directories follow the chapters of the specification, so `MGP1-STO-010/expiry` is in
+//! `udp/ch06_store`. A procedure that makes cases for several chapters, such as the golden vectors in
+//! `fixtures/`, is in `series`.
+//!
+//! A case is a function that [`declare`]s its id and the bug that it detects. Its body sets up a node,
+//! sends something, and asserts with [`expect`](crate::checks::expect):
+//!
+//! | code | the case fails |
+//! |---|---|
+//! | `expect(requirement, expected).that(condition, actual)?` | if the condition is false |
+//! | `expect(requirement, expected).some(found, actual)?` | if nothing was found |
+//! | `expect(requirement, expected).none(found, actual)?` | if something was found |
+//!
+//! `expected` and `actual` are the texts of the report. A `?` ends the case if that step has failed.
+//! Times are in milliseconds, and the id of the node under test is `iut`.
 
 mod adapter;
+mod datagram_size;
 mod declaration;
 pub mod glob;
 mod grid;

@@ -1,44 +1,74 @@
 //! The test cases that reach a node through its adapter, in virtual time.
 //!
-//! `codec` and `state_machine` turn the golden vectors into cases. The other files hold the cases that
-//! a vector cannot express, such as those about whole clusters.
+//! A case drives either one node with scripted peers ([`crate::virtual_time::run_timeline`]) or a
+//! whole [cluster](crate::cluster::Cluster).
 
-mod clusters;
-mod codec;
-mod decoding;
-mod generated;
-mod leases;
-mod leaving;
-mod networks;
-mod packing;
-mod partners;
-mod pauses;
-mod recovery;
-mod sealed_clusters;
-mod sequences;
-mod settings;
-mod state_machine;
+mod ch02_framing;
+mod ch03_json;
+mod ch04_envelope;
+mod ch05_members;
+mod ch06_store;
+mod ch07_dissemination;
+mod ch08_sync;
+mod ch15_sealed;
+mod ch16_recovery;
+mod ch17_networks;
+mod ch18_leases;
+mod series;
+mod shared;
 
-pub(crate) use self::clusters::PREREQUISITE_OF_CLUSTERS;
-pub(super) use self::networks::{SAFE_SIZE, check_sizes};
-use super::Case;
-use super::seed::Seed;
+pub(crate) use self::ch05_members::single_node::PREREQUISITE_OF_CLUSTERS;
+use crate::cases::Case;
+use crate::cases::seed::Seed;
 
 pub(super) fn cases(seed: Seed, timeline_repetitions: usize) -> Vec<Case> {
-    let mut cases = codec::cases();
-    cases.extend(decoding::cases());
-    cases.extend(state_machine::cases(seed, timeline_repetitions));
-    cases.extend(generated::cases(seed));
-    cases.extend(settings::cases());
-    cases.extend(pauses::cases());
-    cases.extend(packing::cases(seed));
-    cases.extend(leaving::cases());
-    cases.extend(partners::cases());
-    cases.extend(networks::cases(seed));
-    cases.extend(leases::cases(seed));
-    cases.extend(clusters::cases());
-    cases.extend(sealed_clusters::cases());
-    cases.extend(recovery::cases());
-    cases.extend(sequences::cases());
-    cases
+    [
+        series::codec_vectors::cases(),
+        vec![ch04_envelope::awkward_values()],
+        vec![
+            ch02_framing::each_bit(),
+            ch15_sealed::limits::each_byte(),
+            ch03_json::characters_at_limits(),
+            ch05_members::single_node::addresses_at_limits(),
+        ],
+        vec![ch05_members::single_node::first_member()],
+        series::state_vectors::cases(seed, timeline_repetitions),
+        vec![
+            ch07_dissemination::order(),
+            ch07_dissemination::jitter(),
+            ch04_envelope::restarted(),
+            ch05_members::single_node::metadata(),
+            ch08_sync::syncs_soon(),
+        ],
+        series::generated::cases(seed),
+        vec![
+            ch15_sealed::limits::longest_window(),
+            ch03_json::invalid_metadata(),
+            ch15_sealed::limits::key_files_at_limits(),
+        ],
+        ch05_members::pauses::cases(),
+        series::last_byte::cases(seed),
+        ch16_recovery::leaving::cases(),
+        ch16_recovery::partners::cases(),
+        ch17_networks::cases(seed),
+        ch18_leases::cases(seed),
+        vec![
+            ch05_members::single_node::time_in_transit(),
+            ch05_members::clusters::idle_cluster(),
+            ch08_sync::newcomer(),
+            ch05_members::clusters::no_eviction(),
+            ch05_members::clusters::no_impersonation(),
+            ch06_store::deleted_keys(),
+            ch06_store::full_stores(),
+            ch05_members::clusters::wrong_clocks(),
+            ch07_dissemination::no_amplification(),
+            ch06_store::registrations(),
+        ],
+        ch15_sealed::clusters::cases(),
+        ch16_recovery::clusters::cases(),
+        series::sequences::cases(),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }

@@ -1,127 +1,116 @@
 //! Test cases that check any node over UDP, without an adapter.
 //!
-//! To add a case, copy `expiry` in `store.rs` and add the copy to `cases` in its file. To repeat a
-//! case with other settings, add its id to `deployments`. Cases run at the same time and share
-//! nodes, so each case needs its own peers and keys. Whatever a case is about, the [traffic
-//! checker](crate::oracle::TrafficChecker) also checks every datagram that the node sends. Peers
-//! keep their datagrams in order, even for a concurrent node, except within `in_any_order`. Check
-//! for an effect with `poll_until`, and wait for that effect before you send anything that relies
-//! on it. Measure times with the timestamps in the node's messages, because a busy machine delays
-//! the suite too. The runner discards a failure if the suite itself has stalled, so a case need not
-//! look for that. If loss or a slow node spoils a measurement, return
-//! [`CaseError::Disturbed`](crate::verdict::CaseError::Disturbed) instead of trying again.
+//! The [harness](crate::udp::UdpHarness) starts nodes and creates [peers](crate::udp::UdpPeer). Unless
+//! a case silences a peer, the peer answers the node's probes by itself, and so stays a member.
+//! Whatever a case is about, the [traffic checker](crate::oracle::TrafficChecker) also checks every
+//! datagram that the node sends.
+//!
+//! To add a case, copy `expiry` in `ch06_store/entries.rs`, and add the copy to [`cases`]. To repeat
+//! a case with other settings, add its id to `series/deployments`.
+//!
+//! - Cases run at the same time and share nodes, so each case needs its own peers and keys.
+//! - Peers keep their datagrams in order, even for a concurrent node, except within `in_any_order`.
+//! - Check for an effect with `poll_until` before you send anything that relies on that effect.
+//! - Measure times with the timestamps in the node's messages, because a busy machine delays the
+//!   suite too. The runner discards a failure if the suite itself has stalled.
+//! - If loss or a slow node spoils a measurement, return
+//!   [`CaseError::Disturbed`](crate::verdict::CaseError::Disturbed) instead of trying again.
 
-mod basic_messages;
-mod contents;
-mod defaults;
-mod deployments;
-mod digests;
-mod dissemination;
-mod edges;
-mod envelope;
-mod environment;
-mod exchanges;
-mod failure_detection;
-mod forged_datagrams;
-mod grid;
-mod joining;
-mod leases;
-mod legacy;
-mod limits;
-mod networks;
-mod operations;
-mod own_data;
-mod probes;
-mod recovery;
-mod sealed;
-mod settings;
-mod silent_member;
-mod store;
-mod sync;
-mod takeovers;
-mod vectors;
+mod ch02_framing;
+mod ch03_json;
+mod ch04_envelope;
+mod ch05_members;
+mod ch06_store;
+mod ch07_dissemination;
+mod ch08_sync;
+mod ch09_legacy;
+mod ch10_errors;
+mod ch15_sealed;
+mod ch16_recovery;
+mod ch17_networks;
+mod ch18_leases;
+mod series;
+mod shared;
 
-use super::seed::Seed;
-use super::{Case, Level, Needs, OVER_UDP, Procedure, UdpTimeline, declare};
-use crate::spec::fixtures::Vector;
-use crate::udp::timeline::{Script, playable};
-use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
+use crate::cases::Case;
+use crate::cases::seed::Seed;
 
 /// Returns all cases in the order in which a report lists their failures. The cases that many other
 /// cases rely on come first, and then the slowest cases, so that they start early. The last cases
 /// must tolerate a sudden load, because `cargo test` starts its CPU-bound cases while they run.
 pub(super) fn cases(seed: Seed, busy_steps: u32) -> Vec<Case> {
     [
-        basic_messages::cases(),
-        digests::cases(),
-        probes::cases(),
-        environment::cases(),
-        defaults::cases(),
-        deployments::cases(seed),
-        silent_member::cases(),
-        failure_detection::cases(),
-        sealed::cases(),
-        limits::cases(),
-        settings::cases(),
-        exchanges::cases(),
-        dissemination::cases(),
-        joining::cases(),
-        forged_datagrams::cases(),
-        sync::cases(seed),
-        store::cases(),
-        envelope::cases(),
-        vectors::cases(),
-        grid::cases(),
-        legacy::cases(),
-        edges::cases(),
-        takeovers::cases(),
-        contents::cases(seed),
-        recovery::cases(),
-        networks::cases(seed),
-        leases::cases(),
-        operations::cases(seed),
-        operations::busy::cases(seed, busy_steps),
-        timelines(),
+        series::basic_messages::cases(),
+        ch08_sync::digests::cases(),
+        ch05_members::probes::cases(),
+        vec![
+            ch07_dissemination::periodic_gossip::steady_traffic(),
+            ch10_errors::send_errors(),
+            ch10_errors::closed_ports(),
+            ch15_sealed::key_files::restored_key_file(),
+            ch04_envelope::fields::each_start(),
+        ],
+        series::defaults::cases(),
+        series::deployments::cases(seed),
+        ch05_members::silent_member::cases(),
+        ch05_members::failure_detection::cases(),
+        ch15_sealed::cases(),
+        vec![
+            ch05_members::limits::full_lists(),
+            ch06_store::limits::full_store(),
+            ch05_members::answers::metadata(),
+            ch06_store::limits::too_deep(),
+            ch06_store::limits::one_too_many(),
+            ch06_store::limits::too_large(),
+            ch06_store::limits::too_many_registrations(),
+        ],
+        vec![
+            ch06_store::extreme_options::extreme_options(),
+            ch03_json::invalid_options(),
+            ch04_envelope::invalid_options::invalid_envelope(),
+        ],
+        ch08_sync::exchanges::cases(),
+        vec![
+            ch07_dissemination::periodic_gossip::periodic_gossip(),
+            ch07_dissemination::periodic_gossip::six_members(),
+            ch07_dissemination::broadcasts::broadcast_recipients(),
+            ch07_dissemination::broadcasts::broadcast_at_once(),
+            ch02_framing::compresses(),
+        ],
+        ch05_members::joining::cases(),
+        vec![ch07_dissemination::flood::flood(), ch05_members::probes::forged_datagrams()],
+        ch08_sync::whole_stores::cases(seed),
+        ch06_store::entries::cases(),
+        ch04_envelope::fields::cases(),
+        series::vectors::cases(),
+        ch04_envelope::awkward_datagrams::cases(),
+        ch09_legacy::cases(),
+        vec![
+            ch07_dissemination::heartbeats::heartbeat_units(),
+            ch07_dissemination::broadcasts::ring_wraps_around(),
+            ch05_members::answers::no_longer_recent(),
+            ch06_store::limits::own_tombstones(),
+            ch08_sync::digests::digests_in_requests(),
+        ],
+        ch06_store::takeovers::cases(),
+        vec![
+            ch07_dissemination::heartbeats::newest_heartbeats(seed),
+            ch05_members::answers::recent_entries(seed),
+        ],
+        ch16_recovery::cases(),
+        ch17_networks::cases(seed),
+        ch18_leases::cases(),
+        series::operations::cases(seed),
+        series::operations::busy::cases(seed, busy_steps),
+        series::timelines::cases(),
     ]
     .into_iter()
     .flatten()
     .collect()
 }
 
-/// Returns a case for each timeline that a peer can play. The timeline's own id selects it too.
-fn timelines() -> Vec<Case> {
-    let case = |vector: Vector<Script>| {
-        let fault = match vector.data.is_wholly_visible() {
-            true => vector.fault.as_str(),
-            false => "fails the part of this timeline that a peer can see",
-        };
-        let case = declare(&format!("{}{OVER_UDP}", vector.id), fault)
-            .of_vector(vector.requirements.clone(), Vec::new())
-            .at_level(Level::Timeline)
-            .conditional();
-        let case = vector.data.profiles().fold(case, |case, profile| case.needs_profile(profile));
-        case.complete(Needs::Wire, Procedure::Timeline(UdpTimeline(vector)))
-    };
-    playable().into_iter().map(case).collect()
-}
-
-/// Sends a sign of life from each member.
-fn keep_alive(harness: &UdpHarness<'_>, members: &[UdpPeer]) {
-    let send = |member: &UdpPeer| member.send("GOSSIP", serde_json::json!({}));
-    harness.in_any_order(|| members.iter().for_each(send));
-}
-
-/// Returns the milliseconds between consecutive messages by the node's clock, in ascending order. A
-/// busy machine changes only a few of these gaps, but a wrong interval changes most of them.
-fn sorted_gaps(received: &[ReceivedDatagram]) -> Vec<u64> {
-    let gap = |pair: &[ReceivedDatagram]| pair[1].sent_at().saturating_sub(pair[0].sent_at());
-    let mut gaps: Vec<u64> = received.windows(2).map(gap).collect();
-    gaps.sort_unstable();
-    gaps
-}
-
 /// Returns a case for each vector that a failure over UDP can name.
 pub(crate) fn single_vectors() -> Vec<Case> {
-    let others = digests::single_vectors().chain(legacy::single_vectors());
-    vectors::single_vectors().into_iter().chain(others).collect()
+    let others = ch08_sync::digests::single_vectors().chain(ch09_legacy::single_vectors());
+    series::vectors::single_vectors().into_iter().chain(others).collect()
 }

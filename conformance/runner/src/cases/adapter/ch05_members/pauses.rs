@@ -1,0 +1,58 @@
+//! MGP1-LIV-013 for a pause that ends with a datagram. A timeline vector cannot express that,
+//! because each of its steps begins with a tick.
+
+use std::net::SocketAddr;
+
+use serde_json::{Map, Value, json};
+
+use crate::cases::{Case, Needs, declare};
+use crate::spec::fixtures::numbered_peers;
+use crate::spec::message::entry;
+use crate::verdict::CaseError;
+use crate::virtual_time::{TimelineRunner, WALL, run_timeline};
+
+const START: u64 = 1_000;
+const END: u64 = 21_000;
+
+pub(crate) fn cases() -> Vec<Case> {
+    let case = declare(
+        "MGP1-LIV-013/datagram-before-the-tick",
+        "notices a pause only if its tick comes before the datagrams that have been waiting",
+    );
+    vec![case.through_adapter(Needs::Core, |adapter| {
+        let peers = numbered_peers(3);
+        let (member, stranger) = (peers[0].address, SocketAddr::from(([127, 0, 0, 1], 9_050)));
+        let datagrams = [
+            (member, "PING", json!({"pingId": "a"})),
+            (member, "GOSSIP", json!({"localData": {"k": entry(json!(1), WALL, "p1")}})),
+            (stranger, "PING", json!({"pingId": "a"})),
+            (member, "PONG", json!({"pingId": "unsolicited"})),
+        ];
+        datagrams.into_iter().try_for_each(|datagram| {
+            run_timeline(adapter, "MGP1-LIV-013", &Map::new(), WALL, &peers, |runner| {
+                check(runner, [peers[1].address, peers[2].address], datagram)
+            })
+        })
+    })]
+}
+
+/// One member is healthy when the pause begins, and one has just become unverified. Neither answers
+/// afterward, so that an answer cannot undo a wrong change of its state.
+fn check(
+    runner: &mut TimelineRunner<'_>,
+    [healthy, unverified]: [SocketAddr; 2],
+    (from, kind, data): (SocketAddr, &str, Value),
+) -> Result<(), CaseError> {
+    let alive = json!({healthy.to_string(): {"state": "ALIVE"}, unverified.to_string(): {"state": "ALIVE"}});
+    runner.play(json!({
+        "at": START, "silence": ["p2", "p3"], "requirement": "MGP1-LIV-003", "expect": {"members": alive},
+    }))?;
+    runner.receive_now(healthy, "GOSSIP", json!({}))?;
+    runner.receive_now(unverified, "MEMBERSHIP", json!({}))?;
+    runner.pause_until(END);
+    runner.receive_now(from, kind, data)?;
+    runner.play(json!({"at": END, "paused": true}))?;
+    let changes =
+        [healthy, unverified].map(|address| json!({"event": "member", "address": address}));
+    runner.play(json!({"at": END + 500, "expect": {"members": alive, "notEvents": changes}}))
+}

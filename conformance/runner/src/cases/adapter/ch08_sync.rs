@@ -1,0 +1,61 @@
+//! Chapter 8: a new node's first exchanges.
+
+use serde_json::{Map, json};
+use simulation::time::Micros;
+
+use crate::cases::{Case, Needs, declare};
+use crate::cluster::{Cluster, Setup};
+use crate::implementation::Adapter;
+use crate::spec::fixtures::one_peer;
+use crate::spec::message;
+use crate::verdict::CaseError;
+use crate::virtual_time::{SentDatagram, TimelineRunner, WALL, run_timeline};
+
+/// A node joins, and the others hold more entries than a few datagrams can carry.
+pub(crate) fn newcomer() -> Case {
+    let case =
+        declare("MGP1-SYN-007/newcomer", "reports that it is synchronized too early, or never");
+    case.through_adapter(Needs::Cluster, |adapter| {
+        let mut cluster = Cluster::joined(adapter, Setup::new(2, 9))?;
+        for number in 0..500 {
+            cluster.set(number % 2, &format!("key-{number}"), number)?;
+        }
+        cluster.run_for(Micros::seconds(10))?;
+        let node = cluster.join(None, 0)?;
+        // The exchange starts within one `syncInterval`, and may last for ten (MGP1-SYN-006).
+        let within =
+            Micros::millis(11 * cluster.parameter("syncInterval")) + cluster.detection_time();
+        let done = cluster.run_until(within, |cluster| {
+            Ok(cluster.reports_of(node, "synchronized").next().is_some())
+        })?;
+        let expected = format!("synchronized within {within}, with all entries");
+        let actual = done.map_or("not reported".to_owned(), |time| {
+            format!("reported after {time}, and entries differ")
+        });
+        let holds = done.is_some() && cluster.all_equal()?;
+        cluster.expect_that(holds, "MGP1-SYN-007", &expected, &actual)
+    })
+}
+
+/// The first exchange begins when there is a member, and the next one a round after one that
+/// brought something.
+pub(crate) fn syncs_soon() -> Case {
+    let case = declare("MGP1-SYN-008/soon", "newcomers that wait for their entries");
+    case.through_adapter(Needs::Core, exchanges_begin_soon)
+}
+
+fn exchanges_begin_soon(adapter: &mut dyn Adapter) -> Result<(), CaseError> {
+    run_timeline(adapter, "MGP1-SYN-008", &Map::new(), WALL, &one_peer(), |runner| {
+        let within = 1_000 + runner.tolerance();
+        let begins = |runner: &mut TimelineRunner<'_>| {
+            runner
+                .expect(format!("a SYNC request for the empty prefix within {within} ms"))
+                .that(runner.sent.iter().any(SentDatagram::starts_exchange), "none")
+        };
+        runner.wait_for(within, begins)?;
+        runner.sent.clear();
+        let data = json!({"prefix": "", "localData": {"k": message::entry(json!(1), WALL, "p1")}});
+        runner.receive_now(one_peer()[0].address, "SYNC", data)?;
+        runner.wait_for(within, begins)
+    })
+}

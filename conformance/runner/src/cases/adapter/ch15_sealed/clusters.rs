@@ -1,0 +1,160 @@
+//! Cases about whole clusters whose nodes have keys (chapter 15).
+
+use simulation::random::Probability;
+use simulation::time::Micros;
+
+use crate::cases::{Case, Needs, declare};
+use crate::checks::expect;
+use crate::cluster::{Cluster, Setup, send_forgeries};
+use crate::implementation::Adapter;
+use crate::oracle::sealed::key_line;
+use crate::verdict::CaseError;
+
+/// Nodes of a cluster: two of each implementation in a mixed one.
+const NODES: usize = 6;
+/// The number of datagrams in an attack, and its length.
+const COUNT: usize = 5_000;
+const TIME: Micros = Micros::seconds(10);
+
+pub(crate) fn cases() -> Vec<Case> {
+    vec![enable(), replace_keys(), attack_without_key()]
+}
+
+/// A cluster with writes all the time, on a network that loses datagrams.
+struct BusyCluster<'a> {
+    cluster: Cluster<'a>,
+    writes: usize,
+}
+
+impl<'a> BusyCluster<'a> {
+    fn new(adapter: &'a mut dyn Adapter, seed: u64, keys: Option<&str>) -> Result<Self, CaseError> {
+        let mut setup = Setup::new(NODES, seed);
+        setup.link.loss = Probability::new(0.02).unwrap_or_default();
+        if let Some(keys) = keys {
+            setup = setup.with("keys", keys);
+        }
+        Ok(Self { cluster: Cluster::joined(adapter, setup)?, writes: 0 })
+    }
+
+    /// One second with four writes, each at another node.
+    fn run(&mut self) -> Result<(), CaseError> {
+        for _ in 0..4 {
+            self.cluster.set(self.writes % NODES, &format!("key-{}", self.writes), self.writes)?;
+            self.writes += 1;
+            self.cluster.run_for(Micros::millis(250))?;
+        }
+        Ok(())
+    }
+
+    /// Checks that no member was SUSPECT and all nodes have all writes.
+    fn check(mut self, requirement: &str, during: &str) -> Result<(), CaseError> {
+        let Self { cluster, writes } = &mut self;
+        let expected = format!("no member SUSPECT while {during}");
+        let actual = format!("{} times", cluster.suspicions);
+        cluster.expect_that(cluster.suspicions == 0, requirement, &expected, &actual)?;
+        cluster.run_until(Micros::seconds(30), Cluster::all_equal)?;
+        let mut gaps = Vec::new();
+        for node in 0..NODES {
+            let entries = cluster.state(node)?["entries"].take();
+            let has = |number: &usize| !entries[format!("key-{number}")].is_null();
+            let missing: Vec<usize> = (0..*writes).filter(|number| !has(number)).collect();
+            if !missing.is_empty() {
+                gaps.push(format!("{} lacks key-{missing:?}", cluster.nodes()[node].id));
+            }
+        }
+        let expected = format!("all {writes} entries at all nodes after {during}");
+        cluster.expect_that(gaps.is_empty(), requirement, &expected, &gaps.join(", "))
+    }
+}
+
+/// All nodes restart three times, one after the other.
+fn enable() -> Case {
+    let case = declare(
+        "MGP1-SEA-001/enabled-step-by-step",
+        "loses members or writes while a running cluster changes to sealed datagrams",
+    )
+    .needs_profile("anti-entropy");
+    case.through_adapter(Needs::Cluster, |adapter| {
+        let mut busy = BusyCluster::new(adapter, 15, None)?;
+        busy.cluster.configure("keys", key_line(0));
+        // A restarted node then loads the store soon, even if it ignores MGP1-SYN-008.
+        busy.cluster.configure("syncInterval", 1_000);
+        for plain in ["send", "accept", "refuse"] {
+            busy.cluster.configure("plain", plain);
+            for node in 0..NODES {
+                busy.cluster.kill(node)?;
+                busy.cluster.start(node)?;
+                busy.run()?;
+                // The entries are lost if all nodes restart before they have loaded them.
+                let limit = Micros::seconds(12);
+                busy.cluster
+                    .run_until(limit, |cluster| Ok(cluster.nodes()[node].is_synchronized))?;
+            }
+        }
+        busy.check("MGP1-SEA-001", "a cluster changes to sealed datagrams")
+    })
+}
+
+/// The new key is added, becomes the first one, and remains as the only one.
+fn replace_keys() -> Case {
+    let case = declare(
+        "MGP1-SEA-005/keys-replaced-step-by-step",
+        "loses members or writes while the keys of a running cluster are replaced",
+    )
+    .also(&["MGP1-SEA-001", "MGP1-SEA-015"]);
+    case.through_adapter(Needs::Cluster, |adapter| {
+        let mut busy = BusyCluster::new(adapter, 16, Some(&key_line(0)))?;
+        for keys in [&[0, 1][..], &[1, 0], &[1]] {
+            for node in 0..NODES {
+                busy.cluster
+                    .set_keys(node, &keys.iter().copied().map(key_line).collect::<String>())?;
+                busy.run()?;
+            }
+        }
+        for node in 0..NODES {
+            let counters = busy.cluster.state(node)?["counters"].take();
+            let actual = format!("{}: {counters}", busy.cluster.nodes()[node].id);
+            let expected = "no datagram rejected for its key, and those with the old key counted";
+            let is_right = counters["seal.key"].is_null() && !counters["seal.other-key"].is_null();
+            busy.cluster.expect_that(is_right, "MGP1-SEA-015", expected, &actual)?;
+        }
+        busy.check("MGP1-SEA-005", "keys are replaced")
+    })
+}
+
+/// Runs a cluster twice, once under attack. Its traffic and its events must not differ.
+fn attack_without_key() -> Case {
+    let case = declare(
+        "MGP1-SEA-003/attacks-change-nothing",
+        "sends anything else because of datagrams from a host without the key",
+    );
+    case.through_adapter(Needs::Cluster, |adapter| {
+        let calm = traffic_and_events(adapter, send_empty_datagrams)?;
+        let attacked = traffic_and_events(adapter, |it| send_forgeries(it, None, COUNT, TIME))?;
+        let expected = format!("{} bytes sent and the same events as without an attack", calm.0);
+        let actual = format!("{} bytes, or other events", attacked.0);
+        expect("MGP1-SEA-003", expected).that(calm == attacked, actual)
+    })
+}
+
+/// Wakes the nodes at the same times as an attack does, because a node may run its timers whenever
+/// a datagram arrives.
+fn send_empty_datagrams(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
+    (0..COUNT).try_for_each(|number| {
+        cluster.deliver(([10, 9, 9, 9], 9_100).into(), number % NODES, &[])?;
+        cluster.run_for(Micros(TIME.0 / COUNT as u64))
+    })
+}
+
+/// Returns the bytes that the nodes send, and a description of their events.
+fn traffic_and_events(
+    adapter: &mut dyn Adapter,
+    disturb: fn(&mut Cluster<'_>) -> Result<(), CaseError>,
+) -> Result<(u64, String), CaseError> {
+    let setup = Setup::new(NODES, 17).with("keys", key_line(0));
+    let mut cluster = Cluster::joined(adapter, setup)?;
+    cluster.set(0, "key", 1)?;
+    disturb(&mut cluster)?;
+    let reports = Vec::from_iter(cluster.reports.iter().map(|it| (it.at, it.node, &it.event)));
+    Ok((cluster.bytes, format!("{} {reports:?}", cluster.suspicions)))
+}

@@ -1,0 +1,267 @@
+//! Chapter 16: scenarios after which nodes can lose entries or never rest.
+
+use serde_json::json;
+use simulation::time::Micros;
+
+use crate::cases::{Case, Needs, declare};
+use crate::checks::expect;
+use crate::cluster::{Cluster, Invariant, Scenario, Setup};
+use crate::implementation::Adapter;
+use crate::spec::requirements::RequirementId;
+use crate::verdict::CaseError;
+
+const TWO_DAYS: i64 = 2 * 86_400_000;
+
+/// A case that replays files of `scenarios/recovery`, in which a node that violates the case's
+/// requirement also violates this invariant.
+macro_rules! scenarios {
+    ($id:literal, $fault:literal, $invariant:expr, $($file:literal),+) => {{
+        let case = declare($id, $fault);
+        // Writes survive their writer only through the optional operation `stop`.
+        let case = if $invariant == Invariant::Survival { case.conditional() } else { case };
+        case.through_adapter(Needs::Cluster, |adapter| {
+            let files = [$(include_str!(concat!("../../../../../scenarios/recovery/", $file, ".toml"))),+];
+            files.into_iter().try_for_each(|file| replay(adapter, $id, $invariant, file))
+        })
+    }};
+}
+
+pub(crate) fn cases() -> Vec<Case> {
+    let mut cases = scenario_cases();
+    cases.extend([own_writes_arrive(), values(), oldest_is_fast()]);
+    cases
+}
+
+fn scenario_cases() -> Vec<Case> {
+    vec![
+        scenarios!(
+            "MGP1-REC-001/partition-ends",
+            "loses what a member wrote during a partition, if it stops soon after",
+            Invariant::Survival,
+            "partition-ends"
+        ),
+        scenarios!(
+            "MGP1-REC-002/write-and-stop",
+            "leaves before others have its last write",
+            Invariant::Survival,
+            "write-and-stop"
+        ),
+        scenarios!(
+            "MGP1-REC-003/full-lists",
+            "sends old tombstones to others forever",
+            Invariant::Quiet,
+            "full-lists"
+        ),
+        scenarios!(
+            "MGP1-REC-005/two-writers",
+            "deletes the registration of another node when it restarts",
+            Invariant::Registration,
+            "two-writers"
+        ),
+        scenarios!(
+            "MGP1-REC-006/slow-clock",
+            "reports that it is synchronized although its clock makes it skip all entries",
+            Invariant::InitialSync,
+            "slow-clock"
+        ),
+        scenarios!(
+            "MGP1-REC-007/fast-clock",
+            "keeps entries to itself that it wrote while its clock was fast",
+            Invariant::Convergence,
+            "fast-clock",
+            "fast-clock-restart"
+        ),
+        scenarios!(
+            "MGP1-REC-012/two-fast-clocks",
+            "keeps entries to itself that it received while its clock was fast",
+            Invariant::Convergence,
+            "two-fast-clocks"
+        ),
+        scenarios!(
+            "MGP1-REC-010/short-partition",
+            "loses writes for which its probes have no room, if it stops after a partition",
+            Invariant::Survival,
+            "many-writes",
+            "displaced-write"
+        ),
+        scenarios!(
+            "MGP1-REC-011/two-slow-clocks",
+            "reports that it is synchronized without entries, if its partner has a slow clock too",
+            Invariant::InitialSync,
+            "two-slow-clocks"
+        ),
+        scenarios!(
+            "MGP1-REC-014/last-holder",
+            "loses the entries of the one member that was away while all others restarted",
+            Invariant::Survival,
+            "last-holder",
+            "last-holder-slow-clock"
+        ),
+    ]
+}
+
+/// One node writes and deletes while its clock is fast. Its peers skip both until it is corrected.
+fn own_writes_arrive() -> Case {
+    let case = declare(
+        "MGP1-REC-007/values",
+        "drops an entry or a tombstone that it wrote while its clock was fast",
+    );
+    case.through_adapter(Needs::Cluster, |adapter| {
+        let mut cluster = Cluster::joined(adapter, Setup::new(3, 1))?;
+        cluster.run_for(Micros::seconds(2))?;
+        for writer in 0..3 {
+            let (written, deleted) = (format!("written-{writer}"), format!("deleted-{writer}"));
+            cluster.step_clock(writer, TWO_DAYS);
+            cluster.set(writer, &written, "new")?;
+            cluster.set(writer, &deleted, "old")?;
+            cluster.delete(writer, &deleted)?;
+            cluster.run_for(Micros::seconds(2))?;
+            cluster.step_clock(writer, -TWO_DAYS);
+            cluster.expect_convergence_within(
+                Micros::seconds(30),
+                "MGP1-REC-007",
+                &written,
+                json!("new"),
+            )?;
+            // Readers cannot tell a tombstone from a missing key, so look into the stores.
+            let mut lacking = Vec::new();
+            for _ in 0..30 {
+                lacking.clear();
+                for node in cluster.up() {
+                    if cluster.state(node)?["entries"][&deleted]["deleted"] != true {
+                        lacking.push(cluster.nodes()[node].id.clone());
+                    }
+                }
+                if lacking.is_empty() {
+                    break;
+                }
+                cluster.run_for(Micros::seconds(1))?;
+            }
+            let expected = format!("a tombstone for {deleted:?} at all nodes within 30 s");
+            let actual = format!("none at {}", lacking.join(", "));
+            cluster.expect_that(lacking.is_empty(), "MGP1-REC-007", &expected, &actual)?;
+        }
+        Ok(())
+    })
+}
+
+/// Something goes wrong with the clocks of four nodes. The last write of node 3 is `new`.
+fn newest_value_stays(
+    adapter: &mut dyn Adapter,
+    wrong: fn(&mut Cluster<'_>) -> Result<(), CaseError>,
+) -> Result<(), CaseError> {
+    let mut cluster = Cluster::new(adapter, Setup::new(4, 1))?;
+    cluster.run_for(Micros::seconds(3))?;
+    wrong(&mut cluster)?;
+    cluster.expect_convergence_within(Micros::seconds(40), "MGP1-REC-012", "key", json!("new"))
+}
+
+fn step_clocks(
+    cluster: &mut Cluster<'_>,
+    nodes: &[usize],
+    by: i64,
+    seconds: u64,
+) -> Result<(), CaseError> {
+    nodes.iter().for_each(|node| cluster.step_clock(*node, by));
+    cluster.run_for(Micros::seconds(seconds))
+}
+
+fn writer_is_gone(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
+    step_clocks(cluster, &[0, 3], TWO_DAYS, 0)?;
+    cluster.set(3, "key", "new")?;
+    cluster.run_for(Micros::seconds(1))?;
+    cluster.kill(3)?;
+    step_clocks(cluster, &[0], -TWO_DAYS, 0)
+}
+
+fn writer_goes_on(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
+    // Node 0 learns the writer's clock only from an answer, and it probes members at random.
+    cluster.step_clock(3, TWO_DAYS);
+    cluster.run_until(Micros::seconds(60), |cluster| {
+        Ok(cluster.reports_of(0, "clockSkew").next().is_some())
+    })?;
+    cluster.step_clock(0, TWO_DAYS);
+    cluster.set(3, "key", "old")?;
+    cluster.run_for(Micros::seconds(1))?;
+    step_clocks(cluster, &[0], -TWO_DAYS, 12)?;
+    // Once the writer's clock is right, node 0 may adopt "old" before the writer rewrites "new".
+    cluster.separate(&[0]);
+    cluster.set(3, "key", "new")?;
+    cluster.step_clock(3, -TWO_DAYS);
+    cluster.run_until(Micros::seconds(40), |cluster| {
+        Ok(cluster.get(1, "key")?["value"] == "new" && cluster.get(2, "key")?["value"] == "new")
+    })?;
+    cluster.rejoin(&[0]);
+    Ok(())
+}
+
+fn clocks_are_slow(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
+    cluster.set(3, "key", "old")?;
+    cluster.run_for(Micros::seconds(1))?;
+    cluster.separate(&[2]);
+    cluster.set(3, "key", "new")?;
+    cluster.run_for(Micros::seconds(1))?;
+    cluster.kill(3)?;
+    step_clocks(cluster, &[0, 1], -TWO_DAYS, 20)?;
+    cluster.rejoin(&[2]);
+    step_clocks(cluster, &[0, 1], TWO_DAYS, 0)
+}
+
+fn oldest_is_fast() -> Case {
+    let case = declare(
+        "MGP1-REC-013/oldest-is-fast",
+        "is never synchronized, because it always asks the one member whose clock is fast",
+    );
+    case.through_adapter(Needs::Cluster, |adapter| {
+        let mut cluster = Cluster::new(adapter, Setup::new(2, 1))?;
+        cluster.run_for(Micros::seconds(3))?;
+        let oldest = usize::from(cluster.nodes()[1].updated < cluster.nodes()[0].updated);
+        cluster.step_clock(oldest, TWO_DAYS);
+        let new = cluster.join(None, 0)?;
+        let done = cluster
+            .run_until(Micros::seconds(25), |cluster| Ok(cluster.nodes()[new].is_synchronized))?;
+        cluster.expect_that(
+            done.is_some(),
+            "MGP1-REC-013",
+            "a new node is synchronized",
+            "not after 25 s",
+        )
+    })
+}
+
+/// Runs a scenario, which must violate no invariant.
+fn replay(
+    adapter: &mut dyn Adapter,
+    case: &str,
+    invariant: Invariant,
+    file: &str,
+) -> Result<(), CaseError> {
+    let scenario: Scenario =
+        toml::from_str(file).map_err(|error| CaseError::Invalid(error.to_string()))?;
+    let result = scenario.run(adapter)?;
+    let own = RequirementId::new(case.split('/').next().unwrap_or(case));
+    if let Some(mut violation) = result.violation() {
+        if violation.requirement == "MGP1-REC-002" && !own.requirement().keyword.is_absolute() {
+            // The checker blames MGP1-REC-002 for any write that a stopping node takes with it.
+            (violation.requirement, violation.may_be_symptom) = (own, true);
+        }
+        return Err(violation.into());
+    }
+    if result.coverage.checked(invariant) == 0 {
+        let reason = format!("every check of the invariant `{}` was exempted", invariant.name());
+        return Err(CaseError::Skipped(reason));
+    }
+    let failed = result.failed.iter().find(|check| check.invariant == invariant);
+    expect(&own, invariant.statement()).none(failed, |check| &check.actual)
+}
+
+fn values() -> Case {
+    let case =
+        declare("MGP1-REC-012/values", "loses the newest value of a key when two clocks are wrong");
+    case.through_adapter(Needs::Cluster, |adapter| {
+        for wrong in [writer_is_gone, writer_goes_on, clocks_are_slow] {
+            newest_value_stays(adapter, wrong)?;
+        }
+        Ok(())
+    })
+}

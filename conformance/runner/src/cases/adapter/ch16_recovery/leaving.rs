@@ -1,0 +1,149 @@
+//! MGP1-REC-010 in virtual time, with members that answer only some rounds of a leaving node.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Map, Value, json};
+
+use crate::cases::{Case, Needs, declare};
+use crate::implementation::Adapter;
+use crate::spec::fixtures::numbered_peers;
+use crate::spec::limits::REPEATED_WRITES;
+use crate::verdict::CaseError;
+use crate::virtual_time::{SentDatagram, TimelineRunner, WALL, config, run_timeline};
+
+const RULE: &str = "MGP1-REC-010";
+/// When the node is told to stop. Its members fall silent at the same time.
+const STOP: u64 = 6_000;
+
+pub(crate) fn cases() -> Vec<Case> {
+    // An adapter need not have the operation `stop`.
+    let conditional = |case| Case { is_conditional: true, ..case };
+    [rounds(), last_thousand(), one_round(), two_rounds()].map(conditional).into()
+}
+
+/// With these timeouts, no probe to a silent member gets in the way of a round (MGP1-DIS-005).
+fn patient() -> Map<String, Value> {
+    config(json!({"suspectTimeout": 20_000, "failureTimeout": 30_000}))
+}
+
+/// Waits until the node has sent each of these keys. A round may start late, and its broadcast may
+/// take one `broadcastInterval` for each datagram.
+fn expect_repeated(runner: &mut TimelineRunner<'_>, keys: &[String]) -> Result<(), CaseError> {
+    let mut missing: BTreeSet<&String> = keys.iter().collect();
+    let expected = format!("its last {} writes to be broadcast again within 2 s", keys.len());
+    runner.wait_for(2_000, |runner| {
+        for sent in &runner.sent {
+            let entries = sent.message["data"]["localData"].as_object();
+            entries.into_iter().flat_map(Map::keys).for_each(|key| _ = missing.remove(key));
+        }
+        runner.sent.clear();
+        let actual = format!("{} of them", keys.len() - missing.len());
+        runner.expect(&expected).that(missing.is_empty(), actual)
+    })
+}
+
+/// Nobody answers, so the first round is not the last.
+fn rounds() -> Case {
+    let case = declare(
+        "MGP1-REC-010/rounds",
+        "leaves without its last writes, if their first broadcasts are lost",
+    );
+    case.through_adapter(Needs::Core, |adapter| {
+        run_timeline(adapter, RULE, &patient(), WALL, &numbered_peers(1), |runner| {
+            let keys = write_and_stop(runner, &["p1"], 300)?;
+            (0..2).try_for_each(|_| expect_repeated(runner, &keys))
+        })
+    })
+}
+
+/// Writes `count` keys while all members answer. Then the members fall silent, and the node stops.
+fn write_and_stop(
+    runner: &mut TimelineRunner<'_>,
+    members: &[&str],
+    count: usize,
+) -> Result<Vec<String>, CaseError> {
+    let keys: Vec<String> = (0..count).map(|number| format!("key-{number}")).collect();
+    runner.play(json!({"at": 1_000}))?;
+    for key in &keys {
+        runner.command("set", json!({"key": key, "value": 1}))?;
+    }
+    runner.play(json!({"at": STOP, "silence": members, "expect": {}}))?;
+    runner.stop()?;
+    Ok(keys)
+}
+
+fn last_thousand() -> Case {
+    let case = declare(
+        "MGP1-REC-010/last-thousand",
+        "repeats fewer than 1,000 writes, or the first ones instead of the last",
+    );
+    case.through_adapter(Needs::Core, |adapter| {
+        let most = REPEATED_WRITES.size();
+        [most + 1, most].into_iter().try_for_each(|writes| {
+            run_timeline(adapter, RULE, &patient(), WALL, &numbered_peers(1), |runner| {
+                let keys = write_and_stop(runner, &["p1"], writes)?;
+                expect_repeated(runner, &keys[writes - most..])
+            })
+        })
+    })
+}
+
+/// Both members answer the probe that follows a broadcast, one round at a time.
+fn answered_rounds(
+    adapter: &mut dyn Adapter,
+    writes: usize,
+    needed: usize,
+) -> Result<(), CaseError> {
+    run_timeline(adapter, RULE, &patient(), WALL, &numbered_peers(2), |runner| {
+        write_and_stop(runner, &["p1", "p2"], writes)?;
+        for round in 1..=needed {
+            let expected = format!("{needed} answered rounds before it leaves ({writes} writes)");
+            runner
+                .expect(expected)
+                .that(runner.has_unsent_entries(), format!("it is ready after {}", round - 1))?;
+            for probe in next_round(runner)? {
+                let data = json!({"pingId": probe.message["data"]["pingId"], "heartbeats": {}});
+                runner.receive_now(probe.to, "PONG", data)?;
+            }
+        }
+        runner.play(json!({"at": runner.now().mono + 300, "expect": {"unsent": false}}))
+    })
+}
+
+/// Waits for a broadcast that is directly followed by probes, and returns those probes.
+///
+/// MGP1-DIS-005 can forbid the probes of a round, so this may skip a round.
+fn next_round(runner: &mut TimelineRunner<'_>) -> Result<Vec<SentDatagram>, CaseError> {
+    /// How long after the last datagram of a broadcast a probe still follows it directly.
+    const DIRECTLY: u64 = 50;
+    let deadline = runner.now().mono + 2_000;
+    while runner.now().mono < deadline {
+        runner.play(json!({"at": runner.now().mono + 2 * DIRECTLY}))?;
+        let is_broadcast = |sent: &SentDatagram| sent.kind() == "GOSSIP" && !sent.is_probe();
+        let Some(last) = runner.sent.iter().rposition(is_broadcast) else { continue };
+        let end = runner.sent[last].at + DIRECTLY;
+        runner.advance(end)?;
+        let mut probes = runner.sent.split_off(last);
+        runner.sent.clear();
+        probes.retain(|sent| sent.is_probe() && sent.at <= end);
+        if !probes.is_empty() {
+            return Ok(probes);
+        }
+    }
+    let expected = "a broadcast of its writes, directly followed by a GOSSIP with a `pingId`";
+    Err(runner.failed(expected, "none for two seconds"))
+}
+
+fn one_round() -> Case {
+    let case =
+        declare("MGP1-REC-010/one-round", "needs more than one answered round for ten writes");
+    case.through_adapter(Needs::Core, |adapter| answered_rounds(adapter, 10, 1))
+}
+
+fn two_rounds() -> Case {
+    let case = declare(
+        "MGP1-REC-010/two-rounds",
+        "leaves after one round with eleven writes, or counts each answer as a round",
+    );
+    case.through_adapter(Needs::Core, |adapter| answered_rounds(adapter, 11, 2))
+}

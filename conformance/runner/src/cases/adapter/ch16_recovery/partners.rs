@@ -1,0 +1,75 @@
+//! MGP1-REC-013 in virtual time: the order of the partners of many exchanges.
+
+use serde_json::{Value, json};
+
+use crate::cases::{Case, Needs, declare};
+use crate::checks::expect;
+use crate::implementation::Adapter;
+use crate::spec::fixtures::numbered_peers;
+use crate::spec::message::entry;
+use crate::verdict::CaseError;
+use crate::virtual_time::{WALL, config, run_timeline};
+
+const TWO_DAYS: u64 = 2 * 86_400_000;
+
+pub(crate) fn cases() -> Vec<Case> {
+    let case = |id: &str, fault: &str, from: u64, spoiler: Value| {
+        declare(id, fault)
+            .through_adapter(Needs::Core, move |adapter| alternates(adapter, from, &spoiler))
+    };
+    let fast = json!({"clock": TWO_DAYS, "sync": {}});
+    let skipped = json!({"k": entry(json!(1), WALL + TWO_DAYS, "w")});
+    vec![
+        case(
+            "MGP1-REC-013/future-dated-responses",
+            "asks the same member again after its response was future-dated",
+            0,
+            fast.clone(),
+        ),
+        case(
+            "MGP1-REC-013/skipped-entries",
+            "changes its partner after MGP1-REC-006 but not after MGP1-REC-011",
+            0,
+            json!({"updated": WALL + TWO_DAYS, "sync": {"": {"localData": skipped}}}),
+        ),
+        case(
+            "MGP1-REC-013/already-synchronized",
+            "changes its partner only until it is synchronized",
+            5_000,
+            fast,
+        ),
+    ]
+}
+
+/// From the time `from`, both members change so that no exchange with them is complete. The node
+/// must then ask them in turn.
+fn alternates(adapter: &mut dyn Adapter, from: u64, spoiler: &Value) -> Result<(), CaseError> {
+    const EXCHANGES: usize = 12;
+    let mut peers = numbered_peers(2);
+    // A node can complete an exchange before the first step, so the members may not respond yet.
+    peers.iter_mut().for_each(|peer| peer.sync = (from > 0).then(serde_json::Map::new));
+    let change: Value = peers.iter().map(|it| (it.address.to_string(), spoiler.clone())).collect();
+    let settings = config(json!({"syncInterval": 2_000}));
+    run_timeline(adapter, "MGP1-REC-013", &settings, WALL, &peers, |runner| {
+        runner.play(json!({"at": from, "change": change}))?;
+        // By then, both members have answered a probe since they changed.
+        runner.play(json!({"at": from + 8_000, "expect": {}}))?;
+        if from == 0 && spoiler["clock"].is_null() {
+            // Otherwise the exchanges are complete for this node, and MGP1-REC-013 does not apply.
+            let incomplete = json!({"synchronized": false});
+            runner
+                .play(json!({"at": 8_000, "requirement": "MGP1-REC-011", "expect": incomplete}))?;
+        }
+        runner.advance(from + 40_000)?;
+        let requests: Vec<_> = runner.sent.iter().filter(|sent| sent.starts_exchange()).collect();
+        expect("MGP1-SYN-001", "an exchange every 2 s")
+            .that(requests.len() >= EXCHANGES, format!("{} in 32 s", requests.len()))?;
+        let repeated = requests.windows(2).find(|pair| pair[0].to == pair[1].to).map(<[_]>::to_vec);
+        runner
+            .expect("the other member as the partner after an exchange that was not complete")
+            .showing(&repeated)
+            .none(repeated.as_ref(), |pair| {
+                format!("requests to {} at {} and {} ms", pair[0].to, pair[0].at, pair[1].at)
+            })
+    })
+}

@@ -1,0 +1,219 @@
+//! Chapter 17 in virtual time: what vectors cannot express, because it compares datagrams.
+
+use std::collections::BTreeSet;
+use std::net::{Ipv6Addr, SocketAddr};
+
+use rand::RngExt;
+use serde_json::{Map, Value, json};
+
+use crate::cases::datagram_size::{SAFE_SIZE, check_largest, check_sizes};
+use crate::cases::seed::Seed;
+use crate::cases::{Case, Declaration, Needs, declare, noise};
+use crate::checks::expect;
+use crate::implementation::Adapter;
+use crate::oracle::{sealed, varying_bits};
+use crate::spec::fixtures::{PeerSpec, numbered_peers, one_peer};
+use crate::spec::message::{entry, registration};
+use crate::verdict::CaseError;
+use crate::virtual_time::{SentDatagram, WALL, config, run_timeline};
+
+pub(crate) fn cases(seed: Seed) -> Vec<Case> {
+    let mut cases = Vec::from(runs_in_messages());
+    cases.push(random_runs(seed));
+    cases.extend(large_stores(seed));
+    cases.push(many_members(seed));
+    cases
+}
+
+fn runs_in_messages() -> [Case; 2] {
+    let plain = declare(
+        "MGP1-NET-001/run",
+        "leaves the `run` out of some type of message, or changes it while it runs",
+    );
+    let with_keys = declare("MGP1-NET-001/sealed", "leaves the `run` out of sealed messages");
+    [
+        same_run_everywhere(plain, Map::new()),
+        same_run_everywhere(
+            with_keys.needs_profile("sealed"),
+            config(json!({"keys": sealed::key_line(0)})),
+        ),
+    ]
+}
+
+/// Makes the node send every type of message, before and after its wall clock is stepped.
+fn same_run_everywhere(case: Declaration, settings: Map<String, Value>) -> Case {
+    case.through_adapter(Needs::Core, move |adapter| {
+        let peers = one_peer();
+        let (member, stranger) = (peers[0].address, SocketAddr::from(([127, 0, 0, 1], 9050)));
+        run_timeline(adapter, "MGP1-NET-001", &settings, WALL, &peers, |runner| {
+            for at in [1_000, 12_000] {
+                runner.play(
+                    json!({"at": at, "stepWall": 60_000, "set": {"key": "k", "value": at}}),
+                )?;
+                runner.receive_now(stranger, "PING", json!({"pingId": "a"}))?;
+                runner.receive_now(member, "GOSSIP", json!({"pingId": "b"}))?;
+                runner.receive_now(member, "SYNC", json!({"prefix": "", "digests": {}}))?;
+            }
+            runner.play(json!({"at": 13_000, "leave": true}))?;
+            let first = runner.sent.first().and_then(|sent| sent.extensions.run.as_deref());
+            for sent in &runner.sent {
+                let message = format!("a {} at {} ms", sent.kind(), sent.at);
+                let run = runner
+                    .expect("a `run` of 11 to 36 node id characters in every message")
+                    .showing(sent)
+                    .some(
+                        sent.extensions.run.as_deref(),
+                        format!("{message} without a valid one"),
+                    )?;
+                let first = first.unwrap_or(run);
+                runner
+                    .expect(format!("the `run` {first:?} of its first message"))
+                    .showing(sent)
+                    .that(run == first, format!("{message} with {run:?}"))?;
+            }
+            Ok(())
+        })
+    })
+}
+
+/// Starts many nodes that differ only in their random seed.
+fn random_runs(seed: Seed) -> Case {
+    let case = declare(
+        "MGP1-NET-001/random-bits",
+        "repeats the `run` of an earlier start, or chooses it with too few random bits",
+    );
+    case.through_adapter(Needs::Core, move |adapter| {
+        const RULE: &str = "MGP1-NET-001";
+        const STARTS: usize = 64;
+        // So few samples do not show every character in every place. With 64 random bits, 57 to 64
+        // bits vary, depending on the alphabet.
+        const MIN_VARYING_BITS: f64 = 54.0;
+        let mut runs = BTreeSet::new();
+        for start in 0..STARTS {
+            let settings = config(json!({"randomSeed": seed.number(&format!("run {start}"))}));
+            run_timeline(adapter, RULE, &settings, WALL, &one_peer(), |runner| {
+                runner.advance(500)?;
+                let run = runner.sent.first().and_then(|sent| sent.extensions.run.clone());
+                let run = runner.expect("a first message with a valid `run`").some(run, "none")?;
+                runner
+                    .expect("a new `run` at each start")
+                    .that(runs.insert(run.clone()), format!("{run:?} twice"))
+            })?;
+        }
+        let runs: Vec<&str> = runs.iter().map(String::as_str).collect();
+        let bits = varying_bits(&runs);
+
+        let actual = format!("only {bits:.0} bits vary in {STARTS} starts, as in {:?}", &runs[..2]);
+        expect(RULE, "a `run` with 64 random bits").that(bits >= MIN_VARYING_BITS, actual)
+    })
+}
+
+fn large_stores(seed: Seed) -> [Case; 4] {
+    let with = |case: Declaration, settings: Value, limit: usize| {
+        let settings = config(settings);
+        case.through_adapter(Needs::Core, move |adapter| {
+            large_store(adapter, seed, &settings, limit)
+        })
+    };
+    [
+        with(
+            declare(
+                "MGP1-NET-005/large-store",
+                "sends broadcasts, probes, answers or SYNC responses that some networks lose",
+            ),
+            json!({}),
+            SAFE_SIZE,
+        ),
+        with(
+            declare(
+                "MGP1-NET-005/configured-default",
+                "sends large datagrams if maxPacketSize is explicitly set to its default",
+            ),
+            json!({"maxPacketSize": 1_400}),
+            SAFE_SIZE,
+        ),
+        with(
+            declare(
+                "MGP1-NET-005/smallest-packet-size",
+                "uses 1,232 bytes although maxPacketSize is smaller",
+            ),
+            json!({"maxPacketSize": 1_150}),
+            1_150,
+        ),
+        with(
+            declare("MGP1-NET-005/sealed", "does not count the bytes that sealing adds")
+                .needs_profile("sealed"),
+            json!({"keys": sealed::key_line(0)}),
+            SAFE_SIZE,
+        ),
+    ]
+}
+
+/// Gives the node entries of many sizes, so that some datagram of each type is nearly full.
+fn large_store(
+    adapter: &mut dyn Adapter,
+    seed: Seed,
+    settings: &Map<String, Value>,
+    limit: usize,
+) -> Result<(), CaseError> {
+    let mut random = seed.rng("large store");
+    let mut peers = one_peer();
+    // A node with the profile `leases` then adds `leases` to its messages.
+    peers[0].lease = json!(60_000);
+    let member = peers[0].address;
+    run_timeline(adapter, "MGP1-NET-005", settings, WALL, &peers, |runner| {
+        for batch in 0..24 {
+            runner.play(json!({"at": 1_000 + 400 * batch}))?;
+            let entries = (0..12).map(|index| {
+                let length = random.random_range(20..60 + 15 * batch);
+                let value = json!(noise(&mut random, length));
+                let write = if index == 0 { registration } else { entry };
+                (format!("key-{batch}-{index}"), write(value, WALL, "p1"))
+            });
+            runner.receive_now(
+                member,
+                "GOSSIP",
+                json!({"localData": entries.collect::<Value>()}),
+            )?;
+            runner.receive_now(member, "GOSSIP", json!({"pingId": "q"}))?;
+            for prefix in [String::new(), format!("{:x}", batch % 16)] {
+                runner.receive_now(member, "SYNC", json!({"prefix": prefix, "digests": {}}))?;
+            }
+        }
+        check_sent(&runner.sent, limit)
+    })
+}
+
+/// Members join one by one, so that the heartbeats grow past the limit in small steps.
+fn many_members(seed: Seed) -> Case {
+    let case =
+        declare("MGP1-NET-005/many-members", "limits the size of entries but not of heartbeats");
+    case.through_adapter(Needs::Core, move |adapter| {
+        let mut random = seed.rng("many members");
+        // Random IPv6 addresses hardly compress.
+        let scatter = |peer: PeerSpec| {
+            let host = Ipv6Addr::from_bits((0x2001_0db8 << 96) | (random.random::<u128>() >> 32));
+            PeerSpec { address: (host, 9100).into(), ..peer }
+        };
+        let peers: Vec<PeerSpec> = numbered_peers(90).into_iter().map(scatter).collect();
+        let settings = config(json!({"host": "2001:db8::1", "seeds": [peers[0].address]}));
+        run_timeline(adapter, "MGP1-NET-005", &settings, WALL, &peers, |runner| {
+            for peer in &peers {
+                runner.receive_now(peer.address, "GOSSIP", json!({}))?;
+                runner.receive_now(peers[0].address, "GOSSIP", json!({"pingId": "q"}))?;
+            }
+            runner.advance(2_500)?;
+            check_sent(&runner.sent, SAFE_SIZE)
+        })
+    })
+}
+
+/// A node may judge what fits by the uncompressed size, so a long text shows that it filled a
+/// datagram.
+fn check_sent(sent: &[SentDatagram], limit: usize) -> Result<(), CaseError> {
+    let size = |sent: &SentDatagram| sent.bytes.len();
+    match sent.iter().any(|sent| sent.message.to_string().len() > limit * 3 / 4) {
+        true => check_largest(sent, size, limit),
+        false => check_sizes(sent, size, limit),
+    }
+}

@@ -1,0 +1,133 @@
+//! Chapter 18 in virtual time: the `leases` field of every message, including full ones.
+
+use serde_json::{Map, Value, json};
+
+use crate::cases::seed::Seed;
+use crate::cases::{Case, Needs, declare, noise};
+use crate::implementation::Adapter;
+use crate::oracle::store::path;
+use crate::oracle::{LeaseItem, MAX_INTEGER, sealed};
+use crate::spec::fixtures::{PeerSpec, numbered_peers};
+use crate::spec::message::registration;
+use crate::verdict::CaseError;
+use crate::virtual_time::{TimelineRunner, WALL, config, run_timeline};
+
+const RULE: &str = "MGP1-LEA-004";
+const LEASE: u64 = 5_000;
+
+pub(crate) fn cases(seed: Seed) -> Vec<Case> {
+    vec![named(), full_messages(), sealed(), single_entry_case(seed)]
+}
+
+/// Each writer has a lease and a registration. Their ids are long and hardly compress.
+fn names_writers(
+    adapter: &mut dyn Adapter,
+    settings: &Map<String, Value>,
+    count: u16,
+) -> Result<(), CaseError> {
+    let writer = |peer: PeerSpec| PeerSpec { id: path(&peer.id), lease: json!(LEASE), ..peer };
+    let writers: Vec<PeerSpec> = numbered_peers(count).into_iter().map(writer).collect();
+    let member = writers[0].address;
+    run_timeline(adapter, RULE, settings, WALL, &writers, |runner| {
+        runner.play(json!({"at": 1_000}))?;
+        let entries =
+            writers.iter().map(|it| (it.id.clone(), registration(json!(1), WALL, &it.id)));
+        runner.receive_now(member, "GOSSIP", json!({"localData": entries.collect::<Value>()}))?;
+        // A broadcast needs no `leases`, so it must be over before the datagrams are checked.
+        runner.play(json!({"at": 1_500, "expect": {}}))?;
+        runner.receive_now(member, "GOSSIP", json!({"pingId": "q"}))?;
+        check_items(runner, "an answer with recent entries")?;
+        runner.receive_now(member, "SYNC", json!({"prefix": "", "digests": {}}))?;
+        check_items(runner, "a SYNC response")?;
+        runner.advance(2_700)?;
+        check_items(runner, "a probe with recent entries")
+    })
+}
+
+/// Checks that the node has sent registrations, each with an item for its writer.
+fn check_items(runner: &mut TimelineRunner<'_>, what: &str) -> Result<(), CaseError> {
+    let wanted = LeaseItem { time: LEASE, cutoff: WALL };
+    let mut has_registrations = false;
+    for sent in std::mem::take(&mut runner.sent) {
+        let entries = sent.message["data"]["localData"].as_object().into_iter().flatten();
+        for writer in entries.filter_map(|(_, entry)| entry["sourceNode"].as_str()) {
+            has_registrations = true;
+            let item = sent.extensions.leases.get(writer);
+            let expected = format!("the item {wanted} for {writer} in the `leases` of {what}");
+            let actual = item.map_or("no valid item".to_owned(), LeaseItem::to_string);
+            runner.expect(expected).showing(&sent).that(item == Some(&wanted), actual)?;
+        }
+    }
+    runner
+        .expect(format!("{what} that has a registration and `leases`"))
+        .that(has_registrations, "none")
+}
+
+/// Everything has its greatest length, so that without compression the entry fits only alone.
+fn single_entry(adapter: &mut dyn Adapter, seed: Seed) -> Result<(), CaseError> {
+    /// A wall clock with 16 digits.
+    const LATE: u64 = 1 << 52;
+    const NETWORK: &str = "2001:db8:1111:2222:3333:4444:5555";
+    let (id, cluster) = (path("writer"), &path("cluster")[..32]);
+    let address = format!("[{NETWORK}:7777]:9001");
+    let settings = config(json!({
+        "nodeId": path("node"), "cluster": cluster, "host": format!("{NETWORK}:6666"),
+        "maxPacketSize": 1_150, "compressionThreshold": 16_384, "seeds": [address],
+    }));
+    let frame =
+        format!(r#""k":{{"registered":true,"sourceNode":"{id}","timestamp":{LATE},"value":""}}"#);
+    let value = noise(&mut seed.rng("single entry"), 640 - frame.len());
+    let entries = json!({"k": registration(json!(value), LATE, &id)});
+    let answer = json!({"pingId": {"$pingId": [address, 1]}, "heartbeats": {}});
+    let request = json!({"prefix": path("k")[..63], "digests": {}});
+    run_timeline(adapter, "MGP1-SYN-004", &settings, LATE, &[], |runner| {
+        for (kind, data) in
+            [("PONG", answer), ("GOSSIP", json!({"localData": entries})), ("SYNC", request)]
+        {
+            let message = json!({
+                "type": kind, "senderId": id, "cluster": cluster, "lease": MAX_INTEGER, "data": data,
+            });
+            runner.play(json!({"at": 100, "receive": {"from": address, "message": message}}))?;
+        }
+        let response = json!({"type": "SYNC", "data": {"localData": {"k": {"registered": true}}}});
+        runner.play(
+            json!({"at": 100, "requirement": RULE, "expect": {"sent": [{"message": response}]}}),
+        )
+    })
+}
+
+fn named() -> Case {
+    let case = declare(
+        "MGP1-LEA-004/named",
+        "does not tell a new node how long it shows the services of an agent",
+    );
+    case.through_adapter(Needs::Core, |adapter| names_writers(adapter, &Map::new(), 1))
+}
+
+fn full_messages() -> Case {
+    let case = declare(
+        "MGP1-LEA-004/full-messages",
+        "leaves items out of a full message, or does not count them toward its size",
+    )
+    .also(&["MGP1-FRM-002"]);
+    case.through_adapter(Needs::Core, |adapter| names_writers(adapter, &Map::new(), 24))
+}
+
+fn sealed() -> Case {
+    let case = declare(
+        "MGP1-LEA-004/sealed",
+        "does not put `leases` into the GOSSIP that carries recent entries when it has keys",
+    )
+    .needs_profile("sealed");
+    case.through_adapter(Needs::Core, |adapter| {
+        names_writers(adapter, &config(json!({"keys": sealed::key_line(0)})), 1)
+    })
+}
+
+fn single_entry_case(seed: Seed) -> Case {
+    let case = declare(
+        "MGP1-LEA-004/single-entry",
+        "never sends a large registration, because it does not fit beside `leases`",
+    );
+    case.through_adapter(Needs::Core, move |adapter| single_entry(adapter, seed))
+}

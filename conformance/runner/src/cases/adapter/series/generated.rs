@@ -1,0 +1,282 @@
+//! Cases whose messages are drawn at random: every implementation must read and write them as the
+//! oracle does, and so as every other one. A failure shows the smallest message that still fails;
+//! `--seed` draws the same again.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
+use proptest::collection::{btree_map, vec};
+use proptest::prelude::*;
+use proptest::sample::{Index, select};
+use proptest::test_runner::{Config, TestCaseError, TestError, TestRunner};
+use serde_json::{Map, Value, json};
+
+use crate::cases::adapter::shared::codec::{CodecResult, Decoder, ask};
+use crate::cases::adapter::shared::timelines::tell;
+use crate::cases::messages::{messages, short_messages};
+use crate::cases::seed::Seed;
+use crate::cases::values::{names, seeded, values};
+use crate::cases::{Case, Needs, declare};
+use crate::checks::{expect, expect_no_mismatch};
+use crate::implementation::Adapter;
+use crate::oracle::pattern::{difference, short};
+use crate::oracle::store::{Entry, path, prefix_digest};
+use crate::oracle::{self, Sender, frame, json_equal};
+use crate::spec::fixtures::one_peer;
+use crate::spec::message;
+use crate::verdict::CaseError;
+use crate::virtual_time::{TimelineRunner, WALL, run_timeline};
+
+/// Messages of a case.
+const MESSAGES: u32 = 150;
+/// Stores of the cases about merging and hashing, with 20 and 30 entries each on average.
+const STORES: u32 = 10;
+/// Bytes that an encoder may use for fields that are not part of the meaning, such as `run`.
+const ROOM_FOR_OTHER_FIELDS: usize = 200;
+
+pub(crate) fn cases(seed: Seed) -> Vec<Case> {
+    vec![
+        reads_messages(seed),
+        damaged(seed),
+        writes_messages(seed),
+        merges_stores(seed),
+        hashes_entries(seed),
+    ]
+}
+
+/// Checks random inputs. The first one that fails becomes smaller for as long as it still fails.
+fn try_all<I: Strategy>(
+    adapter: &mut dyn Adapter,
+    seed: u64,
+    count: u32,
+    inputs: I,
+    check: impl Fn(&mut dyn Adapter, I::Value) -> CodecResult,
+) -> Result<(), CaseError> {
+    let config = Config {
+        cases: count,
+        max_shrink_iters: u32::MAX - 1,
+        // In milliseconds, and well below the time limit of a case.
+        max_shrink_time: 5_000,
+        ..seeded(seed)
+    };
+    let (adapter, verdict) = (RefCell::new(adapter), RefCell::new(Ok(())));
+    let result = TestRunner::new(config).run(&inputs, |input| {
+        let mut verdict = verdict.borrow_mut();
+        // Nothing more can be asked of an adapter that failed.
+        if matches!(*verdict, Err(CaseError::Adapter(_) | CaseError::Suite(_))) {
+            return Ok(());
+        }
+        match check(*adapter.borrow_mut(), input) {
+            Err(failure @ CaseError::Violated(_)) => {
+                *verdict = Err(failure);
+                return Err(TestCaseError::fail("a smaller input can fail too"));
+            }
+            other if verdict.is_ok() => *verdict = other,
+            _ => {}
+        }
+        Ok(())
+    });
+    match result {
+        // Run the smallest input again, so that its datagram is the last one in the report.
+        Err(TestError::Fail(_, smallest)) => drop(check(adapter.into_inner(), smallest)),
+        Err(TestError::Abort(why)) => return Err(CaseError::Suite(why.to_string())),
+        Ok(()) => {}
+    }
+    verdict.into_inner()
+}
+
+/// Asserts that there is no mismatch, and otherwise names the message that caused it.
+fn compare(rule: &str, message: &Value, mismatch: Option<(String, String)>) -> CodecResult {
+    let in_message = |(expected, actual)| (expected, format!("{actual}, in {}", short(message)));
+    expect_no_mismatch(rule, mismatch.map(in_message))
+}
+
+fn reads(adapter: &mut dyn Adapter, (message, level): (Value, Option<u32>)) -> CodecResult {
+    let text = message.to_string().into_bytes();
+    let datagram = level.map_or(text.clone(), |level| frame::deflate(&text, level));
+    let answer = Decoder::default().ask(adapter, &datagram)?;
+    let found = difference(&oracle::decode(&datagram).to_value(), &answer, "answer");
+    compare("MGP1-JSN-008", &message, found.map(|found| found.lines()))
+}
+
+/// Several reasons to reject a damaged text can be right, so only verdict and meaning count.
+fn reads_damaged(adapter: &mut dyn Adapter, text: Vec<u8>) -> CodecResult {
+    let expected = oracle::decode(&text).to_value();
+    let answer = Decoder::default().ask(adapter, &text)?;
+    let is_equal = expected["verdict"] == answer["verdict"]
+        && json_equal(&expected["message"], &answer["message"]);
+    let text = json!(String::from_utf8_lossy(&text));
+    compare("MGP1-ERR-001", &text, (!is_equal).then(|| (short(&expected), short(&answer))))
+}
+
+fn writes(adapter: &mut dyn Adapter, meaning: Value) -> CodecResult {
+    let answer = ask(adapter, json!({"op": "encode", "message": meaning}))?;
+    let datagram = answer["datagram"].as_str().and_then(|text| hex::decode(text).ok());
+    let cluster = meaning["cluster"].as_str().unwrap_or_default().to_owned();
+    let sender = Sender { cluster, ..Sender::default() };
+    // An encoder may judge what fits by the uncompressed size of its own text (chapter 7).
+    let may_not_fit = longest_text(&meaning) + ROOM_FOR_OTHER_FIELDS > sender.max_packet_size;
+    if may_not_fit && !answer["refused"].is_null() {
+        return Ok(());
+    }
+    let in_message = |actual: &str| format!("{actual}, in {}", short(&meaning));
+    let datagram =
+        expect("MGP1-JSN-009", "a datagram").some(datagram, in_message(&answer.to_string()))?;
+    let judged = oracle::check_datagram(&datagram, &sender, None)
+        .map_err(|violation| CaseError::from(violation).map_actual(in_message))?;
+    let found = difference(&meaning, &judged.message, "message");
+    compare("MGP1-JSN-014", &meaning, found.map(|found| found.lines()))
+}
+
+/// How many bytes a value takes if its encoder escapes every character except ASCII letters and
+/// digits, writes each fraction with all 64 characters, and puts a space after each separator.
+fn longest_text(value: &Value) -> usize {
+    let string = |text: &str| {
+        let bytes = |it: char| if it.is_ascii_alphanumeric() { 1 } else { 6 * it.len_utf16() };
+        2 + text.chars().map(bytes).sum::<usize>()
+    };
+    match value {
+        Value::Null | Value::Bool(_) => 5,
+        Value::Number(number) if number.is_f64() => 64,
+        Value::Number(number) => number.to_string().len() + ".0E+00".len(),
+        Value::String(text) => string(text),
+        Value::Array(items) => 2 + items.iter().map(|it| longest_text(it) + 2).sum::<usize>(),
+        Value::Object(fields) => {
+            let fields = fields.iter().map(|(name, it)| string(name) + longest_text(it) + 4);
+            2 + fields.sum::<usize>()
+        }
+    }
+}
+
+/// A few keys are written again and again, some at the same time; the greatest entry of each stays.
+fn merges(adapter: &mut dyn Adapter, writes: Vec<(String, Value)>) -> CodecResult {
+    let mut kept: BTreeMap<&String, Entry> = BTreeMap::new();
+    for (key, value) in &writes {
+        if let Ok(entry) = Entry::check(key, value)
+            && kept.get(key).is_none_or(|held| entry.order(held, key).is_gt())
+        {
+            kept.insert(key, entry);
+        }
+    }
+    let wanted = kept.iter().map(|(key, entry)| ((*key).clone(), entry.to_value())).collect();
+    run_timeline(adapter, "MGP1-STO-006", &Map::new(), WALL, &one_peer(), |runner| {
+        writes.iter().try_for_each(|(key, value)| tell(runner, &json!({key: value})))?;
+        let entries = runner.ask("state", json!({}))?["entries"].take();
+        let found =
+            difference(&Value::Object(wanted), &entries, "entries").map(|found| found.lines());
+        expect_no_mismatch("MGP1-STO-006", found)?;
+        let wanted = prefix_digest("", kept.iter().map(|(key, entry)| (key.as_str(), entry)));
+        let Some(actual) = ask_digest(runner, "")? else { return Ok(()) };
+        expect("MGP1-SYN-003", format!("the digest {} of the merged entries", json!(wanted)))
+            .that(actual == json!(wanted), actual.to_string())
+    })
+}
+
+/// Sends entries for different keys, and compares the digest of each entry.
+fn hashes(adapter: &mut dyn Adapter, entries: BTreeMap<String, Value>) -> CodecResult {
+    run_timeline(adapter, "MGP1-SYN-003", &Map::new(), WALL, &one_peer(), |runner| {
+        for (key, sent) in &entries {
+            let Ok(entry) = Entry::check(key, sent) else { continue };
+            tell(runner, &json!({key: sent}))?;
+            let Some(actual) = ask_digest(runner, &path(key)[..16])? else {
+                return Err(CaseError::Skipped("its adapter does not offer digest".to_owned()));
+            };
+            let (wanted, canonical) = (entry.digest(key), entry.canonical(key));
+            expect(
+                "MGP1-SYN-003",
+                format!("the digest {wanted} of the canonical form {canonical}"),
+            )
+            .that(actual == wanted, actual.to_string())?;
+        }
+        Ok(())
+    })
+}
+
+/// Returns the digest of a prefix, or `None` if the adapter lacks this optional operation.
+fn ask_digest(runner: &mut TimelineRunner<'_>, prefix: &str) -> Result<Option<Value>, CaseError> {
+    match runner.ask("digest", json!({"prefix": prefix})) {
+        Err(error) if error.is_unknown_op() => Ok(None),
+        response => Ok(Some(response?["digest"].take())),
+    }
+}
+
+/// Texts of messages in which one byte is another one. The damage comes first, because a failure
+/// without it is simpler.
+fn damaged_texts() -> impl Strategy<Value = Vec<u8>> {
+    const BYTES: &[u8] = b"\"\\{}[],:0-1.e9uDn\x00\x7f\x80\xc3 ";
+    let damage = proptest::option::weighted(0.99, (any::<Index>(), select(BYTES)));
+    (damage, short_messages()).prop_filter_map("a form of a number", |(damage, message)| {
+        let mut text = message.to_string().into_bytes();
+        if let Some((place, byte)) = damage {
+            let place = 1 + place.index(text.len() - 1);
+            // Chapter 3 promises that forms such as `1.0`, `1e3` and `-0` are never tested where an
+            // integer is required.
+            if matches!(byte, b'.' | b'e') && text[place - 1].is_ascii_digit()
+                || byte == b'-' && text.get(place + 1) == Some(&b'0')
+            {
+                return None;
+            }
+            text[place] = byte;
+        }
+        Some(text)
+    })
+}
+
+/// Entries that a node at the time [`WALL`] stores, often with equal timestamps.
+fn entries() -> impl Strategy<Value = Value> {
+    (values(), 0..20_u64, 0..5).prop_map(|(value, age, kind)| match kind {
+        0 => message::entry(value, WALL - age, "p1"),
+        1 => message::tombstone(WALL - age, "p1"),
+        _ => message::with(message::entry(value, WALL - age, "p1"), "registered", json!(kind == 2)),
+    })
+}
+
+fn reads_messages(seed: Seed) -> Case {
+    let case = declare("MGP1-JSN-008/generated", "strings that one language reads otherwise");
+    case.through_adapter(Needs::Codec, move |adapter| {
+        // Not compressed, or with this level.
+        let level = proptest::option::of(0..10_u32);
+        try_all(adapter, seed.number("generated: reads"), MESSAGES, (messages(), level), reads)
+    })
+}
+
+fn damaged(seed: Seed) -> Case {
+    let case = declare("MGP1-ERR-001/damaged", "damage that one language overlooks");
+    case.through_adapter(Needs::Codec, move |adapter| {
+        try_all(
+            adapter,
+            seed.number("generated: damaged"),
+            MESSAGES,
+            damaged_texts(),
+            reads_damaged,
+        )
+    })
+}
+
+fn writes_messages(seed: Seed) -> Case {
+    let case = declare("MGP1-JSN-009/generated", "strings that other languages read otherwise")
+        .also(&["MGP1-JSN-014"]);
+    case.through_adapter(Needs::Codec, move |adapter| {
+        let meanings = messages().prop_filter_map("an invalid message", |message| {
+            oracle::decode(message.to_string().as_bytes()).message().cloned()
+        });
+        try_all(adapter, seed.number("generated: writes"), MESSAGES, meanings, writes)
+    })
+}
+
+fn merges_stores(seed: Seed) -> Case {
+    let case = declare("MGP1-STO-006/generated", "stores that depend on the order of arrival");
+    case.through_adapter(Needs::Core, move |adapter| {
+        let write = ((0..4).prop_map(|key| format!("key {key}")), entries());
+        try_all(adapter, seed.number("generated: merges"), STORES, vec(write, 0..=40), merges)
+    })
+}
+
+fn hashes_entries(seed: Seed) -> Case {
+    let case = declare("MGP1-SYN-003/generated", "computes a wrong digest for an unusual value")
+        .conditional();
+    case.through_adapter(Needs::Core, move |adapter| {
+        let stores = btree_map(names(), entries(), 0..=60);
+        try_all(adapter, seed.number("generated: hashes"), STORES, stores, hashes)
+    })
+}

@@ -1,0 +1,153 @@
+//! Datagrams that are full to the last byte.
+//!
+//! A node that miscounts by one byte exceeds its limit only if what it has to send is exactly one
+//! byte too large. That size depends on how the node writes its messages, so these cases search for
+//! the largest entries that the node still sends together.
+
+use std::collections::btree_map::{BTreeMap, Entry};
+
+use serde_json::{Map, Value, json};
+
+use crate::cases::seed::Seed;
+use crate::cases::{Case, Declaration, Needs, declare, noise};
+use crate::checks::expect;
+use crate::implementation::Adapter;
+use crate::oracle::sealed;
+use crate::oracle::store::path;
+use crate::spec::fixtures::{numbered_peers, one_peer};
+use crate::spec::limits::{ENTRY, PACKET_SIZE, PING_ID, SAFE_PACKET, TEXT};
+use crate::spec::message::{entry, registration};
+use crate::verdict::CaseError;
+use crate::virtual_time::{SentDatagram, TimelineRunner, WALL, config, run_timeline};
+
+/// The longest value that keeps an entry of these cases valid.
+const LONGEST_VALUE: usize = ENTRY.size() - 100;
+
+/// The types of message, for each of which a node selects entries in another way.
+const CARRIERS: [&str; 3] = ["GOSSIP", "PONG", "SYNC"];
+
+pub(crate) fn cases(seed: Seed) -> Vec<Case> {
+    let fault = "sends a datagram that is a few bytes too large, because it miscounts";
+    let smallest = PACKET_SIZE.least;
+    vec![
+        case(declare("MGP1-FRM-002/last-byte", fault), seed, json!({"maxPacketSize": smallest})),
+        case(
+            declare("MGP1-FRM-002/last-byte-sealed", fault).needs_profile("sealed"),
+            seed,
+            json!({"maxPacketSize": smallest, "keys": sealed::key_line(0)}),
+        ),
+        case(
+            declare("MGP1-FRM-002/last-byte-of-text", "sends a text that is a few bytes too long"),
+            seed,
+            json!({"maxPacketSize": PACKET_SIZE.most}),
+        ),
+        case(declare("MGP1-NET-005/last-byte", fault), seed, json!({})),
+    ]
+}
+
+fn case(declaration: Declaration, seed: Seed, settings: Value) -> Case {
+    let (rule, limit) = match settings["maxPacketSize"].as_u64() {
+        Some(size) => ("MGP1-FRM-002", size as usize),
+        None => ("MGP1-NET-005", SAFE_PACKET.size()),
+    };
+    let mut settings = config(settings);
+    // Compression would hide a few bytes too many.
+    settings.insert("compressionThreshold".to_owned(), json!(TEXT.most));
+    let text = noise(&mut seed.rng("packing"), TEXT.size());
+    let packing = Packing { rule, limit, settings, text };
+    declaration.through_adapter(Needs::Core, move |adapter| {
+        packing.search(adapter)?;
+        if limit < TEXT.size() { packing.fill_with_heartbeats(adapter) } else { Ok(()) }
+    })
+}
+
+struct Packing {
+    rule: &'static str,
+    /// The size of the largest permitted datagram. The traffic checker limits the text.
+    limit: usize,
+    settings: Map<String, Value>,
+    /// The source of the values.
+    text: String,
+}
+
+impl Packing {
+    /// Bisects the total length of the values, and so tries the greatest one that the node sends in
+    /// one message of each type.
+    fn search(&self, adapter: &mut dyn Adapter) -> Result<(), CaseError> {
+        let room = self.limit.min(TEXT.size());
+        let count = room.div_ceil(LONGEST_VALUE);
+        let holds_all = |sent: &SentDatagram| {
+            sent.message["data"]["localData"].as_object().is_some_and(|it| it.len() == count)
+        };
+        // The searches begin with the same lengths.
+        let mut offered = BTreeMap::new();
+        for carrier in CARRIERS {
+            let (mut fits, mut too_long) = (0, room);
+            while too_long - fits > 1 {
+                let length = fits.midpoint(too_long);
+                let sent = match offered.entry(length) {
+                    Entry::Occupied(known) => known.into_mut(),
+                    Entry::Vacant(new) => new.insert(self.offer(adapter, count, length)?),
+                };
+                match sent.iter().any(|it| it.kind() == carrier && holds_all(it)) {
+                    true => fits = length,
+                    false => too_long = length,
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives a new node entries whose values have this total length, and asks for them in each way.
+    fn offer(
+        &self,
+        adapter: &mut dyn Adapter,
+        count: usize,
+        length: usize,
+    ) -> Result<Vec<SentDatagram>, CaseError> {
+        // The registrations of two writers with leases add `leases` to a message.
+        let mut peers = numbered_peers(2);
+        peers.iter_mut().for_each(|peer| peer.lease = json!(60_000));
+        // A SYNC response has all entries below a digit or none, so two digits are enough.
+        let keys = (0..).map(|number| format!("k{number}")).filter(|key| path(key).as_str() < "2");
+        let entries = keys.take(count).enumerate().map(|(number, key)| {
+            let value = json!(self.text[number * length / count..(number + 1) * length / count]);
+            match peers.get(number) {
+                Some(writer) => (key, registration(value, WALL, &writer.id)),
+                None => (key, entry(value, WALL, "p1")),
+            }
+        });
+        let (entries, member, mut sent) = (Value::from_iter(entries), peers[0].address, Vec::new());
+        run_timeline(adapter, self.rule, &self.settings, WALL, &peers, |runner| {
+            runner.receive_now(member, "GOSSIP", json!({"localData": entries}))?;
+            runner.advance(runner.now().mono + 20)?;
+            runner.receive_now(member, "GOSSIP", json!({"pingId": "q"}))?;
+            runner.receive_now(member, "SYNC", json!({"prefix": "", "digests": {}}))?;
+            self.check_sizes(runner)?;
+            sent = std::mem::take(&mut runner.sent);
+            Ok(())
+        })?;
+        Ok(sent)
+    }
+
+    /// The node has more heartbeats than fit. An answer repeats the `pingId`, so each further
+    /// character of it takes one byte from their room.
+    fn fill_with_heartbeats(&self, adapter: &mut dyn Adapter) -> Result<(), CaseError> {
+        let peers = numbered_peers(60);
+        run_timeline(adapter, self.rule, &self.settings, WALL, &peers, |runner| {
+            for length in 1..=PING_ID.size() {
+                let probe = json!({"pingId": "q".repeat(length)});
+                runner.receive_now(one_peer()[0].address, "GOSSIP", probe)?;
+            }
+            self.check_sizes(runner)
+        })
+    }
+
+    fn check_sizes(&self, runner: &TimelineRunner<'_>) -> Result<(), CaseError> {
+        let largest = runner.sent.iter().max_by_key(|sent| sent.bytes.len());
+        let size = largest.map_or(0, |sent| sent.bytes.len());
+        expect(self.rule, format!("datagrams of at most {} bytes", self.limit))
+            .showing(&largest)
+            .that(size <= self.limit, format!("one of {size} bytes"))
+    }
+}

@@ -1,0 +1,50 @@
+//! Chapter 2: compression.
+
+use serde_json::{Value, json};
+
+use crate::cases::{Case, declare};
+use crate::checks::expect;
+use crate::implementation::NodeSettings;
+use crate::oracle::{self, Sender};
+use crate::spec::message::{entry, wall_ms};
+use crate::verdict::CaseError;
+
+pub(crate) fn compresses() -> Case {
+    let case = declare(
+        "MGP1-FRM-003/compresses",
+        "never compresses a long message, or compresses one that is too long",
+    )
+    .also(&["MGP1-FRM-002"])
+    .running_last();
+    case.over_udp(|harness| {
+        // Long entries leave less room for heartbeats, so this is not the node of most cases.
+        let node = harness.shared_node_with("vectors", NodeSettings::default())?;
+        let peer = harness.join_member("compresses", &node)?;
+        if peer.has_keys() {
+            let why = "nodes with keys do not compress entries (MGP1-SEA-002)";
+            return Err(CaseError::Skipped(why.to_owned()));
+        }
+        let value = Value::from("a text that repeats ".repeat(20));
+        peer.send_entries(json!({"long": entry(value, wall_ms(), "compresses")}));
+        peer.poll_for_effect(|| peer.fetch_entry("long"), Option::is_some)?;
+        let long = peer.wait_for(|message| message.entry("long").is_some());
+        let long = expect("MGP1-SYN-003", "the entry in the response to a SYNC request")
+            .some(long, "no entry")?;
+        // These entries would fit into one compressed datagram, but their text exceeds 16,384 bytes.
+        // The traffic checker reports a node that sends them together.
+        for half in 0..2 {
+            let long =
+                |index: usize| entry(json!("x".repeat(500 + index)), wall_ms(), "compresses");
+            let entries = (0..20).map(|index| (format!("long-{half}-{index}"), long(index)));
+            harness.in_any_order(|| peer.send_entries(entries.collect()));
+        }
+        // The entries may no longer be recent once they have settled.
+        harness.in_any_order(|| peer.probe_and_wait("GOSSIP", json!({})))?;
+        peer.probe_and_wait("GOSSIP", json!({}))?;
+        let advice = oracle::check_datagram(&long.bytes, &Sender::default(), None)?.advice;
+        let (expected, actual) = advice.map(|it| (it.expected, it.actual)).unzip();
+        expect("MGP1-FRM-003", expected.unwrap_or_default())
+            .showing(&long)
+            .none(actual, |actual| actual)
+    })
+}

@@ -1,0 +1,62 @@
+//! Chapter 3: options whose values no message can carry.
+
+use serde_json::json;
+
+use crate::cases::udp::shared::options::{join_reader, name_of_length, nested_array};
+use crate::cases::{Case, declare};
+use crate::checks::expect;
+use crate::implementation::{NodeSettings, NotLaunched};
+use crate::spec::awkward::UNPORTABLE;
+use crate::spec::limits;
+use crate::udp::{UdpHarness, UdpPeer, crashed_at_start};
+use crate::verdict::CaseError;
+
+pub(crate) fn invalid_options() -> Case {
+    let case = declare(
+        "MGP1-JSN-009/invalid-options",
+        "starts with metadata or an entry that no message can carry, and sends it",
+    );
+    case.conditional().over_udp(|harness| {
+        let mut options = vec![
+            ("metadata", format!("m={}", nested_array(limits::METADATA_DEPTH, 1, 1))),
+            ("metadata", format!("m={}", UNPORTABLE[0])),
+            ("set", format!("{}=1", name_of_length(limits::KEY.size() + 1))),
+        ];
+        options.extend(UNPORTABLE.map(|text| ("set", format!("k={text}"))));
+        options.retain(|(placeholder, _)| harness.has_placeholder(placeholder));
+        if options.is_empty() {
+            return Err(CaseError::Skipped("the command has no {set}".to_owned()));
+        }
+        // An exit counts as a refusal only if the node starts with valid settings.
+        harness.shared_node()?;
+        options.into_iter().try_for_each(|option| check_refused_or_harmless(harness, option))
+    })
+}
+
+/// No requirement makes a program exit, but the traffic checker reports each invalid datagram.
+fn check_refused_or_harmless(
+    harness: &UdpHarness<'_>,
+    option: (&'static str, String),
+) -> Result<(), CaseError> {
+    let expected = format!("an exit or only valid datagrams if {{{}}} is {}", option.0, option.1);
+    let settings = NodeSettings { texts: vec![option], ..NodeSettings::patient() };
+    let no_valid_answer =
+        match harness.try_to_start(settings).map_err(NotLaunched::with_invalid_settings) {
+            Ok(node) => {
+                let request_all = |peer: UdpPeer| {
+                    peer.fetch_sync_response(|| peer.send_sync_request("", &json!({})))
+                };
+                let result = join_reader(harness, &node).and_then(request_all);
+                if !harness.has_refused(&node) {
+                    result?;
+                }
+                None
+            }
+            Err(NotLaunched::Ended(_)) => None,
+            Err(NotLaunched::Crashed(exit)) => return Err(crashed_at_start(&exit)),
+            Err(NotLaunched::Silent(why)) => Some(why),
+            Err(NotLaunched::NotOffered(reason)) => return Err(CaseError::Skipped(reason)),
+            Err(NotLaunched::Failed(why)) => return Err(CaseError::Suite(why)),
+        };
+    expect("MGP1-JSN-009", expected).none(no_valid_answer, |why| why)
+}

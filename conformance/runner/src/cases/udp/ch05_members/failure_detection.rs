@@ -1,0 +1,315 @@
+//! Chapter 5, "Failure detection": when a member is SUSPECT, DEAD or ALIVE again.
+//!
+//! Heartbeats show which members are ALIVE. A live member gets GOSSIPs, a DEAD one gets PINGs.
+
+use std::time::{Duration, Instant};
+
+use serde_json::json;
+
+use crate::cases::udp::shared::timing::{delay_by_pauses, latest_time};
+use crate::cases::{Case, declare};
+use crate::checks::expect;
+use crate::implementation::{NodeSettings, Timing};
+use crate::spec::message::{wall_ms, with};
+use crate::udp::{
+    Node, PROBE_TYPES_CASE, ReceivedDatagram, UdpHarness, UdpPeer, check_probe_types,
+    relying_on_probe_types,
+};
+use crate::verdict::CaseError;
+
+pub(crate) fn cases() -> Vec<Case> {
+    vec![signs_of_life(), leave_and_restart(), same_id(), paused_process()]
+}
+
+fn signs_of_life() -> Case {
+    let case = declare(
+        "MGP1-LIV-011/signs-of-life",
+        "ignores a sign of life, or counts a message that is none",
+    )
+    .also(&["MGP1-LIV-006", "MGP1-LIV-008", "MGP1-MSG-003"]);
+    case.over_udp(|harness| {
+        let node = harness.uncrowded_node()?;
+        let signs = Signs::join(harness, &node)?;
+        signs.watcher.wait_until_handled();
+        harness.in_any_order(|| signs.check_valid_signs_count(node.timing))?;
+        signs.check_invalid_signs_do_not_count()
+    })
+}
+
+/// Members of which the node hears in different ways. Only `watcher` and `present` answer probes.
+struct Signs {
+    watcher: UdpPeer,
+    stranger: UdpPeer,
+    /// Sends new GOSSIPs, with a clock that is an hour slow.
+    sender: UdpPeer,
+    /// Sends copies of one GOSSIP, with a clock that is an hour fast.
+    replayed: UdpPeer,
+    /// Has valid heartbeats in the GOSSIPs of `watcher`.
+    vouched_for: UdpPeer,
+    /// Has heartbeats in the GOSSIPs of `stranger`, which is not a member.
+    rumored: UdpPeer,
+    /// Has invalid heartbeats in the GOSSIPs of `watcher`.
+    misnamed: UdpPeer,
+    /// Answers probes, but also sends copies of a GOSSIP that is an hour old.
+    present: UdpPeer,
+}
+
+impl Signs {
+    const HOUR: i64 = 3_600_000;
+
+    fn join(harness: &UdpHarness<'_>, node: &Node) -> Result<Self, CaseError> {
+        let with_clock = |id: &str, clock: i64| {
+            let peer = harness.peer(id, node.address)?;
+            peer.configure(|behaviour| behaviour.clock = clock);
+            harness.join(&peer).map(|()| peer)
+        };
+        let signs = Self {
+            watcher: harness.join_member("watcher", node)?,
+            stranger: harness.silent_peer("not-a-member", node.address)?,
+            sender: with_clock("sender", -Self::HOUR)?,
+            replayed: with_clock("replayed", Self::HOUR)?,
+            vouched_for: harness.join_member("vouched-for", node)?,
+            rumored: harness.join_member("rumored", node)?,
+            misnamed: harness.join_member("misnamed", node)?,
+            present: harness.join_member("present", node)?,
+        };
+        for peer in
+            [&signs.replayed, &signs.rumored, &signs.misnamed, &signs.sender, &signs.vouched_for]
+        {
+            harness.join(peer)?;
+            peer.stop_answering();
+        }
+        Ok(signs)
+    }
+
+    /// Keeps sending all the messages for longer than `failureTimeout`.
+    fn check_valid_signs_count(&self, times: Timing) -> Result<(), CaseError> {
+        let hour_ago = json!(wall_ms().saturating_add_signed(-Self::HOUR));
+        let outdated = with(self.present.build_message("GOSSIP", json!({})), "timestamp", hour_ago);
+        let copy = self.replayed.build_message("GOSSIP", json!({})).to_string();
+        let [valid, invalid, rumored] =
+            [&self.vouched_for, &self.misnamed, &self.rumored].map(|it| it.address().to_string());
+        let (started, mut missing) = (wall_ms(), [0; 3]);
+        let end = started + latest_time(times.failure_timeout, times.gossip_interval);
+        let would_be_suspect = started + times.suspect_timeout + times.gossip_interval;
+        // A busy machine yields few answers, so the loop also runs until it has enough late ones.
+        let mut answers_left = 8;
+        while wall_ms() < end || answers_left > 0 {
+            self.watcher.send("GOSSIP", json!({"heartbeats": {&valid: 1, &invalid: 0}}));
+            self.present.send_message(&outdated);
+            self.sender.send("GOSSIP", json!({}));
+            self.replayed.send_bytes(copy.as_bytes());
+            self.stranger.send("GOSSIP", json!({"heartbeats": {&rumored: 1}}));
+            let answer = self.watcher.fetch_heartbeats()?;
+            answers_left -= usize::from(answers_left > 0 && wall_ms() > would_be_suspect);
+            let signs = [
+                (&self.vouched_for, "that only has heartbeats from another member"),
+                (&self.sender, "that only sends GOSSIPs, with a clock that is an hour behind,"),
+                (&self.present, "that answers probes, and also sends a GOSSIP from an hour ago,"),
+            ];
+            for ((peer, sign), missing) in signs.into_iter().zip(&mut missing) {
+                // After a delayed sign of life, a member is ALIVE again only at the next tick.
+                let age = answer.heartbeat(peer.address());
+                let is_alive = age.is_some_and(|tenths| tenths <= times.failure_timeout / 100 + 1);
+                *missing = if is_alive { 0 } else { *missing + 1 };
+                let expected = format!("a member {sign} to stay ALIVE");
+                let after = answer.sent_at().saturating_sub(started);
+                expect("MGP1-LIV-011", expected)
+                    .showing(&answer)
+                    .that(*missing <= 4, format!("no recent heartbeat of it after {after} ms"))?;
+            }
+            std::thread::sleep(Duration::from_millis(times.gossip_interval / 4));
+        }
+        Ok(())
+    }
+
+    fn check_invalid_signs_do_not_count(&self) -> Result<(), CaseError> {
+        let answer = self.watcher.fetch_heartbeats()?;
+        for (peer, requirement, message) in [
+            (&self.misnamed, "MGP1-MSG-003", "heartbeats of it with the invalid value 0"),
+            (&self.replayed, "MGP1-LIV-008", "copies of one old GOSSIP"),
+            (&self.rumored, "MGP1-LIV-006", "heartbeats of it from a sender that is not a member"),
+        ] {
+            expect(requirement, format!("a silent member to be SUSPECT in spite of {message}"))
+                .showing(&answer)
+                .that(answer.heartbeat(peer.address()).is_none(), "a heartbeat of it")?;
+        }
+        Ok(())
+    }
+}
+
+fn leave_and_restart() -> Case {
+    let case = declare(
+        PROBE_TYPES_CASE,
+        "removes a member that only seems to leave, keeps one that left, or sends a PING to a live \
+         member",
+    )
+    .also(&["MGP1-LIV-003", "MGP1-LIV-011", "MGP1-LIV-012"]);
+    case.over_udp(|harness| {
+        check_probe_types(harness)?;
+        let node = harness.uncrowded_node()?;
+        let watcher = harness.join_member("watcher", &node)?;
+        for departure in [Departure::Leave, Departure::Restart] {
+            check_answering_member_stays(harness, &node, &watcher, departure)?;
+            check_silent_member_dies(harness, &node, &watcher, departure)?;
+        }
+        Ok(())
+    })
+}
+
+/// A message that makes its sender unverified (MGP1-LIV-010).
+#[derive(Clone, Copy)]
+enum Departure {
+    Leave,
+    Restart,
+}
+
+impl Departure {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Leave => "a MEMBERSHIP message",
+            Self::Restart => "another `updated`",
+        }
+    }
+
+    fn announce(self, peer: &UdpPeer) {
+        match self {
+            Self::Leave => peer.send("MEMBERSHIP", json!({})),
+            Self::Restart => {
+                peer.configure(|behaviour| behaviour.updated += 1);
+                peer.send("GOSSIP", json!({}));
+            }
+        }
+    }
+}
+
+/// How long an unverified member has to answer. After `failureTimeout`, it is DEAD in any case.
+fn verification_time(times: Timing) -> u64 {
+    times.verify_timeout.min(times.failure_timeout)
+}
+
+fn check_answering_member_stays(
+    harness: &UdpHarness<'_>,
+    node: &Node,
+    watcher: &UdpPeer,
+    departure: Departure,
+) -> Result<(), CaseError> {
+    let (present, event) = (harness.join_member("present", node)?, departure.name());
+    let seen = present.received_count();
+    departure.announce(&present);
+    let probe = present.wait_since(seen, ReceivedDatagram::is_probe);
+    expect("MGP1-LIV-010", format!("a probe to a member after {event}"))
+        .showing(&present)
+        .some(probe, "no probe")?;
+    harness.join(&present)?;
+    let is_alive = watcher.poll_until(|| watcher.ask_if_alive(&present), |is_alive| *is_alive)?;
+    expect("MGP1-LIV-011", format!("a member that answers after {event} to stay ALIVE"))
+        .that(is_alive, "no heartbeat of it")
+}
+
+fn check_silent_member_dies(
+    harness: &UdpHarness<'_>,
+    node: &Node,
+    watcher: &UdpPeer,
+    departure: Departure,
+) -> Result<(), CaseError> {
+    let (interval, limit) = (node.timing.gossip_interval, verification_time(node.timing));
+    let (joined, event) = (wall_ms(), departure.name());
+    let gone = harness.join_member("gone", node)?;
+    gone.stop_answering();
+    gone.wait_until_handled();
+    let (seen, sent) = (gone.received_count(), wall_ms());
+    departure.announce(&gone);
+    let announcement = gone.last_sent();
+    // Only an answer verifies the member again, so its PINGs and these heartbeats must not.
+    let first_ping = || gone.probes_since(seen).into_iter().find(|probe| probe.kind() == "PING");
+    harness.wait_until(|| {
+        harness.in_any_order(|| {
+            gone.send_probe("PING", json!({}));
+            watcher.send("GOSSIP", json!({"heartbeats": {gone.address().to_string(): 1}}));
+        });
+        std::thread::sleep(Duration::from_millis(interval / 5));
+        Ok(first_ping().is_some())
+    })?;
+    let ping = first_ping();
+    let dead = ping.as_ref().map(|ping| ping.sent_at().saturating_sub(sent));
+    let actual = dead.map_or("not DEAD".to_owned(), |after| format!("DEAD after {after} ms"));
+    let is_early =
+        |after: u64| after + 2 < limit && sent + after < joined + node.timing.failure_timeout;
+    expect("MGP1-LIV-011", format!("{limit} ms for a member to answer a probe after {event}"))
+        .showing(&announcement)
+        .showing(&ping)
+        .that(!dead.is_some_and(is_early), &actual)?;
+    let latest = latest_time(limit, interval) + delay_by_pauses(&gone, sent, 0, interval);
+    expect("MGP1-LIV-010", format!("DEAD if it does not answer within {limit} ms after {event}"))
+        .showing(&announcement)
+        .showing(&ping)
+        .that(dead.is_some_and(|after| after <= latest), actual)
+}
+
+fn same_id() -> Case {
+    let case = declare("MGP1-LIV-011/same-id", "replaces a member by another one with the same id");
+    case.over_udp(|harness| {
+        let node = harness.uncrowded_node()?;
+        let watcher = harness.join_member("watcher", &node)?;
+        // The last member has the id of the node itself.
+        let twins = harness.join_members(&["twin", "twin", "iut"], &node)?;
+        harness.sleep_ms(node.timing.failure_timeout + node.timing.gossip_interval);
+        let are_alive = harness.wait_until(|| {
+            // On a busy machine, a late answer can make a member DEAD. A GOSSIP lets it join again.
+            twins.iter().try_for_each(|twin| twin.ask_if_member().map(drop))?;
+            let answer = watcher.fetch_heartbeats()?;
+            Ok(twins.iter().all(|twin| answer.heartbeat(twin.address()).is_some()))
+        })?;
+        let expected = "members with one id and different addresses to stay ALIVE";
+        expect("MGP1-LIV-011", expected).that(are_alive, "never a heartbeat of all")
+    })
+}
+
+fn paused_process() -> Case {
+    let case = declare(
+        "MGP1-LIV-013/paused-process",
+        "marks all members DEAD when its own process resumes after a pause",
+    );
+    case.over_udp(relying_on_probe_types(|harness| {
+        let node = harness.start_node(NodeSettings::default())?;
+        let members = [harness.join_member("one", &node)?, harness.join_member("other", &node)?];
+        // This member has some of its `verifyTimeout` left when the node is paused.
+        let unverified = harness.join_member("unverified", &node)?;
+        unverified.stop_answering();
+        unverified.wait_until_handled();
+        let seen = unverified.received_count();
+        unverified.send("MEMBERSHIP", json!({}));
+        unverified.wait_until_handled();
+        unverified.wait_since(seen, ReceivedDatagram::is_probe);
+        if !node.process().stop() {
+            let reason = match cfg!(unix) {
+                true => "SIGSTOP does not reach the node behind a client such as `docker run`",
+                false => "this system cannot pause a process",
+            };
+            return Err(CaseError::Skipped(reason.to_owned()));
+        }
+        harness.sleep_ms(2 * node.timing.failure_timeout);
+        let marks = members.each_ref().map(UdpPeer::received_count);
+        let seen = unverified.received_count();
+        node.process().go_on();
+        let resumed = Instant::now();
+        while resumed.elapsed() < Duration::from_millis(node.timing.suspect_timeout / 2) {
+            let is_alive = members[0].ask_if_alive(&members[1])?;
+            let is_ping = |received: &ReceivedDatagram| received.kind() == "PING";
+            let is_dead = members
+                .iter()
+                .zip(marks)
+                .any(|(member, seen)| member.probes_since(seen).iter().any(is_ping));
+            let expected = "ALIVE members when the process of the node resumes after SIGSTOP";
+            let actual =
+                if is_dead { "a PING, as to a DEAD member" } else { "no heartbeat of one" };
+            expect("MGP1-LIV-013", expected).that(!is_dead && is_alive, actual)?;
+        }
+        let expected = "a GOSSIP to a member that left just before the pause";
+        expect("MGP1-LIV-013", expected).that(
+            !unverified.probes_since(seen).iter().all(|probe| probe.kind() == "PING"),
+            "none, as to a DEAD member",
+        )
+    }))
+}

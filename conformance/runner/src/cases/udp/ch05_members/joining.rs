@@ -1,0 +1,401 @@
+//! Chapter 5, "Joining and rejoining" and "Leaving".
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::cases::udp::shared::timing::{
+    LEAVE_TIMEOUT, delay_by_pauses, has_joining_rate, latest_time, median_gap,
+};
+use crate::cases::{Case, declare};
+use crate::checks::expect;
+use crate::implementation::node::ready::{NO_SIGNAL, still_answers};
+use crate::implementation::{NodeSettings, Timing};
+use crate::spec::message::wall_ms;
+use crate::spec::requirements::RequirementId;
+use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer, relying_on_probe_types};
+use crate::verdict::{CaseError, Violation};
+
+/// How many new addresses a node probes at a time (MGP1-LIV-015), and how many an answer names.
+const AT_A_TIME: usize = 32;
+const NAMED: usize = AT_A_TIME + 1;
+
+pub(crate) fn cases() -> Vec<Case> {
+    vec![silent_seeds(), no_members_left(), candidates(), sigterm(), sigint(), before_joining()]
+}
+
+fn silent_seeds() -> Case {
+    let case = declare(
+        "MGP1-LIV-014/silent-seeds",
+        "probes its seeds once only, or gives up after an answer without heartbeats",
+    )
+    .also(&["MGP1-LIV-017"]);
+    case.over_udp(|harness| {
+        const PROBES: usize = 8;
+        let listen = harness.free_address()?;
+        let silent = harness.silent_peer("silent", listen)?;
+        let incomplete = harness.peer("incomplete", listen)?;
+        incomplete.configure(|behaviour| behaviour.heartbeats = Value::Null);
+        let seeds = vec![silent.address(), incomplete.address()];
+        let node = harness.start_node(NodeSettings { listen, seeds, ..NodeSettings::default() })?;
+        let times = node.timing;
+
+        for seed in [&silent, &incomplete] {
+            harness.wait_until(|| Ok(seed.all_probes().len() >= PROBES))?;
+            let probes = seed.all_probes();
+            let gap = median_gap(&probes).unwrap_or_default();
+            let expected = format!(
+                "a probe to each seed every {} ms until an answer has `heartbeats`",
+                times.gossip_interval / 2
+            );
+            let actual = format!("{} probes, mostly {gap} ms apart", probes.len());
+            expect("MGP1-LIV-014", expected)
+                .showing(seed)
+                .that(probes.len() >= PROBES && has_joining_rate(&probes, times), actual)?;
+        }
+
+        incomplete.configure(|behaviour| behaviour.heartbeats = json!({}));
+        harness.join(&incomplete)?;
+        if !harness.claims("membership") {
+            return Ok(());
+        }
+        let seen = incomplete.received_count();
+        incomplete.wait_since(seen, ReceivedDatagram::is_probe);
+        check_seed_is_reconnected(harness, &silent, times)
+    })
+}
+
+/// Checks the probes to a silent seed after another seed has answered with heartbeats.
+fn check_seed_is_reconnected(
+    harness: &UdpHarness<'_>,
+    seed: &UdpPeer,
+    times: Timing,
+) -> Result<(), CaseError> {
+    let time = 2 * (times.reconnect_interval + 2 * times.gossip_interval);
+    let watch = || {
+        let seen = seed.received_count();
+        harness.sleep_ms(time);
+        seed.probes_since(seen)
+    };
+    let check = |count: usize, is_too_often: bool, which: &str| {
+        let interval = times.reconnect_interval;
+        let expected = format!("a PING every {interval} ms (reconnectInterval) to a seed {which}");
+        expect("MGP1-LIV-017", expected)
+            .showing(seed)
+            .that(count >= 2 && !is_too_often, format!("{count} in {time} ms"))
+    };
+    let probes = watch();
+    // The count can include one late probe from before the answer.
+    let is_too_often = probes.len() > 4;
+    if !(is_too_often && has_joining_rate(&probes, times)) {
+        let which = "that is not a member, once another seed has answered";
+        return check(probes.len(), is_too_often, which);
+    }
+
+    // A node may continue with each seed until that seed has answered with heartbeats (chapter 5).
+    let seen = seed.received_count();
+    seed.start_answering();
+    harness.join(seed)?;
+    seed.wait_since(seen, |it| it.is_gossip_probe());
+    seed.stop_answering();
+    harness.sleep_ms(latest_time(times.failure_timeout, times.gossip_interval));
+    // A DEAD seed is also the random DEAD address, and MGP1-REC-008 can shorten the interval.
+    let count = watch().len();
+    check(count, count as u64 > time / times.gossip_interval, "that has answered and is now DEAD")
+}
+
+fn no_members_left() -> Case {
+    let case = declare(
+        "MGP1-LIV-018/no-members-left",
+        "forgets the addresses of former members, so a partition never heals",
+    )
+    .also(&["MGP1-LIV-016", "MGP1-LIV-017"]);
+    case.over_udp(|harness| {
+        let listen = harness.free_address()?;
+        let seed = harness.peer("seed", listen)?;
+        let node = harness.start_node(NodeSettings {
+            listen,
+            seeds: vec![seed.address()],
+            dead_retention_ms: Some(500),
+            ..NodeSettings::default()
+        })?;
+        harness.join(&seed)?;
+        // Until the seed has answered a GOSSIP, the node probes it in any case (MGP1-LIV-014).
+        seed.wait_for(|received| received.is_gossip_probe());
+        let member = harness.join_member("member", &node)?;
+        seed.stop_answering();
+        member.stop_answering();
+        let (silent, times, interval) = (wall_ms(), node.timing, node.timing.gossip_interval);
+        // Without {dead_retention_ms}, the member stays DEAD for longer than this case waits.
+        let is_removed = times.dead_retention <= times.failure_timeout;
+        let retention = times.dead_retention.min(times.failure_timeout);
+        let removed = silent + times.failure_timeout + retention + 2 * interval;
+
+        let check_is_probed = |peer: &UdpPeer, name: &str, if_forgotten: &str| {
+            let expected = format!("a PING to {name} every {interval} ms while no member answers");
+            let next_probe = |seen| {
+                let left =
+                    Duration::from_millis((removed + 8 * interval).saturating_sub(wall_ms()));
+                let is_late = |received: &ReceivedDatagram| {
+                    received.is_probe() && received.sent_at() > removed
+                };
+                peer.wait_within(seen, left.max(harness.timeout()), is_late)
+            };
+            let check = |requirement: &str, is_probed: bool, count: usize| {
+                expect(requirement, &expected)
+                    .showing(peer)
+                    .that(is_probed, format!("{count} after all members were DEAD"))
+            };
+            let is_probed = next_probe(0).is_some();
+            // A node that only forgets the address has at least probed it while the member was DEAD.
+            let is_ping =
+                |probe: &ReceivedDatagram| probe.kind() == "PING" && probe.sent_at() > silent;
+            check("MGP1-LIV-017", is_probed || peer.all_probes().iter().any(is_ping), 0)?;
+            check(if_forgotten, is_probed, 0)?;
+            (1..3).try_for_each(|count| {
+                check("MGP1-LIV-018", next_probe(peer.received_count()).is_some(), count)
+            })
+        };
+        // The rate comes before the former member, whom a node that probes seldom may not pick in time.
+        check_is_probed(&seed, "its seed", "MGP1-LIV-018")?;
+        check_probe_rate(&seed, removed, interval)?;
+        check_is_probed(
+            &member,
+            "a former member",
+            if is_removed { "MGP1-LIV-016" } else { "MGP1-LIV-018" },
+        )?;
+        check_probe_rate(&seed, removed, interval)?;
+        if is_removed {
+            Ok(())
+        } else {
+            Err(CaseError::Skipped("the command has no {dead_retention_ms}".to_owned()))
+        }
+    })
+}
+
+fn check_probe_rate(seed: &UdpPeer, since: u64, interval: u64) -> Result<(), CaseError> {
+    let probes: Vec<_> = seed.all_probes().into_iter().filter(|it| it.sent_at() > since).collect();
+    let gap = median_gap(&probes).unwrap_or_default();
+    expect(
+        "MGP1-LIV-018",
+        format!("a PING to its seed every {interval} ms while no member answers"),
+    )
+    .showing(&probes)
+    .that(gap <= 4 * interval, format!("mostly {gap} ms apart"))
+}
+
+fn candidates() -> Case {
+    let case = declare(
+        "MGP1-LIV-015/candidates",
+        "does not probe the addresses in the heartbeats of an answer, or keeps probing those in a \
+         GOSSIP",
+    )
+    .also(&["MGP1-MSG-003", "MGP1-ENV-007"]);
+    case.over_udp(relying_on_probe_types(|harness| {
+        let node = harness.shared_node()?;
+        let (interval, limit) = (node.timing.gossip_interval, node.timing.failure_timeout);
+        let member = harness.join_member("member", &node)?;
+        let in_gossip = harness.silent_peer("in-gossip", node.address)?;
+        let named = (0..NAMED).map(|_| harness.silent_peer("candidate", node.address));
+        let named = named.collect::<Result<Vec<_>, _>>()?;
+        member.send("GOSSIP", json!({"heartbeats": {in_gossip.address().to_string(): 1}}));
+
+        // Only the next answer names the candidates. It also names the node itself.
+        let mut heartbeats: Value =
+            named.iter().map(|peer| (peer.address().to_string(), json!(1))).collect();
+        heartbeats[node.address.to_string()] = json!(1);
+        let misnamed = harness.silent_peer("misnamed", node.address)?;
+        heartbeats[format!("127.0.0.1:0{}", misnamed.address().port())] = json!(1);
+        member.configure(|behaviour| behaviour.heartbeats = heartbeats);
+        let gossip = member.wait_for_next(ReceivedDatagram::is_probe);
+        expect("MGP1-DIS-001", "a GOSSIP to each member now and then").some(gossip, "no GOSSIP")?;
+        member.configure(|behaviour| behaviour.heartbeats = json!({}));
+        // By this answer, the node has handled every answer that names the candidates.
+        let started = member.ping_and_wait()?.sent_at();
+        // The answers to these PINGs show whether the node was paused.
+        while wall_ms() < started + latest_time(limit, interval) + interval {
+            member.ping_and_wait()?;
+            std::thread::sleep(Duration::from_millis(interval / 8));
+        }
+
+        check_candidates_are_probed(
+            &named,
+            started,
+            delay_by_pauses(&member, started, 0, interval),
+            node.timing,
+        )?;
+        let expected = "no PING to 127.0.0.1:0…, which is not an address in its only valid form";
+        expect("MGP1-MSG-003", expected)
+            .showing(&misnamed)
+            .that(misnamed.all_probes().is_empty(), "a PING")?;
+        let count = in_gossip.all_probes().len();
+        let expected =
+            "at most one PING to an address that is only in the heartbeats of one GOSSIP";
+        expect("MGP1-LIV-015", expected)
+            .showing(&in_gossip)
+            .that(count <= 1, format!("{count} PINGs"))?;
+        let is_unlisted = member.fetch_heartbeats()?.heartbeat(node.address).is_none();
+        expect("MGP1-LIV-003", "no heartbeat of the node itself").that(is_unlisted, "a heartbeat")
+    }))
+}
+
+/// Checks the probes to the addresses that an answer named at the time `started`.
+fn check_candidates_are_probed(
+    named: &[UdpPeer],
+    started: u64,
+    paused: u64,
+    times: Timing,
+) -> Result<(), CaseError> {
+    let (interval, limit) = (times.gossip_interval, times.failure_timeout);
+    let sent: Vec<Vec<u64>> = named
+        .iter()
+        .map(|peer| peer.all_probes().iter().map(ReceivedDatagram::sent_at).collect())
+        .collect();
+    // A busy node misses some probes, so a quarter of the required number is enough.
+    let least = usize::try_from(limit / interval / 2).unwrap_or_default();
+    let probed = sent.iter().filter(|times| times.len() >= least).count();
+    let expected = format!(
+        "a PING every {} ms for {limit} ms to {AT_A_TIME} of {NAMED} new addresses in the \
+             heartbeats of an answer",
+        interval / 2
+    );
+    let actual = format!("at least {least} PINGs to {probed} addresses only");
+    expect("MGP1-LIV-015", expected).that(probed >= AT_A_TIME, actual)?;
+    // A node may send 32 PINGs for the answer and the rest in its next tick, however soon that is,
+    // so the first round does not count. One step of a node can take a few milliseconds.
+    let at_once = |time: &u64| {
+        let is_near = |other: &u64| (*time..time + 3).contains(other);
+        sent.iter().filter(|times| times.iter().any(is_near)).count()
+    };
+    let repeated = sent.iter().flat_map(|times| times.iter().skip(1));
+    let count = repeated.map(at_once).find(|count| *count > AT_A_TIME);
+    let expected = format!("PINGs to at most {AT_A_TIME} new addresses at a time");
+    expect("MGP1-LIV-015", expected).none(count, |count| format!("{count} addresses at a time"))?;
+    let last = sent.iter().flatten().max().copied().unwrap_or_default().saturating_sub(started);
+    let expected = format!("no PING to an address that has not answered for {limit} ms");
+    expect("MGP1-LIV-015", expected)
+        .that(last <= latest_time(limit, interval) + paused, format!("one after {last} ms"))
+}
+
+/// Runs `action` while the peer sends PINGs. A node that is about to exit has no reason of its own to
+/// send anything after its MEMBERSHIP message, so the PINGs give it one.
+fn while_pinging<T>(peer: &UdpPeer, action: impl FnOnce() -> T) -> T {
+    const MAX_PINGS: usize = 2_000;
+    // A few unanswered PINGs keep the node busy without overflowing a socket buffer.
+    const UNANSWERED: usize = 8;
+    let (is_done, first) = (AtomicBool::new(false), peer.received_count());
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            for count in (0..MAX_PINGS).take_while(|_| !is_done.load(Ordering::Relaxed)) {
+                peer.send_probe("PING", json!({}));
+                if let Some(answered) = count.checked_sub(UNANSWERED) {
+                    peer.wait_within(first + answered, Duration::from_millis(20), |_| true);
+                }
+            }
+        });
+        peer.wait_since(first + UNANSWERED, |_| true);
+        let result = action();
+        is_done.store(true, Ordering::Relaxed);
+        result
+    })
+}
+
+fn leaves(harness: &UdpHarness<'_>, signal: &str) -> Result<(), CaseError> {
+    if cfg!(not(unix)) {
+        return Err(CaseError::Skipped(format!("this system has no {signal}")));
+    }
+    let node = harness.start_node(NodeSettings::default())?;
+    let (alive, joins) = (harness.join_member("alive", &node)?, wall_ms());
+    let suspect = harness.join_member("suspect", &node)?;
+    suspect.stop_answering();
+    harness.wait_until(|| alive.ask_if_alive(&suspect).map(|is_alive| !is_alive))?;
+    // A node that has only just joined may wait before it leaves, even if it has written nothing.
+    let deadline = Duration::from_millis(LEAVE_TIMEOUT) + harness.timeout();
+    let status = harness.in_any_order(|| {
+        while_pinging(&alive, || match signal {
+            "SIGINT" => node.process().interrupt(deadline),
+            _ => node.process().terminate(deadline),
+        })
+    });
+    // `go run` ignores SIGINT, and SIGTERM ends it without the node.
+    let has_ended = status.is_some() || node.process().terminate(deadline).is_some();
+    if has_ended && still_answers(node.address) {
+        return Err(CaseError::Suite(format!("{signal} does not reach the node: {NO_SIGNAL}")));
+    }
+
+    let status = expect("MGP1-LIV-020", format!("exit status 0 after {signal}"))
+        .some(status, "it still runs")?;
+    let is_leave = |received: &ReceivedDatagram| received.kind() == "MEMBERSHIP";
+    let name =
+        |peer: &UdpPeer| if peer.address() == alive.address() { "an ALIVE" } else { "a SUSPECT" };
+    let mut left = None;
+    for peer in [&alive, &suspect] {
+        // The process has exited, so its message has already been sent.
+        let leave = peer.wait_within(0, harness.timeout() / 4, is_leave);
+        // On a busy machine, the SUSPECT member can be DEAD by the time the node leaves.
+        let may_be_dead = left.is_some_and(|left| left >= joins + node.timing.failure_timeout);
+        if left.is_none() && leave.is_none() {
+            check_signal_was_handled(signal, status)?;
+        }
+        let expected = format!("a MEMBERSHIP message to {} member after {signal}", name(peer));
+        expect("MGP1-LIV-019", expected).that(leave.is_some() || may_be_dead, "none")?;
+        left = leave.map(|leave| leave.sent_at());
+        let received = peer.all_received();
+        let next = received.iter().skip_while(|message| !is_leave(message)).nth(1);
+        let expected = "no datagram after the MEMBERSHIP message";
+        expect("MGP1-LIV-019", expected)
+            .showing(&next)
+            .none(next, |next| format!("a {}", next.kind()))?;
+    }
+    let expected = format!("exit status 0 after {signal}");
+    expect("MGP1-LIV-020", expected).that(status == 0, format!("status {status}"))
+}
+
+/// A node that the signal kills has no chance to send its MEMBERSHIP message.
+fn check_signal_was_handled(signal: &str, status: i32) -> Result<(), CaseError> {
+    // As in a shell, death by a signal is the status 128 plus the signal's number.
+    if status != 128 + if signal == "SIGINT" { 2 } else { 15 } {
+        return Ok(());
+    }
+    let expected = format!("a node that handles {signal}, leaves and exits with status 0");
+    let killed = Violation::new("MGP1-LIV-020", expected, format!("{signal} killed the process"));
+    Err(Violation { symptom: Some(RequirementId::new("MGP1-LIV-019")), ..killed }.into())
+}
+
+fn sigterm() -> Case {
+    let case = declare(
+        "MGP1-LIV-019/sigterm",
+        "leaves without telling its members, or sends more afterwards",
+    )
+    .also(&["MGP1-LIV-020"]);
+    case.over_udp(|harness| leaves(harness, "SIGTERM"))
+}
+
+fn sigint() -> Case {
+    let case = declare("MGP1-LIV-020/sigint", "does not leave on SIGINT").also(&["MGP1-LIV-019"]);
+    case.over_udp(|harness| leaves(harness, "SIGINT"))
+}
+
+fn before_joining() -> Case {
+    let case = declare("MGP1-LIV-020/before-joining", "does not exit while no seed has answered");
+    case.conditional().over_udp(|harness| {
+        if cfg!(not(unix)) {
+            return Err(CaseError::Skipped("this system has no SIGTERM".to_owned()));
+        }
+        let listen = harness.free_address()?;
+        let seed = harness.silent_peer("seed", listen)?;
+        // A node may wait for a member to take this entry, but not for long (MGP1-REC-002).
+        let set =
+            Vec::from_iter(harness.has_placeholder("set").then(|| ("k".to_owned(), json!(1))));
+        let seeds = vec![seed.address()];
+        let node = harness.start_node(NodeSettings { listen, seeds, set, ..Default::default() })?;
+        // A program may install its signal handlers only after it has opened its socket.
+        harness.pacer(&node)?.wait(10 * node.timing.gossip_interval)?;
+        let status = node.process().terminate(Duration::from_millis(3 * LEAVE_TIMEOUT));
+        expect("MGP1-LIV-020", "exit status 0 after SIGTERM, even without a member").that(
+            status == Some(0),
+            status.map_or("it is still running".to_owned(), |status| format!("status {status}")),
+        )
+    })
+}

@@ -1,0 +1,208 @@
+//! Chapter 5, "Probes and answers": who gets an answer, and which answers count.
+
+use serde_json::{Value, json};
+
+use crate::cases::udp::shared::entries::send_until_stored;
+use crate::cases::udp::shared::forgery::{AttackedNode, datagram};
+use crate::cases::udp::shared::options::slow_settings;
+use crate::cases::{Case, Level, declare};
+use crate::checks::expect;
+use crate::spec::message::{entry, wall_ms, with};
+use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer, relying_on_probe_types};
+use crate::verdict::CaseError;
+
+pub(crate) fn cases() -> Vec<Case> {
+    vec![answers(), unsolicited_answers(), unverified_senders()]
+}
+
+fn answers() -> Case {
+    let case = declare(
+        "MGP1-LIV-001/answers",
+        "answers to the `address` in a probe instead of its source, twice, or with the wrong \
+             heartbeats or entries",
+    )
+    .also(&["MGP1-LIV-002", "MGP1-LIV-005"]);
+    case.over_udp(|harness| {
+        let node = harness.uncrowded_node()?;
+        let (member, other) =
+            (harness.join_member("member", &node)?, harness.join_member("other", &node)?);
+        let elsewhere = harness.silent_peer("elsewhere", node.address)?;
+        let sender = harness.silent_peer("sender", node.address)?;
+        sender.configure(|behaviour| behaviour.address = elsewhere.address());
+        sender.ping_and_wait()?;
+        sender.probe_and_wait("GOSSIP", json!({}))?;
+        let probe = elsewhere.wait_for(ReceivedDatagram::is_probe);
+        let expected = "a PING to the `address` in a message whose source is another address";
+        expect("MGP1-LIV-005", expected).some(probe, "no probe")?;
+
+        // The traffic checker reports any heartbeats in the answer to this PING.
+        member.ping_and_wait()?;
+        check_answer_has_recent_entry(harness, &node, &member, &other)?;
+        check_answer_has_newer_heartbeats(harness, &member, &other)
+    })
+}
+
+fn check_answer_has_recent_entry(
+    harness: &UdpHarness<'_>,
+    node: &Node,
+    member: &UdpPeer,
+    writer: &UdpPeer,
+) -> Result<(), CaseError> {
+    let interval = node.timing.gossip_interval;
+    // With keys, entries follow the answers to a member only once per half interval (chapter 15).
+    harness.sleep_ms(interval);
+    let mut written = 0;
+    send_until_stored(writer, "answered", || {
+        written = wall_ms();
+        writer.send_entries(json!({"answered": entry(json!(1), written, "other")}));
+    })?;
+    let answer = member.probe_and_wait("GOSSIP", json!({}))?;
+    let has_entry = member.wait_for_entry_with(&answer, "answered");
+    if !has_entry && answer.sent_at() > written + 2 * interval {
+        return Err(CaseError::disturbed("an answer while the entry is still recent"));
+    }
+    expect("MGP1-LIV-002", "an entry that the node has just received in its answer to a GOSSIP")
+        .that(has_entry, answer.get("data").to_string())
+}
+
+fn check_answer_has_newer_heartbeats(
+    harness: &UdpHarness<'_>,
+    member: &UdpPeer,
+    other: &UdpPeer,
+) -> Result<(), CaseError> {
+    let address = other.address().to_string();
+    for (sent, is_wanted) in
+        [(json!({}), true), (json!({&address: 99_999}), true), (json!({&address: 1}), false)]
+    {
+        // A busy machine can make the other member SUSPECT for a moment.
+        let mut data = Value::Null;
+        let is_right = harness.wait_until(|| {
+            let answer = member.probe_and_wait("GOSSIP", json!({"heartbeats": sent}))?;
+            data = answer.get("data").clone();
+            Ok(answer.heartbeat(other.address()).is_some() == is_wanted)
+        })?;
+        let wanted = if is_wanted { "a" } else { "no" };
+        let expected = format!(
+            "{wanted} heartbeat of the member {address} in the answer to a GOSSIP with the \
+                 heartbeats {sent}"
+        );
+        expect("MGP1-LIV-002", expected).that(is_right, data.to_string())?;
+    }
+    // No heartbeat is less than 1, so the traffic checker reports the member's heartbeat in the
+    // answer to this probe, although the probe seems to have been in transit for ten seconds.
+    other.send("GOSSIP", json!({}));
+    let probe =
+        member.build_message("GOSSIP", json!({"pingId": "delayed", "heartbeats": {&address: 1}}));
+    member.send_bytes(with(probe, "timestamp", json!(wall_ms() - 10_000)).to_string().as_bytes());
+    member.wait_for_answer("delayed").map(drop)
+}
+
+fn unsolicited_answers() -> Case {
+    let case = declare(
+        "MGP1-LIV-004/unsolicited-answers",
+        "accepts an answer that it did not ask for, or that comes too late",
+    )
+    .also(&["MGP1-LIV-003", "MGP1-ERR-002"]);
+    case.over_udp(|harness| {
+        let node = harness.shared_node()?;
+        // Without a member on this host, the node would not probe two of its addresses at a time.
+        let member = harness.join_member("member", &node)?;
+        let probed = harness.silent_peer("probed", node.address)?;
+        let other = harness.silent_peer("other", node.address)?;
+        let send_pong = |peer: &UdpPeer, ping_id: &Value, which: &str| {
+            let entries = json!({"unsolicited": entry(json!(1), wall_ms(), "other")});
+            peer.send("PONG", json!({"pingId": ping_id, "heartbeats": {}, "localData": entries}));
+            let is_member = peer.ask_if_member()?;
+            expect("MGP1-LIV-004", format!("{which} to be rejected"))
+                .that(!is_member, "its sender is a member")
+        };
+        send_pong(&other, &json!("never-sent"), "a PONG with a `pingId` that the node never sent")?;
+        let seen = probed.received_count();
+        probed.ping_and_wait()?;
+        let ping = probed.wait_since(seen, ReceivedDatagram::is_probe);
+        let ping = expect("MGP1-LIV-005", "a PING to a new sender after its PING")
+            .some(ping, "no probe")?;
+        let ping_id = ping.get("data/pingId");
+        send_pong(&other, ping_id, "a PONG from another address than the probed one")?;
+        // A valid `pingId` proves only the address that was probed.
+        let impostor = harness.silent_peer("impostor", node.address)?;
+        impostor.ping_and_wait()?;
+        if let Some(ping) = impostor.wait_for(ReceivedDatagram::is_probe) {
+            impostor.configure(|behaviour| behaviour.address = other.address());
+            impostor.send("PONG", json!({"pingId": ping.get("data/pingId"), "heartbeats": {}}));
+            let is_member = other.ask_if_member()?;
+            let expected = "no new member by a PONG whose `address` is not its source";
+            expect("MGP1-LIV-003", expected).that(!is_member, "the `address` is a member")?;
+        }
+        let limit = node.timing.failure_timeout;
+        harness.sleep_until(ping.sent_at() + limit + node.timing.gossip_interval);
+        let late = format!("a PONG more than {limit} ms (failureTimeout) after the probe");
+        send_pong(&probed, ping_id, &late)?;
+        let is_ignored = member.fetch_entry("unsolicited")?.is_none();
+        expect("MGP1-ERR-002", "the entries of rejected PONGs to be ignored")
+            .that(is_ignored, "an entry")
+    })
+}
+
+fn unverified_senders() -> Case {
+    let case = declare(
+        "MGP1-LIV-005/unverified-senders",
+        "probes a new sender late, or stores its entries before it has answered",
+    )
+    .also(&["MGP1-LIV-006"]);
+    case.over_udp(|harness| {
+        let node = harness.shared_node_with("slow", slow_settings())?;
+        let member = harness.join_member("member", &node)?;
+        let entries = json!({"unverified": entry(json!(1), wall_ms(), "sender")});
+        for (kind, data) in [
+            ("PING", json!({"pingId": "p"})),
+            ("GOSSIP", json!({"localData": entries})),
+            ("SYNC", json!({"prefix": "", "localData": entries})),
+            ("MEMBERSHIP", json!({})),
+        ] {
+            let sender = harness.silent_peer("sender", node.address)?;
+            sender.wait_until_handled();
+            let sent = wall_ms();
+            sender.send(kind, data);
+            let delay = sender
+                .wait_for(ReceivedDatagram::is_probe)
+                .map(|probe| probe.sent_at().saturating_sub(sent));
+            let limit = node.timing.gossip_interval / 10;
+            let expected = format!("a PING to a new sender within {limit} ms of its {kind}");
+            let actual = delay.map_or("no PING".to_owned(), |delay| format!("after {delay} ms"));
+            expect("MGP1-LIV-005", expected)
+                .that(delay.is_some_and(|delay| delay <= limit), actual)?;
+        }
+        let expected = "the entries of a sender that has not answered a probe to be ignored";
+        expect("MGP1-LIV-006", expected)
+            .none(member.fetch_entry("unverified")?, |entry| format!("the node holds {entry}"))
+    })
+}
+
+pub(crate) fn forged_datagrams() -> Case {
+    let case = declare(
+        "MGP1-LIV-003/forged-datagrams",
+        "changes or removes a member because of a single forged datagram",
+    )
+    .also(&["MGP1-LIV-011", "MGP1-DIS-007"])
+    .at_level(Level::Flood);
+    case.over_udp(relying_on_probe_types(|harness| {
+        let attacked = AttackedNode::new(harness, harness.uncrowded_node()?)?;
+        for (sender, what, message) in attacked.forged() {
+            let marks = attacked.victims.each_ref().map(UdpPeer::received_count);
+            sender.send_bytes(&datagram(&message));
+            for (victim, seen) in attacked.victims.iter().zip(marks) {
+                if !attacked.watcher.ask_if_alive(victim)? {
+                    // The next probe shows whether it is DEAD.
+                    victim.wait_since(seen, ReceivedDatagram::is_probe);
+                }
+            }
+            let (named, source) = (&message["address"], sender.address());
+            attacked.check_members(&format!("{what} with the address {named} from {source}"))?;
+        }
+        // Until an unverified or silent member would be DEAD.
+        let times = attacked.node.timing;
+        harness.sleep_ms(times.failure_timeout + times.gossip_interval);
+        attacked.check_all_alive(harness, "forged datagrams")
+    }))
+}

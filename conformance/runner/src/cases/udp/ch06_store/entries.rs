@@ -1,0 +1,266 @@
+//! Chapter 6: entries that a node writes or drops itself. `vectors.rs` tests how it merges.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::cases::udp::shared::entries::send_until_stored;
+use crate::cases::udp::shared::own_data::OwnDigits;
+use crate::cases::udp::shared::sync::{HashedEntry, PeerStore, starts_exchange};
+use crate::cases::udp::shared::timing::HOUR;
+use crate::cases::{Case, declare};
+use crate::checks::expect;
+use crate::implementation::NodeSettings;
+use crate::oracle::store::Entry;
+use crate::spec::message::{entry, registration, tombstone, wall_ms};
+use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
+use crate::verdict::CaseError;
+
+pub(crate) fn cases() -> Vec<Case> {
+    vec![newer_entry(), registrations(), expiry()]
+}
+
+fn expiry() -> Case {
+    let case = declare(
+        "MGP1-STO-010/expiry",
+        "keeps tombstones and registrations forever, or drops them too early",
+    );
+    case.over_udp(|harness| {
+        const KEYS: [&str; 2] = ["old-tombstone", "old-registration"];
+        let node = harness.shared_node()?;
+        let (peer, interval) = (harness.join_member("expiry", &node)?, node.timing.gossip_interval);
+        // Both entries reach the age of a day while the case waits.
+        let expires = wall_ms() + 10 * interval;
+        let written = expires - 24 * HOUR;
+        peer.send_entries(json!({
+            KEYS[0]: tombstone(written, "expiry"),
+            KEYS[1]: registration(json!(1), written, "expiry"),
+        }));
+        // A node may drop entries only in its next tick.
+        harness.sleep_ms(2 * interval);
+        for key in KEYS {
+            let is_held = peer.poll_until(|| peer.fetch_entry(key), Option::is_some)?.is_some();
+            expect("MGP1-STO-010", format!("the entry {key:?} until it is 24 hours old"))
+                .that(is_held, "no entry")?;
+        }
+        for key in KEYS {
+            let is_dropped = harness.wait_until(|| Ok(peer.fetch_entry(key)?.is_none()))?;
+            expect("MGP1-STO-010", format!("no entry {key:?} once it is more than 24 hours old"))
+                .that(is_dropped, "the entry")?;
+        }
+        Ok(())
+    })
+}
+
+fn registrations() -> Case {
+    let case = declare(
+        "MGP1-STO-015/registrations",
+        "keeps registrations of an earlier start, or loses its own to one of them",
+    )
+    .also(&["MGP1-STO-008", "MGP1-STO-016", "MGP1-LIV-022", "MGP1-DIS-004", "MGP1-JSN-009"]);
+    case.over_udp(|harness| {
+        let writer = Writer::start(harness)?;
+        writer.check_entries_of_command()?;
+        writer.check_previous_registration_is_deleted()?;
+        writer.check_own_registration_is_restored()?;
+        writer.check_digests_have_own_writes()?;
+        writer.check_only_holder_deletes()
+    })
+}
+
+/// A node whose command writes the entry `plain` and the registration `service`, and its member.
+struct Writer<'a> {
+    harness: &'a UdpHarness<'a>,
+    node: Arc<Node>,
+    peer: UdpPeer,
+    /// The wall clock just before the node started.
+    started: u64,
+}
+
+impl<'a> Writer<'a> {
+    fn plain_value() -> Value {
+        json!({"a": [1, null, "a line\nand another"]})
+    }
+
+    fn start(harness: &'a UdpHarness<'a>) -> Result<Self, CaseError> {
+        let listen = harness.free_address()?;
+        let peer = harness.silent_peer("peer", listen)?;
+        let started = wall_ms();
+        let node = harness.start_node(NodeSettings {
+            listen,
+            seeds: vec![peer.address()],
+            set: vec![("plain".to_owned(), Self::plain_value())],
+            register: vec![("service".to_owned(), json!("new"))],
+            ..NodeSettings::default()
+        })?;
+        // The node must keep its entries queued until it has a member.
+        harness.sleep_ms(2 * node.timing.gossip_interval);
+        peer.start_answering();
+        harness.join(&peer)?;
+        Ok(Self { harness, node, peer, started })
+    }
+
+    /// Waits until the node's entry for `key` satisfies `is_right`.
+    fn check_eventually(
+        &self,
+        requirement: &str,
+        expected: &str,
+        key: &str,
+        is_right: impl Fn(&Value) -> bool,
+    ) -> Result<Value, CaseError> {
+        let mut held = Value::Null;
+        let holds = self.harness.wait_until(|| {
+            held = self.peer.fetch_entry(key)?.unwrap_or_default();
+            Ok(is_right(&held))
+        })?;
+        expect(requirement, expected).that(holds, describe(&held)).map(|()| held)
+    }
+
+    fn check_now(
+        &self,
+        requirement: &str,
+        expected: &str,
+        key: &str,
+        is_right: impl Fn(&Value) -> bool,
+    ) -> Result<(), CaseError> {
+        let held = self.peer.fetch_entry(key)?.unwrap_or_default();
+        expect(requirement, expected).that(is_right(&held), describe(&held))
+    }
+
+    fn check_entries_of_command(&self) -> Result<(), CaseError> {
+        let is_broadcast = |it: &ReceivedDatagram| it.is_broadcast() && it.entry("plain").is_some();
+        let expected = "a broadcast of the entries of the command as soon as there is a member";
+        expect("MGP1-DIS-004", expected).some(self.peer.wait_for(is_broadcast), "none")?;
+        for (key, value, registered) in
+            [("plain", Self::plain_value(), false), ("service", json!("new"), true)]
+        {
+            let expected = format!(
+                "an entry {key:?} with the value {value}, the sourceNode \"iut\", registered \
+                 {registered} and the time of the start, as the command line says"
+            );
+            self.check_eventually("MGP1-STO-008", &expected, key, |held| {
+                held["value"] == value
+                    && held["registered"] == registered
+                    && held["sourceNode"] == "iut"
+                    && (self.started..=wall_ms()).contains(&timestamp(held))
+            })?;
+        }
+        Ok(())
+    }
+
+    fn check_previous_registration_is_deleted(&self) -> Result<(), CaseError> {
+        let before = self.started - HOUR;
+        self.peer.send_entries(
+            json!({"old": previous(before), "value": entry(json!(1), before, "iut")}),
+        );
+        let expected = "a tombstone for a registration that the node wrote before it restarted";
+        self.check_eventually("MGP1-STO-015", expected, "old", is_deleted)?;
+        let expected = "an entry of an earlier start that is not a registration to stay";
+        self.check_now("MGP1-STO-015", expected, "value", |held| !is_deleted(held))
+    }
+
+    fn check_own_registration_is_restored(&self) -> Result<(), CaseError> {
+        let own = timestamp(&self.peer.fetch_entry("service")?.unwrap_or_default());
+        // To replace a future-dated entry, the node must also date its write after that entry.
+        for (old, requirement) in [(own + 1, "MGP1-STO-016"), (self.started + HOUR, "MGP1-STO-008")]
+        {
+            let now = wall_ms();
+            self.peer.send_entries(json!({"service": previous(old)}));
+            let expected = format!("its registration again, dated after the old one {old}");
+            let is_restored = |held: &Value| held["value"] == "new" && timestamp(held) > old;
+            let written = timestamp(&self.check_eventually(
+                requirement,
+                &expected,
+                "service",
+                is_restored,
+            )?);
+            let expected = format!("the wall clock, at least {now}, as the timestamp of a write");
+            expect("MGP1-STO-008", expected).that(written >= now, written.to_string())?;
+        }
+        Ok(())
+    }
+
+    /// By now, the node has written a value, a registration and a tombstone.
+    fn check_digests_have_own_writes(&self) -> Result<(), CaseError> {
+        if !self.harness.claims("anti-entropy") {
+            return Ok(());
+        }
+        let (peer, mut store) = (&self.peer, PeerStore::default());
+        for key in ["plain", "service", "old", "value"] {
+            let entry = peer.fetch_entry(key)?.as_ref().and_then(Entry::read);
+            store.0.extend(entry.map(|entry| (key.to_owned(), HashedEntry::new(key, entry))));
+        }
+        let (wanted, mut sent) = (Value::Object(store.digests("")), Value::Null);
+        // A repeated request may have the digests of its first copy, so the next exchange counts.
+        let times = self.node.timing;
+        let delay = Duration::from_millis(times.suspect_timeout + times.sync_interval);
+        let is_right = self.harness.wait_longer(delay, || {
+            let request = peer.all_received().into_iter().rfind(starts_exchange);
+            sent = json!(request.as_ref().map(|it| it.get("data/digests")));
+            Ok(OwnDigits::of(peer, "").agree_elsewhere(&sent, &wanted))
+        })?;
+        expect(
+            "MGP1-SYN-001",
+            format!("a request with the digests {wanted}, including its own writes"),
+        )
+        .that(is_right, sent.to_string())
+    }
+
+    fn check_only_holder_deletes(&self) -> Result<(), CaseError> {
+        let before = self.started - HOUR;
+        let theirs = entry(json!("theirs"), self.started + 2 * HOUR, "peer");
+        send_until_stored(&self.peer, "service", || {
+            self.peer.send_entries(json!({"service": theirs}))
+        })?;
+        // A member with the same id that started earlier is the holder of the id.
+        let holder = self.harness.peer("iut", self.node.address)?;
+        holder.configure(|behaviour| behaviour.updated = before);
+        self.harness.join(&holder)?;
+        self.peer.send_entries(json!({"of-holder": previous(before)}));
+        self.harness.sleep_ms(3 * self.node.timing.gossip_interval);
+        let expected = "a registration to stay while another member is the holder of its id";
+        self.check_now("MGP1-LIV-022", expected, "of-holder", |held| !is_deleted(held))?;
+        let expected = "a registration to stay as another node overwrote it";
+        self.check_now("MGP1-STO-016", expected, "service", |held| held["value"] == "theirs")?;
+        holder.stop_answering();
+        let expected = "a tombstone for an old registration once the holder of its id is DEAD";
+        self.check_eventually("MGP1-LIV-022", expected, "of-holder", is_deleted).map(drop)
+    }
+}
+
+/// A registration that a previous run of the node wrote at this time.
+fn previous(timestamp: u64) -> Value {
+    registration(json!("old"), timestamp, "iut")
+}
+
+fn is_deleted(entry: &Value) -> bool {
+    entry["deleted"] == true
+}
+
+fn timestamp(entry: &Value) -> u64 {
+    entry["timestamp"].as_u64().unwrap_or_default()
+}
+
+fn describe(entry: &Value) -> String {
+    if entry.is_null() { "no entry".to_owned() } else { entry.to_string() }
+}
+
+fn newer_entry() -> Case {
+    let case =
+        declare("MGP1-STO-006/newer-entry", "keeps the first entry that it receives for a key");
+    case.over_udp(|harness| {
+        let peer = harness.join_member("newer", &*harness.shared_node()?)?;
+        let (key, now) = (format!("newer-{}", peer.address().port()), wall_ms());
+        for (value, timestamp) in [("older", now - 1), ("newer", now)] {
+            peer.send_entries(json!({&key: entry(json!(value), timestamp, "newer")}));
+        }
+        let held =
+            json!(peer.poll_for_effect(
+                || peer.fetch_entry(&key),
+                |held| json!(held)["value"] == "newer"
+            )?);
+        expect("MGP1-STO-006", format!("the newer of two entries for the key {key:?}"))
+            .that(held["value"] == "newer", held.to_string())
+    })
+}

@@ -1,0 +1,137 @@
+//! Chapter 6: a registration that another node replaces or deletes no longer belongs to its first
+//! writer, so that writer must never write it again.
+
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use crate::cases::{Case, declare};
+use crate::checks::expect;
+use crate::implementation::NodeSettings;
+use crate::spec::message::{entry, registration, tombstone, wall_ms};
+use crate::udp::{Node, UdpHarness, UdpPeer};
+use crate::verdict::{CaseError, LoggedDatagram};
+
+/// For each case, the registrations that a member deletes, overwrites and registers itself.
+const KEYS: [[&str; 3]; 2] =
+    [["deleted", "overwritten", "registered"], ["evicted", "replaced", "expired"]];
+
+/// The value of the node's own registrations.
+const OWN: &str = "own";
+/// The `tombstoneRetention` of [`forgetful_node`], in `gossipInterval`s.
+const RETENTION_INTERVALS: u64 = 16;
+
+pub(crate) fn cases() -> Vec<Case> {
+    vec![taken_over(), dropped_tombstone()]
+}
+
+fn settings() -> NodeSettings {
+    let register = KEYS.as_flattened().iter().map(|key| ((*key).to_owned(), json!(OWN))).collect();
+    NodeSettings { register, ..NodeSettings::patient() }
+}
+
+/// Returns a node that keeps one tombstone, and only for a short time.
+fn forgetful_node(harness: &UdpHarness<'_>) -> Result<Arc<Node>, CaseError> {
+    let mut limits = vec![("max_tombstones", 1)];
+    // With keys, `tombstoneRetention` must be at least three times `sealWindow`.
+    if !harness.has_keys() {
+        let retention = RETENTION_INTERVALS * harness.timing().gossip_interval;
+        limits.push(("tombstone_retention_ms", retention));
+    }
+    harness.shared_node_with("takeovers", NodeSettings { limits, ..settings() })
+}
+
+fn taken_over() -> Case {
+    let case = declare(
+        "MGP1-STO-016/taken-over",
+        "writes its registration again after another node has replaced or deleted it",
+    );
+    case.over_udp(|harness| {
+        // This case needs no limits, but sharing a node saves a start.
+        let node = match forgetful_node(harness) {
+            Err(CaseError::Skipped(_)) => harness.start_node(settings())?,
+            node => node?,
+        };
+        let takeover = Takeover::new(harness, &node, KEYS[0])?;
+        takeover.check_stay_gone(3, "another node replaced or deleted it")?;
+        // The node has no registration left to restore, so these entries must not bring one back.
+        let previous = registration(json!("previous"), takeover.time + 1, "iut");
+        takeover.member.send_entries(KEYS[0].iter().map(|key| (*key, previous.clone())).collect());
+        let cause = "another node took the key over, and an entry of an earlier run followed";
+        takeover.check_stay_gone(3, cause)
+    })
+}
+
+fn dropped_tombstone() -> Case {
+    let case = declare(
+        "MGP1-STO-016/dropped-tombstone",
+        "brings a deleted registration back when the tombstone is gone, or at its next renewal",
+    );
+    case.over_udp(|harness| {
+        let node = forgetful_node(harness)?;
+        let cause = "another node replaced or deleted it, even if that entry has been dropped";
+        Takeover::new(harness, &node, KEYS[1])?.check_stay_gone(RETENTION_INTERVALS + 6, cause)
+    })
+}
+
+/// A member that has replaced or deleted each registration of the node.
+struct Takeover<'a> {
+    harness: &'a UdpHarness<'a>,
+    node: &'a Node,
+    member: UdpPeer,
+    keys: [&'static str; 3],
+    /// The `timestamp` of the member's entries, and their datagram.
+    time: u64,
+    datagram: Option<LoggedDatagram>,
+}
+
+impl<'a> Takeover<'a> {
+    fn new(
+        harness: &'a UdpHarness<'a>,
+        node: &'a Node,
+        keys: [&'static str; 3],
+    ) -> Result<Self, CaseError> {
+        let member = harness.join_member("member", node)?;
+        for key in keys {
+            let is_written =
+                harness.wait_until(|| Ok(member.fetch_entry(key)?.as_ref().is_some_and(is_own)))?;
+            expect("MGP1-STO-008", format!("the registration {key:?} of the command line"))
+                .that(is_written, "none")?;
+        }
+        // These entries must also beat a renewal that happens before they arrive.
+        let time = wall_ms() + 3 * node.timing.gossip_interval;
+        member.send_entries(json!({
+            keys[0]: tombstone(time, "member"),
+            keys[1]: entry(json!(1), time, "member"),
+            keys[2]: registration(json!(1), time, "member"),
+            // With room for one tombstone, this tombstone evicts the first one in the same step.
+            format!("after {}", keys[0]): tombstone(time + 1, "member"),
+        }));
+        let datagram = member.last_sent();
+        if member.ping_and_wait()?.sent_at() >= time {
+            return Err(CaseError::disturbed("entries that arrive before their `timestamp`"));
+        }
+        Ok(Self { harness, node, member, keys, time, datagram })
+    }
+
+    /// Checks for this many `gossipInterval`s that the node holds none of its registrations.
+    fn check_stay_gone(&self, intervals: u64, cause: &str) -> Result<(), CaseError> {
+        let (member, pacer) = (&self.member, self.harness.pacer(self.node)?);
+        for _ in 0..intervals.div_ceil(3) {
+            pacer.wait(3 * self.node.timing.gossip_interval)?;
+            for key in self.keys {
+                let response = member.fetch_sync_response(|| member.send_entry_request(key))?;
+                let expected = format!("the registration {key:?} to stay gone after {cause}");
+                expect("MGP1-STO-016", expected)
+                    .showing(&self.datagram)
+                    .showing(&response)
+                    .none(response.entry(key).filter(|it| is_own(it)), Value::to_string)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn is_own(entry: &Value) -> bool {
+    entry["value"] == OWN
+}

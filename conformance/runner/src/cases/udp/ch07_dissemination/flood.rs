@@ -1,0 +1,90 @@
+//! A flood of forged datagrams must not make the node flood other hosts.
+
+use std::time::{Duration, Instant};
+
+use serde_json::json;
+
+use crate::cases::udp::shared::forgery::{AttackedNode, HOSTS, datagram};
+use crate::cases::{Case, Level, declare};
+use crate::checks::expect;
+use crate::implementation::NodeSettings;
+use crate::spec::message::{entry, wall_ms};
+use crate::udp::{Node, UdpHarness, UdpPeer, relying_on_probe_types};
+use crate::verdict::CaseError;
+
+pub(crate) fn flood() -> Case {
+    let case = declare(
+        "MGP1-DIS-006/flood",
+        "floods other hosts for an attacker, or loses members in a flood of forged datagrams",
+    )
+    .also(&["MGP1-DIS-005", "MGP1-DIS-007", "MGP1-LIV-011", "MGP1-ERR-004"])
+    .at_level(Level::Flood);
+    case.over_udp(relying_on_probe_types(|harness| {
+        const DATAGRAMS: usize = 2_000;
+        /// Bytes that may reach hosts that never answered, for each byte that the attacker sends.
+        const LARGEST_GAIN: usize = 10;
+        let node = harness.start_node(NodeSettings::default())?;
+        // The only host of such a system is without a member only until the first peer joins.
+        let _strangers = if harness.lacks_hosts(&HOSTS, &node) {
+            ask_for_probes_to_many_ports(harness, &node)?
+        } else {
+            Vec::new()
+        };
+        let attacked = AttackedNode::new(harness, node)?;
+        // 1,000 datagrams per second at a `gossipInterval` of 100 ms.
+        let pause = Duration::from_micros(attacked.node.timing.gossip_interval * 10);
+        let forged = attacked.forged();
+        let (started, mut sent) = (Instant::now(), 0);
+        for (index, (sender, _, message)) in forged.iter().cycle().take(DATAGRAMS).enumerate() {
+            // Every second datagram names a host that never answers.
+            let mut message = message.clone();
+            if index % 2 == 1 {
+                message["address"] = json!(attacked.outsiders[index % 8].address().to_string());
+            }
+            let bytes = datagram(&message);
+            sent += bytes.len();
+            harness.in_any_order(|| sender.send_bytes(&bytes));
+            if index % 20 == 19 {
+                // Wait until the node has read the datagrams, because a full socket would drop answers.
+                harness.in_any_order(|| attacked.watcher.ping_and_wait())?;
+                attacked.check_members("a flood of forged datagrams")?;
+            }
+            let due = pause * u32::try_from(index).unwrap_or(0);
+            std::thread::sleep(due.saturating_sub(started.elapsed()));
+        }
+        let received = attacked.outsiders.iter().flat_map(|peer| peer.all_received());
+        let received: usize = received.map(|datagram| datagram.bytes.len()).sum();
+        let expected = format!(
+            "at most {LARGEST_GAIN} bytes to hosts that never answered for each byte of forged \
+             datagrams"
+        );
+        expect("MGP1-DIS-006", expected)
+            .that(received <= LARGEST_GAIN * sent, format!("{received} bytes for {sent}"))?;
+        attacked.watcher.send_entries(json!({"afterwards": entry(json!(1), wall_ms(), "watcher")}));
+        let is_stored =
+            harness.wait_until(|| Ok(attacked.watcher.fetch_entry("afterwards")?.is_some()))?;
+        let expected = "a node that stores the entries of a member after a flood";
+        expect("MGP1-ERR-004", expected).that(is_stored, "no entry")?;
+        attacked.check_all_alive(harness, "a flood of forged datagrams")
+    }))
+}
+
+/// Gives a node without members a reason to probe eight ports of one host at once, several times.
+/// The checker of its traffic applies MGP1-DIS-006 to the probes. Returns the peers at these ports.
+fn ask_for_probes_to_many_ports(
+    harness: &UdpHarness<'_>,
+    node: &Node,
+) -> Result<Vec<UdpPeer>, CaseError> {
+    let strangers = (0..8).map(|_| harness.silent_peer("stranger", node.address));
+    let strangers = strangers.collect::<Result<Vec<_>, _>>()?;
+    for _ in 0..4 {
+        for stranger in &strangers {
+            harness.in_any_order(|| stranger.ping_and_wait())?;
+        }
+        harness.sleep_ms(node.timing.gossip_interval);
+    }
+    let is_probed =
+        harness.wait_until(|| Ok(strangers.iter().any(|it| !it.all_probes().is_empty())))?;
+    expect("MGP1-LIV-005", "a PING to a new sender after its PING").that(is_probed, "no probe")?;
+    Ok(strangers)
+}

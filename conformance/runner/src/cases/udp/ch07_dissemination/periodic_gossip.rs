@@ -1,0 +1,244 @@
+//! Chapter 7: which members get a GOSSIP, when, and with what.
+
+use std::net::SocketAddr;
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use serde_json::json;
+
+use crate::cases::udp::shared::members::keep_alive;
+use crate::cases::udp::shared::timing::sorted_gaps;
+use crate::cases::{Case, declare};
+use crate::checks::expect;
+use crate::implementation::{NodeSettings, Timing};
+use crate::spec::message::{entry, wall_ms};
+use crate::udp::{ReceivedDatagram, Timeout, UdpHarness, UdpPeer, relying_on_probe_types};
+use crate::verdict::CaseError;
+
+/// The GOSSIPs with a `pingId` since that time, oldest first, and who received each.
+fn gossips_since(peers: &[UdpPeer], time: u64) -> (Vec<&UdpPeer>, Vec<ReceivedDatagram>) {
+    let probes = |peer| UdpPeer::probes_since(peer, 0).into_iter().map(move |probe| (peer, probe));
+    let mut gossips: Vec<_> = peers.iter().flat_map(probes).collect();
+    gossips.retain(|(_, received)| received.kind() == "GOSSIP" && received.sent_at() > time);
+    gossips.sort_by_key(|(_, received)| received.sent_at());
+    gossips.into_iter().unzip()
+}
+
+pub(crate) fn periodic_gossip() -> Case {
+    let case = declare(
+        "MGP1-DIS-001/periodic-gossip",
+        "sends its periodic GOSSIPs too often, too seldom, without jitter, or strictly in turn",
+    );
+    case.over_udp(|harness| {
+        // A coarse timer hides jitter, so the second node has a longer interval. That interval also
+        // shows the jitter of a node that only lengthens its gaps.
+        let slower = NodeSettings { gossip_interval_ms: 300, ..NodeSettings::default() };
+        let mut gaps = periodic_gaps(harness, NodeSettings::default())?;
+        let has_jitter = gaps.has_short_ones() || {
+            gaps = periodic_gaps(harness, slower)?;
+            gaps.has_short_ones() || gaps.are_scattered()
+        };
+        let (least, most) = gaps.quartiles();
+        expect("MGP1-DIS-001", format!("gaps of {} ms, ± 10 % at random", gaps.interval))
+            .that(has_jitter, format!("most gaps between GOSSIPs are from {least} to {most} ms"))
+    })
+}
+
+/// The times between the periodic GOSSIPs of a node.
+struct Gaps {
+    interval: u64,
+    sorted: Vec<u64>,
+    /// How long the node took to answer PINGs in the meantime, in ascending order.
+    delays: Vec<u64>,
+}
+
+/// Returns the time that this many quarters of the times do not exceed, or 0 without times.
+fn quartile(sorted: &[u64], quarters: usize) -> u64 {
+    sorted.get(sorted.len() * quarters / 4).copied().unwrap_or_default()
+}
+
+impl Gaps {
+    /// A busy machine distorts the shortest and the longest gaps, so the case uses the quartiles.
+    fn quartiles(&self) -> (u64, u64) {
+        (quartile(&self.sorted, 1), quartile(&self.sorted, 3))
+    }
+
+    /// A busy machine only lengthens gaps, so short gaps prove jitter.
+    fn has_short_ones(&self) -> bool {
+        let (least, most) = self.quartiles();
+        let short = self.interval * 85 / 100..self.interval * 98 / 100;
+        most - least >= self.interval / 40 && self.sorted.iter().any(|gap| short.contains(gap))
+    }
+
+    /// Returns whether the gaps differ by more than the delays of a busy machine can explain.
+    fn are_scattered(&self) -> bool {
+        let (least, most) = self.quartiles();
+        most - least >= self.interval / 60 && most - least > 2 * quartile(&self.delays, 3)
+    }
+}
+
+/// Checks the rate and the recipients of a new node's periodic GOSSIPs, and returns their gaps.
+fn periodic_gaps(harness: &UdpHarness<'_>, settings: NodeSettings) -> Result<Gaps, CaseError> {
+    let node = harness.start_node(settings)?;
+    let interval = node.timing.gossip_interval;
+    let peers = harness.join_members(&["first", "second", "third", "fourth"], &node)?;
+    let started = wall_ms() + interval;
+    let (mut gaps, mut is_random) =
+        (Gaps { interval, sorted: Vec::new(), delays: Vec::new() }, false);
+    for rounds in 1..=40 {
+        let asked = wall_ms();
+        let answer = harness.in_any_order(|| peers[0].ping_and_wait())?;
+        gaps.delays.push(answer.sent_at().saturating_sub(asked));
+        gaps.delays.sort_unstable();
+        // Members that are not silent get no other probes.
+        keep_alive(harness, &peers);
+        harness.sleep_until(started + rounds * interval);
+        let (recipients, gossips) = gossips_since(&peers, started);
+        gaps.sorted = sorted_gaps(&gossips);
+        // A node that takes its four members in turn picks the same member as four rounds earlier.
+        let is_other = |turn: &&[&UdpPeer]| turn[0].address() != turn[4].address();
+        is_random = recipients.windows(5).filter(is_other).count() >= 12;
+        // Stop early once there are enough samples to rule out chance.
+        if rounds >= 24 && is_random && gaps.sorted.len() >= 12 && gaps.has_short_ones() {
+            break;
+        }
+    }
+    let expected = format!("a GOSSIP every {interval} ms, ± 10 %, to a random one of 4 members");
+    let (count, median) = (gaps.sorted.len(), quartile(&gaps.sorted, 2));
+    let actual = format!("{count} gaps between GOSSIPs, with a median of {median} ms");
+    expect("MGP1-DIS-001", &expected)
+        .that((interval * 9 / 10 - 3..=interval * 6 / 5).contains(&median), actual)?;
+    let (least, most) = gaps.quartiles();
+    expect("MGP1-DIS-001", &expected)
+        .that(most - least <= interval / 4, format!("most gaps are from {least} to {most} ms"))?;
+    expect("MGP1-DIS-001", expected)
+        .that(is_random, "the members in turn, or always the same one")?;
+    Ok(gaps)
+}
+
+/// Six members get too few periodic GOSSIPs to stay ALIVE, so the node must send further probes.
+pub(crate) fn six_members() -> Case {
+    let case = declare(
+        "MGP1-DIS-002/six-members",
+        "probes many members too seldom, or sends its periodic GOSSIPs without content",
+    )
+    .also(&["MGP1-LIV-012"]);
+    case.over_udp(relying_on_probe_types(|harness| {
+        let node = harness.start_node(NodeSettings::default())?;
+        let ids = ["first", "second", "third", "fourth", "fifth", "sixth"];
+        let peers = harness.join_members(&ids, &node)?;
+        let started = wall_ms();
+        let recent = entry(json!(1), started, "second");
+        peers[1].send_entries(json!({"recent-1": recent, "recent-2": recent}));
+        // Only a periodic GOSSIP must have content, and members that are not silent get no other
+        // probes.
+        for half_intervals in 1..=24 {
+            keep_alive(harness, &peers);
+            harness.sleep_until(started + half_intervals * node.timing.gossip_interval / 2);
+        }
+        check_heartbeats_are_complete(&peers, started, node.timing)?;
+        check_recent_entries(&peers, started, node.timing)?;
+        let silent_since = wall_ms();
+        harness.sleep_until(silent_since + 20 * node.timing.gossip_interval);
+        check_members_are_probed(&peers, silent_since, node.timing)
+    }))
+}
+
+/// A busy machine delays a few datagrams, but a node with a bug violates a rule frequently.
+fn is_frequent(count: usize, all: usize) -> bool {
+    count * 4 > all
+}
+
+fn check_members_are_probed(peers: &[UdpPeer], since: u64, times: Timing) -> Result<(), CaseError> {
+    let gaps = |peer| sorted_gaps(&gossips_since(std::slice::from_ref(peer), since).1);
+    let gaps: Vec<u64> = peers.iter().flat_map(gaps).collect();
+    let limit = times.suspect_timeout;
+    let long = gaps.iter().filter(|gap| **gap > limit).count();
+    let expected = format!("a probe to each of 6 members before it is silent for {limit} ms");
+    let actual = format!("{long} of {} gaps between probes are longer", gaps.len());
+    expect("MGP1-LIV-012", expected)
+        .showing(&peers[0])
+        .that(!gaps.is_empty() && !is_frequent(long, gaps.len()), actual)
+}
+
+fn check_heartbeats_are_complete(
+    peers: &[UdpPeer],
+    since: u64,
+    times: Timing,
+) -> Result<(), CaseError> {
+    let (recipients, gossips) = gossips_since(peers, since);
+    // Each heartbeat proves that its member is ALIVE from the node's next tick until `suspectTimeout`.
+    let alive: Vec<(SocketAddr, Range<u64>)> = gossips
+        .iter()
+        .flat_map(|gossip| peers.iter().map(move |peer| (gossip, peer.address())))
+        .filter_map(|(gossip, address)| {
+            let heard = gossip.sent_at().saturating_sub(100 * gossip.heartbeat(address)?);
+            Some((address, heard + 100 + times.gossip_interval / 2..heard + times.suspect_timeout))
+        })
+        .collect();
+    let is_incomplete = |(to, gossip): &(&&UdpPeer, &ReceivedDatagram)| {
+        let is_missing = |(of, period): &(SocketAddr, Range<u64>)| {
+            *of != to.address()
+                && period.contains(&gossip.sent_at())
+                && gossip.heartbeat(*of).is_none()
+        };
+        alive.is_empty() || alive.iter().any(is_missing)
+    };
+    let incomplete: Vec<_> = recipients.iter().zip(&gossips).filter(is_incomplete).collect();
+    let is_often = is_frequent(incomplete.len(), gossips.len());
+    let culprit = incomplete.first().filter(|_| is_often).map(|(_, gossip)| *gossip);
+    expect("MGP1-DIS-002", "the heartbeats of all ALIVE members in each periodic GOSSIP")
+        .showing(&culprit)
+        .none(culprit, |gossip| format!("{} for 6 members", gossip.get("data/heartbeats")))
+}
+
+fn check_recent_entries(peers: &[UdpPeer], written: u64, times: Timing) -> Result<(), CaseError> {
+    // The entries are recent from some time between `written` and the first message that has them.
+    let messages = peers.iter().flat_map(|peer| peer.all_received());
+    let stored = messages.filter(|it| it.entry("recent-1").is_some()).map(|it| it.sent_at()).min();
+    let (recipients, gossips) = gossips_since(peers, written.max(stored.unwrap_or_default()));
+    for (peer, gossip) in recipients.iter().zip(&gossips) {
+        let age = gossip.sent_at() - written;
+        if (times.gossip_interval / 2..5 * times.gossip_interval / 2).contains(&age) {
+            let has_both =
+                ["recent-1", "recent-2"].iter().all(|key| peer.wait_for_entry_with(gossip, key));
+            let expected = format!("two entries that the node received {age} ms ago in its GOSSIP");
+            expect("MGP1-DIS-002", expected)
+                .showing(gossip)
+                .that(has_both, gossip.get("data/localData").to_string())?;
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn steady_traffic() -> Case {
+    let case = declare(
+        "MGP1-DIS-001/steady-traffic",
+        "runs its timers only when no datagram has arrived for a while",
+    );
+    case.conditional().over_udp(|harness| {
+        let node = harness
+            .start_node(NodeSettings { gossip_interval_ms: 400, ..NodeSettings::patient() })?;
+        let peer = harness.join_member("steady", &node)?;
+        let interval = Duration::from_millis(node.timing.gossip_interval);
+        let (timeout, mut steady, mut gossips) = (Timeout::after(30 * interval), Duration::ZERO, 0);
+        let (mut seen, mut last) = (peer.received_count(), Instant::now());
+        while gossips < 2 && steady < 8 * interval {
+            if timeout.is_over() {
+                return Err(CaseError::disturbed("PINGs without long gaps"));
+            }
+            std::thread::sleep(Duration::from_millis(2));
+            peer.ping_and_wait()?;
+            let received = peer.received_since(seen);
+            let gap = std::mem::replace(&mut last, Instant::now()).elapsed();
+            seen += received.len();
+            // A busy machine causes gaps, in which even a broken node runs its timers.
+            if gap < interval / 8 {
+                steady += gap;
+                gossips += received.iter().filter(|it| it.is_gossip_probe()).count();
+            }
+        }
+        expect("MGP1-DIS-001", "periodic GOSSIPs while a PING arrives every few milliseconds")
+            .that(gossips >= 2, format!("{gossips} in 8 gossipIntervals"))
+    })
+}

@@ -1,0 +1,147 @@
+//! Chapter 6: the canonical form of entries. A node that hashes another text never agrees with the
+//! others, although every datagram of it is valid.
+
+use serde_json::{Value, json};
+
+use crate::cases::udp::shared::entries::send_until_stored;
+use crate::cases::udp::shared::own_data::OwnDigits;
+use crate::cases::udp::shared::sync::{hashed_text, is_request};
+use crate::cases::{Case, Level, OVER_UDP, declare};
+use crate::checks::expect;
+use crate::implementation::NodeSettings;
+use crate::oracle::REVERSED;
+use crate::oracle::store::{Entry, digest, path};
+use crate::spec::fixtures::{Digest, load};
+use crate::spec::message::{entry, wall_ms, with};
+use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
+use crate::verdict::CaseError;
+
+pub(crate) fn cases() -> Vec<Case> {
+    let fault =
+        "hashes entries in a form that is not canonical, so that equal stores seem to differ";
+    vec![canonical_form("MGP1-SYN-003/canonical-form", fault, None)]
+}
+
+/// Returns a case for each vector that has entries.
+pub(crate) fn single_vectors() -> impl Iterator<Item = Case> {
+    let vectors =
+        load::<Digest>().0.into_iter().enumerate().filter(|(_, it)| !it.data.local_data.is_empty());
+    vectors
+        .map(|(index, it)| canonical_form(&format!("{}{OVER_UDP}", it.id), &it.fault, Some(index)))
+}
+
+/// Sends the entries of the golden vectors, or `only` of one, and compares the node's digest of
+/// each.
+fn canonical_form(id: &str, fault: &str, only: Option<usize>) -> Case {
+    declare(id, fault).at_level(Level::Entries).over_udp(move |harness| {
+        let peer = harness.join_member("digests", &*harness.shared_node()?)?;
+        let mut has_digests = false;
+        for (index, vector) in load::<Digest>().0.iter().enumerate() {
+            // An earlier vector must first show that the node compares digests at all.
+            if has_digests && only.is_some_and(|only| only != index) {
+                continue;
+            }
+            // Vectors with more entries only test how digests are combined, so two entries are enough.
+            for (key, sent) in vector.data.local_data.iter().take(2) {
+                let key = format!("{key}-digest-{index}");
+                let sent = with(sent.clone(), "timestamp", json!(wall_ms()));
+                let Ok(entry) = Entry::check(&key, &sent) else { continue };
+                send_until_stored(&peer, &key, || send_reversed(&peer, &key, &sent))?;
+                let (canonical, hashed) =
+                    (entry.canonical(&key), hashed_text(&peer, &key, &entry)?);
+                let actual = match &hashed {
+                    Some(text) if *text == canonical => None,
+                    Some(text) => Some(format!("{}, because the node hashed {text}", digest(text))),
+                    // A node may return all entries, whatever the digests in the request.
+                    None if !has_digests => None,
+                    None => Some(
+                        shown_digest(harness, &key, &sent).unwrap_or("another digest".to_owned()),
+                    ),
+                };
+                has_digests |= hashed.is_some();
+                let (id, fault, digest) = (&vector.id, &vector.fault, digest(&canonical));
+                let expected = format!(
+                    "the digest {digest} of the canonical form {canonical} (vector {id}: a node \
+                     that {fault})"
+                );
+                expect("MGP1-SYN-003", expected).none(actual, |actual| actual)?;
+            }
+        }
+        Ok(())
+    })
+}
+
+/// Sends an entry whose fields are not in the canonical order.
+fn send_reversed(peer: &UdpPeer, key: &str, entry: &Value) {
+    let message = peer.build_message("GOSSIP", json!({"localData": {key: entry}}));
+    peer.send_bytes(REVERSED.text(&message).as_bytes());
+}
+
+/// The digest in the SYNC requests of a node that holds only this entry, if it sends any.
+fn shown_digest(harness: &UdpHarness<'_>, key: &str, entry: &Value) -> Option<String> {
+    let node = harness.start_node(NodeSettings::default()).ok()?;
+    let peer = harness.join_member("digests", &node).ok()?;
+    if !peer.own_activity().entries.is_empty() {
+        return None;
+    }
+    send_reversed(&peer, key, entry);
+    let shown = |received: &ReceivedDatagram| {
+        Some(received.get("data/digests").as_object()?.values().next()?.clone())
+    };
+    peer.wait_for(|message| shown(message).is_some())
+        .and_then(|request| shown(&request)?.as_str().map(str::to_owned))
+}
+
+pub(crate) fn digests_in_requests() -> Case {
+    let case = declare(
+        "MGP1-SYN-001/digests-in-requests",
+        "sends digests without their leading zeros, or keeps replaced entries in them",
+    );
+    case.over_udp(|harness| {
+        let node = harness
+            .start_node(NodeSettings { sync_intervals: Some(2), ..NodeSettings::patient() })?;
+        let member = harness.join_member("member", &node)?;
+        member.start_responding_to_sync();
+        let own = OwnDigits::of(&member, "");
+        let mut keys = (0..200).map(|number| format!("key-{number}"));
+        let Some(key) = &keys.find(|key| !own.cover_key(key)) else {
+            let reason = "the node writes keys of its own below all 16 digits";
+            return Err(CaseError::Skipped(reason.to_owned()));
+        };
+        let now = wall_ms();
+        let digest =
+            |sent: &Value| Entry::check(key, sent).map(|it| it.digest(key)).unwrap_or_default();
+        let mut values = (0..10_000).map(|value| entry(json!(value), now, "member"));
+        let last = values.find(|sent| digest(sent).starts_with("00")).unwrap_or_default();
+        send_until_stored(&member, key, || {
+            member.send_entries(json!({key: entry(json!(0), now - 1, "w")}))
+        })?;
+        let is_replaced = harness.wait_until(|| {
+            member.send_entries(json!({key: last}));
+            Ok(member.fetch_entry(key)?.is_some_and(|held| held["timestamp"] == now))
+        })?;
+        expect("MGP1-STO-006", "the entry with the greater timestamp")
+            .that(is_replaced, "the older one")?;
+        let wanted = json!({&path(key)[..1]: digest(&last)});
+        let is_right =
+            |digests: &Value| OwnDigits::of(&member, "").agree_elsewhere(digests, &wanted);
+        // A repeated request may still have the digests of its first copy (chapter 8).
+        let request = member.poll_until(
+            || Ok(next_request(harness, &member, node.timing.sync_interval)),
+            |request| request.as_ref().is_some_and(|it| is_right(it.get("data/digests"))),
+        )?;
+        let digests = request.as_ref().map(|request| request.get("data/digests"));
+        let actual = digests.map_or("no valid request".to_owned(), Value::to_string);
+        expect("MGP1-SYN-001", format!("a request with the digests {wanted}"))
+            .that(digests.is_some_and(is_right), actual)
+    })
+}
+
+fn next_request(
+    harness: &UdpHarness<'_>,
+    member: &UdpPeer,
+    sync_interval: u64,
+) -> Option<ReceivedDatagram> {
+    let timeout = std::time::Duration::from_millis(sync_interval) + harness.timeout();
+    member.wait_within(member.received_count(), timeout, is_request)
+}

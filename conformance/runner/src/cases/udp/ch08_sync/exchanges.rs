@@ -1,0 +1,359 @@
+//! Chapter 8: the course of an exchange. The suite is the node's partner, and chooses each response
+//! so that only certain requests may follow.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use serde_json::{Map, Value, json};
+
+use crate::cases::udp::shared::members::keep_alive;
+use crate::cases::udp::shared::own_data::OwnDigits;
+use crate::cases::udp::shared::sync::{HashedEntry, PeerStore, is_request, starts_exchange};
+use crate::cases::{Case, declare};
+use crate::checks::expect;
+use crate::implementation::{NodeSettings, Timing};
+use crate::oracle::store::{Entry, path};
+use crate::spec::message::{entry, tombstone, wall_ms};
+use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
+use crate::verdict::{CaseError, LoggedDatagram};
+
+pub(crate) fn cases() -> Vec<Case> {
+    vec![another_partner(), endless_exchange(), next_requests(), only_requests()]
+}
+
+/// Returns keys whose paths begin with this short prefix.
+fn keys_below(prefix: &str) -> impl Iterator<Item = String> {
+    let keys = (0..1_000_000).map(|number| format!("key-{number}"));
+    keys.filter(move |key| path(key).starts_with(prefix))
+}
+
+fn key_below(prefix: &str) -> String {
+    keys_below(prefix).next().expect("a prefix of a few digits")
+}
+
+fn prefix_of(request: &ReceivedDatagram) -> &str {
+    request.get("data/prefix").as_str().unwrap_or_default()
+}
+
+/// Waits for the request with which the node starts an exchange with a member.
+fn first_request(
+    harness: &UdpHarness<'_>,
+    member: &UdpPeer,
+    times: Timing,
+) -> Result<ReceivedDatagram, CaseError> {
+    let timeout = Duration::from_millis(times.sync_interval) + harness.timeout();
+    let expected = format!("a SYNC request every {} ms (syncInterval)", times.sync_interval);
+    expect("MGP1-SYN-001", expected).some(member.wait_within(0, timeout, starts_exchange), "none")
+}
+
+/// A response that the partner gives once.
+struct ScriptedResponse {
+    prefix: &'static str,
+    entries: Value,
+    /// Whether the entries change the node's store.
+    is_new: bool,
+    more: &'static str,
+}
+
+fn script() -> Vec<ScriptedResponse> {
+    let now = wall_ms();
+    let value = |below: &str, time: u64| json!({key_below(below): entry(json!(1), time, "w")});
+    let response =
+        |prefix, entries, is_new, more| ScriptedResponse { prefix, entries, is_new, more };
+    vec![
+        response("", value("1", now), true, "3a"),
+        response("", json!({key_below("2"): tombstone(now, "w")}), true, "3a"),
+        response("", value("1", now + 1), true, "3a"),
+        response("", value("1", now), false, "3a"),
+        response("3", value("30", now), true, "7"),
+        response("3", value("30", now), false, "7"),
+        response("37", value("37", now), true, ""),
+        response("a", json!({}), false, "0f"),
+        response("a0", json!({}), false, ""),
+        response("af", value("af", now), true, ""),
+    ]
+}
+
+fn next_requests() -> Case {
+    let case = declare(
+        "MGP1-SYN-005/next-requests",
+        "does not ask for the same prefix again after a new entry, or follows the wrong response",
+    )
+    .also(&["MGP1-SYN-001"]);
+    case.over_udp(|harness| {
+        let settings = NodeSettings { sync_intervals: Some(30), ..NodeSettings::patient() };
+        let node = harness.start_node(settings)?;
+        let partner = harness.join_member("partner", &node)?;
+        let started = first_request(harness, &partner, node.timing)?.sent_at();
+        let mut exchange = Exchange {
+            harness,
+            times: node.timing,
+            started,
+            partner,
+            open: BTreeSet::from([String::new()]),
+            loaded: PeerStore::default(),
+            last_response: None,
+            cause: "its first request".to_owned(),
+        };
+        let (other, mut script) = (harness.join_member("other", &node)?, script());
+        // Each round takes one response from the script, in the order of the node's requests.
+        while !exchange.open.is_empty() {
+            let prefix = exchange.check_next_request()?;
+            if prefix == "3" {
+                exchange.check_stray_responses_are_ignored(&other, &prefix)?;
+            }
+            let place = script.iter().position(|response| response.prefix == prefix);
+            exchange.respond(script.remove(place.expect("a response for each open prefix")));
+        }
+        Ok(())
+    })
+}
+
+/// An exchange from the partner's side.
+struct Exchange<'a> {
+    harness: &'a UdpHarness<'a>,
+    times: Timing,
+    /// The `timestamp` of the first request.
+    started: u64,
+    partner: UdpPeer,
+    /// The prefixes that the node has to request.
+    open: BTreeSet<String>,
+    /// The entries that the node has received.
+    loaded: PeerStore,
+    last_response: Option<LoggedDatagram>,
+    /// Describes `last_response`.
+    cause: String,
+}
+
+impl Exchange<'_> {
+    fn respond(&mut self, ScriptedResponse { prefix, entries, is_new, more }: ScriptedResponse) {
+        self.partner.send("SYNC", json!({"prefix": prefix, "localData": entries, "more": more}));
+        self.last_response = self.partner.last_sent();
+        let news = if is_new { "a new entry" } else { "no new entry" };
+        self.cause = format!("a response for {prefix:?} with {news} and the `more` {more:?}");
+        for (key, sent) in entries.as_object().into_iter().flat_map(Map::iter).filter(|_| is_new) {
+            self.loaded
+                .0
+                .extend(Entry::read(sent).map(|it| (key.clone(), HashedEntry::new(key, it))));
+        }
+        if more.is_empty() || !is_new {
+            self.open.remove(prefix);
+            self.open.extend(more.chars().map(|digit| format!("{prefix}{digit}")));
+        }
+    }
+
+    /// Checks the next request, and returns its prefix.
+    ///
+    /// A request that crossed the last response would look wrong. So this takes a request that the
+    /// node repeats because it still has no response, until the last response shows its effect.
+    fn check_next_request(&self) -> Result<String, CaseError> {
+        let next_request = || {
+            self.partner.wait_until_handled();
+            Ok(self.partner.wait_for_next(is_request))
+        };
+        let is_final = |request: &Option<ReceivedDatagram>| {
+            self.check_request(request.as_ref()).is_ok()
+                || wall_ms() + self.times.gossip_interval > self.next_exchange()
+        };
+        self.check_request(self.partner.poll_until(next_request, is_final)?.as_ref())
+    }
+
+    /// From this time on, the node may start its next exchange although this one is still running.
+    fn next_exchange(&self) -> u64 {
+        self.started + self.times.sync_interval - self.times.gossip_interval
+    }
+
+    fn check_request(&self, request: Option<&ReceivedDatagram>) -> Result<String, CaseError> {
+        let prefix = request.map(prefix_of);
+        let is_open = prefix.is_some_and(|prefix| self.open.contains(prefix));
+        if !is_open && request.is_some_and(|it| it.sent_at() > self.next_exchange()) {
+            return Err(CaseError::disturbed("an exchange that ends within syncInterval"));
+        }
+        let open = Vec::from_iter(&self.open);
+        let expected = format!("repeated requests for the prefixes {open:?} after {}", self.cause);
+        let actual = prefix.map_or("no request".to_owned(), |it| format!("a request for {it:?}"));
+        let request = expect("MGP1-SYN-005", expected)
+            .showing(&self.last_response)
+            .showing(&request)
+            .some(request.filter(|_| is_open), actual)?;
+
+        let (prefix, digests) = (prefix_of(request), request.get("data/digests"));
+        let wanted = Value::Object(self.loaded.digests(prefix));
+        let own = OwnDigits::of(&self.partner, prefix);
+        let expected = format!("the digests {wanted} of its entries in a request for {prefix:?}");
+        expect("MGP1-SYN-001", expected)
+            .showing(&self.last_response)
+            .showing(request)
+            .that(own.agree_elsewhere(digests, &wanted), digests.to_string())?;
+        Ok(prefix.to_owned())
+    }
+
+    /// Sends responses that do not belong to the exchange. The request for `prefix` must stay open.
+    fn check_stray_responses_are_ignored(
+        &mut self,
+        other: &UdpPeer,
+        prefix: &str,
+    ) -> Result<(), CaseError> {
+        other.send("SYNC", json!({"prefix": prefix, "more": "c"}));
+        self.last_response = other.last_sent();
+        self.cause = "a response from a member that is not the partner".to_owned();
+        self.check_all_requests_are_open()?;
+        self.partner.send("SYNC", json!({"prefix": "5", "more": "c"}));
+        self.last_response = self.partner.last_sent();
+        self.cause = "a response for a prefix that the node did not request".to_owned();
+        self.check_all_requests_are_open()
+    }
+
+    /// Checks that the node keeps repeating its requests, and ignores the `more` of a stray
+    /// response.
+    fn check_all_requests_are_open(&self) -> Result<(), CaseError> {
+        let seen = self.partner.received_count();
+        self.check_next_request()?;
+        self.harness.sleep_ms(self.times.gossip_interval / 4);
+        let is_stray = |it: &ReceivedDatagram| is_request(it) && prefix_of(it).ends_with('c');
+        let stray = self.partner.received_since(seen).into_iter().find(is_stray);
+        expect("MGP1-SYN-005", format!("no new request after {}", self.cause))
+            .showing(&self.last_response)
+            .showing(&stray)
+            .none(stray.as_ref(), |it| format!("a request for {:?}", prefix_of(it)))
+    }
+}
+
+fn another_partner() -> Case {
+    let case = declare(
+        "MGP1-SYN-006/another-partner",
+        "may choose the same partner again after it has given up an exchange",
+    );
+    case.over_udp(|harness| {
+        /// A node that chooses at random passes so many exchanges once in 500 runs.
+        const EXCHANGES: usize = 10;
+        let node =
+            harness.start_node(NodeSettings { sync_intervals: Some(5), ..Default::default() })?;
+        let (times, members) = (node.timing, harness.join_members(&["one", "other"], &node)?);
+        let (joined, period) = (wall_ms(), times.sync_interval.max(times.suspect_timeout));
+        let longest = times.suspect_timeout + 3 * times.gossip_interval / 2;
+        // Without the timing placeholders, the case settles for fewer exchanges.
+        let end = joined + (70 * times.gossip_interval).min(20_000).max(3 * period);
+        let mut turns = Vec::new();
+        while turns.len() < EXCHANGES && wall_ms() < end {
+            // Both members stay ALIVE, but never respond to a request.
+            keep_alive(harness, &members);
+            harness.sleep_ms(times.gossip_interval);
+            turns = turns_since(&members, joined);
+            let too_long =
+                turns.iter().find(|(first, last)| last.sent_at() > first.sent_at() + longest);
+            let expected = format!(
+                "a change of partner after {} ms (suspectTimeout) without a response",
+                times.suspect_timeout
+            );
+            expect("MGP1-SYN-006", expected)
+                .showing(&too_long.map(|(first, last)| vec![first, last]))
+                .none(too_long, |(first, last)| {
+                    format!(
+                        "requests to the same member for {} ms",
+                        last.sent_at() - first.sent_at()
+                    )
+                })?;
+        }
+        expect("MGP1-SYN-001", format!("a SYNC exchange every {} ms", times.sync_interval))
+            .that(turns.len() >= 2, format!("{} in {} ms", turns.len(), end - joined))
+    })
+}
+
+/// Returns the first and the last request of each series of requests to one member.
+fn turns_since(members: &[UdpPeer], time: u64) -> Vec<(ReceivedDatagram, ReceivedDatagram)> {
+    let mut requests = Vec::new();
+    for member in members {
+        let received = member.all_received().into_iter().filter(is_request);
+        requests.extend(received.filter(|it| it.sent_at() > time).map(|it| (member.address(), it)));
+    }
+    requests.sort_by_key(|(_, request)| request.sent_at());
+    let turns = requests.chunk_by(|one, next| one.0 == next.0);
+    turns.map(|turn| (turn[0].1.clone(), turn[turn.len() - 1].1.clone())).collect()
+}
+
+fn endless_exchange() -> Case {
+    let case = declare(
+        "MGP1-SYN-006/endless-exchange",
+        "never gives up an exchange whose partner responds, or gives it up too early",
+    )
+    .also(&["MGP1-SYN-005"]);
+    case.over_udp(|harness| {
+        const SYNC_INTERVALS: u64 = 2;
+        let settings = NodeSettings { sync_intervals: Some(SYNC_INTERVALS), ..Default::default() };
+        let node = harness.start_node(settings)?;
+        let times = node.timing;
+        if times.sync_interval > SYNC_INTERVALS * times.gossip_interval {
+            return Err(CaseError::Skipped("the command has no {sync_interval_ms}".to_owned()));
+        }
+        let partner = harness.join_member("partner", &node)?;
+        let first = first_request(harness, &partner, times)?;
+        partner.send("SYNC", json!({"prefix": "", "more": "0"}));
+
+        // Each response has a new key, so the node has to request the prefix "0" again, even if one
+        // response overtakes another. Later exchanges get no response, so they never reach "0".
+        let (mut keys, limit) = (keys_below("0"), 10 * times.sync_interval);
+        let mut responded = wall_ms();
+        while responded < first.sent_at() + limit + 6 * times.gossip_interval {
+            harness.sleep_until(responded + times.gossip_interval / 2);
+            let entries = json!({keys.next().unwrap_or_default(): entry(json!(1), responded, "w")});
+            let response = json!({"prefix": "0", "localData": entries, "more": "f"});
+            harness.in_any_order(|| partner.send("SYNC", response));
+            responded = wall_ms();
+        }
+        let is_further = |it: &ReceivedDatagram| is_request(it) && !prefix_of(it).is_empty();
+        let last = partner.all_received().into_iter().rfind(is_further);
+        let lasted = last.as_ref().map_or(0, |last| last.sent_at().saturating_sub(first.sent_at()));
+        let is_early = lasted < limit - 6 * times.gossip_interval;
+        let actual = format!("its last request after {lasted} ms");
+        let expected = format!("an exchange to continue for {limit} ms while its partner responds");
+        expect("MGP1-SYN-005", expected).showing(&first).showing(&last).that(!is_early, &actual)?;
+        let expected = format!("an exchange to be given up after {limit} ms (ten syncInterval)");
+        expect("MGP1-SYN-006", expected)
+            .showing(&first)
+            .showing(&last)
+            .that(lasted <= limit + 3 * times.gossip_interval, actual)
+    })
+}
+
+fn only_requests() -> Case {
+    let case = declare(
+        "MGP1-SYN-002/only-requests",
+        "responds twice, to a response, or to a member that has left or restarted",
+    );
+    case.over_udp(|harness| {
+        let node = harness.shared_node()?;
+        let members = harness.join_members(&["verified", "restarted", "left"], &node)?;
+        let (verified, restarted, left) = (&members[0], &members[1], &members[2]);
+        restarted.stop_answering();
+        restarted.configure(|behaviour| behaviour.updated += 1);
+        left.stop_answering();
+        left.send("MEMBERSHIP", json!({}));
+        // The request must not overtake this message. Other cases report a node that ignores it.
+        left.poll_for_effect(|| left.ask_if_member(), |is_member| !is_member)?;
+        let request = |prefix: &str| json!({"prefix": prefix, "digests": {}});
+        // Each message has a prefix of its own, and this many responses at most.
+        let messages = [
+            (verified, request("aaaa"), 1, "one response to a request"),
+            (verified, json!({"prefix": "bbbb", "more": "0"}), 0, "no response to a response"),
+            (restarted, request("cccc"), 0, "no response to a member with a new `updated`"),
+            (left, request("dddd"), 0, "no response to a member after its MEMBERSHIP message"),
+        ];
+        let sent = messages.each_ref().map(|(member, data, ..)| {
+            member.send("SYNC", data.clone());
+            member.last_sent()
+        });
+        // A node that responds to nothing must not pass.
+        verified.fetch_entry("any key")?;
+        harness.sleep_ms(node.timing.gossip_interval);
+        for ((member, data, most, expected), sent) in messages.iter().zip(sent) {
+            let mut responses = member.all_received();
+            responses.retain(|it| !is_request(it) && *it.get("data/prefix") == data["prefix"]);
+            expect("MGP1-SYN-002", *expected)
+                .showing(&sent)
+                .showing(&responses)
+                .that(responses.len() <= *most, format!("{} of them", responses.len()))?;
+        }
+        Ok(())
+    })
+}

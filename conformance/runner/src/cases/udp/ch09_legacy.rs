@@ -1,0 +1,132 @@
+//! Chapter 9: nodes of the published listings.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::cases::udp::shared::entries::expected_entry;
+use crate::cases::{Case, OVER_UDP, declare};
+use crate::checks::expect;
+use crate::implementation::NodeSettings;
+use crate::oracle::decode_legacy;
+use crate::spec::fixtures::{Legacy, Vector, load};
+use crate::udp::{UdpHarness, UdpPeer};
+use crate::verdict::CaseError;
+
+/// Returns a case for each vector, which sends only that vector.
+pub(crate) fn single_vectors() -> impl Iterator<Item = Case> {
+    load::<Legacy>().0.into_iter().map(|vector| {
+        let case = declare(&format!("{}{}", vector.id, OVER_UDP), &vector.fault);
+        // Not every vector has an assertion about its own requirement.
+        let case = case.of_vector(vector.requirements.clone(), Vec::new());
+        case.needs_profile("legacy").over_udp(move |harness| {
+            let settings = NodeSettings { legacy: true, ..NodeSettings::default() };
+            let member =
+                harness.join_member("member", &*harness.shared_node_with("legacy", settings)?)?;
+            check(harness, &member, &vector)
+        })
+    })
+}
+
+pub(crate) fn cases() -> Vec<Case> {
+    vec![datagrams(), no_member_from_invalid_messages()]
+}
+
+fn datagrams() -> Case {
+    let case = declare(
+        "MGP1-LEG-001/datagrams",
+        "treats a datagram of version 0 in another way than the golden vectors",
+    )
+    .also(&["MGP1-LEG-002", "MGP1-LEG-003", "MGP1-LEG-005", "MGP1-LEG-006"]);
+    case.over_udp(|harness| {
+        let settings = NodeSettings { legacy: true, ..NodeSettings::default() };
+        let member =
+            harness.join_member("member", &*harness.shared_node_with("legacy", settings)?)?;
+        load::<Legacy>().0.iter().try_for_each(|vector| check(harness, &member, vector))
+    })
+}
+
+/// Checks that a PING of version 0 is answered and that entries are stored. The traffic checker
+/// checks the contents of the answer.
+fn check(
+    harness: &UdpHarness<'_>,
+    member: &UdpPeer,
+    vector: &Vector<Legacy>,
+) -> Result<(), CaseError> {
+    let datagram = &vector.data.0.datagram;
+    let decoded = decode_legacy(datagram);
+    let message = decoded.message().cloned().unwrap_or_default();
+    if message["protocolVersion"] == 1 {
+        return Ok(());
+    }
+    let entries = message["data"]["localData"].as_object().cloned().unwrap_or_default();
+    let before =
+        entries.keys().map(|key| member.fetch_entry(key)).collect::<Result<Vec<_>, _>>()?;
+    let old = harness.silent_peer("old", member.node())?;
+    old.send_unsealed(datagram);
+    member.ping_and_wait()?;
+
+    let expect = |requirement: &str, expected: &str| {
+        let expected = format!("{expected} (vector {}: a node that {})", vector.id, vector.fault);
+        expect(requirement, expected).showing(&old)
+    };
+    expect("MGP1-LEG-006", "no heartbeat of a node of version 0")
+        .that(!member.ask_if_alive(&old)?, "a heartbeat")?;
+    let is_ping = message["type"] == "PING";
+    if is_ping {
+        expect("MGP1-LEG-005", "an answer to a PING of version 0")
+            .some(old.wait_for(|_| true), "no answer")?;
+        let answers = old.all_received();
+        let is_version_0 = answers[0].get("protocolVersion") != 1;
+        expect("MGP1-LEG-001", "a PING of version 0 to be treated as such")
+            .that(is_version_0, "a message of version 1 in return")?;
+    }
+    let count = old.received_count();
+    let requirement =
+        if decoded.message().is_some() { "MGP1-LEG-006" } else { &vector.requirements[0] };
+    expect(requirement, "nothing but one answer to a valid PING of version 0")
+        .that(count <= usize::from(is_ping), format!("{count} datagrams"))?;
+    for ((key, entry), before) in entries.iter().zip(before) {
+        let wanted = expected_entry(key, before, entry);
+        // The vectors have everyday keys such as `load`, which a node program may write too.
+        let is_own_write = |held: &Value| {
+            held["sourceNode"] == "iut"
+                && held["value"] != entry["value"]
+                && held["timestamp"].as_u64() > entry["timestamp"].as_u64()
+        };
+        let is_right =
+            |held: &Option<Value>| *held == wanted || held.as_ref().is_some_and(is_own_write);
+        let held = member.poll_until(|| member.fetch_entry(key), is_right)?;
+        expect("MGP1-LEG-003", &format!("for the key {key:?} the entry {}", json!(wanted)))
+            .that(is_right(&held), json!(held).to_string())?;
+    }
+    Ok(())
+}
+
+/// Members that use version 0 are in no heartbeats, so a peer can see such a member only because it
+/// takes up room in the member list.
+fn no_member_from_invalid_messages() -> Case {
+    let case = declare(
+        "MGP1-LEG-002/no-member-from-invalid-messages",
+        "lists the sender of an invalid version 0 message as a member",
+    );
+    case.over_udp(|harness| {
+        let limits = vec![("max_members", 1)];
+        let node =
+            harness.start_node(NodeSettings { legacy: true, limits, ..Default::default() })?;
+        let vectors = load::<Legacy>().0;
+        let datagrams = vectors.iter().map(|vector| &vector.data.0.datagram);
+        let invalid: Vec<_> =
+            datagrams.filter(|it| decode_legacy(it).message().is_none()).collect();
+        let old = harness.silent_peer("old", node.address)?;
+        let peer = harness.peer("peer", node.address)?;
+        let has_joined = harness.wait_until(|| {
+            // A member that stayed silent would become DEAD and make room for the peer.
+            harness.in_any_order(|| invalid.iter().for_each(|it| old.send_unsealed(it)));
+            std::thread::sleep(Duration::from_millis(node.timing.gossip_interval / 2));
+            peer.ask_if_member()
+        })?;
+        let expected = "room for a member with maxMembers 1 after only invalid version 0 messages";
+        expect("MGP1-LEG-002", expected).showing(&old).that(has_joined, "a peer cannot join")
+    })
+}

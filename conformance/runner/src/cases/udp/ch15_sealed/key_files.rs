@@ -1,0 +1,216 @@
+//! Which key files a node starts with, and how it follows changes to its key file.
+
+use std::time::{Duration, SystemTime};
+
+use serde_json::json;
+
+use crate::cases::udp::shared::keys::{
+    KEY_CHANGE, Rotation, UNKNOWN_KEY, nine_keys, shared_node, with_keys,
+};
+use crate::cases::udp::shared::members::wait_for_gossip;
+use crate::cases::udp::shared::timing::sorted_gaps;
+use crate::cases::{Case, declare};
+use crate::checks::expect;
+use crate::implementation::node::key_file::KeyFile;
+use crate::implementation::{NodeSettings, Timing};
+use crate::oracle::Plain;
+use crate::oracle::sealed::{HIDDEN_KEY, key_line, own_key};
+use crate::spec::message::wall_ms;
+use crate::spec::settings::largest_key_file;
+use crate::udp::{ReceivedDatagram, UdpHarness};
+use crate::verdict::CaseError;
+
+pub(super) fn key_file() -> Case {
+    let case = declare(
+        "MGP1-SEA-011/key-file",
+        "does not understand a key file with comments and empty lines, or a long one",
+    )
+    .also(&["MGP1-SEA-001"]);
+    case.over_udp(|harness| {
+        let keys = format!(
+            "# second key\r\n\r\n \t{} # new\n{}",
+            key_line(1).trim().to_uppercase(),
+            key_line(0).trim()
+        );
+        // The key file is the cause of a refusal only if the node starts with a simple key file.
+        shared_node(harness)?;
+        let syntax = "comments, an empty line, CR LF, leading spaces and tabs, upper-case hex digits \
+            and no final line feed";
+        check_accepted(harness, syntax, &keys)?;
+        check_accepted(harness, "8 keys after a comment of several kilobytes", &largest_key_file())
+    })
+}
+
+/// Checks that the node starts with a valid key file, and has the key 0 from it.
+fn check_accepted(harness: &UdpHarness<'_>, what: &str, text: &str) -> Result<(), CaseError> {
+    let key_file = Some(KeyFile::with_text(text));
+    let node = harness.start_node(NodeSettings { key_file, ..NodeSettings::default() });
+    let refusal = node.as_ref().err().filter(|error| matches!(error, CaseError::Suite(_)));
+    expect("MGP1-SEA-011", format!("a node that starts with a key file that has {what}"))
+        .none(refusal, CaseError::to_string)?;
+    let peer = harness.join_member("key-file", &*node?)?;
+    peer.configure(|behaviour| behaviour.key = Some(0));
+    peer.ping_and_wait().map(drop)
+}
+
+/// Checks that the node exits at its start. A crash is not a refusal.
+fn check_refused(
+    harness: &UdpHarness<'_>,
+    requirement: &str,
+    what: &str,
+    settings: NodeSettings,
+) -> Result<(), CaseError> {
+    let is_started = harness.is_started(settings)?;
+    expect(requirement, format!("a program that exits at once with {what}"))
+        .that(!is_started, "it started")
+}
+
+pub(super) fn invalid_key_files() -> Case {
+    let case = declare(
+        "MGP1-SEA-012/invalid-key-files",
+        "starts without its key file, or with an invalid one",
+    );
+    case.over_udp(|harness| {
+        // An exit counts as a refusal only if the node starts with a valid key file.
+        shared_node(harness)?;
+        let key = key_line(0);
+        // A node that may use plaintext is the most likely to continue without keys.
+        let mode = |plain| if harness.has_placeholder("plain") { plain } else { Plain::Refuse };
+        for (what, text, plain) in [
+            ("a key file without keys", "# none\n", Plain::Accept),
+            ("a key file with half a key", &key[..32], Plain::Refuse),
+            ("a key file with an invalid line after a key", &format!("{key}key\n"), Plain::Refuse),
+            ("a key file with a key twice", &key.repeat(2), Plain::Refuse),
+            ("a key file with 9 keys", &nine_keys(), Plain::Refuse),
+        ] {
+            let key_file = Some(KeyFile::with_text(text));
+            let settings = NodeSettings { key_file, plain: mode(plain), ..NodeSettings::default() };
+            check_refused(harness, "MGP1-SEA-012", what, settings)?;
+        }
+        let settings = NodeSettings { plain: mode(Plain::Send), ..with_keys(&[0]) };
+        settings.key_file.iter().for_each(KeyFile::delete);
+        check_refused(harness, "MGP1-SEA-012", "a key file that is missing", settings)
+    })
+}
+
+pub(super) fn legacy() -> Case {
+    let case = declare(
+        "MGP1-SEA-018/legacy",
+        "starts although it cannot receive version 0 with these settings",
+    )
+    .needs_profile("legacy");
+    case.over_udp(|harness| {
+        let settings = || NodeSettings { legacy: true, ..with_keys(&[0]) };
+        harness.start_node(NodeSettings { plain: Plain::Accept, ..settings() })?;
+        let what = "keys and version 0, but without plain datagrams";
+        check_refused(harness, "MGP1-SEA-018", what, settings())
+    })
+}
+
+pub(super) fn key_rotation() -> Case {
+    let case = declare("MGP1-SEA-013/key-rotation", "loses members while its keys change").also(&[
+        "MGP1-SEA-001",
+        "MGP1-SEA-002",
+        "MGP1-SEA-005",
+        "MGP1-SEA-016",
+    ]);
+    case.over_udp(|harness| {
+        let rotation = Rotation::start(harness)?;
+        rotation.change_keys(&[0, 1].map(key_line).concat());
+        let opens = rotation.wait(KEY_CHANGE, "a key is added", || rotation.opens(1))?;
+        let expected = "a node that opens datagrams with a key 5 s after it was added to the file";
+        expect("MGP1-SEA-013", expected).that(opens, "no answer")?;
+        rotation.change_keys(&[1, 0].map(key_line).concat());
+        let seals =
+            rotation.wait(KEY_CHANGE, "the first key changes", || rotation.seals_with(1))?;
+        let expected = "a node that seals with the first key 5 s after the file changed";
+        expect("MGP1-SEA-013", expected).that(seals, "another key id")?;
+        rotation.seal_with(1);
+        rotation.change_keys(&key_line(1));
+        let is_removed = rotation
+            .wait(KEY_CHANGE, "a key is removed", || rotation.opens(0).map(|opens| !opens))?;
+        let expected = "no answer to datagrams with a key 5 s after it was removed from the file";
+        expect("MGP1-SEA-005", expected).that(is_removed, "a PONG")?;
+        let output = rotation.node.process().log_tail();
+        expect("MGP1-SEA-016", "output of the node without its keys")
+            .that(!output.contains(HIDDEN_KEY), "a key")
+    })
+}
+
+pub(super) fn unusable_key_file() -> Case {
+    let case = declare(
+        "MGP1-SEA-014/unusable-key-file",
+        "loses its keys while its key file is half written, or ignores the corrected file",
+    )
+    .also(&["MGP1-SEA-013"]);
+    case.over_udp(|harness| {
+        // Far less than the second of MGP1-SEA-013, because a busy machine delays the next version.
+        const LIFETIME: Duration = Duration::from_millis(300);
+        let rotation = Rotation::start(harness)?;
+        rotation.check_warns("half written", || {
+            rotation.change_keys(&format!("{}{}", key_line(0), &key_line(1)[..40]));
+        })?;
+        // Each version of the file is valid, but the node must not use any, because no two reads
+        // that are a second apart find the same text.
+        let write_version = || {
+            rotation.change_keys(&format!("{}# {}", key_line(UNKNOWN_KEY), rand::random::<u64>()));
+        };
+        harness.repeating(LIFETIME, write_version, || {
+            rotation.wait(KEY_CHANGE / 2, "the key file changes all the time", || Ok(false))
+        })?;
+        rotation.check_recovers()
+    })
+}
+
+/// This case has a node of its own, because a node may limit the rate of its warnings.
+pub(super) fn missing_key_file() -> Case {
+    let case = declare(
+        "MGP1-SEA-014/missing-key-file",
+        "loses its keys or stays silent while its key file is missing, or ignores the new file",
+    )
+    .also(&["MGP1-SEA-013"]);
+    case.over_udp(|harness| {
+        let rotation = Rotation::start(harness)?;
+        rotation
+            .check_warns("missing", || rotation.node.key_file.iter().for_each(KeyFile::delete))?;
+        rotation.wait(KEY_CHANGE / 2, "the key file is missing", || Ok(false))?;
+        rotation.check_recovers()
+    })
+}
+
+pub(crate) fn restored_key_file() -> Case {
+    /// Most of the second between the two reads of MGP1-SEA-013, in milliseconds.
+    const MAX_GAP: u64 = 900;
+    let case = declare(
+        "MGP1-SEA-013/restored-key-file",
+        "notices a changed key file only by its size or a later date, or stands still between two reads",
+    );
+    case.conditional().over_udp(|harness| {
+        let file = KeyFile::new(&[0, 1]);
+        // A slower node could spend that second between two of its GOSSIPs.
+        let exact_timing = Some(Timing { gossip_interval: 100, ..Timing::scaled(1_000) });
+        let settings =
+            NodeSettings { key_file: Some(file.clone()), exact_timing, ..NodeSettings::default() };
+        let node = harness.start_node(settings)?;
+        let peer = harness.join_member("restored", &node)?;
+        wait_for_gossip(&peer)?;
+        let seen = peer.received_count() - 1;
+        harness.change_keys(&node, &[0, 2].map(key_line).concat());
+        file.set_modified(SystemTime::now() - Duration::from_secs(3_600));
+        let has_new_key = harness.wait_longer(KEY_CHANGE, || {
+            let ping = peer.build_message("PING", json!({"pingId": "restored"})).to_string();
+            peer.send_unsealed(&own_key(2).seal(ping.as_bytes(), wall_ms()));
+            let pause = Duration::from_millis(100);
+            Ok(peer.wait_within(seen, pause, ReceivedDatagram::answers_handmade_probe).is_some())
+        })?;
+        expect(
+            "MGP1-SEA-013",
+            "the keys of a changed file that has the same size and an earlier date",
+        )
+        .that(has_new_key, "no answer to a PING with the new key")?;
+        wait_for_gossip(&peer)?;
+        let gap = sorted_gaps(&peer.probes_since(seen)).pop().unwrap_or_default();
+        expect("MGP1-DIS-001", "a GOSSIP every 100 ms while the node reads its changed key file")
+            .that(gap <= MAX_GAP, format!("none for {gap} ms"))
+    })
+}

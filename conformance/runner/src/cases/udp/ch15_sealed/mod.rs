@@ -1,0 +1,31 @@
+//! Chapter 15 (`SEA`): nodes with encryption keys.
+
+pub(crate) mod datagrams;
+pub(crate) mod key_files;
+
+use crate::cases::Case;
+use crate::oracle::Plain;
+
+pub(crate) fn cases() -> Vec<Case> {
+    vec![
+        key_files::key_rotation(),
+        key_files::unusable_key_file(),
+        key_files::missing_key_file(),
+        datagrams::plain_warning("MGP1-SEA-017/warning", Plain::Accept),
+        datagrams::plain_warning("MGP1-SEA-017/warning-while-sending-plain", Plain::Send),
+        key_files::invalid_key_files(),
+        key_files::key_file(),
+        key_files::legacy(),
+        datagrams::plain(),
+        datagrams::flood(),
+        datagrams::forged_datagrams(),
+        datagrams::message_types(),
+        datagrams::time_window(),
+        datagrams::replayed_datagrams(),
+        datagrams::changed_datagrams(),
+        datagrams::unknown_key(),
+        datagrams::one_header(),
+        datagrams::invalid_frames(),
+        datagrams::reflected_datagram(),
+    ]
+}

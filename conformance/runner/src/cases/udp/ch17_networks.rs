@@ -1,0 +1,345 @@
+//! Chapter 17 over UDP. A second socket imitates NAT: it sends the messages of a member from
+//! another source address.
+
+use rand::RngExt;
+use serde_json::{Value, json};
+
+use crate::cases::datagram_size::{SAFE_SIZE, check_sizes};
+use crate::cases::seed::Seed;
+use crate::cases::udp::shared::entries::send_until_stored;
+use crate::cases::{Case, declare, noise};
+use crate::checks::expect;
+use crate::implementation::NodeSettings;
+use crate::implementation::node::key_file::KeyFile;
+use crate::spec::message::{entry, wall_ms};
+use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
+use crate::verdict::CaseError;
+
+const RUN: &str = "run-of-the-member";
+
+pub(crate) fn cases(seed: Seed) -> Vec<Case> {
+    vec![
+        every_message(),
+        each_start(),
+        behind_nat(),
+        without_proof(),
+        where_replies_go(),
+        heartbeat_keeps_aging(),
+        full_datagrams(seed),
+        full_sealed_datagrams(seed),
+    ]
+}
+
+/// A peer with this `run`, and a second socket that sends messages in the peer's name.
+fn with_nat(harness: &UdpHarness<'_>, node: &Node, run: Value) -> Result<[UdpPeer; 2], CaseError> {
+    let member = harness.peer("behind-nat", node.address)?;
+    member.configure(|behaviour| behaviour.run = run);
+    let nat = harness.peer("nat", node.address)?;
+    let original = member.behaviour();
+    nat.configure(|behaviour| *behaviour = original);
+    nat.stop_answering();
+    Ok([member, nat])
+}
+
+/// An entry under a key that no other case or attempt uses on the shared node.
+fn new_entry(sender: &UdpPeer, name: &str) -> (String, Value) {
+    let key = format!("nat-{name}-{}-{}", sender.address().port(), wall_ms());
+    let entries = json!({&key: entry(json!(1), wall_ms(), "behind-nat")});
+    (key, entries)
+}
+
+/// Returns the `run` of these messages, which must all have the same one.
+fn common_run(messages: &[ReceivedDatagram]) -> Result<String, CaseError> {
+    let mut first = None;
+    for message in messages {
+        let run = message.extensions.run.as_ref();
+        let expected = "a `run` of 11 to 36 node id characters in every message";
+        let actual = format!("a {} without a valid one", message.kind());
+        let run = expect("MGP1-NET-001", expected).showing(message).some(run, actual)?;
+        let first = *first.get_or_insert(run);
+        let expected = format!("the `run` {first:?} of its earlier messages");
+        expect("MGP1-NET-001", expected)
+            .showing(message)
+            .that(run == first, format!("a {} with {run:?}", message.kind()))?;
+    }
+    Ok(first.cloned().unwrap_or_default())
+}
+
+fn every_message() -> Case {
+    let case = declare(
+        "MGP1-NET-001/every-message",
+        "leaves the `run` out of some type of message, or changes it while it runs",
+    );
+    case.over_udp(|harness| {
+        let node = harness.shared_node()?;
+        let member = harness.join_member("run", &node)?;
+        let (key, entries) = new_entry(&member, "run");
+        send_until_stored(&member, &key, || member.send_entries(entries.clone()))?;
+        member.ping_and_wait()?;
+        member.wait_for(|message| message.is_gossip_probe());
+        common_run(&member.all_received()).map(drop)
+    })
+}
+
+/// A node of its own also shows the messages that the shared node need not send to one member: a
+/// broadcast, a SYNC request and the leave message.
+fn each_start() -> Case {
+    let case = declare(
+        "MGP1-NET-001/each-start",
+        "chooses the same `run`, or nearly the same, at each start",
+    );
+    case.over_udp(|harness| {
+        let first =
+            common_run(&harness.join_member("run", &*harness.shared_node()?)?.all_received())?;
+        let node = harness.start_node(NodeSettings::default())?;
+        let member = harness.join_member("run", &node)?;
+        let (key, entries) = new_entry(&member, "run");
+        send_until_stored(&member, &key, || member.send_entries(entries.clone()))?;
+        harness.pacer(&node)?.wait(node.timing.gossip_interval)?;
+        node.process().terminate(harness.timeout());
+        member.wait_within(0, harness.timeout() / 4, |message| message.kind() == "MEMBERSHIP");
+        let second = common_run(&member.all_received())?;
+        // The chance that two random runs differ in fewer places is below one in a million.
+        let expected = "a new `run` with 64 random bits at each start";
+        expect("MGP1-NET-001", expected).that(
+            first.chars().zip(second.chars()).filter(|(one, other)| one != other).count() >= 7,
+            format!("{first:?} and then {second:?}"),
+        )
+    })
+}
+
+fn behind_nat() -> Case {
+    let case = declare(
+        "MGP1-NET-002/behind-nat",
+        "ignores the answers, entries or leave message of a member behind NAT",
+    );
+    case.over_udp(|harness| {
+        let node = harness.shared_node()?;
+        // The node probes a host without members more slowly.
+        let _neighbor = harness.join_member("neighbor", &node)?;
+        let [member, nat] = with_nat(harness, &node, json!(RUN))?;
+        member.stop_answering();
+        let has_joined = harness.wait_until(|| {
+            if let Some(probe) = member.all_probes().last() {
+                nat.send("PONG", json!({"pingId": probe.get("data/pingId")}));
+            }
+            member.ask_if_member()
+        })?;
+        let expected = "a PONG with the `pingId` of an open probe to make its sender a member, \
+            whatever its source address";
+        expect("MGP1-NET-002", expected).that(has_joined, "the sender is still not verified")?;
+
+        member.start_answering();
+        let (key, entries) = new_entry(&nat, "proved");
+        let is_stored = harness.wait_until(|| {
+            nat.send_entries(entries.clone());
+            Ok(member.fetch_entry(&key)?.is_some())
+        })?;
+        let expected = "the entries of a GOSSIP with the member's `run` to be stored";
+        expect("MGP1-NET-002", expected).that(is_stored, "no entry")?;
+
+        member.stop_answering();
+        // Datagrams can be lost. The member's own probes keep it from dying of its silence.
+        let leave = || {
+            nat.send("MEMBERSHIP", json!({}));
+            member.ask_if_member()
+        };
+        let is_verified = member.poll_until(leave, |is_verified| !is_verified)?;
+        let expected = "a MEMBERSHIP message with the member's `run` to make it unverified";
+        expect("MGP1-NET-002", expected)
+            .that(!is_verified, "it still gets answers with `heartbeats`")
+    })
+}
+
+fn without_proof() -> Case {
+    let case = declare(
+        "MGP1-NET-002/without-proof",
+        "lets a host write as a member although it does not know the member's `run`",
+    );
+    case.over_udp(|harness| {
+        let node = harness.shared_node()?;
+        let is_ignored = |member: &UdpPeer, forger: &UdpPeer, kind: &str, what: &str| {
+            harness.join(member)?;
+            let (key, entries) = new_entry(forger, kind);
+            let ping_id = (kind == "PONG").then_some("never-sent");
+            forger.send(kind, json!({"pingId": ping_id, "localData": entries}));
+            let is_ignored = member.fetch_entry(&key)?.is_none();
+            let expected =
+                format!("the entries of {what} from another source address to be ignored");
+            expect("MGP1-NET-002", expected).that(is_ignored, "the node stored them")
+        };
+        let [other, _] = with_nat(harness, &node, json!("run-of-another-member"))?;
+        harness.join(&other)?;
+        for (known, sent, what) in [
+            (Value::Null, Value::Null, "a GOSSIP without a `run`, for a member without one,"),
+            (json!("too-short"), json!("too-short"), "a GOSSIP with the member's invalid `run`"),
+            (json!(RUN), Value::Null, "a GOSSIP without a `run`"),
+            (json!(RUN), json!(RUN.to_uppercase()), "a GOSSIP with a wrong `run`"),
+            (json!(RUN), other.behaviour().run, "a GOSSIP with the `run` of another member"),
+        ] {
+            let [member, forger] = with_nat(harness, &node, known)?;
+            forger.configure(|behaviour| behaviour.run = sent);
+            is_ignored(&member, &forger, "GOSSIP", what)?;
+        }
+
+        let [member, forger] = with_nat(harness, &node, json!(RUN))?;
+        is_ignored(
+            &member,
+            &forger,
+            "PONG",
+            "a PONG that has the right `run` but answers no probe",
+        )?;
+        // The member restarts as a node without the profile.
+        member.configure(|behaviour| behaviour.run = Value::Null);
+        for peer in [&member, &forger] {
+            peer.configure(|behaviour| behaviour.updated += 1);
+        }
+        is_ignored(&member, &forger, "GOSSIP", "a GOSSIP with the `run` of an earlier answer")
+    })
+}
+
+fn where_replies_go() -> Case {
+    let case = declare(
+        "MGP1-NET-003/where-replies-go",
+        "sends a small reply to the member's address, or a large one to the source address",
+    );
+    case.over_udp(|harness| {
+        let node = harness.shared_node()?;
+        let [member, nat] = with_nat(harness, &node, json!(RUN))?;
+        // Sends a probe through NAT, and returns whether its answer had heartbeats.
+        let probe = |kind: &str| {
+            let id = nat.send_probe(kind, json!({}));
+            let answer = |peer: &UdpPeer| {
+                let mut received = peer.all_received().into_iter();
+                received
+                    .find(|message| message.kind() == "PONG" && message.get("data/pingId") == &*id)
+            };
+            harness.wait_until(|| Ok(answer(&nat).or_else(|| answer(&member)).is_some()))?;
+            // An answer that has entries may omit empty `heartbeats`.
+            let is_long = |answer: &ReceivedDatagram| {
+                let entries = answer.get("data/localData").as_object();
+                !answer.get("data/heartbeats").is_null() || entries.is_some_and(|it| !it.is_empty())
+            };
+            let (at_source, at_address) = (answer(&nat), answer(&member));
+            expect("MGP1-LIV-001", format!("a PONG for a {kind}"))
+                .that(at_source.is_some() || at_address.is_some(), "no answer")?;
+            expect("MGP1-NET-003", "a PONG with heartbeats to go to the member's address")
+                .showing(&at_source)
+                .that(
+                    !at_source.as_ref().is_some_and(is_long),
+                    "it went to the source address of the probe",
+                )?;
+            expect(
+                "MGP1-NET-003",
+                format!("the PONG for a {kind} to go to the probe's source address"),
+            )
+            .showing(&at_address)
+            .that(
+                at_address.as_ref().is_none_or(is_long),
+                "it has no heartbeats, but went to the `address`",
+            )?;
+            Ok(at_address.is_some())
+        };
+        let is_proved = harness.wait_until(|| {
+            harness.join(&member)?;
+            probe("PING")?;
+            probe("GOSSIP")
+        })?;
+        let expected = "a PONG with heartbeats for a GOSSIP with the member's `run`";
+        expect("MGP1-NET-002", expected).that(is_proved, "only answers without heartbeats")?;
+
+        let prefix = "f".repeat(20);
+        let has_response = harness.wait_until(|| {
+            harness.join(&member)?;
+            nat.send("SYNC", json!({"prefix": prefix, "digests": {}}));
+            Ok(member.wait_for_sync_response(&prefix, 0, harness.timeout() / 20).is_some())
+        })?;
+        let expected = "the response to a SYNC request through NAT at the member's address";
+        expect("MGP1-NET-002", expected).that(has_response, "none")?;
+
+        // The right `run` does not verify a member whose `updated` has changed.
+        nat.configure(|behaviour| behaviour.updated += 1);
+        probe("GOSSIP")?;
+        nat.configure(|behaviour| behaviour.run = json!("run-of-somebody-else"));
+        probe("GOSSIP").map(drop)
+    })
+}
+
+/// A heartbeat shows the last sign of life of a member long before the member is SUSPECT.
+fn heartbeat_keeps_aging() -> Case {
+    let case = declare(
+        "MGP1-NET-004/heartbeat-keeps-aging",
+        "counts a message through NAT as a sign of life",
+    );
+    case.over_udp(|harness| {
+        let node = harness.start_node(NodeSettings::patient())?;
+        let watcher = harness.join_member("watcher", &node)?;
+        let [member, nat] = with_nat(harness, &node, json!(RUN))?;
+        // A node that ignores all messages through NAT would pass.
+        let (key, entries) = new_entry(&nat, "aging");
+        let is_proved = harness.wait_until(|| {
+            harness.join(&member)?;
+            nat.send_entries(entries.clone());
+            Ok(watcher.fetch_entry(&key)?.is_some())
+        })?;
+        let expected = "the entries of a GOSSIP with the member's `run` to be stored";
+        expect("MGP1-NET-002", expected).that(is_proved, "no entry")?;
+        member.stop_answering();
+        let mut age = None;
+        let has_aged = harness.wait_until(|| {
+            let sent = wall_ms();
+            harness.in_any_order(|| {
+                nat.send("GOSSIP", json!({}));
+                nat.send_probe("PING", json!({}));
+                nat.send_entry_request(&key);
+            });
+            let answer = watcher.fetch_heartbeats()?;
+            age = answer.heartbeat(member.address());
+            Ok(age.is_some_and(|age| age > answer.sent_at().saturating_sub(sent) / 100 + 2))
+        })?;
+        let expected = "the heartbeat of a member to age while it only sends through NAT";
+        expect("MGP1-NET-004", expected)
+            .that(has_aged, age.map_or("none".to_owned(), |age| format!("it stays at {age}")))
+    })
+}
+
+fn full_datagrams(seed: Seed) -> Case {
+    let case = declare("MGP1-NET-005/full-datagrams", "sends datagrams that some networks lose");
+    case.over_udp(move |harness| check_full_datagrams(harness, NodeSettings::patient(), seed))
+}
+
+fn full_sealed_datagrams(seed: Seed) -> Case {
+    let case = declare("MGP1-NET-005/with-keys", "does not count the 37 bytes of a seal");
+    case.needs_profile("sealed").conditional().over_udp(move |harness| {
+        let settings =
+            NodeSettings { key_file: Some(KeyFile::new(&[0])), ..NodeSettings::patient() };
+        check_full_datagrams(harness, settings, seed)
+    })
+}
+
+/// Gives the node entries of many sizes, so that some datagram of each type is nearly full.
+fn check_full_datagrams(
+    harness: &UdpHarness<'_>,
+    settings: NodeSettings,
+    seed: Seed,
+) -> Result<(), CaseError> {
+    let node = harness.start_node(settings)?;
+    let member = harness.join_member("member", &node)?;
+    let mut random = seed.rng("full datagrams");
+    for batch in 0..24 {
+        let entries = (0..12).map(|index| {
+            let length = random.random_range(20..60 + 15 * batch);
+            let value = json!(noise(&mut random, length));
+            (format!("key-{batch}-{index}"), entry(value, wall_ms(), "member"))
+        });
+        let entries: Value = entries.collect();
+        send_until_stored(&member, &format!("key-{batch}-0"), || {
+            member.send_entries(entries.clone())
+        })?;
+        member.probe_and_wait("GOSSIP", json!({}))?;
+        for prefix in [String::new(), format!("{:x}", batch % 16)] {
+            member.fetch_sync_response(|| member.send_sync_request(&prefix, &json!({})))?;
+        }
+    }
+    check_sizes(&member.all_received(), |message| message.bytes.len(), SAFE_SIZE)
+}

@@ -1,0 +1,371 @@
+//! Chapter 18 over UDP. A peer cannot see what the node's readers see, but the node says so itself
+//! in the `leases` of its messages.
+//!
+//! The timestamps of MGP1-LEA-003 matter only when the clock of the node goes back, so that part of
+//! the requirement needs an adapter.
+//!
+//! Leases that must not expire last an hour, so that a busy machine cannot change a result.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::cases::udp::shared::entries::send_until_stored;
+use crate::cases::udp::shared::leases::{
+    accepts_item, describe_item, item_for, node_and_reader, unsynchronized_node,
+};
+use crate::cases::udp::shared::timing::HOUR;
+use crate::cases::{Case, declare};
+use crate::checks::expect;
+use crate::implementation::NodeSettings;
+use crate::oracle::LeaseItem;
+use crate::spec::message::{registration, wall_ms, with};
+use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
+use crate::verdict::CaseError;
+
+pub(crate) fn cases() -> Vec<Case> {
+    vec![
+        live_writer(),
+        countdown(),
+        last_answer(),
+        cutoff_after_restart(),
+        new_address(),
+        own_lease(),
+        new_node(),
+    ]
+}
+
+/// A member with a lease and one registration, whose key is the member's id.
+struct Agent {
+    peer: UdpPeer,
+    id: String,
+    /// The `updated` of its first run, and the `timestamp` of its registration.
+    started: u64,
+}
+
+impl Agent {
+    fn join(harness: &UdpHarness<'_>, node: &Node, lease: Value) -> Result<Self, CaseError> {
+        let peer = harness.peer("agent", node.address)?;
+        let (id, started) =
+            (format!("agent-{:08x}", rand::random::<u32>()), peer.behaviour().updated);
+        peer.configure(|behaviour| (behaviour.id, behaviour.lease) = (id.clone(), lease));
+        harness.join(&peer)?;
+        let entries = json!({&id: registration(json!(1), started, &id)});
+        send_until_stored(&peer, &id, || peer.send_entries(entries.clone()))?;
+        Ok(Self { peer, id, started })
+    }
+
+    /// Makes the agent DEAD after `verifyTimeout`.
+    fn leave(&self) {
+        self.peer.stop_answering();
+        self.peer.send("MEMBERSHIP", json!({}));
+    }
+
+    /// Starts a new run with this lease, and returns its `updated`.
+    fn restart(&self, harness: &UdpHarness<'_>, lease: Value) -> Result<u64, CaseError> {
+        let updated = wall_ms().max(self.peer.behaviour().updated + 1);
+        self.peer.configure(|behaviour| {
+            (behaviour.updated, behaviour.lease, behaviour.answers) = (updated, lease, true);
+        });
+        harness.join(&self.peer).map(|()| updated)
+    }
+}
+
+fn item_of(reader: &UdpPeer, agent: &Agent) -> Result<Option<LeaseItem>, CaseError> {
+    item_for(reader, &agent.id, &agent.id)
+}
+
+/// Reads the agent's item until it passes a check, because the node may still be working on an input.
+fn check_item(
+    reader: &UdpPeer,
+    agent: &Agent,
+    check: impl Fn(Option<LeaseItem>) -> Result<(), CaseError>,
+) -> Result<(), CaseError> {
+    check(reader.poll_until(|| item_of(reader, agent), |item| check(*item).is_ok())?)
+}
+
+fn check_named_in_response(reader: &UdpPeer, agent: &Agent) -> Result<(), CaseError> {
+    check_item(reader, agent, |item| check_named(item, agent, "a SYNC response"))
+}
+
+/// Checks the item of a live agent that has just joined, and whose lease lasts an hour.
+fn check_named(item: Option<LeaseItem>, agent: &Agent, place: &str) -> Result<(), CaseError> {
+    let wanted = LeaseItem { time: HOUR, cutoff: agent.started };
+    // Only the cutoff is wrong if the node shows registrations from before the agent's start.
+    let is_cutoff = item.is_some_and(|item| item.time == HOUR && item.cutoff < agent.started);
+    let expected = format!("the item {wanted} for a live writer in the `leases` of {place}");
+    expect(if is_cutoff { "MGP1-LEA-002" } else { "MGP1-LEA-004" }, expected)
+        .that(item == Some(wanted), describe_item(item))
+}
+
+fn live_writer() -> Case {
+    let case = declare(
+        "MGP1-LEA-004/live-writer",
+        "does not name the lease of a live writer in its responses, answers or probes",
+    );
+    case.over_udp(|harness| {
+        let node = harness.start_node(NodeSettings::patient())?;
+        let agent = Agent::join(harness, &node, json!(HOUR))?;
+        let (peer, id) = (&agent.peer, &agent.id);
+        check_named_in_response(peer, &agent)?;
+
+        // With keys, recent entries travel in a GOSSIP that looks like a broadcast (MGP1-SEA-002).
+        let item = |message: &ReceivedDatagram| message.extensions.leases.get(id).copied();
+        let carries = |kind: &str, message: &ReceivedDatagram| {
+            let has_ping_id = !message.get("data/pingId").is_null();
+            let is_sealed_follow_up = peer.has_keys() && message.kind() == "GOSSIP";
+            message.entry(id).is_some()
+                && (message.kind() == kind && has_ping_id
+                    || is_sealed_follow_up && item(message).is_some())
+        };
+        for (kind, place) in [("PONG", "an answer"), ("GOSSIP", "a probe")] {
+            let mut found = None;
+            harness.wait_until(|| {
+                // Renewing the registration keeps it recent.
+                peer.send_entries(json!({id: registration(json!(1), wall_ms(), id)}));
+                peer.fetch_heartbeats()?;
+                found =
+                    peer.wait_within(0, harness.timeout() / 40, |message| carries(kind, message));
+                Ok(found.is_some())
+            })?;
+            check_named(found.as_ref().and_then(item), &agent, place)?;
+        }
+        Ok(())
+    })
+}
+
+fn countdown() -> Case {
+    let case = declare(
+        "MGP1-LEA-001/countdown",
+        "ends a lease too early or never, or when it removes the DEAD member",
+    )
+    .also(&["MGP1-LEA-004"]);
+    case.over_udp(|harness| {
+        let (node, reader) = node_and_reader(harness)?;
+        let times = node.timing;
+        let long = Agent::join(harness, &node, json!(HOUR))?;
+        let short = Agent::join(harness, &node, json!(3 * times.gossip_interval))?;
+        check_named_in_response(&reader, &long)?;
+        let left = wall_ms();
+        long.leave();
+        short.leave();
+
+        // A command without {dead_retention_ms} keeps the member for longer than this case waits.
+        let removed = times.dead_retention.min(times.failure_timeout) + 2 * times.gossip_interval;
+        let delay = Duration::from_millis(times.verify_timeout + removed);
+        let has_counted_down = harness.wait_longer(delay, || {
+            harness.sleep_ms(times.gossip_interval / 4);
+            let item = item_of(&reader, &long)?;
+            let elapsed = wall_ms() - left;
+            let expected = format!("a running lease with its member's cutoff {}", long.started);
+            expect("MGP1-LEA-001", expected)
+                .that(item.is_none_or(|item| item.cutoff == long.started), describe_item(item))?;
+            let running = item.filter(|item| item.time + elapsed + 10 >= HOUR);
+            let expected = format!("a lease of {HOUR} ms to keep running after its member left");
+            let running = expect("MGP1-LEA-001", expected)
+                .some(running, format!("{} after {elapsed} ms", describe_item(item)))?;
+            Ok(running.time + removed <= HOUR)
+        })?;
+        let expected = "the remaining time of a running lease in `leases`";
+        expect("MGP1-LEA-004", expected)
+            .that(has_counted_down, describe_item(item_of(&reader, &long)?))?;
+        let has_expired = harness.wait_until(|| Ok(item_of(&reader, &short)?.is_none()))?;
+        let expected = format!("a lease of {} ms to expire", 3 * times.gossip_interval);
+        expect("MGP1-LEA-001", expected)
+            .that(has_expired, describe_item(item_of(&reader, &short)?))?;
+        if times.dead_retention > times.failure_timeout {
+            // The node has not removed the DEAD member yet, so that part of the lease is unchecked.
+            return Err(CaseError::Skipped("the command has no {dead_retention_ms}".to_owned()));
+        }
+        Ok(())
+    })
+}
+
+fn last_answer() -> Case {
+    let case = declare(
+        "MGP1-LEA-001/last-answer",
+        "keeps an earlier `lease`, takes one from a GOSSIP, or rejects or uses an invalid one",
+    );
+    case.over_udp(|harness| {
+        let (node, reader) = node_and_reader(harness)?;
+        let agent = Agent::join(harness, &node, json!(HOUR))?;
+        let gossip = with(agent.peer.build_message("GOSSIP", json!({})), "lease", json!(2 * HOUR));
+        check_named_in_response(&reader, &agent)?;
+        agent.peer.send_message(&gossip);
+        let item = item_of(&reader, &agent)?;
+        expect("MGP1-LEA-001", "a `lease` in a GOSSIP to be ignored")
+            .that(item.is_some_and(|item| item.time <= HOUR), describe_item(item))?;
+        for lease in
+            [json!(HOUR / 2), json!("5000"), json!(HOUR), Value::Null, json!(-1), json!(0.5)]
+        {
+            let wanted = lease.as_u64();
+            let restarted = agent.restart(harness, lease.clone());
+            if wanted.is_none() && !lease.is_null() {
+                let is_rejected = matches!(restarted, Err(CaseError::Violated(_)));
+                let expected = format!("a PONG with the invalid `lease` {lease} to be an answer");
+                expect("MGP1-LEA-001", expected)
+                    .that(!is_rejected, "its sender is still not verified")?;
+            }
+            restarted?;
+            let expected = format!(
+                "a lease of {} ms after an answer whose `lease` is {lease}",
+                wanted.unwrap_or(0)
+            );
+            check_item(&reader, &agent, |item| {
+                expect("MGP1-LEA-001", &expected)
+                    .that(item.map(|item| item.time) == wanted, describe_item(item))
+            })?;
+        }
+        Ok(())
+    })
+}
+
+fn cutoff_after_restart() -> Case {
+    let case = declare(
+        "MGP1-LEA-002/cutoff-after-restart",
+        "does not carry registrations over a restart, or does so after the lease has expired",
+    );
+    case.over_udp(|harness| {
+        let (node, reader) = node_and_reader(harness)?;
+        let agent = Agent::join(harness, &node, json!(HOUR))?;
+        check_named_in_response(&reader, &agent)?;
+        let leaves_until = |is_done: fn(Option<LeaseItem>) -> bool| {
+            agent.leave();
+            let delay = Duration::from_millis(node.timing.verify_timeout);
+            let is_done = harness.wait_longer(delay, || Ok(is_done(item_of(&reader, &agent)?)))?;
+            let expected = "the lease of a member that has left to count down and expire";
+            expect("MGP1-LEA-001", expected).that(is_done, describe_item(item_of(&reader, &agent)?))
+        };
+        let restarts = |lease: u64, when: &str| {
+            agent.restart(harness, json!(lease))?;
+            let item = item_of(&reader, &agent)?;
+            let expected =
+                format!("a cutoff of at most {} for a writer that restarts {when}", agent.started);
+            expect("MGP1-LEA-002", expected)
+                .that(item.is_some_and(|item| item.cutoff <= agent.started), describe_item(item))
+        };
+        restarts(HOUR, "while it is live")?;
+        leaves_until(|item| item.is_some_and(|item| item.time < HOUR))?;
+        restarts(HOUR, "within its lease")?;
+
+        agent.restart(harness, json!(node.timing.gossip_interval))?;
+        leaves_until(|item| item.is_none())?;
+        // The node stops naming a lease at once, but may end it only in its next tick.
+        harness.pacer(&node)?.wait(node.timing.gossip_interval)?;
+        let updated = agent.restart(harness, json!(HOUR))?;
+        // A second restart must not bring back what is hidden.
+        for _ in 0..2 {
+            let expected =
+                format!("the cutoff {updated} for a writer that returned after its lease");
+            check_item(&reader, &agent, |item| {
+                expect("MGP1-LEA-002", &expected)
+                    .that(item.is_some_and(|item| item.cutoff == updated), describe_item(item))
+            })?;
+            agent.restart(harness, json!(HOUR))?;
+        }
+        Ok(())
+    })
+}
+
+fn new_address() -> Case {
+    let case = declare(
+        "MGP1-LEA-002/new-address",
+        "hides the registrations of an agent that restarts at another address",
+    )
+    .also(&["MGP1-LEA-004"]);
+    case.over_udp(|harness| {
+        let (node, reader) = node_and_reader(harness)?;
+        let agent = Agent::join(harness, &node, json!(HOUR))?;
+        check_named_in_response(&reader, &agent)?;
+        let moved = harness.peer(&agent.id, node.address)?;
+        moved.configure(|it| (it.updated, it.lease) = (it.updated + 1, json!(2 * HOUR)));
+        harness.join(&moved)?;
+        let check = |when: &str| {
+            let has_longest = |item: &Option<LeaseItem>| item.is_some_and(|it| it.time == 2 * HOUR);
+            let item = reader.poll_until(|| item_of(&reader, &agent), has_longest)?;
+            expect("MGP1-LEA-004", format!("the longest lease of the writer's id {when}"))
+                .that(has_longest(&item), describe_item(item))?;
+            expect("MGP1-LEA-002", format!("a cutoff of at most {} {when}", agent.started))
+                .that(item.is_some_and(|item| item.cutoff <= agent.started), describe_item(item))
+        };
+        check("while the writer is a member at two addresses")?;
+        // Once the first member is DEAD, its short running lease no longer hides a wrong cutoff.
+        let times = node.timing;
+        agent.restart(harness, json!(1))?;
+        agent.leave();
+        harness.pacer(&node)?.wait(times.verify_timeout + 2 * times.gossip_interval)?;
+        check("after the member at the writer's first address has left")
+    })
+}
+
+fn own_lease() -> Case {
+    let case = declare(
+        "MGP1-LEA-001/own-lease",
+        "does not announce its lease, or does not keep its previous registrations for that long",
+    )
+    .also(&["MGP1-LEA-003", "MGP1-LEA-004"])
+    .conditional();
+    case.over_udp(|harness| {
+        // Starts a node with this lease, and gives it a registration of its previous run.
+        let restarted = |lease: u64| {
+            let settings = NodeSettings { lease_ms: Some(lease), ..NodeSettings::patient() };
+            let node = harness.start_node(settings)?;
+            let member = harness.join_member("member", &node)?;
+            for kind in ["PING", "GOSSIP"] {
+                let announced = member.probe_and_wait(kind, json!({}))?.extensions.lease;
+                let expected = format!("the configured `lease` {lease} in the answer to a {kind}");
+                expect("MGP1-LEA-001", expected)
+                    .that(announced == lease, format!("a lease of {announced} ms"))?;
+            }
+            let entries = json!({"previous": registration(json!(1), wall_ms() - HOUR, "iut")});
+            send_until_stored(&member, "previous", || member.send_entries(entries.clone()))?;
+            Ok::<_, CaseError>((node, member))
+        };
+        let is_deleted = |member: &UdpPeer| {
+            Ok(member.fetch_entry("previous")?.is_some_and(|entry| entry["deleted"] == true))
+        };
+
+        let (node, member) = restarted(HOUR)?;
+        let interval = node.timing.gossip_interval;
+        harness.pacer(&node)?.wait(3 * interval)?;
+        let is_gone = is_deleted(&member)?;
+        let expected = "a node to keep the registrations of its previous run during its lease";
+        expect("MGP1-LEA-003", expected).that(!is_gone, "a tombstone")?;
+        let item = item_for(&member, "previous", "iut")?;
+        let expected = "an item with the cutoff 0 for the node itself while it keeps them";
+        expect("MGP1-LEA-004", expected).that(
+            item.is_some_and(|item| item.cutoff == 0 && item.time <= HOUR),
+            describe_item(item),
+        )?;
+
+        let (_node, member) = restarted(3 * interval)?;
+        let is_gone = harness.wait_until(|| is_deleted(&member))?;
+        let expected = "a tombstone for a registration of the previous run after the lease";
+        expect("MGP1-LEA-003", expected).that(is_gone, "the registration")
+    })
+}
+
+fn new_node() -> Case {
+    let case = declare(
+        "MGP1-LEA-005/new-node",
+        "ignores `leases` while it is new, or accepts them from any host or at any time",
+    );
+    case.over_udp(|harness| {
+        let (node, seed) = unsynchronized_node(harness)?;
+        let is_accepted = accepts_item(&harness.silent_peer("stranger", node.address)?, &seed)?;
+        let expected = "the `leases` of an unverified sender to be ignored";
+        expect("MGP1-LEA-005", expected).that(!is_accepted, "the node names that writer")?;
+        // A node without this profile is never synchronized, so it has no deadline.
+        if !harness.claims("anti-entropy") {
+            return Ok(());
+        }
+        seed.start_responding_to_sync();
+        let has_stopped =
+            harness.wait_longer(Duration::from_millis(node.timing.sync_interval), || {
+                harness.sleep_ms(node.timing.gossip_interval);
+                Ok(!accepts_item(&seed, &seed)?)
+            })?;
+        let expected = "`leases` to be ignored from one gossipInterval after the first exchange";
+        expect("MGP1-LEA-005", expected).that(has_stopped, "the node keeps accepting items")
+    })
+}

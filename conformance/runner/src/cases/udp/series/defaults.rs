@@ -1,0 +1,210 @@
+//! Chapter 11: the timeouts and intervals of a node that starts without timing flags.
+//!
+//! All other cases pass shorter times through the placeholders, so they never see the defaults. An
+//! operator may set any of these parameters, so a different default is only a warning. These cases
+//! do not measure `deadRetention`, which would take more than a minute.
+
+use std::time::Duration;
+
+use serde_json::json;
+
+use crate::cases::udp::shared::sync::starts_exchange;
+use crate::cases::udp::shared::timing::{delay_by_pauses, has_joining_rate, sorted_gaps};
+use crate::cases::{Case, declare};
+use crate::checks::expect;
+use crate::implementation::NodeSettings;
+use crate::spec::message::wall_ms;
+use crate::spec::parameters;
+use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer, relying_on_probe_types};
+use crate::verdict::CaseError;
+
+pub(crate) fn cases() -> Vec<Case> {
+    vec![reconnect_interval(), sync_interval(), failure_detection()]
+}
+
+fn failure_detection() -> Case {
+    let case = declare(
+        "MGP1-LIV-009/default-timeouts",
+        "has other defaults for failure detection than chapter 11",
+    )
+    .also(&["MGP1-DIS-001", "MGP1-LIV-008", "MGP1-LIV-010"])
+    .watching_slow_timers()
+    .optional();
+    case.over_udp(relying_on_probe_types(only_warning(|harness| {
+        let node = harness.start_with_default_timing(NodeSettings::default())?;
+        let watcher = Watcher::new(harness.join_member("watcher", &node)?);
+        watcher.check_interval("MGP1-DIS-001", "gossipInterval", &watcher.member, is_gossip)?;
+
+        let (lost, left) =
+            (harness.join_member("lost", &node)?, harness.join_member("left", &node)?);
+        lost.stop_answering();
+        left.stop_answering();
+        left.send("MEMBERSHIP", json!({}));
+        let since = lost.fetch_heartbeats()?.sent_at();
+        let end = since + node.timing.failure_timeout + 2 * node.timing.gossip_interval;
+        watcher.watch(end, || false)?;
+        let last = |peer: &UdpPeer, is_match: &dyn Fn(&ReceivedDatagram) -> bool| {
+            let last = peer.all_received().into_iter().rfind(is_match);
+            last.map_or(0, |message| message.sent_at().saturating_sub(since))
+        };
+        // Only an ALIVE member has a heartbeat, and a member gets GOSSIPs until it is DEAD.
+        let alive = last(&watcher.member, &|answer| answer.heartbeat(lost.address()).is_some());
+        for (requirement, parameter, measured) in [
+            ("MGP1-LIV-008", "suspectTimeout", alive),
+            ("MGP1-LIV-009", "failureTimeout", last(&lost, &is_gossip)),
+            ("MGP1-LIV-010", "verifyTimeout", last(&left, &is_gossip)),
+        ] {
+            let is_still_running = since + measured + node.timing.gossip_interval > end;
+            let bound = if is_still_running { "more than" } else { "about" };
+            // States change only in a tick, and probes are half a `gossipInterval` apart.
+            let is_default =
+                measured.abs_diff(parameters::default(parameter)) < node.timing.gossip_interval;
+            watcher.check(requirement, parameter, is_default, format!("{bound} {measured} ms"))?;
+        }
+        Ok(())
+    })))
+}
+
+fn reconnect_interval() -> Case {
+    let case = declare(
+        "MGP1-LIV-017/default-interval",
+        "has another default for reconnectInterval than chapter 11",
+    )
+    .watching_slow_timers()
+    .optional();
+    case.over_udp(only_warning(|harness| {
+        let listen = harness.free_address()?;
+        let (live, silent) =
+            (harness.peer("live", listen)?, harness.silent_peer("silent", listen)?);
+        let seeds = vec![live.address(), silent.address()];
+        let node = harness.start_with_default_timing(NodeSettings {
+            listen,
+            seeds,
+            ..NodeSettings::default()
+        })?;
+        let probe = silent.wait_for(ReceivedDatagram::is_probe);
+        expect("MGP1-LIV-014", "a probe to each seed at the start").some(probe, "none")?;
+        harness.join(&live)?;
+        // Until an answer has had heartbeats, the node probes its seeds more often (MGP1-LIV-014).
+        live.wait_within(0, Duration::from_millis(2 * node.timing.gossip_interval), is_gossip);
+        harness.sleep_ms(node.timing.gossip_interval);
+        let (watcher, seen) = (Watcher::new(live), silent.received_count());
+        watcher.watch(wall_ms() + 2 * node.timing.gossip_interval, || false)?;
+        if has_joining_rate(&silent.probes_since(seen), node.timing) {
+            // Only a remembered address would show the interval, and that takes over a minute.
+            let reason =
+                "the node probes each seed until it answers, which hides reconnectInterval";
+            return Err(CaseError::Skipped(reason.to_owned()));
+        }
+        watcher.check_interval(
+            "MGP1-LIV-017",
+            "reconnectInterval",
+            &silent,
+            ReceivedDatagram::is_probe,
+        )
+    }))
+}
+
+fn sync_interval() -> Case {
+    let case = declare(
+        "MGP1-SYN-001/default-interval",
+        "has another default for syncInterval than chapter 11",
+    )
+    .watching_slow_timers()
+    .optional();
+    case.over_udp(only_warning(|harness| {
+        let node = harness.start_with_default_timing(NodeSettings::default())?;
+        let member = harness.peer("member", node.address)?;
+        member.start_responding_to_sync();
+        harness.join(&member)?;
+        // A node that does not even respond to SYNC is not worth half a minute of waiting.
+        member.fetch_entry("nothing")?;
+        // The first exchange may start early (MGP1-SYN-008), so it is not measured.
+        harness.sleep_ms(2 * node.timing.gossip_interval);
+        let watcher = Watcher::new(member);
+        watcher.check_interval("MGP1-SYN-001", "syncInterval", &watcher.member, starts_exchange)
+    }))
+}
+
+fn is_gossip(message: &ReceivedDatagram) -> bool {
+    message.is_gossip_probe()
+}
+
+/// Turns every violation that `body` finds into a warning, because unusual defaults can make any
+/// step of the body fail.
+fn only_warning(
+    body: fn(&UdpHarness<'_>) -> Result<(), CaseError>,
+) -> impl Fn(&UdpHarness<'_>) -> Result<(), CaseError> {
+    move |harness| {
+        let mut result = body(harness);
+        if let Err(CaseError::Violated(violation)) = &mut result {
+            violation.is_about_default = true;
+        }
+        result
+    }
+}
+
+/// A member that keeps probing the node, so that the answers show whether the node was paused.
+struct Watcher {
+    member: UdpPeer,
+    since: u64,
+}
+
+impl Watcher {
+    const PROBE_INTERVAL: Duration = Duration::from_millis(100);
+
+    fn new(member: UdpPeer) -> Self {
+        Self { member, since: wall_ms() }
+    }
+
+    /// Probes the node until the wall clock shows `end` or the case has seen enough.
+    fn watch(&self, end: u64, has_seen_enough: impl Fn() -> bool) -> Result<(), CaseError> {
+        while wall_ms() < end && !has_seen_enough() {
+            std::thread::sleep(Self::PROBE_INTERVAL);
+            self.member.fetch_heartbeats()?;
+        }
+        Ok(())
+    }
+
+    /// Checks that two consecutive messages of a kind reach `recipient` the default interval apart.
+    /// Any pair will do, because a node may send further probes between its periodic messages.
+    fn check_interval(
+        &self,
+        requirement: &str,
+        parameter: &str,
+        recipient: &UdpPeer,
+        is_match: fn(&ReceivedDatagram) -> bool,
+    ) -> Result<(), CaseError> {
+        let (default, seen) = (parameters::default(parameter), recipient.received_count());
+        let gaps = || {
+            let messages = recipient.received_since(seen).into_iter().filter(is_match);
+            sorted_gaps(&Vec::from_iter(messages))
+        };
+        // The jitter of MGP1-DIS-001 is 10%, and longer timers expire only in a tick.
+        let is_default = || gaps().iter().any(|gap| gap.abs_diff(default) <= default / 4);
+        let limit = 3 * default;
+        self.watch(wall_ms() + limit, is_default)?;
+        let actual = gaps()
+            .pop()
+            .map_or(format!("no two such messages in {limit} ms"), |gap| format!("about {gap} ms"));
+        self.check(requirement, parameter, is_default(), actual)
+    }
+
+    fn check(
+        &self,
+        requirement: &str,
+        parameter: &str,
+        is_default: bool,
+        actual: String,
+    ) -> Result<(), CaseError> {
+        let longest_gap = parameters::default("gossipInterval") / 2;
+        if !is_default && delay_by_pauses(&self.member, self.since, 0, longest_gap) > 0 {
+            return Err(CaseError::disturbed("a node that runs without pauses"));
+        }
+        let default = parameters::default(parameter);
+        let expected = format!(
+            "{parameter} to be {default} ms (chapter 11) when the node starts without timing flags"
+        );
+        expect(requirement, expected).that(is_default, actual)
+    }
+}

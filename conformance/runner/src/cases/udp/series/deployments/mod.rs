@@ -1,0 +1,246 @@
+//! The node as it is deployed: behind NAT, with a forwarded port, with keys that tools replace.
+//!
+//! Most cases start a node with one option, on 127.0.0.1. Each row of [`DEPLOYMENTS`] starts one
+//! node with all the options that its command offers, and repeats some of those cases on that node.
+//! No requirement says that a node supports a deployment, so a node may refuse to start there.
+
+mod key_changes;
+mod settings;
+mod start;
+
+use self::key_changes::KeyChanges;
+use self::start::Network;
+use crate::cases::seed::Seed;
+use crate::cases::udp::ch10_errors::{self, BATCHES, DUTIES};
+use crate::cases::udp::shared::keys::{UNKNOWN_KEY, nine_keys};
+use crate::cases::udp::{
+    ch04_envelope, ch05_members, ch06_store, ch07_dissemination, ch08_sync, ch15_sealed,
+    ch17_networks, ch18_leases, series,
+};
+use crate::cases::{Case, Procedure, declare};
+use crate::implementation::node::key_file::Replacement;
+use crate::oracle::Plain;
+use crate::oracle::sealed::key_line;
+use crate::udp::UdpHarness;
+use crate::verdict::CaseError;
+
+struct Deployment {
+    id: &'static str,
+    fault: &'static str,
+    /// Further requirements of the case.
+    also: &'static [&'static str],
+    network: Network,
+    /// How its key file changes before the checks, if it has keys.
+    keys: Option<KeyChanges>,
+    /// Whether it accepts version 0 instead of having a cluster name, which version 0 lacks.
+    is_legacy: bool,
+    /// The cases that it repeats in addition to [`COMMON`].
+    checks: &'static [&'static str],
+}
+
+const USUAL: Deployment = Deployment {
+    id: "",
+    fault: "",
+    also: &[],
+    network: Network::Loopback,
+    keys: None,
+    is_legacy: false,
+    checks: &[],
+};
+
+const OWN_ADDRESS: &str = "MGP1-ENV-006/own-address";
+
+const DEPLOYMENTS: [Deployment; 7] = [
+    Deployment {
+        id: "MGP1-SEA-013/renamed-key-file",
+        fault: "misses a key file that a rename replaces, or loses a setting when it reloads its keys",
+        keys: Some(KeyChanges {
+            replacement: Replacement::Rename,
+            plain: Plain::Refuse,
+            invalid: ("empty", String::new),
+        }),
+        checks: &["MGP1-SEA-003/message-types"],
+        ..USUAL
+    },
+    Deployment {
+        id: "MGP1-SEA-013/swapped-link",
+        fault: "misses a key file behind a swapped link, or neglects a rule while `plain` is accept",
+        keys: Some(KeyChanges {
+            replacement: Replacement::SwappedLink,
+            plain: Plain::Accept,
+            invalid: ("a list with a key twice", || key_line(UNKNOWN_KEY).repeat(2)),
+        }),
+        ..USUAL
+    },
+    Deployment {
+        id: "MGP1-SEA-013/while-sending-plain",
+        fault: "does not follow its key file, or neglects a rule, while `plain` is send",
+        keys: Some(KeyChanges {
+            replacement: Replacement::InPlace,
+            plain: Plain::Send,
+            invalid: ("a list of 9 keys", nine_keys),
+        }),
+        is_legacy: true,
+        ..USUAL
+    },
+    // A faulty node would probe its own address, so this row must not check that address.
+    Deployment {
+        id: "MGP1-NET-003/node-behind-nat",
+        fault: "cannot send, or neglects a duty, if its host lacks the address that it advertises",
+        network: Network::Nat,
+        ..USUAL
+    },
+    Deployment {
+        id: "MGP1-ENV-006/forwarded-port",
+        fault: "confuses the address on which it listens with the address that it advertises",
+        network: Network::ForwardedPort,
+        is_legacy: true,
+        checks: &[OWN_ADDRESS],
+        ..USUAL
+    },
+    Deployment {
+        id: "MGP1-ENV-002/wildcard",
+        fault: "listens on all addresses, and lets the system choose another source than the advertised address",
+        network: Network::Wildcard,
+        checks: &[OWN_ADDRESS],
+        ..USUAL
+    },
+    Deployment {
+        id: "MGP1-LIV-001/ipv6",
+        fault: "listens on an IPv6 address, but cannot send to one or writes it in another form",
+        also: &["MGP1-LIV-002", "MGP1-LIV-015", "MGP1-DIS-003"],
+        network: Network::Ipv6,
+        checks: &[OWN_ADDRESS, BATCHES],
+        ..USUAL
+    },
+];
+
+/// The cases that each deployment repeats. They must not need a node with special settings.
+const COMMON: [&str; 8] = [
+    "MGP1-LIV-001/plain-ping",
+    "MGP1-STO-006/plain-gossip",
+    "MGP1-LIV-001/answers",
+    "MGP1-NET-001/every-message",
+    "MGP1-NET-002/behind-nat",
+    "MGP1-NET-003/where-replies-go",
+    "MGP1-LEA-004/live-writer",
+    DUTIES,
+];
+
+/// The cases that each deployment with keys repeats.
+const WITH_KEYS: [&str; 4] = [
+    "MGP1-SEA-005/other-keys",
+    "MGP1-SEA-007/one-header-for-two-frames",
+    "MGP1-SEA-008/time-window",
+    "MGP1-SEA-009/invalid-frames",
+];
+
+const LAST: &str = "MGP1-LIV-019/sigterm";
+
+pub(crate) fn cases(seed: Seed) -> Vec<Case> {
+    let case = |deployment: &'static Deployment| {
+        let case = declare(deployment.id, deployment.fault).also(deployment.also).conditional();
+        case.over_udp(move |harness| deployment.check(harness, &repeatable_cases(seed)))
+    };
+    DEPLOYMENTS.iter().map(case).collect()
+}
+
+fn repeatable_cases(seed: Seed) -> Vec<Case> {
+    let cases = [
+        series::basic_messages::cases(),
+        vec![
+            ch07_dissemination::heartbeats::heartbeat_units(),
+            ch07_dissemination::broadcasts::ring_wraps_around(),
+            ch05_members::answers::no_longer_recent(),
+            ch06_store::limits::own_tombstones(),
+            ch08_sync::digests::digests_in_requests(),
+        ],
+        ch04_envelope::fields::cases(),
+        ch10_errors::parts(),
+        ch05_members::joining::cases(),
+        ch18_leases::cases(),
+        ch17_networks::cases(seed),
+        ch05_members::probes::cases(),
+        ch15_sealed::cases(),
+    ];
+    cases.into_iter().flatten().collect()
+}
+
+impl Deployment {
+    fn case_ids(&self) -> impl Iterator<Item = &'static str> {
+        let with_keys = WITH_KEYS.into_iter().filter(|_| self.keys.is_some());
+        COMMON.into_iter().chain(self.checks.iter().copied()).chain(with_keys).chain([LAST])
+    }
+
+    fn check(&self, harness: &UdpHarness<'_>, cases: &[Case]) -> Result<(), CaseError> {
+        let deployed = settings::Deployed::start(harness, self)?;
+        let check_setup = || {
+            deployed.check_joining()?;
+            deployed.check_settings()?;
+            self.keys.as_ref().map_or(Ok(()), |changes| changes.check(&deployed))
+        };
+        check_setup().map_err(|error| {
+            let is_control = |case: &&Case| {
+                matches!(&error, CaseError::Violated(it) if *it.requirement == *case.requirements[0])
+            };
+            match cases.iter().find(is_control) {
+                Some(control) if fails_anyway(harness, control) => skipped_for(harness, error, control),
+                _ => error,
+            }
+        })?;
+        let mut result = Ok(());
+        for id in self.case_ids() {
+            let case = cases.iter().find(|case| case.id == id).expect("a unit test checks the ids");
+            if !harness.applies(&case.requirements[0]) {
+                continue;
+            }
+            match harness.with_node(&deployed.node, || run(case, harness)) {
+                // A skip means, for example, that the system has no SIGTERM.
+                Ok(()) | Err(CaseError::Skipped(_)) => {}
+                Err(error) if fails_anyway(harness, case) => {
+                    result = Err(skipped_for(harness, error, case))
+                }
+                Err(CaseError::Violated(mut violation)) => {
+                    let step = "the node passes this check with its usual settings";
+                    violation.steps.push(step.to_owned());
+                    return Err(CaseError::Violated(violation));
+                }
+                error => return error,
+            }
+        }
+        result
+    }
+}
+
+fn run(case: &Case, harness: &UdpHarness<'_>) -> Result<(), CaseError> {
+    match &case.procedure {
+        Procedure::Wire(body) => body(harness),
+        _ => Err(CaseError::Invalid(format!("{} is a timeline or needs an adapter", case.id))),
+    }
+}
+
+/// Returns whether a case does not pass with its usual settings either. That bug has nothing to do
+/// with a deployment, and must not fail every row. One failure could be due to a busy machine.
+fn fails_anyway(harness: &UdpHarness<'_>, case: &Case) -> bool {
+    (0..2).all(|_| matches!(harness.control_run(|it| run(case, it)), Err(CaseError::Violated(_))))
+}
+
+fn skipped_for(harness: &UdpHarness<'_>, error: CaseError, case: &Case) -> CaseError {
+    let requirement = &case.requirements[0];
+    harness.excuse(error, format!("a check of {requirement} fails with the usual settings too"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_deployment_repeats_only_cases_that_exist_and_that_test_a_must() {
+        let cases = repeatable_cases(Seed(1));
+        for id in DEPLOYMENTS.iter().flat_map(Deployment::case_ids) {
+            let case = cases.iter().find(|case| case.id == id).expect(id);
+            let requirement = crate::spec::requirements::find(&case.requirements[0]).unwrap();
+            assert!(requirement.keyword.is_absolute(), "{id}");
+        }
+    }
+}

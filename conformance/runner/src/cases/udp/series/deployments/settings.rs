@@ -1,0 +1,169 @@
+//! Gives a node all the options that its command offers, and checks that each has its effect.
+
+use std::net::UdpSocket;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::Deployment;
+use crate::cases::udp::shared::entries::send_until_stored;
+use crate::cases::udp::shared::members::is_ping_answered_with;
+use crate::cases::udp::shared::sync::starts_exchange;
+use crate::cases::udp::shared::timing::HOUR;
+use crate::checks::expect;
+use crate::implementation::NodeSettings;
+use crate::implementation::node::key_file::{KeyFile, Replacement};
+use crate::oracle::Plain;
+use crate::spec::message::{entry, wall_ms};
+use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
+use crate::verdict::CaseError;
+
+/// A node in one deployment.
+pub(super) struct Deployed<'a> {
+    pub(super) harness: &'a UdpHarness<'a>,
+    pub(super) node: Arc<Node>,
+    /// A member, and the node's seed if its command takes one.
+    seed: UdpPeer,
+    _proxy: Option<UdpSocket>,
+}
+
+impl<'a> Deployed<'a> {
+    pub(super) fn start(
+        harness: &'a UdpHarness<'a>,
+        deployment: &Deployment,
+    ) -> Result<Self, CaseError> {
+        let (mut settings, _proxy) = deployment.network.addresses()?;
+        let seed = harness.peer("seed", settings.address())?;
+        let offers = |placeholder| harness.has_placeholder(placeholder);
+        let pair = |placeholder, key: &str| {
+            Vec::from_iter(offers(placeholder).then(|| (key.to_owned(), json!({"port": 80}))))
+        };
+        if let Some(keys) = &deployment.keys {
+            settings.key_file = Some(KeyFile::replaced_by(keys.replacement, &[0]));
+            // Without `{plain}`, the link is still worth a process, but a rewritten file is not.
+            let is_optional = keys.replacement != Replacement::InPlace;
+            settings.plain =
+                if is_optional && !offers("plain") { Plain::Refuse } else { keys.plain };
+        }
+        // A node with keys that accepts version 0 must accept plaintext (MGP1-SEA-018).
+        let can_be_legacy = offers("legacy") && harness.claims("legacy");
+        let has_keys = deployment.keys.is_some() || harness.has_keys();
+        settings.legacy = deployment.is_legacy && can_be_legacy && (offers("plain") || !has_keys);
+        if offers("cluster") && !settings.legacy {
+            settings.cluster = "production.eu-west-1".to_owned();
+        }
+        settings.seeds.extend(offers("seed").then(|| seed.address()));
+        settings.lease_ms = (offers("lease_ms") && harness.claims("leases")).then_some(HOUR);
+        settings.metadata = pair("metadata", "http");
+        (settings.set, settings.register) = (pair("set", "config"), pair("register", "service"));
+        seed.configure(|behaviour| {
+            (behaviour.cluster, behaviour.sync) = (settings.cluster.clone(), Some(json!({})));
+        });
+        // An exit says something about the deployment only if the node starts without it.
+        harness.shared_node()?;
+        let node = deployment.network.start(harness, settings)?;
+        Ok(Self { harness, node, seed, _proxy })
+    }
+
+    /// Checks that the node uses its seed, which must still be its only member.
+    pub(super) fn check_joining(&self) -> Result<(), CaseError> {
+        let Self { harness, node, seed, .. } = self;
+        if !node.settings().seeds.is_empty() {
+            expect("MGP1-LIV-014", "a probe to the seed at the start")
+                .some(seed.wait_for(ReceivedDatagram::is_probe), "none")?;
+        }
+        harness.join(seed)?;
+        if harness.claims("anti-entropy") {
+            let timeout = Duration::from_millis(node.timing.sync_interval) + harness.timeout();
+            expect("MGP1-SYN-001", "a SYNC request to the only member")
+                .some(seed.wait_within(0, timeout, starts_exchange), "none")?;
+        }
+        let candidate = harness.silent_peer("candidate", node.address)?;
+        seed.configure(|it| it.heartbeats = json!({candidate.address().to_string(): 1}));
+        let probe = candidate.wait_for(ReceivedDatagram::is_probe);
+        seed.configure(|it| it.heartbeats = json!({}));
+        expect("MGP1-LIV-015", "a probe to an address in the heartbeats of an answer")
+            .that(probe.is_some(), "none")
+    }
+
+    /// The traffic checker compares each datagram with the node's address, cluster name, metadata
+    /// and keys. This checks the other settings.
+    pub(super) fn check_settings(&self) -> Result<(), CaseError> {
+        let (seed, settings) = (&self.seed, self.node.settings());
+        self.harness.join(seed)?;
+        for (key, value) in settings.set.iter().chain(&settings.register) {
+            let held = json!(seed.poll_until(|| seed.fetch_entry(key), Option::is_some)?);
+            expect("MGP1-STO-008", format!("the entry {key:?} of the command line"))
+                .that(held["value"] == *value, held.to_string())?;
+            if held["registered"] == true && self.harness.claims("leases") {
+                // The node can have changed its metadata, and so its `updated`, since the write.
+                let received = seed.all_received();
+                let updated = received.iter().filter_map(|it| it.get("updated").as_u64()).min();
+                expect(
+                    "MGP1-LEA-003",
+                    format!("a `timestamp` of at least its `updated`, {}", json!(updated)),
+                )
+                .that(held["timestamp"].as_u64() >= updated, held.to_string())?;
+            }
+        }
+        if let Some(lease) = settings.lease_ms {
+            let answer = seed.ping_and_wait()?;
+            expect("MGP1-LEA-001", format!("the configured `lease` {lease} in each PONG"))
+                .showing(&answer)
+                .that(answer.extensions.lease == lease, answer.extensions.lease.to_string())?;
+        }
+        let other = (settings.cluster.is_empty()).then_some("other");
+        expect("MGP1-ENV-004", "no answer to a PING of another cluster")
+            .that(!is_ping_answered_with(seed, "cluster", json!(other))?, "a PONG")?;
+        self.check_version_0(settings)?;
+        if settings.key_file.is_some() { self.check_plaintext(settings.plain) } else { Ok(()) }
+    }
+
+    fn check_version_0(&self, settings: &NodeSettings) -> Result<(), CaseError> {
+        let old = self.harness.silent_peer("old", self.node.address)?;
+        let ping = json!({
+            "type": "PING", "senderId": "old", "messageId": "m", "timestamp": wall_ms(),
+            "data": {"pingId": "old"},
+        });
+        let is_answered = self.is_plaintext_answered(&old, &ping.to_string(), settings.legacy)?;
+        let (requirement, expected, actual) = match settings.legacy {
+            true => ("MGP1-LEG-005", "an answer to a PING of version 0", "none"),
+            false => ("MGP1-ENV-003", "no answer to a PING of version 0", "an answer"),
+        };
+        expect(requirement, expected).showing(&old).that(is_answered == settings.legacy, actual)
+    }
+
+    fn check_plaintext(&self, plain: Plain) -> Result<(), CaseError> {
+        let peer = self.harness.peer("plaintext", self.node.address)?;
+        peer.configure(|behaviour| behaviour.seals = false);
+        let (ping, accepts) =
+            (peer.build_message("PING", json!({"pingId": "p"})), plain != Plain::Refuse);
+        let is_answered = self.is_plaintext_answered(&peer, &ping.to_string(), accepts)?;
+        let (expected, actual) = match accepts {
+            true => ("an answer to a plain PING, because `plain` is send or accept", "none"),
+            false => ("no answer to a plain PING, because `plain` is refuse", "an answer"),
+        };
+        expect("MGP1-SEA-003", expected).showing(&peer).that(is_answered == accepts, actual)?;
+        if accepts {
+            self.harness.join(&peer)?;
+            let entries = json!({"plaintext": entry(json!(1), wall_ms(), "plaintext")});
+            send_until_stored(&peer, "plaintext", || peer.send_entries(entries.clone()))?;
+        }
+        Ok(())
+    }
+
+    /// Sends a plaintext datagram from a new peer, and returns whether the node responds.
+    fn is_plaintext_answered(
+        &self,
+        peer: &UdpPeer,
+        text: &str,
+        is_expected: bool,
+    ) -> Result<bool, CaseError> {
+        let send = || {
+            peer.send_unsealed(text.as_bytes());
+            self.seed.ping_and_wait().map(|_| peer.received_count() > 0)
+        };
+        peer.poll_until(send, |is_answered| *is_answered || !is_expected)
+    }
+}

@@ -1,0 +1,455 @@
+//! Keeps a node busy with seeded steps that do not wait for each other to settle, so that races,
+//! leaks and stale caches show. The [history](crate::oracle::model::history) checks what the node
+//! sends. The steps check only what it fails to do, and allow for the loss of any datagram.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use rand::RngExt;
+use rand::seq::{IndexedRandom, IteratorRandom};
+use rand_chacha::ChaCha8Rng;
+use serde_json::{Value, json};
+
+use super::crowd::Crowd;
+use super::expected::{Effect, Limits};
+use super::generator::{Carrier, Generator};
+use super::{Run, describe, invalid, limit_of};
+use crate::cases::seed::Seed;
+use crate::cases::udp::shared::sync::starts_exchange;
+use crate::cases::{Case, declare};
+use crate::checks::expect;
+use crate::implementation::NodeSettings;
+use crate::implementation::node::key_file::KeyFile;
+use crate::oracle::store::{Entry, path};
+use crate::oracle::{self, json_equal, sealed};
+use crate::spec::message::{entry, wall_ms};
+use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
+use crate::verdict::{CaseError, LoggedDatagram};
+use crate::warnings::warn;
+
+/// The average time for a step of a fast node, so that its timers get their turn.
+const PACE: Duration = Duration::from_millis(12);
+/// A slow node has this many times as long, and does not get the remaining steps.
+const TIME_FACTOR: u32 = 2;
+const MIN_TIME: Duration = Duration::from_secs(8);
+/// How often a datagram is sent before its loss no longer explains a missing effect.
+const COPIES: usize = 4;
+/// How many of the last steps a failure shows.
+const SHOWN_STEPS: usize = 6;
+/// The members that never leave.
+const SENDERS: usize = 3;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Setup {
+    Usual,
+    SmallLimits,
+    Keys,
+}
+
+pub(crate) fn cases(seed: Seed, steps: u32) -> Vec<Case> {
+    let setups = [
+        (
+            "MGP1-STO-006/busy-node",
+            "makes a rare mistake with entries or members under load",
+            Setup::Usual,
+            steps,
+        ),
+        (
+            "MGP1-STO-012/busy-node",
+            "miscounts its full store or member list after a while",
+            Setup::SmallLimits,
+            steps / 2,
+        ),
+        (
+            "MGP1-SEA-001/busy-node",
+            "makes a rare mistake under load only if it has keys",
+            Setup::Keys,
+            steps / 2,
+        ),
+    ];
+    Vec::from(setups.map(|(id, fault, setup, steps)| {
+        declare(id, fault).watching_slow_timers().over_udp(move |harness| {
+            let mut node = BusyNode::start(harness, setup, seed, id)?;
+            harness.in_any_order(|| node.play(steps)).map_err(|error| node.explain(error))
+        })
+    }))
+}
+
+struct BusyNode<'a> {
+    run: Run<'a>,
+    crowd: Crowd,
+    generator: Generator,
+    random: ChaCha8Rng,
+    /// One line for each step so far.
+    steps: Vec<String>,
+    /// The keys whose entries the node has yet to be seen broadcasting.
+    unrelayed: BTreeSet<String>,
+    /// The invalid probes by `pingId`, each with the requirement to reject it.
+    invalid: BTreeMap<String, (&'static str, Option<LoggedDatagram>)>,
+    /// Earlier SYNC requests. Repeating one shows a stale cache.
+    requests: Vec<(String, Value)>,
+    /// The peers that have got a PING since they stopped answering.
+    dead: BTreeSet<SocketAddr>,
+}
+
+impl<'a> BusyNode<'a> {
+    fn start(
+        harness: &'a UdpHarness<'a>,
+        setup: Setup,
+        seed: Seed,
+        name: &str,
+    ) -> Result<Self, CaseError> {
+        let mut settings = NodeSettings {
+            sync_intervals: Some(2),
+            dead_retention_ms: Some(2_000),
+            ..NodeSettings::patient()
+        };
+        let crowd = if setup == Setup::Usual { 10 } else { 3 };
+        let limits =
+            (setup == Setup::SmallLimits).then_some(Limits { max_entries: 3, max_tombstones: 4 });
+        settings.limits.push(("remembered_retention_ms", 1_000));
+        settings.limits.extend(limits.map(|_| ("max_members", (SENDERS + crowd) as u64)));
+        settings.limits.retain(|(name, _)| harness.has_placeholder(name));
+        settings.key_file = (setup == Setup::Keys).then(|| KeyFile::new(&[0, 1]));
+        if harness.has_placeholder("cluster") {
+            settings.cluster = "0".to_owned();
+        }
+        let run = Run::start(harness, settings, limits)?;
+        run.senders.answerer.configure(|it| it.answers = limits.is_some());
+        Ok(Self {
+            run,
+            crowd: Crowd::new(crowd),
+            generator: Generator::new(seed, name),
+            random: seed.rng(&format!("steps of {name}")),
+            steps: Vec::new(),
+            unrelayed: BTreeSet::new(),
+            invalid: BTreeMap::new(),
+            requests: Vec::new(),
+            dead: BTreeSet::new(),
+        })
+    }
+
+    fn play(&mut self, steps: u32) -> Result<(), CaseError> {
+        let (harness, began) = (self.run.harness, Instant::now());
+        // A retry must see the same timeouts expire, although its timers are slower.
+        let pace = PACE * if harness.is_retry() { harness.slowdown().min(4) as u32 } else { 1 };
+        let limit = MIN_TIME.max(pace * steps * TIME_FACTOR);
+        if self.run.limits.is_none() {
+            self.crowd.lose_members(&self.run)?;
+        }
+        self.write()?;
+        for step in 1..steps {
+            harness.ensure_unblocked()?;
+            if let Some(violation) =
+                harness.history_violations().into_iter().min_by_key(|it| !it.is_certain())
+            {
+                return self.check_rejections().and(Err(violation.into()));
+            } else if began.elapsed() > limit {
+                warn(
+                    "a `busy-node` case reached its time limit before its last step, because the node or the machine is slow; \
+                     to check the remaining steps, run `--case '*/busy-node'` on an idle machine",
+                );
+                break;
+            }
+            match self.random.random_range(0..100) {
+                0..30 => self.write()?,
+                30..50 => self.compare()?,
+                50..80 if self.crowd.is_complete() => self.send_invalid(),
+                80..88 => self.read_heartbeats()?,
+                88..96 => self.steps.extend(self.crowd.send_stale(&self.run, &mut self.random)),
+                _ => self.change_members()?,
+            }
+            std::thread::sleep((pace * step).saturating_sub(began.elapsed()));
+        }
+        self.check_inboxes()?;
+        self.check_exchanges()
+    }
+
+    fn explain(&self, mut error: CaseError) -> CaseError {
+        if let CaseError::Violated(violation) = &mut error {
+            let last =
+                self.steps.iter().enumerate().skip(self.steps.len().saturating_sub(SHOWN_STEPS));
+            violation.steps =
+                last.map(|(number, step)| format!("step {}: {step}", number + 1)).collect();
+        }
+        self.run.allow_for_own_writes(error)
+    }
+
+    fn write(&mut self) -> Result<(), CaseError> {
+        match self.run.limits {
+            Some(limits) => self.write_to_full_store(limits),
+            None => self.write_rivals(),
+        }
+    }
+
+    /// Sends rival entries back to back, and reads their keys directly afterward.
+    fn write_rivals(&mut self) -> Result<(), CaseError> {
+        let burst = self.generator.burst();
+        let keys = Vec::from_iter(burst[0].entries.keys().cloned());
+        let (mut carriers, mut synced) = (Vec::new(), false);
+        for mut operation in burst {
+            operation.carrier = self.run.offered(operation.carrier);
+            carriers.push(operation.carrier.description());
+            synced |= operation.carrier == Carrier::SyncResponse;
+            let datagram = self.run.senders.deliver(self.run.harness, &operation)?;
+            for (key, sent) in
+                operation.entries.iter().filter(|_| operation.carrier.ignored_under().is_none())
+            {
+                if self.run.store.merge(key, sent) == Effect::New {
+                    self.run.origins.insert(key.clone(), datagram.clone());
+                    self.unrelayed.insert(key.clone());
+                }
+            }
+        }
+        self.steps.push(format!("entries in {}", carriers.join(", then in ")));
+        self.unrelayed.retain(|key| !(synced && keys.contains(key)));
+        keys.iter().try_for_each(|key| {
+            let winner = self.run.store.get(key).map(Entry::to_value);
+            self.wait_for_entry(key, "MGP1-STO-006", winner.map(|it| json!({key: it})))
+        })
+    }
+
+    /// In a full store, the result depends on the order of the entries. So the step waits for
+    /// the entry's effect, or lets an entry without an effect settle.
+    fn write_to_full_store(&mut self, limits: Limits) -> Result<(), CaseError> {
+        const KEYS: usize = 20;
+        let mut operation = self.generator.single_entry(KEYS, self.run.harness.claims("recovery"));
+        operation.carrier = self.run.offered(operation.carrier);
+        for (key, sent) in &operation.entries {
+            let before = self.run.store.get(key).cloned();
+            self.run.store.merge(key, sent);
+            let evicted = self.run.store.evict(limits);
+            self.steps.push(format!("{sent} for {key:?} in {}", operation.carrier.description()));
+            let datagram = self.run.senders.deliver(self.run.harness, &operation)?;
+            if self.run.store.get(key) == before.as_ref() {
+                self.run.senders.member.wait_until_handled();
+            }
+            self.run.origins.insert(key.clone(), datagram.clone());
+            self.wait_for_entry(
+                key,
+                limit_of(Entry::read(sent).as_ref()),
+                Some(json!({key: sent})),
+            )?;
+            evicted.map_or(Ok(()), |(key, requirement)| {
+                self.run.check_dropped(&key, requirement, &datagram)
+            })?;
+            self.run.check_all_entries_fit()?;
+        }
+        Ok(())
+    }
+
+    /// Waits until a key has its expected entry. `copy` is sent if the original seems to be lost.
+    fn wait_for_entry(
+        &self,
+        key: &str,
+        requirement: &str,
+        copy: Option<Value>,
+    ) -> Result<(), CaseError> {
+        let (member, wanted) =
+            (&self.run.senders.member, self.run.store.get(key).map(Entry::to_value));
+        let is_right = |it: &ReceivedDatagram| json_equal(&json!(it.entry(key)), &json!(wanted));
+        let mut response = member.poll_until(|| self.run.read(key), is_right)?;
+        let copy = copy.filter(|_| !is_right(&response) && !self.has_received(key));
+        for copy in std::iter::repeat_n(&copy, COPIES - 1).flatten() {
+            if !is_right(&response) {
+                member.probe_and_wait("GOSSIP", json!({"localData": copy}))?;
+                response = member.poll_until(|| self.run.read(key), is_right)?;
+            }
+        }
+        expect(requirement, format!("{} for the key {key:?}", describe(wanted.as_ref())))
+            .showing(&self.run.origins.get(key))
+            .showing(&response)
+            .that(is_right(&response), describe(response.entry(key)))?;
+        self.run.check_lease(key, &response)
+    }
+
+    /// Whether the node has answered the probe that had the key's entry, so that it was not lost.
+    fn has_received(&self, key: &str) -> bool {
+        let Some(Some(origin)) = self.run.origins.get(key) else { return false };
+        let probe = oracle::decode(&sealed::readable(&origin.bytes));
+        let id = probe.message().map(|it| &it["data"]["pingId"]).filter(|it| it.is_string());
+        let is_answer = |it: &ReceivedDatagram| {
+            Some(it.get("data/pingId")) == id && it.get("data/heartbeats").is_object()
+        };
+        self.run.senders.member.all_received().iter().any(is_answer)
+    }
+
+    /// Requests a prefix as a peer would that lacks some digits, or that has an older store.
+    fn compare(&mut self) -> Result<(), CaseError> {
+        // The number of draws must not depend on the store, whose ties depend on the date.
+        let [place, mask] = self.random.random::<[u32; 2]>();
+        let entries = self.run.store.entries();
+        let key = entries.keys().nth(place as usize % entries.len().max(1));
+        let prefix =
+            path(key.map_or("", String::as_str))[..self.random.random_range(0..5)].to_owned();
+        let mut digests = self.run.store.digests(&prefix);
+        digests.retain(|digit, _| {
+            u32::from_str_radix(digit, 16).is_ok_and(|it| mask >> (2 * it) & 3 != 0)
+        });
+        self.requests.push((prefix, json!(digests)));
+        let age = if self.random.random_bool(0.5) { 1 } else { self.random.random_range(2..30) };
+        let (prefix, digests) = &self.requests[self.requests.len().saturating_sub(age)];
+        let peer = self.crowd.live().choose(&mut self.random).unwrap_or(&self.run.senders.member);
+        self.steps.push(format!("{} requests the prefix {prefix:?}", peer.address()));
+        peer.fetch_sync_response(|| peer.send_sync_request(prefix, digests)).map(drop)
+    }
+
+    fn send_invalid(&mut self) {
+        let (member, id) = (&self.run.senders.member, format!("invalid-{}", self.steps.len()));
+        let data =
+            json!({"pingId": id, "localData": {"invalid": entry(json!(id), wall_ms(), "w")}});
+        let key = member.has_keys().then(|| sealed::own_key(0));
+        if let Some((datagram, requirement)) =
+            invalid::spoil(&mut self.random, &member.build_message("GOSSIP", data), key)
+        {
+            self.steps.push(format!("a datagram that {requirement} rejects"));
+            member.send_unsealed(&datagram);
+            self.invalid.insert(id, (requirement, member.last_sent()));
+        }
+    }
+
+    /// Checks that an answer has the heartbeat of a live member, if the probe's is old or invalid.
+    fn read_heartbeats(&mut self) -> Result<(), CaseError> {
+        let Some(peer) = self.crowd.live().choose(&mut self.random) else { return Ok(()) };
+        let ages = [
+            json!(0),
+            json!(-1),
+            json!(0.5),
+            json!(true),
+            json!("1"),
+            Value::Null,
+            json!(1_u64 << 32),
+        ];
+        let heartbeats = json!({
+            peer.address().to_string(): ages.choose(&mut self.random),
+            self.run.senders.stranger.address().to_string(): 1,
+        });
+        self.steps.push(format!("a probe with the heartbeats {heartbeats}"));
+        let (member, mut answer) = (&self.run.senders.member, None);
+        let is_listed = self.run.harness.wait_until(|| {
+            peer.send("GOSSIP", json!({}));
+            let answer =
+                answer.insert(member.probe_and_wait("GOSSIP", json!({"heartbeats": heartbeats}))?);
+            Ok(answer.heartbeat(peer.address()).is_some())
+        })?;
+        expect("MGP1-LIV-002", format!("a heartbeat for {}, which is ALIVE", peer.address()))
+            .showing(&member.last_sent())
+            .showing(&answer)
+            .that(is_listed, "none")
+    }
+
+    fn change_members(&mut self) -> Result<(), CaseError> {
+        self.check_inboxes()?;
+        self.steps.push(self.crowd.change(&self.run, &mut self.random)?);
+        let senders = &self.run.senders;
+        for peer in self.crowd.live().chain([&senders.member, &senders.agent, &senders.answerer]) {
+            self.dead.remove(&peer.address());
+            peer.take_received();
+        }
+        for peer in self.crowd.gone() {
+            if peer.take_received().last().is_some_and(|it| it.kind() == "PING") {
+                self.dead.insert(peer.address());
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks the datagrams since the last change of the members.
+    fn check_inboxes(&mut self) -> Result<(), CaseError> {
+        self.check_rejections()?;
+        std::mem::take(&mut self.unrelayed).iter().try_for_each(|key| self.check_broadcast(key))
+    }
+
+    fn check_rejections(&self) -> Result<(), CaseError> {
+        for answer in self.run.senders.member.all_received() {
+            if let Some((requirement, probe)) =
+                answer.get("data/pingId").as_str().and_then(|it| self.invalid.get(it))
+            {
+                expect(requirement, "no answer to an invalid datagram")
+                    .showing(probe)
+                    .showing(&answer)
+                    .that(false, "a PONG")?;
+            }
+        }
+        Ok(())
+    }
+
+    fn peers(&self) -> impl Iterator<Item = &UdpPeer> {
+        let senders = &self.run.senders;
+        self.crowd.live().chain(self.crowd.gone()).chain([
+            &senders.member,
+            &senders.agent,
+            &senders.answerer,
+        ])
+    }
+
+    /// Returns the live members that are next to the node, whichever other members are DEAD by now.
+    fn neighbors(&self) -> Vec<&UdpPeer> {
+        let senders = &self.run.senders;
+        let live = self.crowd.live().chain([&senders.member, &senders.agent]).map(|it| (it, true));
+        let gone = self.crowd.gone().filter(|it| !self.dead.contains(&it.address()));
+        let mut ring =
+            Vec::from_iter(live.chain(gone.chain([&senders.answerer]).map(|it| (it, false))));
+        let own = NodeSettings::default().id;
+        ring.sort_by_key(|(peer, _)| {
+            (peer.behaviour().id < own, peer.behaviour().id, peer.address().to_string())
+        });
+        ring.drain(2..ring.len().saturating_sub(2).max(2));
+        ring.into_iter().filter_map(|(peer, is_live)| is_live.then_some(peer)).collect()
+    }
+
+    /// Loss hardly explains that an entry reaches no member, or that a neighbor gets no entry.
+    fn check_broadcast(&self, key: &str) -> Result<(), CaseError> {
+        let (senders, harness) = (&self.run.senders, self.run.harness);
+        let has_got = |peer: &UdpPeer, key: &str, entry: &Value| {
+            let has_entry = |it: &ReceivedDatagram| {
+                it.is_broadcast() && it.entry(key).is_some_and(|it| json_equal(it, entry))
+            };
+            peer.wait_within(0, Duration::ZERO, has_entry).is_some()
+        };
+        let wanted = json!(self.run.store.get(key).map(Entry::to_value));
+        let is_relayed =
+            harness.wait_until(|| Ok(self.peers().any(|peer| has_got(peer, key, &wanted))))?;
+        expect("MGP1-DIS-003", format!("a broadcast of the new entry {wanted} for {key:?}"))
+            .showing(&self.run.origins.get(key))
+            .that(is_relayed, "none to any member")?;
+        for peer in self.neighbors() {
+            if harness.wait_briefly(|| has_got(peer, key, &wanted)) {
+                continue;
+            }
+            // A neighbor that has lost its place can still be one of the random members.
+            let misses = (0..4 * COPIES as u64).filter(|number| {
+                let sent = entry(json!(1), wall_ms() + number, "w");
+                senders.member.send_entries(json!({"ring entry": sent}));
+                let sent = json!(Entry::read(&sent).map(|it| it.to_value()));
+                !harness.wait_briefly(|| has_got(peer, "ring entry", &sent))
+            });
+            let is_left_out = misses.take(COPIES + 1).count() > COPIES;
+            let expected = format!(
+                "each broadcast to reach the neighbor {:?} at {}",
+                peer.behaviour().id,
+                peer.address()
+            );
+            expect("MGP1-DIS-003", expected)
+                .showing(&self.run.origins.get(key))
+                .that(!is_left_out, "it misses many")?;
+        }
+        Ok(())
+    }
+
+    /// Checks that no step has stopped the node's exchanges.
+    fn check_exchanges(&self) -> Result<(), CaseError> {
+        let Run { harness, timing, .. } = &self.run;
+        let marks = Vec::from_iter(self.peers().map(|peer| (peer, peer.received_count())));
+        let has_request = || {
+            marks.iter().any(|(peer, seen)| peer.received_since(*seen).iter().any(starts_exchange))
+        };
+        if !harness.claims("anti-entropy") {
+            return Ok(());
+        }
+        let delay = Duration::from_millis(timing.sync_interval + timing.suspect_timeout);
+        expect("MGP1-SYN-001", "further exchanges after members have come and gone")
+            .that(harness.wait_longer(delay, || Ok(has_request()))?, "no request")
+    }
+}

@@ -1,0 +1,83 @@
+//! The store that a node must hold after the generated operations so far.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Map, Value};
+
+use crate::cases::udp::shared::entries::reason_to_skip;
+use crate::cases::udp::shared::sync::{HashedEntry, PeerStore};
+use crate::oracle::reasons::REASONS;
+use crate::oracle::store::Entry;
+
+/// The limits of a node with a small store.
+#[derive(Clone, Copy)]
+pub(super) struct Limits {
+    pub(super) max_entries: usize,
+    pub(super) max_tombstones: usize,
+}
+
+/// What a received entry does to the store.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Effect {
+    New,
+    /// The node holds this entry already, or an entry that beats it.
+    Lost,
+    /// The node does not merge the entry, because of this requirement.
+    Skipped(&'static str),
+}
+
+#[derive(Default)]
+pub(super) struct ExpectedStore(PeerStore);
+
+impl ExpectedStore {
+    pub(super) fn get(&self, key: &str) -> Option<&Entry> {
+        self.entries().get(key).map(|held| &held.entry)
+    }
+
+    pub(super) fn entries(&self) -> &BTreeMap<String, HashedEntry> {
+        &self.0.0
+    }
+
+    pub(super) fn digests(&self, prefix: &str) -> Map<String, Value> {
+        self.0.digests(prefix)
+    }
+
+    pub(super) fn merge(&mut self, key: &str, sent: &Value) -> Effect {
+        let checked =
+            Entry::check(key, sent).and_then(|entry| reason_to_skip(&entry).map_or(Ok(entry), Err));
+        match checked {
+            Err(reason) => {
+                let known = REASONS.iter().find(|(name, _)| *name == reason);
+                Effect::Skipped(known.expect("a reason of chapter 10").1)
+            }
+            Ok(entry) if self.get(key).is_some_and(|held| entry.order(held, key).is_le()) => {
+                Effect::Lost
+            }
+            Ok(entry) => {
+                self.0.0.insert(key.to_owned(), HashedEntry::new(key, entry));
+                Effect::New
+            }
+        }
+    }
+
+    /// Applies the limits after one entry. Returns the dropped key and the requirement that drops
+    /// it.
+    pub(super) fn evict(&mut self, limits: Limits) -> Option<(String, &'static str)> {
+        let (tombstones, others): (Vec<_>, Vec<_>) =
+            self.entries().iter().partition(|(_, held)| held.entry.deleted);
+        let (key, requirement) = if others.len() > 2 * limits.max_entries {
+            (others.iter().max_by_key(|(_, held)| &held.path)?.0, "MGP1-STO-012")
+        } else if tombstones.len() > limits.max_tombstones {
+            let (key, oldest) =
+                tombstones.iter().min_by_key(|(_, held)| (held.entry.timestamp, &held.path))?;
+            let tied =
+                tombstones.iter().filter(|it| it.1.entry.timestamp == oldest.entry.timestamp);
+            (*key, if tied.count() > 1 { "MGP1-REC-004" } else { "MGP1-STO-013" })
+        } else {
+            return None;
+        };
+        let key = key.clone();
+        self.0.0.remove(&key);
+        Some((key, requirement))
+    }
+}

@@ -1,0 +1,353 @@
+//! Generated store operations. After each message, the suite reads the node's entries and digests
+//! through SYNC and compares them with the oracle, so a failure shows the one message that caused
+//! it.
+
+pub(crate) mod busy;
+mod crowd;
+mod expected;
+mod generator;
+mod invalid;
+mod senders;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+
+use self::expected::{Effect, ExpectedStore, Limits};
+use self::generator::{AGENT, Carrier, Generator, Operation};
+use self::senders::{LEASE, Senders};
+use crate::cases::seed::Seed;
+use crate::cases::udp::shared::own_data::OwnDigits;
+use crate::cases::udp::shared::sync::hashed_text;
+use crate::cases::{Case, declare};
+use crate::checks::expect;
+use crate::implementation::{NodeSettings, Timing};
+use crate::oracle::store::{Entry, path};
+use crate::oracle::{LeaseItem, json_equal};
+use crate::udp::{ReceivedDatagram, UdpHarness};
+use crate::verdict::{CaseError, LoggedDatagram};
+
+pub(crate) fn cases(seed: Seed) -> Vec<Case> {
+    vec![any_messages(seed), full_store(seed)]
+}
+
+fn any_messages(seed: Seed) -> Case {
+    const MESSAGES: usize = 120;
+    let case = declare(
+        "MGP1-STO-006/generated-messages",
+        "merges, hashes or relays some kind of entry wrongly, or takes it from the wrong message",
+    )
+    .also(&["MGP1-SYN-003", "MGP1-DIS-003"]);
+    case.over_udp(move |harness| {
+        let mut generator = Generator::new(seed, "generated messages");
+        let mut run = Run::start(harness, NodeSettings::patient(), None)?;
+        for _ in 0..MESSAGES {
+            run.apply(generator.any_message())?;
+        }
+        run.check_all_entries()
+    })
+}
+
+fn full_store(seed: Seed) -> Case {
+    const MESSAGES: usize = 100;
+    const KEYS: usize = 14;
+    let case = declare(
+        "MGP1-STO-012/generated-messages",
+        "drops the wrong entry from a full store, or miscounts entries that replace each other",
+    )
+    .also(&["MGP1-STO-013"]);
+    case.over_udp(move |harness| {
+        let mut generator = Generator::new(seed, "generated messages for a full store");
+        let mut run = Run::start(
+            harness,
+            NodeSettings::patient(),
+            Some(Limits { max_entries: 2, max_tombstones: 3 }),
+        )?;
+        // Only this profile says which of two equally old tombstones is dropped (MGP1-REC-004).
+        let has_ties = harness.claims("recovery");
+        let result = (0..MESSAGES).try_for_each(|_| {
+            run.apply(generator.single_entry(KEYS, has_ties))?;
+            run.check_all_entries_fit()
+        });
+        result
+            .and_then(|()| run.check_all_entries())
+            .map_err(|error| run.allow_for_own_writes(error))
+    })
+}
+
+/// A node of its own, and what it must hold.
+struct Run<'a> {
+    harness: &'a UdpHarness<'a>,
+    senders: Senders,
+    timing: Timing,
+    limits: Option<Limits>,
+    store: ExpectedStore,
+    /// The entries that the node had written of its own accord before the first message.
+    own_entries: BTreeMap<String, Entry>,
+    /// For each key, the datagram with the entry that the node holds.
+    origins: BTreeMap<String, Option<LoggedDatagram>>,
+    /// The canonical form of each entry that was new.
+    new_entries: BTreeSet<String>,
+    /// Whether the node has left an entry out of a response because the digests were equal. A node
+    /// may return all entries whatever the digests, and a peer then cannot see its digests.
+    compares_digests: bool,
+}
+
+impl<'a> Run<'a> {
+    fn start(
+        harness: &'a UdpHarness<'a>,
+        mut settings: NodeSettings,
+        limits: Option<Limits>,
+    ) -> Result<Self, CaseError> {
+        let placeholders = limits.iter().flat_map(|it| {
+            [("max_entries", it.max_entries as u64), ("max_tombstones", it.max_tombstones as u64)]
+        });
+        settings.limits.extend(placeholders);
+        let node = harness.start_node(settings)?;
+        let senders = Senders::join(harness, &node)?;
+        let own_entries = senders.member.own_activity().entries;
+        let mut store = ExpectedStore::default();
+        // In a small store, the node's own entries compete with the generated ones for room.
+        if limits.is_some() {
+            for (key, entry) in &own_entries {
+                store.merge(key, &entry.to_value());
+            }
+        }
+        Ok(Self {
+            harness,
+            senders,
+            timing: node.timing,
+            limits,
+            store,
+            own_entries,
+            origins: BTreeMap::new(),
+            new_entries: BTreeSet::new(),
+            compares_digests: false,
+        })
+    }
+
+    /// Turns a violation into a skip if the node has written to its small store during the case. What
+    /// a full store keeps depends on the order of all writes, which no peer can see.
+    fn allow_for_own_writes(&self, error: CaseError) -> CaseError {
+        let CaseError::Violated(violation) = &error else { return error };
+        if self.limits.is_none() || violation.is_certain() {
+            return error;
+        }
+        let own = self.senders.member.own_activity().entries;
+        match own.iter().find(|(key, entry)| self.own_entries.get(*key) != Some(entry)) {
+            Some((key, _)) => {
+                let reason = format!(
+                    "the case failed, possibly only because the node writes keys of its own; for a \
+                     real result, turn off its writes of {key:?}"
+                );
+                CaseError::skipped_despite(violation, &reason)
+            }
+            None => error,
+        }
+    }
+
+    /// Sends one message, and checks all that the node must do with its entries.
+    fn apply(&mut self, mut operation: Operation) -> Result<(), CaseError> {
+        operation.carrier = self.offered(operation.carrier);
+        let (carrier, seen) = (operation.carrier, self.senders.agent.received_count());
+        let datagram = self.senders.deliver(self.harness, &operation)?;
+        for (key, sent) in &operation.entries {
+            let effect = match carrier.ignored_under() {
+                Some(requirement) => Effect::Skipped(requirement),
+                None => self.store.merge(key, sent),
+            };
+            let evicted = self.limits.and_then(|limits| self.store.evict(limits));
+            if let Some((evicted, requirement)) = &evicted {
+                self.check_dropped(evicted, requirement, &datagram)?;
+            }
+            self.check_entry(key, sent, effect, carrier, &datagram)?;
+            let Some(entry) = self.store.get(key).filter(|_| effect == Effect::New).cloned() else {
+                continue;
+            };
+            self.origins.insert(key.clone(), datagram.clone());
+            self.new_entries.insert(entry.canonical(key));
+            self.check_digest(key, &entry)?;
+            if carrier != Carrier::SyncResponse {
+                self.check_broadcast(key, &entry, seen)?;
+            }
+        }
+        let last_key = operation.entries.keys().next_back().map_or("", String::as_str);
+        self.check_digests(&path(last_key)[..operation.depth], &datagram)
+    }
+
+    /// A node that sends no requests may ignore responses.
+    fn offered(&self, carrier: Carrier) -> Carrier {
+        let is_ignored = carrier == Carrier::SyncResponse && !self.harness.claims("anti-entropy");
+        if is_ignored { Carrier::Broadcast } else { carrier }
+    }
+
+    fn read(&self, key: &str) -> Result<ReceivedDatagram, CaseError> {
+        let member = &self.senders.member;
+        member.fetch_sync_response(|| member.send_entry_request(key))
+    }
+
+    fn check_entry(
+        &self,
+        key: &str,
+        sent: &Value,
+        effect: Effect,
+        carrier: Carrier,
+        datagram: &Option<LoggedDatagram>,
+    ) -> Result<(), CaseError> {
+        let wanted = self.store.get(key);
+        let is_right = |it: &ReceivedDatagram| {
+            json_equal(&json!(it.entry(key)), &json!(wanted.map(Entry::to_value)))
+        };
+        let response = self.senders.member.poll_until(|| self.read(key), is_right)?;
+        let held = response.entry(key);
+        // A node that holds the right write with another value has merged correctly.
+        let is_changed = held.and_then(Entry::read).zip(wanted).is_some_and(|(held, wanted)| {
+            let is_rival = Entry::read(sent).is_some_and(|it| json_equal(&it.value, &held.value));
+            let is_earlier = self.new_entries.contains(&held.canonical(key));
+            !is_rival && !is_earlier && Entry { value: wanted.value.clone(), ..held } == *wanted
+        });
+        let requirement = match effect {
+            Effect::Skipped(requirement) => requirement,
+            _ if is_changed => "MGP1-JSN-014",
+            _ if held.is_none() && self.limits.is_some() => limit_of(wanted),
+            _ => "MGP1-STO-006",
+        };
+        let wanted = wanted.map(Entry::to_value);
+        let expected = format!(
+            "{} for the key {key:?} after {sent} arrived in {}",
+            describe(wanted.as_ref()),
+            carrier.description()
+        );
+        expect(requirement, expected)
+            .showing(&self.origins.get(key))
+            .showing(datagram)
+            .showing(&response)
+            .that(is_right(&response), describe(held))?;
+        self.check_lease(key, &response)
+    }
+
+    /// Checks that a response with a registration names its writer only if the writer has a lease.
+    fn check_lease(&self, key: &str, response: &ReceivedDatagram) -> Result<(), CaseError> {
+        let registration = self.store.get(key).filter(|entry| entry.registered);
+        let Some(entry) = registration.filter(|_| self.harness.claims("leases")) else {
+            return Ok(());
+        };
+        let (writer, cutoff) = (&entry.source_node, self.senders.agent.behaviour().updated);
+        let wanted = (writer == AGENT).then_some(LeaseItem { time: LEASE, cutoff });
+        let item = response.extensions.leases.get(writer).copied().filter(|item| item.time > 0);
+        let shown = |item: Option<LeaseItem>| {
+            item.map_or("no item".to_owned(), |item| format!("the item {item}"))
+        };
+        expect("MGP1-LEA-004", format!("{} for the writer {writer:?} in `leases`", shown(wanted)))
+            .showing(response)
+            .that(item == wanted, shown(item))
+    }
+
+    fn check_dropped(
+        &self,
+        key: &str,
+        requirement: &str,
+        datagram: &Option<LoggedDatagram>,
+    ) -> Result<(), CaseError> {
+        let mut response = None;
+        // A node may apply its limits in its next tick.
+        let is_dropped = self
+            .harness
+            .wait_until(|| Ok(response.insert(self.read(key)?).entry(key).is_none()))?;
+        let held = response.as_ref().and_then(|it| it.entry(key));
+        // A tombstone replaces the value of its key even if the tombstone is dropped at once.
+        let has_ignored_tombstone =
+            requirement != "MGP1-STO-012" && held.is_some_and(|entry| entry["deleted"] == false);
+        let requirement = match (has_ignored_tombstone, self.harness.claims("recovery")) {
+            (true, true) => "MGP1-REC-003",
+            (true, false) => "MGP1-STO-006",
+            (false, _) => requirement,
+        };
+        let kept = Vec::from_iter(self.store.entries().keys());
+        expect(requirement, format!("a full store to drop {key:?} and keep {kept:?}"))
+            .showing(datagram)
+            .showing(&response)
+            .that(is_dropped, describe(held))
+    }
+
+    fn check_digest(&mut self, key: &str, entry: &Entry) -> Result<(), CaseError> {
+        let (canonical, hashed) =
+            (entry.canonical(key), hashed_text(&self.senders.member, key, entry)?);
+        self.compares_digests |= hashed.is_some();
+        let is_right = hashed.as_ref().map_or(!self.compares_digests, |text| *text == canonical);
+        let expected =
+            format!("the digest {} of the canonical form {canonical}", entry.digest(key));
+        let actual =
+            hashed.map_or("another digest".to_owned(), |text| format!("the digest of {text}"));
+        expect("MGP1-SYN-003", expected).showing(&self.origins.get(key)).that(is_right, actual)
+    }
+
+    /// Requests a prefix with the right digests, so the response must be empty, except for the digits
+    /// of the node's own keys.
+    fn check_digests(
+        &self,
+        prefix: &str,
+        datagram: &Option<LoggedDatagram>,
+    ) -> Result<(), CaseError> {
+        let member = &self.senders.member;
+        let response = member.fetch_sync_response(|| {
+            member.send_sync_request(prefix, &json!(self.store.digests(prefix)))
+        })?;
+        let own = OwnDigits::of(member, prefix);
+        let more = response.get("data/more").as_str().unwrap_or_default();
+        let mut entries = response.get("data/localData").as_object().into_iter().flatten();
+        let is_empty = own.cover(more) && entries.all(|(key, _)| own.cover_key(key));
+        let expected = "an empty response to a request with the digests of the node's own entries";
+        expect("MGP1-SYN-003", expected)
+            .showing(datagram)
+            .showing(&member.last_sent())
+            .showing(&response)
+            .that(is_empty || !self.compares_digests, response.get("data").to_string())
+    }
+
+    fn check_broadcast(&self, key: &str, entry: &Entry, seen: usize) -> Result<(), CaseError> {
+        let wanted = entry.to_value();
+        let broadcast = self.senders.agent.wait_since(seen, |message| {
+            message.is_broadcast() && message.entry(key).is_some_and(|it| json_equal(it, &wanted))
+        });
+        expect("MGP1-DIS-003", format!("a broadcast of the new entry {}", entry.canonical(key)))
+            .showing(&self.origins.get(key))
+            .that(broadcast.is_some(), "none")
+    }
+
+    /// Checks that a full store has dropped no entry too many. Equal digests do not show that,
+    /// because a response says nothing about digits below which the node has no entries.
+    fn check_all_entries_fit(&self) -> Result<(), CaseError> {
+        let member = &self.senders.member;
+        let response = member.fetch_sync_response(|| member.send_sync_request("", &json!({})))?;
+        let more = response.get("data/more").as_str().unwrap_or_default();
+        self.store.entries().iter().try_for_each(|(key, held)| {
+            let is_held = response.entry(key).is_some() || more.contains(&held.path[..1]);
+            expect(limit_of(Some(&held.entry)), format!("a full store to keep {key:?}"))
+                .showing(&self.origins.get(key))
+                .showing(&response)
+                .that(is_held, "no entry")
+        })
+    }
+
+    /// Checks that no message has changed the entry of another key.
+    fn check_all_entries(&self) -> Result<(), CaseError> {
+        self.store.entries().iter().try_for_each(|(key, wanted)| {
+            let (response, wanted) = (self.read(key)?, wanted.entry.to_value());
+            let held = response.entry(key);
+            expect("MGP1-STO-006", format!("the key {key:?} to keep the entry {wanted}"))
+                .showing(&self.origins.get(key))
+                .showing(&response)
+                .that(held.is_some_and(|held| json_equal(held, &wanted)), describe(held))
+        })
+    }
+}
+
+/// Returns the requirement that limits the number of such entries.
+fn limit_of(entry: Option<&Entry>) -> &'static str {
+    if entry.is_some_and(|entry| entry.deleted) { "MGP1-STO-013" } else { "MGP1-STO-012" }
+}
+
+fn describe(entry: Option<&Value>) -> String {
+    entry.map_or("no entry".to_owned(), |entry| format!("the entry {entry}"))
+}
