@@ -6,9 +6,6 @@ Only the exceptions in CONTRIBUTING.md are reasons. A program that stops working
 FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH = "217b640", "a2bc8c2", "a638fad", "eda15fc", "90cd4bb", "1af734e"
 SEVENTH, EIGHTH, NINTH, TENTH = "7e7b3e0", "2cb5196", "3f27b14", "a0214a4"
 
-# Removing these overloads would break the programs of a638fad. docs/upgrading.md has the workaround.
-OVERLOADED_JAVA_METHODS = {"MumbaiGossipProtocol.stop", "MumbaiGossipProtocol.getAll", "MumbaiGossipProtocol.watchKeys"}
-
 # A released suite does not play its timelines over UDP on today's nodes, because it skips them on a busy machine.
 # The checkout's suite plays their current versions, and conformance/case-history.toml lists the changed ones.
 UNPLAYED_SUITE_CASES = "*/over-udp"

@@ -12,7 +12,10 @@ import urllib.request
 import pytest
 
 from support import LANGUAGES, PATIENCE, get, run
-from support.releases import CHECKOUT, RELEASES
+from support.releases import CHECKOUT, LAST
+
+# Each release has passed this comparison with the release before it.
+pytestmark = pytest.mark.parametrize("release", [LAST], ids=str)
 
 
 @pytest.fixture
@@ -36,7 +39,6 @@ def test_metrics_keep_their_names_types_and_labels(outputs):
     assert released - current == set()
 
 
-@pytest.mark.parametrize("release", RELEASES[1:], ids=str)
 def test_prometheus_targets_keep_their_labels(outputs):
     def labels(_version, agent):
         agent.set("api/a", {"host": "127.0.0.2", "port": 8002, "zone": "west"})

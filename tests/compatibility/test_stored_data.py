@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 from pathlib import Path
 
@@ -17,8 +18,17 @@ DATA = Path(__file__).with_name("data")
 STATES = sorted(DATA.glob("state-*/*"))
 
 
+def without_times_and_ports(directory):
+    """Returns the names and texts of a state's files. Their layout and the order of their fields still count."""
+    varying = re.compile(r'("timestamp":|"updated":|127\.0\.0\.1:)\d+')
+    return tuple((file.name, varying.sub(r"\1#", file.read_text())) for file in sorted(directory.iterdir()))
+
+
+DISTINCT_STATES = list({without_times_and_ports(state): state for state in STATES}.values())
+
+
 @pytest.mark.parametrize("reader", LANGUAGES)
-@pytest.mark.parametrize("stored", STATES, ids=lambda path: str(path.relative_to(DATA)))
+@pytest.mark.parametrize("stored", DISTINCT_STATES, ids=lambda path: str(path.relative_to(DATA)))
 def test_a_node_continues_from_a_stored_state(stored, reader, peers, tmp_path):
     member = peers.start("rust", CHECKOUT, "member", Settings(cluster="mumbai"))
     settings = Settings(cluster="mumbai", state_dir=shutil.copytree(stored, tmp_path / "state"))

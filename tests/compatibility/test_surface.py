@@ -12,15 +12,16 @@ import griffe
 import pytest
 import yaml
 
-from differences import OVERLOADED_JAVA_METHODS
 from support import JAR, LANGUAGES, run
-from support.releases import CHECKOUT, java
+from support.releases import CHECKOUT, LAST, java
+
+# Each release has passed this comparison with the release before it.
+pytestmark = pytest.mark.parametrize("release", [LAST], ids=str)
 
 # python-node/README.md calls all other modules internal.
 PUBLIC_PYTHON_MODULES = ("aio", "events")
 # A flag at the start of a line, unless a placeholder shows that the line is part of an example.
 OPTION = r"^ +(?:-\w, )?(--[a-z][\w-]*)(?![\w-]| \{)"
-REQUIREMENT = re.compile(r"^- \*\*(MGP1-[A-Z]+-\d+)\*\* \(([\w-]+)\).*?\b(MUST NOT|MUST|SHOULD NOT|SHOULD|MAY)\b.*$")
 
 
 def assert_kept(names_of, release):
@@ -71,7 +72,7 @@ def test_no_released_java_method_gets_its_first_overload(release):
     single = {name for name, declarations in java_methods(release).items() if len(declarations) == 1}
     assert "MumbaiGossipProtocol.start" in single
     overloaded = {name for name in single if len(java_methods(CHECKOUT)[name]) > 1}
-    assert overloaded - OVERLOADED_JAVA_METHODS == set(), "give the new method a name of its own"
+    assert overloaded == set(), "give the new method a name of its own"
 
 
 def test_the_java_library_keeps_its_coordinates_and_runs_on_the_same_jdk(release):
@@ -202,14 +203,10 @@ def test_the_action_keeps_its_inputs_and_outputs(release):
 
 
 def test_every_requirement_keeps_its_wording(release):
-    """Nodes are written from these sentences. To change a rule, add a requirement in a new profile.
-
-    a2bc8c2 has a draft of version 1.1, so only its ids, profiles and keywords are compared.
-    """
+    """Nodes are written from these sentences. To change a rule, add a requirement in a new profile."""
 
     def requirements(version):
         lines = [line for chapter in version.source.glob("spec/v1/*.md") for line in chapter.read_text().splitlines()]
-        matches = [REQUIREMENT.match(line) for line in lines if line.startswith("- **MGP1-")]
-        return [match.groups() if release.name == "a2bc8c2" else match[0] for match in matches]
+        return [line for line in lines if line.startswith("- **MGP1-")]
 
     assert_kept(requirements, release)
