@@ -79,9 +79,10 @@ def test_the_java_library_keeps_its_coordinates_and_runs_on_the_same_jdk(release
     def identity(version):
         with zipfile.ZipFile(version.jar) as jar:
             class_file_version = jar.read("mumbai/gossip/MumbaiGossipProtocol.class")[6:8]
+            [main_class] = re.findall(rb"^Main-Class: (\S+)", jar.read("META-INF/MANIFEST.MF"), re.MULTILINE)
         coordinates = re.findall(r"^  <(?:groupId|artifactId)>(.*)<", version.read("java-node/pom.xml"), re.MULTILINE)
         module = re.findall(r"^module (\S+)", version.read("java-node/src/main/java/module-info.java"), re.MULTILINE)
-        return [class_file_version, *coordinates, *module]
+        return [class_file_version, main_class, *coordinates, *module]
 
     assert identity(CHECKOUT) == identity(release)
 

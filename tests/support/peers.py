@@ -14,7 +14,7 @@ from typing import IO, Any, cast
 from urllib.parse import quote
 
 from support import PATIENCE, ROOT, free_port, wait_until
-from support.releases import FIRST, Version, java
+from support.releases import FIRST, Version
 
 EMBEDDERS = ROOT / "tests/compatibility/embedders"
 # With these timeouts, a member becomes DEAD during a test only if it leaves.
@@ -180,7 +180,7 @@ class Peers(ExitStack):
             wait_until(f"{node_id} serves HTTP", lambda: agent.request("GET", "/health"))
             return agent
         if language == "java":
-            embedder = [*java(), "-cp", f"{self.java_embedder}:{version.jar}", "Embedder"]
+            embedder = [*version.jvm(self.java_embedder), "Embedder"]
         else:
             embedder = [*version.python(), str(EMBEDDERS / "embedder.py")]
         peer = LibraryPeer(embedder, node_id, settings)

@@ -74,7 +74,20 @@ class Version:
         """Returns the command line of a reference node."""
         if language == "rust":
             return [str(self.node)]
-        return [*java(), "-jar", str(self.jar)] if language == "java" else [*self.python(), "-m", "mumbai_gossip"]
+        return [*self.jvm(), "mumbai.gossip.Main"] if language == "java" else [*self.python(), "-m", "mumbai_gossip"]
+
+    def jvm(self, *classes: Path) -> list[str]:
+        """Returns the command line of a JVM with this version of the Java library, and with further classes.
+
+        It uses the class archive that this version's suite has written, if there is one. Java accepts the archive only
+        if the class path starts with the adapter's jar, which refers to the library.
+        """
+        jar, options = self.jar, []
+        if archives := sorted(jar.parent.glob("classes-*.jsa"), key=os.path.getmtime):
+            jar = jar.with_name("mumbai-gossip-adapter.jar")
+            # Java would report an unusable archive on standard output, which the tests read.
+            options = [f"-XX:SharedArchiveFile={archives[-1]}", "-Xlog:disable"]
+        return [*java(), *options, "-cp", os.pathsep.join(map(str, [jar, *classes]))]
 
     def python(self) -> list[str]:
         """Returns the command line of an interpreter that imports this version of the Python library."""
