@@ -39,7 +39,7 @@ jobs:
       - run: cargo test -p conformance
       - run: cargo test -p conformance-runner -p conformance-self-tests
 
-  # The steps `jdks` and `newest-jdk` are not used here, because this matrix gives each JDK a job of its own.
+  # The step `jdks` is not used here, because this matrix gives each JDK a job of its own.
   java:
     name: ${{ matrix.step }} on JDK ${{ matrix.jdk }}
     runs-on: ubuntu-24.04
