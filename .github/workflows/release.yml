@@ -114,9 +114,12 @@ jobs:
           name: nodes
           path: dist/*
 
+  compatibility:
+    uses: ./.github/workflows/compatibility.yml
+
   publish:
     if: startsWith(github.ref, 'refs/tags/')
-    needs: [suite, nodes]
+    needs: [suite, nodes, compatibility]
     runs-on: ubuntu-24.04
     environment: pypi
     permissions:

@@ -11,18 +11,19 @@ from released_sources import copy_tests
 from rust_programs import compile_all
 from support import JAR, NODE, ROOT, SUITE, TARGET, built
 from support.peers import Peers, compile_java_embedder
-from support.releases import FIRST, MIDDLE, RELEASES
+from support.releases import FIRST, MIDDLE, RELEASES, sampled_release
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items):
     """Marks each test with the age of its release, by which the steps of .ci/run select."""
+    sampled = sampled_release()
     for item in items:
         release = item.callspec.params.get("release") if hasattr(item, "callspec") else None
         if release == FIRST:
             item.add_marker("first_release")
         elif release in MIDDLE and not item.get_closest_marker("every_release"):
-            item.add_marker("middle_release")
+            item.add_marker("sampled_release" if release == sampled else "other_release")
 
 
 @pytest.fixture(scope="session", autouse=True)

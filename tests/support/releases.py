@@ -182,10 +182,18 @@ CHECKOUT = Version()
 RELEASES = tuple(map(Release, COMMITS))
 FIRST, *MIDDLE, LAST = RELEASES
 
+
+def sampled_release() -> Release:
+    """Returns the middle release for this change. Each commit draws anew, and a rerun gets the same release."""
+    commit = subprocess.check_output(["git", "rev-parse", "HEAD"], cwd=ROOT, text=True)
+    return MIDDLE[int(commit, 16) % len(MIDDLE)]
+
+
 if __name__ == "__main__":
     CACHE.mkdir(parents=True, exist_ok=True)
+    groups = {"last": [LAST], "sample": [FIRST, sampled_release(), LAST], "middle": MIDDLE}
     with tempfile.TemporaryDirectory(dir=CACHE) as shared:
-        for release in {"last": [LAST], "ends": [FIRST, LAST], "middle": MIDDLE}[sys.argv[1]]:
+        for release in groups[sys.argv[1]]:
             release.build_binaries(Path(shared))
             assert release.jar.exists()
     # Tests of every group compile a Java application against the first release.
