@@ -8,8 +8,8 @@ use crate::cluster::{Cluster, Setup};
 use crate::oracle::store::path;
 use crate::verdict::CaseError;
 
-/// Ten times as many deleted keys as the limit; then a node returns with keys that were deleted
-/// while it was away.
+/// The nodes write and delete ten times `maxEntries` keys, and must accept each write. Then two
+/// keys are deleted while a node is partitioned. They must stay deleted when the partition heals.
 pub(crate) fn deleted_keys() -> Case {
     let case = declare(
         "MGP1-STO-011/deleted-keys-free-their-space",
@@ -17,38 +17,42 @@ pub(crate) fn deleted_keys() -> Case {
     )
     .also(&["MGP1-SYN-001"]);
     case.through_adapter(Needs::Cluster, |adapter| {
-        const LIMIT: usize = 10;
-        let setup = Setup::new(3, 3).ten_times_faster().with("maxEntries", LIMIT).with("fanout", 1);
+        const MAX_ENTRIES: usize = 10;
+        let setup =
+            Setup::new(3, 3).ten_times_faster().with("maxEntries", MAX_ENTRIES).with("fanout", 1);
         let mut cluster = Cluster::joined(adapter, setup)?;
-        for number in 0..10 * LIMIT {
+
+        for number in 0..10 * MAX_ENTRIES {
+            let writer = number % 3;
             let key = format!("key-{number}");
-            let refusal =
-                cluster.command(number % 3, "set", json!({"key": key, "value": number}))?;
+            let refusal = cluster.command(writer, "set", json!({"key": key, "value": number}))?;
             let expected =
                 "a write to be accepted, because tombstones do not count toward maxEntries";
             let actual = format!("refused with {}", refusal.as_deref().unwrap_or_default());
             cluster.expect_that(refusal.is_none(), "MGP1-STO-011", expected, &actual)?;
-            cluster.delete(number % 3, &key)?;
+            cluster.delete(writer, &key)?;
         }
-        let keys = ["kept", "gone", "gone too"];
-        for key in keys {
+
+        for key in ["kept", "gone", "gone too"] {
             cluster.set(0, key, 1)?;
             cluster.expect_convergence("MGP1-DIS-003", key, json!(1))?;
         }
         cluster.separate(&[2]);
-        cluster.delete(0, keys[1])?;
-        cluster.delete(1, keys[2])?;
+        cluster.delete(0, "gone")?;
+        cluster.delete(1, "gone too")?;
         cluster.run_for(cluster.detection_time())?;
         cluster.rejoin(&[2]);
-        cluster.expect_convergence("MGP1-SYN-001", keys[1], Value::Null)?;
+
+        cluster.expect_convergence("MGP1-SYN-001", "gone", Value::Null)?;
         cluster.run_for(cluster.detection_time())?;
-        cluster.expect_convergence("MGP1-STO-006", keys[1], Value::Null)?;
-        cluster.expect_convergence("MGP1-STO-006", keys[2], Value::Null)?;
-        cluster.expect_convergence("MGP1-STO-006", keys[0], json!(1))
+        cluster.expect_convergence("MGP1-STO-006", "gone", Value::Null)?;
+        cluster.expect_convergence("MGP1-STO-006", "gone too", Value::Null)?;
+        cluster.expect_convergence("MGP1-STO-006", "kept", json!(1))
     })
 }
 
-/// All nodes fill their stores while they are separated.
+/// Four isolated nodes each write `maxEntries` keys. When the partitions heal, all nodes must keep
+/// the same entries, twice `maxEntries` in number. Keys with the greatest paths are dropped.
 pub(crate) fn full_stores() -> Case {
     let case = declare(
         "MGP1-STO-012/full-stores-become-equal",
@@ -56,21 +60,25 @@ pub(crate) fn full_stores() -> Case {
     )
     .needs_profile("anti-entropy");
     case.through_adapter(Needs::Cluster, |adapter| {
-        const LIMIT: usize = 20;
-        let setup = Setup::new(4, 4).ten_times_faster().with("maxEntries", LIMIT);
+        const MAX_ENTRIES: usize = 20;
+        const CAPACITY: usize = 2 * MAX_ENTRIES;
+        let setup = Setup::new(4, 4).ten_times_faster().with("maxEntries", MAX_ENTRIES);
         let mut cluster = Cluster::joined(adapter, setup)?;
         let all: Vec<usize> = (0..4).collect();
+
         cluster.network().cut(&all, &all);
-        let mut keys = Vec::from_iter((0..4 * LIMIT).map(|number| format!("key-{number}")));
+        let mut keys =
+            Vec::from_iter((0..all.len() * MAX_ENTRIES).map(|number| format!("key-{number}")));
         for (number, key) in keys.iter().enumerate() {
-            cluster.set(number % 4, key, number)?;
+            cluster.set(number % all.len(), key, number)?;
         }
         cluster.network().heal(&all, &all);
+
         keys.sort_by_key(|key| path(key));
         cluster.run_until(Micros::seconds(60), |cluster| {
             for node in cluster.up() {
                 let entries = cluster.state(node)?["entries"].take();
-                if keys[..2 * LIMIT].iter().any(|key| entries.get(key).is_none()) {
+                if keys[..CAPACITY].iter().any(|key| entries.get(key).is_none()) {
                     return Ok(false);
                 }
             }
@@ -80,17 +88,19 @@ pub(crate) fn full_stores() -> Case {
         // traffic, and wait for the last datagrams and the tick after them.
         cluster.network().cut(&all, &all);
         cluster.run_for(Micros::millis(cluster.parameter("gossipInterval")))?;
+
         let mut sizes = Vec::new();
         for node in all {
             sizes.push(cluster.state(node)?["entries"].as_object().map_or(0, serde_json::Map::len));
         }
-        let expected = format!("all nodes hold the same {} entries", 2 * LIMIT);
-        let holds = cluster.all_equal()? && sizes.iter().all(|size| *size == 2 * LIMIT);
+        let expected = format!("all nodes hold the same {CAPACITY} entries");
+        let holds = cluster.all_equal()? && sizes.iter().all(|size| *size == CAPACITY);
         cluster.expect_that(holds, "MGP1-STO-012", &expected, &format!("{sizes:?} entries"))
     })
 }
 
-/// A writer of each implementation is separated, returns, and restarts without its registration.
+/// A writer of each implementation registers a key, which its peers must hide during a partition
+/// and show afterward. Then the writer restarts without registering, and must delete the key.
 pub(crate) fn registrations() -> Case {
     let case = declare(
         "MGP1-STO-015/registrations-follow-their-writer",
@@ -105,44 +115,53 @@ pub(crate) fn registrations() -> Case {
             let key = format!("service-{writer}");
             cluster.register(writer, &key, "up")?;
             cluster.expect_convergence("MGP1-DIS-003", &key, json!("up"))?;
+
             cluster.separate(&[writer]);
-            is_hidden(&mut cluster, writer, &key)?;
+            wait_until_hidden(&mut cluster, writer, &key)?;
             cluster.rejoin(&[writer]);
             cluster.expect_convergence("MGP1-STO-014", &key, json!("up"))?;
-            // One leaves, the others crash.
+
+            // The first writer leaves, and the other writers crash.
             if writer == 1 {
                 cluster.leave(writer)?;
-                is_hidden(&mut cluster, writer, &key)?;
+                wait_until_hidden(&mut cluster, writer, &key)?;
             } else {
                 cluster.kill(writer)?;
             }
             cluster.start(writer)?;
-            // The writer may learn of the registration only in its first periodic exchange.
-            let within =
-                cluster.detection_time() + Micros::millis(cluster.parameter("syncInterval"));
-            let deleted = cluster.run_until(within, |cluster| {
-                (0..NODES).try_fold(true, |gone, node| {
-                    Ok(gone && cluster.state(node)?["entries"][&key]["deleted"] == true)
-                })
-            })?;
-            let expected = "the writer deletes its registration of an earlier start";
-            cluster.expect_that(
-                deleted.is_some(),
-                "MGP1-STO-015",
-                expected,
-                "some node still holds it",
-            )?;
+            wait_until_deleted(&mut cluster, &key)?;
         }
         Ok(())
     })
 }
 
-/// Checks that the other nodes hide the registration of an absent writer.
-fn is_hidden(cluster: &mut Cluster<'_>, writer: usize, key: &str) -> Result<(), CaseError> {
+/// Waits until the other nodes hide the registration of an absent writer.
+fn wait_until_hidden(cluster: &mut Cluster<'_>, writer: usize, key: &str) -> Result<(), CaseError> {
     let others: Vec<usize> = (0..cluster.nodes().len()).filter(|node| *node != writer).collect();
     let hidden = cluster.run_until(cluster.detection_time(), |cluster| {
-        others.iter().try_fold(true, |gone, node| Ok(gone && cluster.get(*node, key)?.is_null()))
+        for node in &others {
+            if !cluster.get(*node, key)?.is_null() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     })?;
     let expected = "other nodes hide the registration when its writer is DEAD";
     cluster.expect_that(hidden.is_some(), "MGP1-STO-014", expected, "still visible")
+}
+
+/// Waits until every node holds a tombstone for the registration.
+fn wait_until_deleted(cluster: &mut Cluster<'_>, key: &str) -> Result<(), CaseError> {
+    // The writer may learn of the registration only in its first periodic exchange.
+    let within = cluster.detection_time() + Micros::millis(cluster.parameter("syncInterval"));
+    let deleted = cluster.run_until(within, |cluster| {
+        for node in 0..cluster.nodes().len() {
+            if cluster.state(node)?["entries"][key]["deleted"] != true {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    })?;
+    let expected = "the writer deletes its registration of an earlier start";
+    cluster.expect_that(deleted.is_some(), "MGP1-STO-015", expected, "some node still holds it")
 }

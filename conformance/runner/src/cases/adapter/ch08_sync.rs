@@ -5,13 +5,13 @@ use simulation::time::Micros;
 
 use crate::cases::{Case, Needs, declare};
 use crate::cluster::{Cluster, Setup};
-use crate::implementation::Adapter;
 use crate::spec::fixtures::one_peer;
 use crate::spec::message;
 use crate::verdict::CaseError;
 use crate::virtual_time::{SentDatagram, TimelineRunner, WALL, run_timeline};
 
-/// A node joins, and the others hold more entries than a few datagrams can carry.
+/// A node joins two nodes that hold more entries than a few datagrams can carry. It must report
+/// that it is synchronized, and hold all entries when it does.
 pub(crate) fn newcomer() -> Case {
     let case =
         declare("MGP1-SYN-007/newcomer", "reports that it is synchronized too early, or never");
@@ -21,6 +21,7 @@ pub(crate) fn newcomer() -> Case {
             cluster.set(number % 2, &format!("key-{number}"), number)?;
         }
         cluster.run_for(Micros::seconds(10))?;
+
         let node = cluster.join(None, 0)?;
         // The exchange starts within one `syncInterval`, and may last for ten (MGP1-SYN-006).
         let within =
@@ -28,6 +29,7 @@ pub(crate) fn newcomer() -> Case {
         let done = cluster.run_until(within, |cluster| {
             Ok(cluster.reports_of(node, "synchronized").next().is_some())
         })?;
+
         let expected = format!("synchronized within {within}, with all entries");
         let actual = done.map_or("not reported".to_owned(), |time| {
             format!("reported after {time}, and entries differ")
@@ -37,25 +39,28 @@ pub(crate) fn newcomer() -> Case {
     })
 }
 
-/// The first exchange begins when there is a member, and the next one a round after one that
-/// brought something.
+/// A new node should start an exchange within a round of getting a member. The member responds with
+/// a new entry, so the node should start the next exchange within another round.
 pub(crate) fn syncs_soon() -> Case {
     let case = declare("MGP1-SYN-008/soon", "newcomers that wait for their entries");
-    case.through_adapter(Needs::Core, exchanges_begin_soon)
+    case.through_adapter(Needs::Core, |adapter| {
+        run_timeline(adapter, "MGP1-SYN-008", &Map::new(), WALL, &one_peer(), |runner| {
+            wait_for_exchange(runner)?;
+
+            runner.sent.clear();
+            let entries = json!({"k": message::entry(json!(1), WALL, "p1")});
+            let response = json!({"prefix": "", "localData": entries});
+            runner.receive_now(one_peer()[0].address, "SYNC", response)?;
+
+            wait_for_exchange(runner)
+        })
+    })
 }
 
-fn exchanges_begin_soon(adapter: &mut dyn Adapter) -> Result<(), CaseError> {
-    run_timeline(adapter, "MGP1-SYN-008", &Map::new(), WALL, &one_peer(), |runner| {
-        let within = 1_000 + runner.tolerance();
-        let begins = |runner: &mut TimelineRunner<'_>| {
-            runner
-                .expect(format!("a SYNC request for the empty prefix within {within} ms"))
-                .that(runner.sent.iter().any(SentDatagram::starts_exchange), "none")
-        };
-        runner.wait_for(within, begins)?;
-        runner.sent.clear();
-        let data = json!({"prefix": "", "localData": {"k": message::entry(json!(1), WALL, "p1")}});
-        runner.receive_now(one_peer()[0].address, "SYNC", data)?;
-        runner.wait_for(within, begins)
+fn wait_for_exchange(runner: &mut TimelineRunner<'_>) -> Result<(), CaseError> {
+    let within = 1_000 + runner.tolerance();
+    let expected = format!("a SYNC request for the empty prefix within {within} ms");
+    runner.wait_for(within, |runner| {
+        runner.expect(&expected).that(runner.sent.iter().any(SentDatagram::starts_exchange), "none")
     })
 }

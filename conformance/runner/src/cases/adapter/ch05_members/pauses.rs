@@ -11,9 +11,11 @@ use crate::spec::message::entry;
 use crate::verdict::CaseError;
 use crate::virtual_time::{TimelineRunner, WALL, run_timeline};
 
-const START: u64 = 1_000;
-const END: u64 = 21_000;
+const PAUSE_START: u64 = 1_000;
+const PAUSE_END: u64 = 21_000;
 
+/// The node is paused for 20 s, and gets a datagram before its next tick. It must not count the
+/// pause toward its members' timeouts. Each datagram is tried on a new node.
 pub(crate) fn cases() -> Vec<Case> {
     let case = declare(
         "MGP1-LIV-013/datagram-before-the-tick",
@@ -21,38 +23,42 @@ pub(crate) fn cases() -> Vec<Case> {
     );
     vec![case.through_adapter(Needs::Core, |adapter| {
         let peers = numbered_peers(3);
-        let (member, stranger) = (peers[0].address, SocketAddr::from(([127, 0, 0, 1], 9_050)));
+        let [member, healthy, unverified] = [0, 1, 2].map(|index| peers[index].address);
+        let stranger = SocketAddr::from(([127, 0, 0, 1], 9_050));
         let datagrams = [
             (member, "PING", json!({"pingId": "a"})),
             (member, "GOSSIP", json!({"localData": {"k": entry(json!(1), WALL, "p1")}})),
             (stranger, "PING", json!({"pingId": "a"})),
             (member, "PONG", json!({"pingId": "unsolicited"})),
         ];
-        datagrams.into_iter().try_for_each(|datagram| {
+        for datagram in datagrams {
             run_timeline(adapter, "MGP1-LIV-013", &Map::new(), WALL, &peers, |runner| {
-                check(runner, [peers[1].address, peers[2].address], datagram)
-            })
-        })
+                check_pause(runner, [healthy, unverified], datagram)
+            })?;
+        }
+        Ok(())
     })]
 }
 
 /// One member is healthy when the pause begins, and one has just become unverified. Neither answers
 /// afterward, so that an answer cannot undo a wrong change of its state.
-fn check(
+fn check_pause(
     runner: &mut TimelineRunner<'_>,
     [healthy, unverified]: [SocketAddr; 2],
     (from, kind, data): (SocketAddr, &str, Value),
 ) -> Result<(), CaseError> {
     let alive = json!({healthy.to_string(): {"state": "ALIVE"}, unverified.to_string(): {"state": "ALIVE"}});
     runner.play(json!({
-        "at": START, "silence": ["p2", "p3"], "requirement": "MGP1-LIV-003", "expect": {"members": alive},
+        "at": PAUSE_START, "silence": ["p2", "p3"], "requirement": "MGP1-LIV-003", "expect": {"members": alive},
     }))?;
     runner.receive_now(healthy, "GOSSIP", json!({}))?;
     runner.receive_now(unverified, "MEMBERSHIP", json!({}))?;
-    runner.pause_until(END);
+
+    runner.pause_until(PAUSE_END);
     runner.receive_now(from, kind, data)?;
-    runner.play(json!({"at": END, "paused": true}))?;
+    runner.play(json!({"at": PAUSE_END, "paused": true}))?;
+
     let changes =
         [healthy, unverified].map(|address| json!({"event": "member", "address": address}));
-    runner.play(json!({"at": END + 500, "expect": {"members": alive, "notEvents": changes}}))
+    runner.play(json!({"at": PAUSE_END + 500, "expect": {"members": alive, "notEvents": changes}}))
 }
