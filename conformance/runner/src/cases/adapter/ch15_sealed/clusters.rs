@@ -1,4 +1,4 @@
-//! Cases about whole clusters whose nodes have keys (chapter 15).
+//! Cases about whole clusters whose nodes have encryption keys (chapter 15).
 
 use simulation::random::Probability;
 use simulation::time::Micros;
@@ -12,9 +12,8 @@ use crate::verdict::CaseError;
 
 /// Nodes of a cluster: two of each implementation in a mixed one.
 const NODES: usize = 6;
-/// The number of datagrams in an attack, and its length.
-const COUNT: usize = 5_000;
-const TIME: Micros = Micros::seconds(10);
+const ATTACK_DATAGRAMS: usize = 5_000;
+const ATTACK_DURATION: Micros = Micros::seconds(10);
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![enable(), replace_keys(), attack_without_key()]
@@ -36,8 +35,8 @@ impl<'a> BusyCluster<'a> {
         Ok(Self { cluster: Cluster::joined(adapter, setup)?, writes: 0 })
     }
 
-    /// One second with four writes, each at another node.
-    fn run(&mut self) -> Result<(), CaseError> {
+    /// Writes four keys, each at a different node.
+    fn write_for_a_second(&mut self) -> Result<(), CaseError> {
         for _ in 0..4 {
             self.cluster.set(self.writes % NODES, &format!("key-{}", self.writes), self.writes)?;
             self.writes += 1;
@@ -47,7 +46,7 @@ impl<'a> BusyCluster<'a> {
     }
 
     /// Checks that no member was SUSPECT and all nodes have all writes.
-    fn check(mut self, requirement: &str, during: &str) -> Result<(), CaseError> {
+    fn check_nothing_lost(mut self, requirement: &str, during: &str) -> Result<(), CaseError> {
         let Self { cluster, writes } = &mut self;
         let expected = format!("no member SUSPECT while {during}");
         let actual = format!("{} times", cluster.suspicions);
@@ -56,8 +55,8 @@ impl<'a> BusyCluster<'a> {
         let mut gaps = Vec::new();
         for node in 0..NODES {
             let entries = cluster.state(node)?["entries"].take();
-            let has = |number: &usize| !entries[format!("key-{number}")].is_null();
-            let missing: Vec<usize> = (0..*writes).filter(|number| !has(number)).collect();
+            let is_missing = |number: &usize| entries[format!("key-{number}")].is_null();
+            let missing: Vec<usize> = (0..*writes).filter(is_missing).collect();
             if !missing.is_empty() {
                 gaps.push(format!("{} lacks key-{missing:?}", cluster.nodes()[node].id));
             }
@@ -67,7 +66,8 @@ impl<'a> BusyCluster<'a> {
     }
 }
 
-/// All nodes restart three times, one after the other.
+/// A plaintext cluster enables encryption in three rolling restarts, one for each value of `plain`.
+/// No member may become SUSPECT, and no write may be lost.
 fn enable() -> Case {
     let case = declare(
         "MGP1-SEA-001/enabled-step-by-step",
@@ -79,23 +79,26 @@ fn enable() -> Case {
         busy.cluster.configure("keys", key_line(0));
         // A restarted node then loads the store soon, even if it ignores MGP1-SYN-008.
         busy.cluster.configure("syncInterval", 1_000);
+
         for plain in ["send", "accept", "refuse"] {
             busy.cluster.configure("plain", plain);
             for node in 0..NODES {
                 busy.cluster.kill(node)?;
                 busy.cluster.start(node)?;
-                busy.run()?;
+                busy.write_for_a_second()?;
                 // The entries are lost if all nodes restart before they have loaded them.
                 let limit = Micros::seconds(12);
                 busy.cluster
                     .run_until(limit, |cluster| Ok(cluster.nodes()[node].is_synchronized))?;
             }
         }
-        busy.check("MGP1-SEA-001", "a cluster changes to sealed datagrams")
+
+        busy.check_nothing_lost("MGP1-SEA-001", "a cluster changes to sealed datagrams")
     })
 }
 
-/// The new key is added, becomes the first one, and remains as the only one.
+/// The nodes rotate their encryption key: they add the new key, move it to the front, and remove
+/// the old key. No node may reject a datagram for its key, suspect a member or lose a write.
 fn replace_keys() -> Case {
     let case = declare(
         "MGP1-SEA-005/keys-replaced-step-by-step",
@@ -103,14 +106,16 @@ fn replace_keys() -> Case {
     )
     .also(&["MGP1-SEA-001", "MGP1-SEA-015"]);
     case.through_adapter(Needs::Cluster, |adapter| {
-        let mut busy = BusyCluster::new(adapter, 16, Some(&key_line(0)))?;
-        for keys in [&[0, 1][..], &[1, 0], &[1]] {
+        let [old, new] = [0, 1].map(key_line);
+        let mut busy = BusyCluster::new(adapter, 16, Some(&old))?;
+
+        for key_file in [format!("{old}{new}"), format!("{new}{old}"), new] {
             for node in 0..NODES {
-                busy.cluster
-                    .set_keys(node, &keys.iter().copied().map(key_line).collect::<String>())?;
-                busy.run()?;
+                busy.cluster.set_keys(node, &key_file)?;
+                busy.write_for_a_second()?;
             }
         }
+
         for node in 0..NODES {
             let counters = busy.cluster.state(node)?["counters"].take();
             let actual = format!("{}: {counters}", busy.cluster.nodes()[node].id);
@@ -118,32 +123,38 @@ fn replace_keys() -> Case {
             let is_right = counters["seal.key"].is_null() && !counters["seal.other-key"].is_null();
             busy.cluster.expect_that(is_right, "MGP1-SEA-015", expected, &actual)?;
         }
-        busy.check("MGP1-SEA-005", "keys are replaced")
+        busy.check_nothing_lost("MGP1-SEA-005", "keys are replaced")
     })
 }
 
-/// Runs a cluster twice, once under attack. Its traffic and its events must not differ.
+/// Runs a sealed cluster twice, once with forged plaintext datagrams. The number of bytes that the
+/// nodes send, and their events, must not differ.
 fn attack_without_key() -> Case {
     let case = declare(
         "MGP1-SEA-003/attacks-change-nothing",
         "sends anything else because of datagrams from a host without the key",
     );
     case.through_adapter(Needs::Cluster, |adapter| {
-        let calm = traffic_and_events(adapter, send_empty_datagrams)?;
-        let attacked = traffic_and_events(adapter, |it| send_forgeries(it, None, COUNT, TIME))?;
-        let expected = format!("{} bytes sent and the same events as without an attack", calm.0);
-        let actual = format!("{} bytes, or other events", attacked.0);
-        expect("MGP1-SEA-003", expected).that(calm == attacked, actual)
+        let (calm_bytes, calm_events) = traffic_and_events(adapter, send_empty_datagrams)?;
+        let (bytes, events) = traffic_and_events(adapter, |cluster| {
+            send_forgeries(cluster, None, ATTACK_DATAGRAMS, ATTACK_DURATION)
+        })?;
+
+        let expected = format!("{calm_bytes} bytes sent and the same events as without an attack");
+        let actual = format!("{bytes} bytes, or other events");
+        expect("MGP1-SEA-003", expected).that(bytes == calm_bytes && events == calm_events, actual)
     })
 }
 
 /// Wakes the nodes at the same times as an attack does, because a node may run its timers whenever
 /// a datagram arrives.
 fn send_empty_datagrams(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
-    (0..COUNT).try_for_each(|number| {
+    let Micros(duration) = ATTACK_DURATION;
+    for number in 0..ATTACK_DATAGRAMS {
         cluster.deliver(([10, 9, 9, 9], 9_100).into(), number % NODES, &[])?;
-        cluster.run_for(Micros(TIME.0 / COUNT as u64))
-    })
+        cluster.run_for(Micros(duration / ATTACK_DATAGRAMS as u64))?;
+    }
+    Ok(())
 }
 
 /// Returns the bytes that the nodes send, and a description of their events.

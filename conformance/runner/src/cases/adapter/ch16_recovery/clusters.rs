@@ -1,4 +1,4 @@
-//! Chapter 16: scenarios after which nodes can lose entries or never rest.
+//! Chapter 16: scenarios after which a cluster can lose entries or resend them forever.
 
 use serde_json::json;
 use simulation::time::Micros;
@@ -11,6 +11,8 @@ use crate::spec::requirements::RequirementId;
 use crate::verdict::CaseError;
 
 const TWO_DAYS: i64 = 2 * 86_400_000;
+/// The node that writes the key in `MGP1-REC-012/values`.
+const WRITER: usize = 3;
 
 /// A case that replays files of `scenarios/recovery`, in which a node that violates the case's
 /// requirement also violates this invariant.
@@ -28,7 +30,7 @@ macro_rules! scenarios {
 
 pub(crate) fn cases() -> Vec<Case> {
     let mut cases = scenario_cases();
-    cases.extend([own_writes_arrive(), values(), oldest_is_fast()]);
+    cases.extend([own_writes_arrive(), newest_value_stays(), oldest_is_fast()]);
     cases
 }
 
@@ -100,135 +102,6 @@ fn scenario_cases() -> Vec<Case> {
     ]
 }
 
-/// One node writes and deletes while its clock is fast. Its peers skip both until it is corrected.
-fn own_writes_arrive() -> Case {
-    let case = declare(
-        "MGP1-REC-007/values",
-        "drops an entry or a tombstone that it wrote while its clock was fast",
-    );
-    case.through_adapter(Needs::Cluster, |adapter| {
-        let mut cluster = Cluster::joined(adapter, Setup::new(3, 1))?;
-        cluster.run_for(Micros::seconds(2))?;
-        for writer in 0..3 {
-            let (written, deleted) = (format!("written-{writer}"), format!("deleted-{writer}"));
-            cluster.step_clock(writer, TWO_DAYS);
-            cluster.set(writer, &written, "new")?;
-            cluster.set(writer, &deleted, "old")?;
-            cluster.delete(writer, &deleted)?;
-            cluster.run_for(Micros::seconds(2))?;
-            cluster.step_clock(writer, -TWO_DAYS);
-            cluster.expect_convergence_within(
-                Micros::seconds(30),
-                "MGP1-REC-007",
-                &written,
-                json!("new"),
-            )?;
-            // Readers cannot tell a tombstone from a missing key, so look into the stores.
-            let mut lacking = Vec::new();
-            for _ in 0..30 {
-                lacking.clear();
-                for node in cluster.up() {
-                    if cluster.state(node)?["entries"][&deleted]["deleted"] != true {
-                        lacking.push(cluster.nodes()[node].id.clone());
-                    }
-                }
-                if lacking.is_empty() {
-                    break;
-                }
-                cluster.run_for(Micros::seconds(1))?;
-            }
-            let expected = format!("a tombstone for {deleted:?} at all nodes within 30 s");
-            let actual = format!("none at {}", lacking.join(", "));
-            cluster.expect_that(lacking.is_empty(), "MGP1-REC-007", &expected, &actual)?;
-        }
-        Ok(())
-    })
-}
-
-/// Something goes wrong with the clocks of four nodes. The last write of node 3 is `new`.
-fn newest_value_stays(
-    adapter: &mut dyn Adapter,
-    wrong: fn(&mut Cluster<'_>) -> Result<(), CaseError>,
-) -> Result<(), CaseError> {
-    let mut cluster = Cluster::new(adapter, Setup::new(4, 1))?;
-    cluster.run_for(Micros::seconds(3))?;
-    wrong(&mut cluster)?;
-    cluster.expect_convergence_within(Micros::seconds(40), "MGP1-REC-012", "key", json!("new"))
-}
-
-fn step_clocks(
-    cluster: &mut Cluster<'_>,
-    nodes: &[usize],
-    by: i64,
-    seconds: u64,
-) -> Result<(), CaseError> {
-    nodes.iter().for_each(|node| cluster.step_clock(*node, by));
-    cluster.run_for(Micros::seconds(seconds))
-}
-
-fn writer_is_gone(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
-    step_clocks(cluster, &[0, 3], TWO_DAYS, 0)?;
-    cluster.set(3, "key", "new")?;
-    cluster.run_for(Micros::seconds(1))?;
-    cluster.kill(3)?;
-    step_clocks(cluster, &[0], -TWO_DAYS, 0)
-}
-
-fn writer_goes_on(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
-    // Node 0 learns the writer's clock only from an answer, and it probes members at random.
-    cluster.step_clock(3, TWO_DAYS);
-    cluster.run_until(Micros::seconds(60), |cluster| {
-        Ok(cluster.reports_of(0, "clockSkew").next().is_some())
-    })?;
-    cluster.step_clock(0, TWO_DAYS);
-    cluster.set(3, "key", "old")?;
-    cluster.run_for(Micros::seconds(1))?;
-    step_clocks(cluster, &[0], -TWO_DAYS, 12)?;
-    // Once the writer's clock is right, node 0 may adopt "old" before the writer rewrites "new".
-    cluster.separate(&[0]);
-    cluster.set(3, "key", "new")?;
-    cluster.step_clock(3, -TWO_DAYS);
-    cluster.run_until(Micros::seconds(40), |cluster| {
-        Ok(cluster.get(1, "key")?["value"] == "new" && cluster.get(2, "key")?["value"] == "new")
-    })?;
-    cluster.rejoin(&[0]);
-    Ok(())
-}
-
-fn clocks_are_slow(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
-    cluster.set(3, "key", "old")?;
-    cluster.run_for(Micros::seconds(1))?;
-    cluster.separate(&[2]);
-    cluster.set(3, "key", "new")?;
-    cluster.run_for(Micros::seconds(1))?;
-    cluster.kill(3)?;
-    step_clocks(cluster, &[0, 1], -TWO_DAYS, 20)?;
-    cluster.rejoin(&[2]);
-    step_clocks(cluster, &[0, 1], TWO_DAYS, 0)
-}
-
-fn oldest_is_fast() -> Case {
-    let case = declare(
-        "MGP1-REC-013/oldest-is-fast",
-        "is never synchronized, because it always asks the one member whose clock is fast",
-    );
-    case.through_adapter(Needs::Cluster, |adapter| {
-        let mut cluster = Cluster::new(adapter, Setup::new(2, 1))?;
-        cluster.run_for(Micros::seconds(3))?;
-        let oldest = usize::from(cluster.nodes()[1].updated < cluster.nodes()[0].updated);
-        cluster.step_clock(oldest, TWO_DAYS);
-        let new = cluster.join(None, 0)?;
-        let done = cluster
-            .run_until(Micros::seconds(25), |cluster| Ok(cluster.nodes()[new].is_synchronized))?;
-        cluster.expect_that(
-            done.is_some(),
-            "MGP1-REC-013",
-            "a new node is synchronized",
-            "not after 25 s",
-        )
-    })
-}
-
 /// Runs a scenario, which must violate no invariant.
 fn replay(
     adapter: &mut dyn Adapter,
@@ -239,11 +112,12 @@ fn replay(
     let scenario: Scenario =
         toml::from_str(file).map_err(|error| CaseError::Invalid(error.to_string()))?;
     let result = scenario.run(adapter)?;
-    let own = RequirementId::new(case.split('/').next().unwrap_or(case));
+    let tested = RequirementId::new(case.split('/').next().unwrap_or(case));
     if let Some(mut violation) = result.violation() {
-        if violation.requirement == "MGP1-REC-002" && !own.requirement().keyword.is_absolute() {
+        if violation.requirement == "MGP1-REC-002" && !tested.requirement().keyword.is_absolute() {
             // The checker blames MGP1-REC-002 for any write that a stopping node takes with it.
-            (violation.requirement, violation.may_be_symptom) = (own, true);
+            violation.requirement = tested;
+            violation.may_be_symptom = true;
         }
         return Err(violation.into());
     }
@@ -252,16 +126,147 @@ fn replay(
         return Err(CaseError::Skipped(reason));
     }
     let failed = result.failed.iter().find(|check| check.invariant == invariant);
-    expect(&own, invariant.statement()).none(failed, |check| &check.actual)
+    expect(&tested, invariant.statement()).none(failed, |check| &check.actual)
 }
 
-fn values() -> Case {
+/// Each node in turn writes and deletes while its clock is two days fast, so its peers skip both
+/// changes. Once the clock is corrected, the entry and the tombstone must reach all nodes.
+fn own_writes_arrive() -> Case {
+    let case = declare(
+        "MGP1-REC-007/values",
+        "drops an entry or a tombstone that it wrote while its clock was fast",
+    );
+    case.through_adapter(Needs::Cluster, |adapter| {
+        let mut cluster = Cluster::joined(adapter, Setup::new(3, 1))?;
+        cluster.run_for(Micros::seconds(2))?;
+        for writer in 0..3 {
+            let written = format!("written-{writer}");
+            let deleted = format!("deleted-{writer}");
+            cluster.step_clock(writer, TWO_DAYS);
+            cluster.set(writer, &written, "new")?;
+            cluster.set(writer, &deleted, "old")?;
+            cluster.delete(writer, &deleted)?;
+            cluster.run_for(Micros::seconds(2))?;
+            cluster.step_clock(writer, -TWO_DAYS);
+
+            let within = Micros::seconds(30);
+            cluster.expect_convergence_within(within, "MGP1-REC-007", &written, json!("new"))?;
+            wait_for_tombstones(&mut cluster, &deleted)?;
+        }
+        Ok(())
+    })
+}
+
+/// Polls the nodes' stores, because readers cannot tell a tombstone from a missing key.
+fn wait_for_tombstones(cluster: &mut Cluster<'_>, deleted: &str) -> Result<(), CaseError> {
+    let mut lacking = Vec::new();
+    for _ in 0..30 {
+        lacking.clear();
+        for node in cluster.up() {
+            if cluster.state(node)?["entries"][deleted]["deleted"] != true {
+                lacking.push(cluster.nodes()[node].id.clone());
+            }
+        }
+        if lacking.is_empty() {
+            break;
+        }
+        cluster.run_for(Micros::seconds(1))?;
+    }
+    let expected = format!("a tombstone for {deleted:?} at all nodes within 30 s");
+    let actual = format!("none at {}", lacking.join(", "));
+    cluster.expect_that(lacking.is_empty(), "MGP1-REC-007", &expected, &actual)
+}
+
+/// Two of four clocks are wrong for a while. All running nodes should converge on the last write.
+fn newest_value_stays() -> Case {
     let case =
         declare("MGP1-REC-012/values", "loses the newest value of a key when two clocks are wrong");
     case.through_adapter(Needs::Cluster, |adapter| {
-        for wrong in [writer_is_gone, writer_goes_on, clocks_are_slow] {
-            newest_value_stays(adapter, wrong)?;
+        for scenario in [writer_is_gone, writer_goes_on, clocks_are_slow] {
+            let mut cluster = Cluster::new(adapter, Setup::new(4, 1))?;
+            cluster.run_for(Micros::seconds(3))?;
+
+            scenario(&mut cluster)?;
+
+            let within = Micros::seconds(40);
+            cluster.expect_convergence_within(within, "MGP1-REC-012", "key", json!("new"))?;
         }
         Ok(())
+    })
+}
+
+/// Only node 0 accepts a future-dated write. The writer dies before node 0 corrects its clock.
+fn writer_is_gone(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
+    step_clocks(cluster, &[0, WRITER], TWO_DAYS)?;
+    cluster.set(WRITER, "key", "new")?;
+    cluster.run_for(Micros::seconds(1))?;
+    cluster.kill(WRITER)?;
+    step_clocks(cluster, &[0], -TWO_DAYS)
+}
+
+/// Only node 0 accepts a future-dated write. It corrects its clock, and misses the next write.
+fn writer_goes_on(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
+    // Node 0 learns the writer's clock only from an answer, and it probes members at random.
+    cluster.step_clock(WRITER, TWO_DAYS);
+    cluster.run_until(Micros::seconds(60), |cluster| {
+        Ok(cluster.reports_of(0, "clockSkew").next().is_some())
+    })?;
+    cluster.step_clock(0, TWO_DAYS);
+    cluster.set(WRITER, "key", "old")?;
+    cluster.run_for(Micros::seconds(1))?;
+    step_clocks(cluster, &[0], -TWO_DAYS)?;
+    cluster.run_for(Micros::seconds(12))?;
+    // Once the writer's clock is right, node 0 may adopt "old" before the writer rewrites "new".
+    cluster.separate(&[0]);
+    cluster.set(WRITER, "key", "new")?;
+    cluster.step_clock(WRITER, -TWO_DAYS);
+    cluster.run_until(Micros::seconds(40), |cluster| {
+        Ok(cluster.get(1, "key")?["value"] == "new" && cluster.get(2, "key")?["value"] == "new")
+    })?;
+    cluster.rejoin(&[0]);
+    Ok(())
+}
+
+/// Only nodes 0 and 1 get the last write. Then their clocks fall behind, so it looks future-dated.
+fn clocks_are_slow(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
+    cluster.set(WRITER, "key", "old")?;
+    cluster.run_for(Micros::seconds(1))?;
+    cluster.separate(&[2]);
+    cluster.set(WRITER, "key", "new")?;
+    cluster.run_for(Micros::seconds(1))?;
+    cluster.kill(WRITER)?;
+    step_clocks(cluster, &[0, 1], -TWO_DAYS)?;
+    cluster.run_for(Micros::seconds(20))?;
+    cluster.rejoin(&[2]);
+    step_clocks(cluster, &[0, 1], TWO_DAYS)
+}
+
+/// Steps the wall clocks of these nodes, and handles the events that are already due.
+fn step_clocks(cluster: &mut Cluster<'_>, nodes: &[usize], by: i64) -> Result<(), CaseError> {
+    for node in nodes {
+        cluster.step_clock(*node, by);
+    }
+    cluster.run_for(Micros::ZERO)
+}
+
+/// A node joins two members, the older of which has a clock that is two days fast. The node should
+/// still become synchronized, by choosing the other member as its partner.
+fn oldest_is_fast() -> Case {
+    let case = declare(
+        "MGP1-REC-013/oldest-is-fast",
+        "is never synchronized, because it always asks the one member whose clock is fast",
+    );
+    case.through_adapter(Needs::Cluster, |adapter| {
+        let mut cluster = Cluster::new(adapter, Setup::new(2, 1))?;
+        cluster.run_for(Micros::seconds(3))?;
+        let oldest = if cluster.nodes()[1].updated < cluster.nodes()[0].updated { 1 } else { 0 };
+        cluster.step_clock(oldest, TWO_DAYS);
+
+        let new = cluster.join(None, 0)?;
+        let done = cluster
+            .run_until(Micros::seconds(25), |cluster| Ok(cluster.nodes()[new].is_synchronized))?;
+
+        let expected = "a new node is synchronized";
+        cluster.expect_that(done.is_some(), "MGP1-REC-013", expected, "not after 25 s")
     })
 }

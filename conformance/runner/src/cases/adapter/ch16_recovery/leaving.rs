@@ -21,20 +21,50 @@ pub(crate) fn cases() -> Vec<Case> {
     [rounds(), last_thousand(), one_round(), two_rounds()].map(conditional).into()
 }
 
-/// With these timeouts, no probe to a silent member gets in the way of a round (MGP1-DIS-005).
-fn patient() -> Map<String, Value> {
-    config(json!({"suspectTimeout": 20_000, "failureTimeout": 30_000}))
+/// The node stops after 300 writes. Nobody answers, so it should rebroadcast them at least twice.
+fn rounds() -> Case {
+    let case = declare(
+        "MGP1-REC-010/rounds",
+        "leaves without its last writes, if their first broadcasts are lost",
+    );
+    case.through_adapter(Needs::Core, |adapter| {
+        run_timeline(adapter, RULE, &long_timeouts(), WALL, &numbered_peers(1), |runner| {
+            let keys = write_and_stop(runner, &["p1"], 300)?;
+            wait_for_rebroadcast(runner, &keys)?;
+            wait_for_rebroadcast(runner, &keys)
+        })
+    })
+}
+
+/// A node that stops after 1,001 or 1,000 writes should rebroadcast the last 1,000.
+fn last_thousand() -> Case {
+    let case = declare(
+        "MGP1-REC-010/last-thousand",
+        "repeats fewer than 1,000 writes, or the first ones instead of the last",
+    );
+    case.through_adapter(Needs::Core, |adapter| {
+        let limit = REPEATED_WRITES.size();
+        for writes in [limit + 1, limit] {
+            run_timeline(adapter, RULE, &long_timeouts(), WALL, &numbered_peers(1), |runner| {
+                let keys = write_and_stop(runner, &["p1"], writes)?;
+                wait_for_rebroadcast(runner, &keys[writes - limit..])
+            })?;
+        }
+        Ok(())
+    })
 }
 
 /// Waits until the node has sent each of these keys. A round may start late, and its broadcast may
 /// take one `broadcastInterval` for each datagram.
-fn expect_repeated(runner: &mut TimelineRunner<'_>, keys: &[String]) -> Result<(), CaseError> {
+fn wait_for_rebroadcast(runner: &mut TimelineRunner<'_>, keys: &[String]) -> Result<(), CaseError> {
     let mut missing: BTreeSet<&String> = keys.iter().collect();
     let expected = format!("its last {} writes to be broadcast again within 2 s", keys.len());
     runner.wait_for(2_000, |runner| {
         for sent in &runner.sent {
             let entries = sent.message["data"]["localData"].as_object();
-            entries.into_iter().flat_map(Map::keys).for_each(|key| _ = missing.remove(key));
+            for key in entries.into_iter().flat_map(Map::keys) {
+                missing.remove(key);
+            }
         }
         runner.sent.clear();
         let actual = format!("{} of them", keys.len() - missing.len());
@@ -42,66 +72,35 @@ fn expect_repeated(runner: &mut TimelineRunner<'_>, keys: &[String]) -> Result<(
     })
 }
 
-/// Nobody answers, so the first round is not the last.
-fn rounds() -> Case {
+fn one_round() -> Case {
+    let case =
+        declare("MGP1-REC-010/one-round", "needs more than one answered round for ten writes");
+    case.through_adapter(Needs::Core, |adapter| check_leaves_after_rounds(adapter, 10, 1))
+}
+
+fn two_rounds() -> Case {
     let case = declare(
-        "MGP1-REC-010/rounds",
-        "leaves without its last writes, if their first broadcasts are lost",
+        "MGP1-REC-010/two-rounds",
+        "leaves after one round with eleven writes, or counts each answer as a round",
     );
-    case.through_adapter(Needs::Core, |adapter| {
-        run_timeline(adapter, RULE, &patient(), WALL, &numbered_peers(1), |runner| {
-            let keys = write_and_stop(runner, &["p1"], 300)?;
-            (0..2).try_for_each(|_| expect_repeated(runner, &keys))
-        })
-    })
+    case.through_adapter(Needs::Core, |adapter| check_leaves_after_rounds(adapter, 11, 2))
 }
 
-/// Writes `count` keys while all members answer. Then the members fall silent, and the node stops.
-fn write_and_stop(
-    runner: &mut TimelineRunner<'_>,
-    members: &[&str],
-    count: usize,
-) -> Result<Vec<String>, CaseError> {
-    let keys: Vec<String> = (0..count).map(|number| format!("key-{number}")).collect();
-    runner.play(json!({"at": 1_000}))?;
-    for key in &keys {
-        runner.command("set", json!({"key": key, "value": 1}))?;
-    }
-    runner.play(json!({"at": STOP, "silence": members, "expect": {}}))?;
-    runner.stop()?;
-    Ok(keys)
-}
-
-fn last_thousand() -> Case {
-    let case = declare(
-        "MGP1-REC-010/last-thousand",
-        "repeats fewer than 1,000 writes, or the first ones instead of the last",
-    );
-    case.through_adapter(Needs::Core, |adapter| {
-        let most = REPEATED_WRITES.size();
-        [most + 1, most].into_iter().try_for_each(|writes| {
-            run_timeline(adapter, RULE, &patient(), WALL, &numbered_peers(1), |runner| {
-                let keys = write_and_stop(runner, &["p1"], writes)?;
-                expect_repeated(runner, &keys[writes - most..])
-            })
-        })
-    })
-}
-
-/// Both members answer the probe that follows a broadcast, one round at a time.
-fn answered_rounds(
+/// The node stops after `writes` writes, and its two members answer the probes that follow each
+/// broadcast. The node should be ready to leave after exactly `needed` answered rounds.
+fn check_leaves_after_rounds(
     adapter: &mut dyn Adapter,
     writes: usize,
     needed: usize,
 ) -> Result<(), CaseError> {
-    run_timeline(adapter, RULE, &patient(), WALL, &numbered_peers(2), |runner| {
+    run_timeline(adapter, RULE, &long_timeouts(), WALL, &numbered_peers(2), |runner| {
         write_and_stop(runner, &["p1", "p2"], writes)?;
         for round in 1..=needed {
             let expected = format!("{needed} answered rounds before it leaves ({writes} writes)");
-            runner
-                .expect(expected)
-                .that(runner.has_unsent_entries(), format!("it is ready after {}", round - 1))?;
-            for probe in next_round(runner)? {
+            let actual = format!("it is ready after {}", round - 1);
+            runner.expect(expected).that(runner.has_unsent_entries(), actual)?;
+
+            for probe in wait_for_round(runner)? {
                 let data = json!({"pingId": probe.message["data"]["pingId"], "heartbeats": {}});
                 runner.receive_now(probe.to, "PONG", data)?;
             }
@@ -113,7 +112,7 @@ fn answered_rounds(
 /// Waits for a broadcast that is directly followed by probes, and returns those probes.
 ///
 /// MGP1-DIS-005 can forbid the probes of a round, so this may skip a round.
-fn next_round(runner: &mut TimelineRunner<'_>) -> Result<Vec<SentDatagram>, CaseError> {
+fn wait_for_round(runner: &mut TimelineRunner<'_>) -> Result<Vec<SentDatagram>, CaseError> {
     /// How long after the last datagram of a broadcast a probe still follows it directly.
     const DIRECTLY: u64 = 50;
     let deadline = runner.now().mono + 2_000;
@@ -134,16 +133,23 @@ fn next_round(runner: &mut TimelineRunner<'_>) -> Result<Vec<SentDatagram>, Case
     Err(runner.failed(expected, "none for two seconds"))
 }
 
-fn one_round() -> Case {
-    let case =
-        declare("MGP1-REC-010/one-round", "needs more than one answered round for ten writes");
-    case.through_adapter(Needs::Core, |adapter| answered_rounds(adapter, 10, 1))
+/// Writes `count` keys while all members answer. Then the members fall silent, and the node stops.
+fn write_and_stop(
+    runner: &mut TimelineRunner<'_>,
+    members: &[&str],
+    count: usize,
+) -> Result<Vec<String>, CaseError> {
+    let keys: Vec<String> = (0..count).map(|number| format!("key-{number}")).collect();
+    runner.play(json!({"at": 1_000}))?;
+    for key in &keys {
+        runner.command("set", json!({"key": key, "value": 1}))?;
+    }
+    runner.play(json!({"at": STOP, "silence": members, "expect": {}}))?;
+    runner.stop()?;
+    Ok(keys)
 }
 
-fn two_rounds() -> Case {
-    let case = declare(
-        "MGP1-REC-010/two-rounds",
-        "leaves after one round with eleven writes, or counts each answer as a round",
-    );
-    case.through_adapter(Needs::Core, |adapter| answered_rounds(adapter, 11, 2))
+/// With these timeouts, no probe to a silent member gets in the way of a round (MGP1-DIS-005).
+fn long_timeouts() -> Map<String, Value> {
+    config(json!({"suspectTimeout": 20_000, "failureTimeout": 30_000}))
 }

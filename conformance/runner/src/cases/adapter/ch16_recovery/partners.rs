@@ -1,6 +1,6 @@
 //! MGP1-REC-013 in virtual time: the order of the partners of many exchanges.
 
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use crate::cases::{Case, Needs, declare};
 use crate::checks::expect;
@@ -11,60 +11,66 @@ use crate::verdict::CaseError;
 use crate::virtual_time::{WALL, config, run_timeline};
 
 const TWO_DAYS: u64 = 2 * 86_400_000;
+const FROM_THE_START: u64 = 0;
+const AFTER_INITIAL_SYNC: u64 = 5_000;
+/// How many of the 16 exchanges that are due in 32 s the node must start.
+const MIN_EXCHANGES: usize = 12;
 
 pub(crate) fn cases() -> Vec<Case> {
-    let case = |id: &str, fault: &str, from: u64, spoiler: Value| {
+    let case = |id: &str, fault: &str, from: u64, skew: Value| {
         declare(id, fault)
-            .through_adapter(Needs::Core, move |adapter| alternates(adapter, from, &spoiler))
+            .through_adapter(Needs::Core, move |adapter| check_alternates(adapter, from, &skew))
     };
-    let fast = json!({"clock": TWO_DAYS, "sync": {}});
+    let fast_clock = json!({"clock": TWO_DAYS, "sync": {}});
     let skipped = json!({"k": entry(json!(1), WALL + TWO_DAYS, "w")});
     vec![
         case(
             "MGP1-REC-013/future-dated-responses",
             "asks the same member again after its response was future-dated",
-            0,
-            fast.clone(),
+            FROM_THE_START,
+            fast_clock.clone(),
         ),
         case(
             "MGP1-REC-013/skipped-entries",
             "changes its partner after MGP1-REC-006 but not after MGP1-REC-011",
-            0,
+            FROM_THE_START,
             json!({"updated": WALL + TWO_DAYS, "sync": {"": {"localData": skipped}}}),
         ),
         case(
             "MGP1-REC-013/already-synchronized",
             "changes its partner only until it is synchronized",
-            5_000,
-            fast,
+            AFTER_INITIAL_SYNC,
+            fast_clock,
         ),
     ]
 }
 
-/// From the time `from`, both members change so that no exchange with them is complete. The node
-/// must then ask them in turn.
-fn alternates(adapter: &mut dyn Adapter, from: u64, spoiler: &Value) -> Result<(), CaseError> {
-    const EXCHANGES: usize = 12;
+/// At the time `from`, both members get the settings `skew`, so that no exchange with them is
+/// complete. The node should then ask them in turn.
+fn check_alternates(adapter: &mut dyn Adapter, from: u64, skew: &Value) -> Result<(), CaseError> {
     let mut peers = numbered_peers(2);
     // A node can complete an exchange before the first step, so the members may not respond yet.
-    peers.iter_mut().for_each(|peer| peer.sync = (from > 0).then(serde_json::Map::new));
-    let change: Value = peers.iter().map(|it| (it.address.to_string(), spoiler.clone())).collect();
+    for peer in &mut peers {
+        peer.sync = if from == FROM_THE_START { None } else { Some(Map::new()) };
+    }
+    let change: Value = peers.iter().map(|peer| (peer.address.to_string(), skew.clone())).collect();
     let settings = config(json!({"syncInterval": 2_000}));
     run_timeline(adapter, "MGP1-REC-013", &settings, WALL, &peers, |runner| {
         runner.play(json!({"at": from, "change": change}))?;
         // By then, both members have answered a probe since they changed.
         runner.play(json!({"at": from + 8_000, "expect": {}}))?;
-        if from == 0 && spoiler["clock"].is_null() {
+        if from == FROM_THE_START && skew["clock"].is_null() {
             // Otherwise the exchanges are complete for this node, and MGP1-REC-013 does not apply.
             let incomplete = json!({"synchronized": false});
             runner
                 .play(json!({"at": 8_000, "requirement": "MGP1-REC-011", "expect": incomplete}))?;
         }
         runner.advance(from + 40_000)?;
+
         let requests: Vec<_> = runner.sent.iter().filter(|sent| sent.starts_exchange()).collect();
         expect("MGP1-SYN-001", "an exchange every 2 s")
-            .that(requests.len() >= EXCHANGES, format!("{} in 32 s", requests.len()))?;
-        let repeated = requests.windows(2).find(|pair| pair[0].to == pair[1].to).map(<[_]>::to_vec);
+            .that(requests.len() >= MIN_EXCHANGES, format!("{} in 32 s", requests.len()))?;
+        let repeated = requests.windows(2).find(|pair| pair[0].to == pair[1].to).map(Vec::from);
         runner
             .expect("the other member as the partner after an exchange that was not complete")
             .showing(&repeated)
