@@ -6,7 +6,8 @@ use crate::verdict::CaseError;
 /// The largest datagram that fits into 1,280 bytes with its IPv6 and UDP headers.
 pub(crate) const SAFE_SIZE: usize = 1_232;
 
-/// Checks the largest of the datagrams that a node with many entries or members has sent.
+/// Checks the largest of the datagrams that a node with many entries or members has sent. The
+/// result is inconclusive if no datagram is more than half full.
 pub(crate) fn check_sizes<D: Evidence>(
     sent: &[D],
     size: fn(&D) -> usize,

@@ -1,4 +1,4 @@
-//! Chapter 17 in virtual time: what vectors cannot express, because it compares datagrams.
+//! Chapter 17 in virtual time: the `run` field of messages, and the size of datagrams.
 
 use std::collections::BTreeSet;
 use std::net::{Ipv6Addr, SocketAddr};
@@ -12,10 +12,10 @@ use crate::cases::{Case, Declaration, Needs, declare, noise};
 use crate::checks::expect;
 use crate::implementation::Adapter;
 use crate::oracle::{sealed, varying_bits};
-use crate::spec::fixtures::{PeerSpec, numbered_peers, one_peer};
+use crate::spec::fixtures::{numbered_peers, one_peer};
 use crate::spec::message::{entry, registration};
 use crate::verdict::CaseError;
-use crate::virtual_time::{SentDatagram, WALL, config, run_timeline};
+use crate::virtual_time::{SentDatagram, TimelineRunner, WALL, config, run_timeline};
 
 pub(crate) fn cases(seed: Seed) -> Vec<Case> {
     let mut cases = Vec::from(runs_in_messages());
@@ -44,39 +44,42 @@ fn runs_in_messages() -> [Case; 2] {
 fn same_run_everywhere(case: Declaration, settings: Map<String, Value>) -> Case {
     case.through_adapter(Needs::Core, move |adapter| {
         let peers = one_peer();
-        let (member, stranger) = (peers[0].address, SocketAddr::from(([127, 0, 0, 1], 9050)));
+        let member = peers[0].address;
+        let stranger = SocketAddr::from(([127, 0, 0, 1], 9050));
         run_timeline(adapter, "MGP1-NET-001", &settings, WALL, &peers, |runner| {
             for at in [1_000, 12_000] {
-                runner.play(
-                    json!({"at": at, "stepWall": 60_000, "set": {"key": "k", "value": at}}),
-                )?;
+                let write = json!({"key": "k", "value": at});
+                runner.play(json!({"at": at, "stepWall": 60_000, "set": write}))?;
                 runner.receive_now(stranger, "PING", json!({"pingId": "a"}))?;
                 runner.receive_now(member, "GOSSIP", json!({"pingId": "b"}))?;
                 runner.receive_now(member, "SYNC", json!({"prefix": "", "digests": {}}))?;
             }
             runner.play(json!({"at": 13_000, "leave": true}))?;
-            let first = runner.sent.first().and_then(|sent| sent.extensions.run.as_deref());
-            for sent in &runner.sent {
-                let message = format!("a {} at {} ms", sent.kind(), sent.at);
-                let run = runner
-                    .expect("a `run` of 11 to 36 node id characters in every message")
-                    .showing(sent)
-                    .some(
-                        sent.extensions.run.as_deref(),
-                        format!("{message} without a valid one"),
-                    )?;
-                let first = first.unwrap_or(run);
-                runner
-                    .expect(format!("the `run` {first:?} of its first message"))
-                    .showing(sent)
-                    .that(run == first, format!("{message} with {run:?}"))?;
-            }
-            Ok(())
+
+            check_same_run(runner)
         })
     })
 }
 
-/// Starts many nodes that differ only in their random seed.
+/// Checks that all messages of the node have the same valid `run`.
+fn check_same_run(runner: &TimelineRunner<'_>) -> Result<(), CaseError> {
+    let first = runner.sent.first().and_then(|sent| sent.extensions.run.as_deref());
+    for sent in &runner.sent {
+        let message = format!("a {} at {} ms", sent.kind(), sent.at);
+        let run = runner
+            .expect("a `run` of 11 to 36 node id characters in every message")
+            .showing(sent)
+            .some(sent.extensions.run.as_deref(), format!("{message} without a valid one"))?;
+        let first = first.unwrap_or(run);
+        runner
+            .expect(format!("the `run` {first:?} of its first message"))
+            .showing(sent)
+            .that(run == first, format!("{message} with {run:?}"))?;
+    }
+    Ok(())
+}
+
+/// Starts many nodes that differ only in their random seed. Each must choose a new, random `run`.
 fn random_runs(seed: Seed) -> Case {
     let case = declare(
         "MGP1-NET-001/random-bits",
@@ -100,23 +103,23 @@ fn random_runs(seed: Seed) -> Case {
                     .that(runs.insert(run.clone()), format!("{run:?} twice"))
             })?;
         }
+
         let runs: Vec<&str> = runs.iter().map(String::as_str).collect();
         let bits = varying_bits(&runs);
-
         let actual = format!("only {bits:.0} bits vary in {STARTS} starts, as in {:?}", &runs[..2]);
         expect(RULE, "a `run` with 64 random bits").that(bits >= MIN_VARYING_BITS, actual)
     })
 }
 
 fn large_stores(seed: Seed) -> [Case; 4] {
-    let with = |case: Declaration, settings: Value, limit: usize| {
+    let case_with = |case: Declaration, settings: Value, limit: usize| {
         let settings = config(settings);
         case.through_adapter(Needs::Core, move |adapter| {
-            large_store(adapter, seed, &settings, limit)
+            check_large_store(adapter, seed, &settings, limit)
         })
     };
     [
-        with(
+        case_with(
             declare(
                 "MGP1-NET-005/large-store",
                 "sends broadcasts, probes, answers or SYNC responses that some networks lose",
@@ -124,7 +127,7 @@ fn large_stores(seed: Seed) -> [Case; 4] {
             json!({}),
             SAFE_SIZE,
         ),
-        with(
+        case_with(
             declare(
                 "MGP1-NET-005/configured-default",
                 "sends large datagrams if maxPacketSize is explicitly set to its default",
@@ -132,7 +135,7 @@ fn large_stores(seed: Seed) -> [Case; 4] {
             json!({"maxPacketSize": 1_400}),
             SAFE_SIZE,
         ),
-        with(
+        case_with(
             declare(
                 "MGP1-NET-005/smallest-packet-size",
                 "uses 1,232 bytes although maxPacketSize is smaller",
@@ -140,7 +143,7 @@ fn large_stores(seed: Seed) -> [Case; 4] {
             json!({"maxPacketSize": 1_150}),
             1_150,
         ),
-        with(
+        case_with(
             declare("MGP1-NET-005/sealed", "does not count the bytes that sealing adds")
                 .needs_profile("sealed"),
             json!({"keys": sealed::key_line(0)}),
@@ -149,8 +152,9 @@ fn large_stores(seed: Seed) -> [Case; 4] {
     ]
 }
 
-/// Gives the node entries of many sizes, so that some datagram of each type is nearly full.
-fn large_store(
+/// A member sends entries of many sizes, probes and SYNC requests, so that some datagram of each
+/// type is nearly full. The node should send no datagram of more than `limit` bytes.
+fn check_large_store(
     adapter: &mut dyn Adapter,
     seed: Seed,
     settings: &Map<String, Value>,
@@ -164,56 +168,59 @@ fn large_store(
     run_timeline(adapter, "MGP1-NET-005", settings, WALL, &peers, |runner| {
         for batch in 0..24 {
             runner.play(json!({"at": 1_000 + 400 * batch}))?;
-            let entries = (0..12).map(|index| {
+            let mut entries = Map::new();
+            for index in 0..12 {
+                // Each batch can have longer values than the batch before it.
                 let length = random.random_range(20..60 + 15 * batch);
                 let value = json!(noise(&mut random, length));
                 let write = if index == 0 { registration } else { entry };
-                (format!("key-{batch}-{index}"), write(value, WALL, "p1"))
-            });
-            runner.receive_now(
-                member,
-                "GOSSIP",
-                json!({"localData": entries.collect::<Value>()}),
-            )?;
+                entries.insert(format!("key-{batch}-{index}"), write(value, WALL, "p1"));
+            }
+            runner.receive_now(member, "GOSSIP", json!({"localData": entries}))?;
             runner.receive_now(member, "GOSSIP", json!({"pingId": "q"}))?;
-            for prefix in [String::new(), format!("{:x}", batch % 16)] {
+            let hex_digit = format!("{:x}", batch % 16);
+            for prefix in ["", &hex_digit] {
                 runner.receive_now(member, "SYNC", json!({"prefix": prefix, "digests": {}}))?;
             }
         }
-        check_sent(&runner.sent, limit)
+
+        check_sent_sizes(&runner.sent, limit)
     })
 }
 
-/// Members join one by one, so that the heartbeats grow past the limit in small steps.
+/// Members join one by one, so that the heartbeats grow past the limit in small steps. The first
+/// member probes after each join. The node's datagrams should stay within `SAFE_SIZE`.
 fn many_members(seed: Seed) -> Case {
     let case =
         declare("MGP1-NET-005/many-members", "limits the size of entries but not of heartbeats");
     case.through_adapter(Needs::Core, move |adapter| {
         let mut random = seed.rng("many members");
-        // Random IPv6 addresses hardly compress.
-        let scatter = |peer: PeerSpec| {
+        let mut peers = numbered_peers(90);
+        for peer in &mut peers {
+            // Random addresses in 2001:db8::/32 hardly compress.
             let host = Ipv6Addr::from_bits((0x2001_0db8 << 96) | (random.random::<u128>() >> 32));
-            PeerSpec { address: (host, 9100).into(), ..peer }
-        };
-        let peers: Vec<PeerSpec> = numbered_peers(90).into_iter().map(scatter).collect();
-        let settings = config(json!({"host": "2001:db8::1", "seeds": [peers[0].address]}));
+            peer.address = (host, 9100).into();
+        }
+        let first_member = peers[0].address;
+        let settings = config(json!({"host": "2001:db8::1", "seeds": [first_member]}));
         run_timeline(adapter, "MGP1-NET-005", &settings, WALL, &peers, |runner| {
             for peer in &peers {
                 runner.receive_now(peer.address, "GOSSIP", json!({}))?;
-                runner.receive_now(peers[0].address, "GOSSIP", json!({"pingId": "q"}))?;
+                runner.receive_now(first_member, "GOSSIP", json!({"pingId": "q"}))?;
             }
             runner.advance(2_500)?;
-            check_sent(&runner.sent, SAFE_SIZE)
+
+            check_sent_sizes(&runner.sent, SAFE_SIZE)
         })
     })
 }
 
 /// A node may judge what fits by the uncompressed size, so a long text shows that it filled a
 /// datagram.
-fn check_sent(sent: &[SentDatagram], limit: usize) -> Result<(), CaseError> {
+fn check_sent_sizes(sent: &[SentDatagram], limit: usize) -> Result<(), CaseError> {
     let size = |sent: &SentDatagram| sent.bytes.len();
-    match sent.iter().any(|sent| sent.message.to_string().len() > limit * 3 / 4) {
-        true => check_largest(sent, size, limit),
-        false => check_sizes(sent, size, limit),
+    if sent.iter().any(|sent| sent.message.to_string().len() > limit * 3 / 4) {
+        return check_largest(sent, size, limit);
     }
+    check_sizes(sent, size, limit)
 }

@@ -7,7 +7,7 @@ use crate::cases::{Case, Needs, declare, noise};
 use crate::implementation::Adapter;
 use crate::oracle::store::path;
 use crate::oracle::{LeaseItem, MAX_INTEGER, sealed};
-use crate::spec::fixtures::{PeerSpec, numbered_peers};
+use crate::spec::fixtures::numbered_peers;
 use crate::spec::message::registration;
 use crate::verdict::CaseError;
 use crate::virtual_time::{TimelineRunner, WALL, config, run_timeline};
@@ -16,17 +16,50 @@ const RULE: &str = "MGP1-LEA-004";
 const LEASE: u64 = 5_000;
 
 pub(crate) fn cases(seed: Seed) -> Vec<Case> {
-    vec![named(), full_messages(), sealed(), single_entry_case(seed)]
+    vec![named(), full_messages(), sealed(), single_entry(seed)]
 }
 
-/// Each writer has a lease and a registration. Their ids are long and hardly compress.
-fn names_writers(
+fn named() -> Case {
+    let case = declare(
+        "MGP1-LEA-004/named",
+        "does not tell a new node how long it shows the services of an agent",
+    );
+    case.through_adapter(Needs::Core, |adapter| check_leases(adapter, &Map::new(), 1))
+}
+
+fn full_messages() -> Case {
+    let case = declare(
+        "MGP1-LEA-004/full-messages",
+        "leaves items out of a full message, or does not count them toward its size",
+    )
+    .also(&["MGP1-FRM-002"]);
+    case.through_adapter(Needs::Core, |adapter| check_leases(adapter, &Map::new(), 24))
+}
+
+fn sealed() -> Case {
+    let case = declare(
+        "MGP1-LEA-004/sealed",
+        "does not put `leases` into the GOSSIP that carries recent entries when it has keys",
+    )
+    .needs_profile("sealed");
+    case.through_adapter(Needs::Core, |adapter| {
+        check_leases(adapter, &config(json!({"keys": sealed::key_line(0)})), 1)
+    })
+}
+
+/// The node gets a registration of each writer, and all writers have leases. Its answers, SYNC
+/// responses and probes must list in `leases` the writer of each registration that they carry.
+fn check_leases(
     adapter: &mut dyn Adapter,
     settings: &Map<String, Value>,
-    count: u16,
+    writer_count: u16,
 ) -> Result<(), CaseError> {
-    let writer = |peer: PeerSpec| PeerSpec { id: path(&peer.id), lease: json!(LEASE), ..peer };
-    let writers: Vec<PeerSpec> = numbered_peers(count).into_iter().map(writer).collect();
+    let mut writers = numbered_peers(writer_count);
+    for writer in &mut writers {
+        // A path is a hash, so the ids are long and hardly compress.
+        writer.id = path(&writer.id);
+        writer.lease = json!(LEASE);
+    }
     let member = writers[0].address;
     run_timeline(adapter, RULE, settings, WALL, &writers, |runner| {
         runner.play(json!({"at": 1_000}))?;
@@ -35,10 +68,13 @@ fn names_writers(
         runner.receive_now(member, "GOSSIP", json!({"localData": entries.collect::<Value>()}))?;
         // A broadcast needs no `leases`, so it must be over before the datagrams are checked.
         runner.play(json!({"at": 1_500, "expect": {}}))?;
+
         runner.receive_now(member, "GOSSIP", json!({"pingId": "q"}))?;
         check_items(runner, "an answer with recent entries")?;
+
         runner.receive_now(member, "SYNC", json!({"prefix": "", "digests": {}}))?;
         check_items(runner, "a SYNC response")?;
+
         runner.advance(2_700)?;
         check_items(runner, "a probe with recent entries")
     })
@@ -63,71 +99,45 @@ fn check_items(runner: &mut TimelineRunner<'_>, what: &str) -> Result<(), CaseEr
         .that(has_registrations, "none")
 }
 
-/// Everything has its greatest length, so that without compression the entry fits only alone.
-fn single_entry(adapter: &mut dyn Adapter, seed: Seed) -> Result<(), CaseError> {
+fn single_entry(seed: Seed) -> Case {
+    let case = declare(
+        "MGP1-LEA-004/single-entry",
+        "never sends a large registration, because it does not fit beside `leases`",
+    );
+    case.through_adapter(Needs::Core, move |adapter| check_single_entry(adapter, seed))
+}
+
+/// A writer with a lease sends a registration, and requests it with a SYNC. Every field has its
+/// greatest length, so that without compression the entry fits only without `leases`. The node must
+/// still respond with the entry.
+fn check_single_entry(adapter: &mut dyn Adapter, seed: Seed) -> Result<(), CaseError> {
     /// A wall clock with 16 digits.
     const LATE: u64 = 1 << 52;
     const NETWORK: &str = "2001:db8:1111:2222:3333:4444:5555";
-    let (id, cluster) = (path("writer"), &path("cluster")[..32]);
+    const MAX_ENTRY_SIZE: usize = 640;
+    let id = path("writer");
+    let cluster = &path("cluster")[..32];
     let address = format!("[{NETWORK}:7777]:9001");
     let settings = config(json!({
         "nodeId": path("node"), "cluster": cluster, "host": format!("{NETWORK}:6666"),
         "maxPacketSize": 1_150, "compressionThreshold": 16_384, "seeds": [address],
     }));
-    let frame =
+    let empty_entry =
         format!(r#""k":{{"registered":true,"sourceNode":"{id}","timestamp":{LATE},"value":""}}"#);
-    let value = noise(&mut seed.rng("single entry"), 640 - frame.len());
-    let entries = json!({"k": registration(json!(value), LATE, &id)});
+    let value = noise(&mut seed.rng("single entry"), MAX_ENTRY_SIZE - empty_entry.len());
+    let gossip = json!({"localData": {"k": registration(json!(value), LATE, &id)}});
     let answer = json!({"pingId": {"$pingId": [address, 1]}, "heartbeats": {}});
     let request = json!({"prefix": path("k")[..63], "digests": {}});
     run_timeline(adapter, "MGP1-SYN-004", &settings, LATE, &[], |runner| {
-        for (kind, data) in
-            [("PONG", answer), ("GOSSIP", json!({"localData": entries})), ("SYNC", request)]
-        {
+        for (kind, data) in [("PONG", answer), ("GOSSIP", gossip), ("SYNC", request)] {
             let message = json!({
                 "type": kind, "senderId": id, "cluster": cluster, "lease": MAX_INTEGER, "data": data,
             });
             runner.play(json!({"at": 100, "receive": {"from": address, "message": message}}))?;
         }
+
         let response = json!({"type": "SYNC", "data": {"localData": {"k": {"registered": true}}}});
-        runner.play(
-            json!({"at": 100, "requirement": RULE, "expect": {"sent": [{"message": response}]}}),
-        )
+        let expected = json!({"sent": [{"message": response}]});
+        runner.play(json!({"at": 100, "requirement": RULE, "expect": expected}))
     })
-}
-
-fn named() -> Case {
-    let case = declare(
-        "MGP1-LEA-004/named",
-        "does not tell a new node how long it shows the services of an agent",
-    );
-    case.through_adapter(Needs::Core, |adapter| names_writers(adapter, &Map::new(), 1))
-}
-
-fn full_messages() -> Case {
-    let case = declare(
-        "MGP1-LEA-004/full-messages",
-        "leaves items out of a full message, or does not count them toward its size",
-    )
-    .also(&["MGP1-FRM-002"]);
-    case.through_adapter(Needs::Core, |adapter| names_writers(adapter, &Map::new(), 24))
-}
-
-fn sealed() -> Case {
-    let case = declare(
-        "MGP1-LEA-004/sealed",
-        "does not put `leases` into the GOSSIP that carries recent entries when it has keys",
-    )
-    .needs_profile("sealed");
-    case.through_adapter(Needs::Core, |adapter| {
-        names_writers(adapter, &config(json!({"keys": sealed::key_line(0)})), 1)
-    })
-}
-
-fn single_entry_case(seed: Seed) -> Case {
-    let case = declare(
-        "MGP1-LEA-004/single-entry",
-        "never sends a large registration, because it does not fit beside `leases`",
-    );
-    case.through_adapter(Needs::Core, move |adapter| single_entry(adapter, seed))
 }
