@@ -49,61 +49,66 @@ impl Author {
         (Self::gossip, "/data"),
         (Self::gossip, "/leases"),
         (Self::pong, "/data"),
-        (Self::request, "/data"),
-        (Self::response, "/data"),
+        (Self::sync_request, "/data"),
+        (Self::sync_response, "/data"),
     ];
 
     fn message(&self, kind: &str, data: Value) -> Value {
         envelope(kind, Self::ID, self.address, self.updated, self.now, data)
     }
 
-    /// It has another address, because a new id or `updated` would make the member unverified.
-    fn ping(&self, mark: &str) -> Value {
-        let ping = with(
-            self.message("PING", json!({"pingId": mark})),
-            "address",
-            json!(format!("{HOST}:9")),
-        );
-        ["cluster", "run", "lease", "leases"]
-            .into_iter()
-            .fold(ping, |it, name| with(it, name, Value::Null))
+    /// Uses another address, because a new id or `updated` would make the member unverified.
+    fn ping(&self, id: &str) -> Value {
+        let mut ping = self.message("PING", json!({"pingId": id}));
+        ping = with(ping, "address", json!(format!("{HOST}:9")));
+        for optional_field in ["cluster", "run", "lease", "leases"] {
+            ping = with(ping, optional_field, Value::Null);
+        }
+        ping
     }
 
-    fn gossip(&self, mark: &str) -> Value {
+    fn gossip(&self, id: &str) -> Value {
         let entry = json!({
             "value": 1, "timestamp": self.now, "sourceNode": "other", "deleted": false, "registered": false,
         });
-        let data = json!({"pingId": mark, "heartbeats": {format!("{HOST}:9"): 5}, "localData": {mark: entry}});
+        let data =
+            json!({"pingId": id, "heartbeats": {format!("{HOST}:9"): 5}, "localData": {id: entry}});
         with(self.message("GOSSIP", data), "leases", json!({"other": null}))
     }
 
-    fn pong(&self, mark: &str) -> Value {
+    fn pong(&self, id: &str) -> Value {
         self.message(
             "PONG",
-            json!({"pingId": mark, "metadata": {"a": 1}, "heartbeats": {}, "localData": {}}),
+            json!({"pingId": id, "metadata": {"a": 1}, "heartbeats": {}, "localData": {}}),
         )
     }
 
-    fn request(&self, mark: &str) -> Value {
-        self.message("SYNC", json!({"prefix": mark, "digests": {"a": "0123456789abcdef"}}))
+    fn sync_request(&self, id: &str) -> Value {
+        self.message("SYNC", json!({"prefix": id, "digests": {"a": "0123456789abcdef"}}))
     }
 
-    fn response(&self, mark: &str) -> Value {
-        self.message("SYNC", json!({"prefix": mark, "localData": {}, "more": ""}))
+    fn sync_response(&self, id: &str) -> Value {
+        self.message("SYNC", json!({"prefix": id, "localData": {}, "more": ""}))
     }
 
     /// Returns the whole grid. Each cell has a `pingId`, `prefix` and key of its own, unless that
     /// is the place of its awkward value.
     pub(super) fn cells(&self) -> Vec<Cell> {
-        let (values, strings, mut cells) = (values(), strings(), Vec::new());
+        let values = values();
+        let strings = strings();
+        let mut cells = Vec::new();
         for (template, part) in Self::TEMPLATES {
             for (parent, name) in places(&template(self, "KEY"), part) {
+                // The objects directly below `/data`, such as `heartbeats`, are maps too.
                 let is_map = parent == "/leases" || parent.matches('/').count() == 2;
-                let keys = strings.iter().filter(|_| is_map).map(|it| Change::Key(it));
-                for change in values.iter().map(Change::Value).chain(keys) {
-                    let mark = format!("ce11{:012x}", cells.len());
-                    let [parent, name] = [&parent, &name].map(|it| it.replace("KEY", &mark));
-                    cells.extend(change.apply(template(self, &mark), &parent, &name));
+                let mut changes = Vec::from_iter(values.iter().map(Change::Value));
+                if is_map {
+                    changes.extend(strings.iter().map(|key| Change::Key(key)));
+                }
+                for change in changes {
+                    let id = format!("ce11{:012x}", cells.len());
+                    let [parent, name] = [&parent, &name].map(|it| it.replace("KEY", &id));
+                    cells.extend(change.apply(template(self, &id), &parent, &name));
                 }
             }
         }
@@ -132,21 +137,21 @@ impl Change<'_> {
             Self::Key(key) => (key, usual, format!("the key {} in {parent}", short(&json!(key)))),
         };
         fields.insert(key.to_owned(), value);
-        let (description, datagram) =
-            (format!("a {kind} with {what}"), message.to_string().into_bytes());
+        let description = format!("a {kind} with {what}");
+        let datagram = message.to_string().into_bytes();
         Some(Cell { description, message, meaning: oracle::decode(&datagram), datagram })
     }
 }
 
 /// Returns each field below a JSON pointer, as the pointer to its object and its name.
 fn places(message: &Value, parent: &str) -> Vec<(String, String)> {
-    let names =
-        message.pointer(parent).and_then(Value::as_object).into_iter().flat_map(|it| it.keys());
-    let with_children = |name: &String| {
-        [vec![(parent.to_owned(), name.clone())], places(message, &format!("{parent}/{name}"))]
-            .concat()
-    };
-    names.flat_map(with_children).collect()
+    let Some(Value::Object(fields)) = message.pointer(parent) else { return Vec::new() };
+    let mut found = Vec::new();
+    for name in fields.keys() {
+        found.push((parent.to_owned(), name.clone()));
+        found.extend(places(message, &format!("{parent}/{name}")));
+    }
+    found
 }
 
 #[cfg(test)]

@@ -9,6 +9,8 @@ use crate::oracle::{self, Sender};
 use crate::spec::message::{entry, wall_ms};
 use crate::verdict::CaseError;
 
+/// A member writes a long, repetitive value, which the node should compress when it sends it back.
+/// The member then writes more entries than the text of one message may hold.
 pub(crate) fn compresses() -> Case {
     let case = declare(
         "MGP1-FRM-003/compresses",
@@ -24,27 +26,30 @@ pub(crate) fn compresses() -> Case {
             let why = "nodes with keys do not compress entries (MGP1-SEA-002)";
             return Err(CaseError::Skipped(why.to_owned()));
         }
+
         let value = Value::from("a text that repeats ".repeat(20));
         peer.send_entries(json!({"long": entry(value, wall_ms(), "compresses")}));
         peer.poll_for_effect(|| peer.fetch_entry("long"), Option::is_some)?;
-        let long = peer.wait_for(|message| message.entry("long").is_some());
-        let long = expect("MGP1-SYN-003", "the entry in the response to a SYNC request")
-            .some(long, "no entry")?;
-        // These entries would fit into one compressed datagram, but their text exceeds 16,384 bytes.
-        // The traffic checker reports a node that sends them together.
+        let response = peer.wait_for(|message| message.entry("long").is_some());
+        let response = expect("MGP1-SYN-003", "the entry in the response to a SYNC request")
+            .some(response, "no entry")?;
+
+        // These 40 entries would fit into one compressed datagram, but their text exceeds 16,384
+        // bytes. The traffic checker reports a node that sends them together.
         for half in 0..2 {
-            let long =
+            let long_entry =
                 |index: usize| entry(json!("x".repeat(500 + index)), wall_ms(), "compresses");
-            let entries = (0..20).map(|index| (format!("long-{half}-{index}"), long(index)));
+            let entries = (0..20).map(|index| (format!("long-{half}-{index}"), long_entry(index)));
             harness.in_any_order(|| peer.send_entries(entries.collect()));
         }
         // The entries may no longer be recent once they have settled.
         harness.in_any_order(|| peer.probe_and_wait("GOSSIP", json!({})))?;
         peer.probe_and_wait("GOSSIP", json!({}))?;
-        let advice = oracle::check_datagram(&long.bytes, &Sender::default(), None)?.advice;
+
+        let advice = oracle::check_datagram(&response.bytes, &Sender::default(), None)?.advice;
         let (expected, actual) = advice.map(|it| (it.expected, it.actual)).unzip();
         expect("MGP1-FRM-003", expected.unwrap_or_default())
-            .showing(&long)
+            .showing(&response)
             .none(actual, |actual| actual)
     })
 }

@@ -11,6 +11,8 @@ use crate::spec::limits;
 use crate::udp::{UdpHarness, UdpPeer, crashed_at_start};
 use crate::verdict::CaseError;
 
+/// Starts a node with each invalid option: metadata that is one level too deep, a key that is too
+/// long, or a value that is not portable JSON. A correct node exits or sends only valid datagrams.
 pub(crate) fn invalid_options() -> Case {
     let case = declare(
         "MGP1-JSN-009/invalid-options",
@@ -29,34 +31,39 @@ pub(crate) fn invalid_options() -> Case {
         }
         // An exit counts as a refusal only if the node starts with valid settings.
         harness.shared_node()?;
-        options.into_iter().try_for_each(|option| check_refused_or_harmless(harness, option))
+
+        for (placeholder, text) in options {
+            check_refused_or_harmless(harness, placeholder, text)?;
+        }
+        Ok(())
     })
 }
 
 /// No requirement makes a program exit, but the traffic checker reports each invalid datagram.
 fn check_refused_or_harmless(
     harness: &UdpHarness<'_>,
-    option: (&'static str, String),
+    placeholder: &'static str,
+    text: String,
 ) -> Result<(), CaseError> {
-    let expected = format!("an exit or only valid datagrams if {{{}}} is {}", option.0, option.1);
-    let settings = NodeSettings { texts: vec![option], ..NodeSettings::patient() };
-    let no_valid_answer =
-        match harness.try_to_start(settings).map_err(NotLaunched::with_invalid_settings) {
-            Ok(node) => {
-                let request_all = |peer: UdpPeer| {
-                    peer.fetch_sync_response(|| peer.send_sync_request("", &json!({})))
-                };
-                let result = join_reader(harness, &node).and_then(request_all);
-                if !harness.has_refused(&node) {
-                    result?;
-                }
-                None
+    let expected = format!("an exit or only valid datagrams if {{{placeholder}}} is {text}");
+    let settings = NodeSettings { texts: vec![(placeholder, text)], ..NodeSettings::patient() };
+    let started = harness.try_to_start(settings).map_err(NotLaunched::with_invalid_settings);
+
+    let no_valid_answer = match started {
+        Ok(node) => {
+            let fetch_all_entries =
+                |peer: UdpPeer| peer.fetch_sync_response(|| peer.send_sync_request("", &json!({})));
+            let result = join_reader(harness, &node).and_then(fetch_all_entries);
+            if !harness.has_refused(&node) {
+                result?;
             }
-            Err(NotLaunched::Ended(_)) => None,
-            Err(NotLaunched::Crashed(exit)) => return Err(crashed_at_start(&exit)),
-            Err(NotLaunched::Silent(why)) => Some(why),
-            Err(NotLaunched::NotOffered(reason)) => return Err(CaseError::Skipped(reason)),
-            Err(NotLaunched::Failed(why)) => return Err(CaseError::Suite(why)),
-        };
+            None
+        }
+        Err(NotLaunched::Ended(_)) => None,
+        Err(NotLaunched::Crashed(exit)) => return Err(crashed_at_start(&exit)),
+        Err(NotLaunched::Silent(why)) => Some(why),
+        Err(NotLaunched::NotOffered(reason)) => return Err(CaseError::Skipped(reason)),
+        Err(NotLaunched::Failed(why)) => return Err(CaseError::Suite(why)),
+    };
     expect("MGP1-JSN-009", expected).none(no_valid_answer, |why| why)
 }

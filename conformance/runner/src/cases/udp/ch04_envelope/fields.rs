@@ -1,4 +1,4 @@
-//! Chapter 4: whose messages count.
+//! Chapter 4: the fields `cluster`, `updated` and `address`, and random `pingId`s.
 
 use serde_json::json;
 
@@ -7,13 +7,15 @@ use crate::cases::{Case, declare};
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
 use crate::spec::message::wall_ms;
-use crate::udp::{ReceivedDatagram, UdpPeer};
+use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![clusters(), own_address()]
 }
 
+/// A node of the cluster "prod" must send its start time as `updated`, and must not answer a PING
+/// with another `cluster` or with none.
 fn clusters() -> Case {
     let case = declare("MGP1-ENV-004/clusters", "accepts messages of another cluster").also(&[
         "MGP1-ENV-001",
@@ -23,19 +25,18 @@ fn clusters() -> Case {
         "MGP1-JSN-009",
     ]);
     case.over_udp(|harness| {
-        let (cluster, started) = ("prod".to_owned(), wall_ms());
+        let cluster = "prod".to_owned();
+        let started = wall_ms();
         let node = harness.start_node(NodeSettings { cluster, ..NodeSettings::default() })?;
         let peer = harness.join_member("peer", &node)?;
         let updated = peer.fetch_heartbeats()?.get("updated").as_u64().unwrap_or_default();
         let expected = format!("the wall clock at its start as `updated`, about {started}");
         expect("MGP1-ENV-001", expected)
             .that((started..=wall_ms()).contains(&updated), updated.to_string())?;
+
         for other in ["", "PROD", "test"] {
-            let is_accepted = is_ping_answered_with(
-                &peer,
-                "cluster",
-                json!((!other.is_empty()).then_some(other)),
-            )?;
+            let cluster = if other.is_empty() { json!(null) } else { json!(other) };
+            let is_accepted = is_ping_answered_with(&peer, "cluster", cluster)?;
             let expected = format!("no answer to a PING of the cluster {other:?} from \"prod\"");
             expect("MGP1-ENV-004", expected).that(!is_accepted, "a PONG")?;
         }
@@ -55,35 +56,41 @@ fn own_address() -> Case {
     })
 }
 
+/// Starts two nodes, each with a seed of its own. No `pingId` may occur in the probes of both.
 pub(crate) fn each_start() -> Case {
     let case = declare(
         "MGP1-ENV-007/each-start",
         "does not seed its random generator, so that each start repeats the same `pingId`s",
     );
     case.conditional().over_udp(|harness| {
-        let start = || -> Result<UdpPeer, CaseError> {
-            let listen = harness.free_address()?;
-            let seed = harness.silent_peer("seed", listen)?;
-            let seeds = vec![seed.address()];
-            harness
-                .start_node(NodeSettings { listen, seeds, ..NodeSettings::default() })
-                .map(|_| seed)
-        };
-        let first_probes = |seed: UdpPeer| {
-            expect("MGP1-LIV-014", "repeated probes to a silent seed")
-                .some(seed.wait_since(2, ReceivedDatagram::is_probe), "fewer than three")?;
-            // The probes to a member may get their ids elsewhere.
-            seed.start_answering();
-            wait_for_gossip(&seed).map(|()| seed.all_probes())
-        };
         // If both nodes start within one second, a random seed such as `time(NULL)` shows too.
         harness.sleep_until(wall_ms().next_multiple_of(1_000) + 10);
-        let (first, second) = (start()?, start()?);
-        let (first, second) = (first_probes(first)?, first_probes(second)?);
+        let first_seed = start_with_silent_seed(harness)?;
+        let second_seed = start_with_silent_seed(harness)?;
+        let first = wait_for_first_probes(first_seed)?;
+        let second = wait_for_first_probes(second_seed)?;
+
         let id = |probe: &ReceivedDatagram| probe.get("data/pingId").to_string();
         let repeated = second.iter().find(|probe| first.iter().any(|it| id(it) == id(probe)));
         expect("MGP1-ENV-007", "other `pingId`s after each start")
             .showing(&repeated)
             .none(repeated, |probe| format!("{} from two processes", id(probe)))
     })
+}
+
+fn start_with_silent_seed(harness: &UdpHarness<'_>) -> Result<UdpPeer, CaseError> {
+    let listen = harness.free_address()?;
+    let seed = harness.silent_peer("seed", listen)?;
+    let seeds = vec![seed.address()];
+    harness.start_node(NodeSettings { listen, seeds, ..NodeSettings::default() })?;
+    Ok(seed)
+}
+
+fn wait_for_first_probes(seed: UdpPeer) -> Result<Vec<ReceivedDatagram>, CaseError> {
+    let third = seed.wait_since(2, ReceivedDatagram::is_probe);
+    expect("MGP1-LIV-014", "repeated probes to a silent seed").some(third, "fewer than three")?;
+    // The probes to a member may get their ids elsewhere.
+    seed.start_answering();
+    wait_for_gossip(&seed)?;
+    Ok(seed.all_probes())
 }

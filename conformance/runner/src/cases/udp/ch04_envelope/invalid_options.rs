@@ -15,6 +15,7 @@ use crate::spec::limits::{self, Limit};
 use crate::udp::{LOCALHOST, UdpHarness, crashed_at_start};
 use crate::verdict::CaseError;
 
+/// Starts a node with each invalid option. A correct node exits, or its first probe is valid.
 pub(crate) fn invalid_envelope() -> Case {
     let case = declare(
         "MGP1-ENV-001/invalid-options",
@@ -22,8 +23,8 @@ pub(crate) fn invalid_envelope() -> Case {
     );
     case.conditional().over_udp(|harness| {
         let usual = NodeSettings::default;
-        let (too_long, nowhere) =
-            (|limit: Limit| name_of_length(limit.size() + 1), (Ipv4Addr::UNSPECIFIED, 9));
+        let too_long = |limit: Limit| name_of_length(limit.size() + 1);
+        let nowhere = (Ipv4Addr::UNSPECIFIED, 9);
         let options = [
             ("id", NodeSettings { id: String::new(), ..usual() }),
             ("id", NodeSettings { id: too_long(limits::NODE_ID), ..usual() }),
@@ -32,15 +33,18 @@ pub(crate) fn invalid_envelope() -> Case {
         ];
         // An exit counts as a refusal only if the node starts with valid settings.
         harness.shared_node()?;
-        let mut offered = options.into_iter().filter(|(it, _)| harness.has_placeholder(it));
-        offered.try_for_each(|(placeholder, settings)| {
-            check_first_probe(harness, placeholder, settings)
-        })
+
+        for (placeholder, settings) in options {
+            if harness.has_placeholder(placeholder) {
+                check_first_probe(harness, placeholder, settings)?;
+            }
+        }
+        Ok(())
     })
 }
 
-/// Checks that a node exits, or sends its seed a valid datagram. The seed is no peer of the harness,
-/// because the node may replace the invalid option with any valid value.
+/// Checks that a node exits, or sends its seed a valid datagram. The seed is no peer of the
+/// harness, because the node may replace the invalid option with any valid value.
 fn check_first_probe(
     harness: &UdpHarness<'_>,
     placeholder: &str,
@@ -51,6 +55,7 @@ fn check_first_probe(
     seed.set_nonblocking(true).map_err(no_socket)?;
     settings.seeds.push(seed.local_addr().map_err(no_socket)?);
     let mut buffer = vec![0; limits::DATAGRAM.size()];
+
     let started = start_until(harness, settings, || seed.peek(&mut buffer).is_ok())?;
     let length = match started.map_err(NotLaunched::with_invalid_settings) {
         Ok(()) | Err(NotLaunched::Silent(_)) => {
@@ -62,7 +67,9 @@ fn check_first_probe(
         Err(NotLaunched::NotOffered(reason)) => return Err(CaseError::Skipped(reason)),
         Err(NotLaunched::Failed(why)) => return Err(CaseError::Suite(why)),
     };
-    let rejection = length.map(|it| sealed::readable(&buffer[..it])).and_then(|probe| {
+
+    let rejection = length.and_then(|length| {
+        let probe = sealed::readable(&buffer[..length]);
         let Decoded::Rejected { reason } = oracle::decode(&probe) else { return None };
         Some(format!("rejected with {reason}: {}", oracle::beginning(&probe)))
     });

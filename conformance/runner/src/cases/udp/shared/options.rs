@@ -1,4 +1,4 @@
-//! Unusual options for a node's command.
+//! Unusual options for a node's command, and a member that reads such a node's entries.
 
 use serde_json::Value;
 
@@ -17,10 +17,10 @@ pub(crate) fn name_of_length(length: usize) -> String {
     "n".repeat(length)
 }
 
-/// An array that makes a value or metadata this many levels deeper than its limit.
+/// An array that is `excess` levels deeper than `limit` once `outer` levels enclose it.
 pub(crate) fn nested_array(limit: Limit, outer: usize, excess: i64) -> Value {
     let depth = limit.most + excess;
-    // The second of the three depths is the one that was asked for.
+    // The list has an array and an object for each of `depth - 1`, `depth` and `depth + 1`.
     awkward::nested(Limit::range(depth, depth), outer).swap_remove(2)
 }
 
