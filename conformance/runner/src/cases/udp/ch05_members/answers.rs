@@ -14,6 +14,8 @@ use crate::spec::message::{entry, registration, tombstone, wall_ms};
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
+/// A member sends one entry of each kind, which the node must repeat in its next answer and probe.
+/// Of two entries of the largest size and a small entry, the answer must then have at least one.
 pub(crate) fn recent_entries(seed: Seed) -> Case {
     let case = declare(
         "MGP1-LIV-002/kinds-and-sizes",
@@ -35,10 +37,11 @@ pub(crate) fn recent_entries(seed: Seed) -> Case {
         if harness.claims("anti-entropy") {
             recent.check_is_repeated("SYNC", "a synced entry", entry(json!(1), now, "w"))?;
         }
+
         let empty = Entry::read(&entry(json!(""), now, "w")).map(|it| it.canonical("a"));
         let room = MAX_ENTRY_SIZE - empty.unwrap_or_default().len();
-        let large = [(); 2].map(|()| entry(json!(dense_noise(&mut random, room)), now, "w"));
-        recent.check_small_entry_is_sent(large)
+        let mut largest_entry = || entry(json!(dense_noise(&mut random, room)), now, "w");
+        recent.check_small_entry_is_sent(largest_entry(), largest_entry())
     })
 }
 
@@ -63,11 +66,12 @@ impl RecentEntries<'_> {
             sent = wall_ms();
             member.send(kind, data.clone());
         })?;
+
         let answer = member.fetch_heartbeats()?;
         let probe = member.wait_for_next(|it| it.is_gossip_probe());
         let probe = expect("MGP1-DIS-001", "a GOSSIP every gossipInterval").some(probe, "none")?;
         for (requirement, message) in [("MGP1-LIV-002", &answer), ("MGP1-DIS-002", &probe)] {
-            let has_entry = self.has_any(message, sent, &[key])?;
+            let has_entry = self.wait_for_any_entry(message, sent, &[key])?;
             expect(requirement, format!("{key} that is recent in the next {}", message.kind()))
                 .showing(&datagram)
                 .showing(message)
@@ -76,38 +80,41 @@ impl RecentEntries<'_> {
         Ok(())
     }
 
-    /// Sends a small entry between two large ones, so that it is neither first nor last in any
-    /// order.
-    fn check_small_entry_is_sent(&self, [first, last]: [Value; 2]) -> Result<(), CaseError> {
+    /// Sends a small entry between two large ones, so that no order puts it first or last.
+    fn check_small_entry_is_sent(&self, first: Value, last: Value) -> Result<(), CaseError> {
         self.wait_until_nothing_is_recent()?;
-        let (member, sent) = (&self.member, wall_ms());
+        let member = &self.member;
+        let sent = wall_ms();
         let small = entry(json!(1), first["timestamp"].as_u64().unwrap_or(sent), "w");
         for (key, entry) in [("a", first), ("b", small), ("c", last)] {
             send_until_stored(member, key, || member.send_entries(json!({key: entry})))?;
         }
+
         let answer = member.fetch_heartbeats()?;
         // The node may choose any recent entry, including one that it has written itself.
         let has_own = member.own_activity().entries.keys().any(|key| answer.entry(key).is_some());
-        let has_entry = has_own || self.has_any(&answer, sent, &["b", "a", "c"])?;
+        let has_entry = has_own || self.wait_for_any_entry(&answer, sent, &["b", "a", "c"])?;
         expect("MGP1-LIV-002", "at least one recent entry in an answer that has room for \"b\"")
             .showing(&answer)
             .that(has_entry, format!("an answer of {} bytes without entries", answer.bytes.len()))
     }
 
     /// Returns whether a message came with one of the entries that the suite sent at `sent`.
-    fn has_any(
+    fn wait_for_any_entry(
         &self,
         message: &ReceivedDatagram,
         sent: u64,
         keys: &[&str],
     ) -> Result<bool, CaseError> {
         let has_entry = keys.iter().any(|key| self.member.wait_for_entry_with(message, key));
+        // An entry is recent for three intervals, of which the last half is a safety margin.
         if !has_entry && message.sent_at() > sent + 5 * self.node.timing.gossip_interval / 2 {
             return Err(CaseError::disturbed("a message while the entry is still recent"));
         }
         Ok(has_entry)
     }
 
+    /// Waits half an interval longer than the three intervals for which an entry is recent.
     fn wait_until_nothing_is_recent(&self) -> Result<(), CaseError> {
         self.harness.pacer(self.node)?.wait(7 * self.node.timing.gossip_interval / 2)
     }
@@ -123,11 +130,14 @@ fn dense_noise(random: &mut impl rand::Rng, bytes: usize) -> String {
             6..9 => random.random_range('\u{a1}'..='\u{7ff}'),
             _ => random.random_range('\u{3000}'..='\u{d7a3}'),
         };
-        text.extend((letter != '\\' && text.len() + letter.len_utf8() <= bytes).then_some(letter));
+        if letter != '\\' && text.len() + letter.len_utf8() <= bytes {
+            text.push(letter);
+        }
     }
     text
 }
 
+/// A member writes an entry, and probes the node 4.5 intervals later. The answer must omit it.
 pub(crate) fn no_longer_recent() -> Case {
     let case = declare(
         "MGP1-LIV-002/no-longer-recent",
@@ -141,6 +151,7 @@ pub(crate) fn no_longer_recent() -> Case {
         send_until_stored(&member, &key, || member.send_entries(entries.clone()))?;
         let limit = 3 * node.timing.gossip_interval;
         harness.pacer(&node)?.wait(limit * 3 / 2)?;
+
         harness.join(&member)?;
         let is_repeated = member.wait_for_entry_with(&member.fetch_heartbeats()?, &key);
         let expected = format!("only the entries of the last {limit} ms in an answer");
@@ -149,6 +160,7 @@ pub(crate) fn no_longer_recent() -> Case {
     })
 }
 
+/// A node must put the largest valid metadata into its answers, and refuse to start with 513 bytes.
 pub(crate) fn metadata() -> Case {
     let case = declare(
         "MGP1-MSG-004/own-metadata",
@@ -161,6 +173,7 @@ pub(crate) fn metadata() -> Case {
         // The traffic checker compares the metadata in each answer.
         harness.silent_peer("stranger", node.address)?.ping_and_wait()?;
         harness.join_member("member", &node)?.fetch_heartbeats()?;
+
         // `{"m":"…"}` has eight bytes beside the text.
         let metadata = vec![("m".to_owned(), json!(text(513 - 8)))];
         let is_started = harness.is_started(NodeSettings { metadata, ..Default::default() })?;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::cases::udp::shared::timing::{delay_by_pauses, latest_time};
+use crate::cases::udp::shared::timing::{HOUR, delay_by_pauses, latest_time};
 use crate::cases::{Case, declare};
 use crate::checks::expect;
 use crate::implementation::{NodeSettings, Timing};
@@ -21,6 +21,8 @@ pub(crate) fn cases() -> Vec<Case> {
     vec![signs_of_life(), leave_and_restart(), same_id(), paused_process()]
 }
 
+/// The node hears of each member of [`Signs`] in a different way. It must keep `sender`,
+/// `vouched_for` and `present` ALIVE, but not `replayed`, `rumored` or `misnamed`.
 fn signs_of_life() -> Case {
     let case = declare(
         "MGP1-LIV-011/signs-of-life",
@@ -55,10 +57,8 @@ struct Signs {
 }
 
 impl Signs {
-    const HOUR: i64 = 3_600_000;
-
     fn join(harness: &UdpHarness<'_>, node: &Node) -> Result<Self, CaseError> {
-        let with_clock = |id: &str, clock: i64| {
+        let join_with_skew = |id: &str, clock: i64| {
             let peer = harness.peer(id, node.address)?;
             peer.configure(|behaviour| behaviour.clock = clock);
             harness.join(&peer).map(|()| peer)
@@ -66,8 +66,8 @@ impl Signs {
         let signs = Self {
             watcher: harness.join_member("watcher", node)?,
             stranger: harness.silent_peer("not-a-member", node.address)?,
-            sender: with_clock("sender", -Self::HOUR)?,
-            replayed: with_clock("replayed", Self::HOUR)?,
+            sender: join_with_skew("sender", -(HOUR as i64))?,
+            replayed: join_with_skew("replayed", HOUR as i64)?,
             vouched_for: harness.join_member("vouched-for", node)?,
             rumored: harness.join_member("rumored", node)?,
             misnamed: harness.join_member("misnamed", node)?,
@@ -84,12 +84,13 @@ impl Signs {
 
     /// Keeps sending all the messages for longer than `failureTimeout`.
     fn check_valid_signs_count(&self, times: Timing) -> Result<(), CaseError> {
-        let hour_ago = json!(wall_ms().saturating_add_signed(-Self::HOUR));
+        let hour_ago = json!(wall_ms().saturating_sub(HOUR));
         let outdated = with(self.present.build_message("GOSSIP", json!({})), "timestamp", hour_ago);
         let copy = self.replayed.build_message("GOSSIP", json!({})).to_string();
         let [valid, invalid, rumored] =
             [&self.vouched_for, &self.misnamed, &self.rumored].map(|it| it.address().to_string());
-        let (started, mut missing) = (wall_ms(), [0; 3]);
+        let started = wall_ms();
+        let mut misses_in_a_row = [0; 3];
         let end = started + latest_time(times.failure_timeout, times.gossip_interval);
         let would_be_suspect = started + times.suspect_timeout + times.gossip_interval;
         // A busy machine yields few answers, so the loop also runs until it has enough late ones.
@@ -101,22 +102,25 @@ impl Signs {
             self.replayed.send_bytes(copy.as_bytes());
             self.stranger.send("GOSSIP", json!({"heartbeats": {&rumored: 1}}));
             let answer = self.watcher.fetch_heartbeats()?;
-            answers_left -= usize::from(answers_left > 0 && wall_ms() > would_be_suspect);
+            if answers_left > 0 && wall_ms() > would_be_suspect {
+                answers_left -= 1;
+            }
+
             let signs = [
                 (&self.vouched_for, "that only has heartbeats from another member"),
                 (&self.sender, "that only sends GOSSIPs, with a clock that is an hour behind,"),
                 (&self.present, "that answers probes, and also sends a GOSSIP from an hour ago,"),
             ];
-            for ((peer, sign), missing) in signs.into_iter().zip(&mut missing) {
+            for ((peer, sign), misses) in signs.into_iter().zip(&mut misses_in_a_row) {
                 // After a delayed sign of life, a member is ALIVE again only at the next tick.
                 let age = answer.heartbeat(peer.address());
                 let is_alive = age.is_some_and(|tenths| tenths <= times.failure_timeout / 100 + 1);
-                *missing = if is_alive { 0 } else { *missing + 1 };
+                *misses = if is_alive { 0 } else { *misses + 1 };
                 let expected = format!("a member {sign} to stay ALIVE");
                 let after = answer.sent_at().saturating_sub(started);
                 expect("MGP1-LIV-011", expected)
                     .showing(&answer)
-                    .that(*missing <= 4, format!("no recent heartbeat of it after {after} ms"))?;
+                    .that(*misses <= 4, format!("no recent heartbeat of it after {after} ms"))?;
             }
             std::thread::sleep(Duration::from_millis(times.gossip_interval / 4));
         }
@@ -138,6 +142,8 @@ impl Signs {
     }
 }
 
+/// Members announce that they leave or have restarted, and the node must probe them. A member that
+/// answers must stay ALIVE. A silent member must be DEAD after `verifyTimeout`, and no sooner.
 fn leave_and_restart() -> Case {
     let case = declare(
         PROBE_TYPES_CASE,
@@ -183,18 +189,14 @@ impl Departure {
     }
 }
 
-/// How long an unverified member has to answer. After `failureTimeout`, it is DEAD in any case.
-fn verification_time(times: Timing) -> u64 {
-    times.verify_timeout.min(times.failure_timeout)
-}
-
 fn check_answering_member_stays(
     harness: &UdpHarness<'_>,
     node: &Node,
     watcher: &UdpPeer,
     departure: Departure,
 ) -> Result<(), CaseError> {
-    let (present, event) = (harness.join_member("present", node)?, departure.name());
+    let present = harness.join_member("present", node)?;
+    let event = departure.name();
     let seen = present.received_count();
     departure.announce(&present);
     let probe = present.wait_since(seen, ReceivedDatagram::is_probe);
@@ -213,12 +215,17 @@ fn check_silent_member_dies(
     watcher: &UdpPeer,
     departure: Departure,
 ) -> Result<(), CaseError> {
-    let (interval, limit) = (node.timing.gossip_interval, verification_time(node.timing));
-    let (joined, event) = (wall_ms(), departure.name());
+    let interval = node.timing.gossip_interval;
+    // After `failureTimeout`, an unverified member is DEAD in any case.
+    let limit = node.timing.verify_timeout.min(node.timing.failure_timeout);
+    let event = departure.name();
+    let joined = wall_ms();
     let gone = harness.join_member("gone", node)?;
     gone.stop_answering();
     gone.wait_until_handled();
-    let (seen, sent) = (gone.received_count(), wall_ms());
+
+    let seen = gone.received_count();
+    let sent = wall_ms();
     departure.announce(&gone);
     let announcement = gone.last_sent();
     // Only an answer verifies the member again, so its PINGs and these heartbeats must not.
@@ -231,22 +238,25 @@ fn check_silent_member_dies(
         std::thread::sleep(Duration::from_millis(interval / 5));
         Ok(first_ping().is_some())
     })?;
+
     let ping = first_ping();
-    let dead = ping.as_ref().map(|ping| ping.sent_at().saturating_sub(sent));
-    let actual = dead.map_or("not DEAD".to_owned(), |after| format!("DEAD after {after} ms"));
+    let dead_after = ping.as_ref().map(|ping| ping.sent_at().saturating_sub(sent));
+    let actual = dead_after.map_or("not DEAD".to_owned(), |ms| format!("DEAD after {ms} ms"));
+    // Allow 2 ms for rounding. The member may also be DEAD because `failureTimeout` has passed.
     let is_early =
         |after: u64| after + 2 < limit && sent + after < joined + node.timing.failure_timeout;
     expect("MGP1-LIV-011", format!("{limit} ms for a member to answer a probe after {event}"))
         .showing(&announcement)
         .showing(&ping)
-        .that(!dead.is_some_and(is_early), &actual)?;
+        .that(!dead_after.is_some_and(is_early), &actual)?;
     let latest = latest_time(limit, interval) + delay_by_pauses(&gone, sent, 0, interval);
     expect("MGP1-LIV-010", format!("DEAD if it does not answer within {limit} ms after {event}"))
         .showing(&announcement)
         .showing(&ping)
-        .that(dead.is_some_and(|after| after <= latest), actual)
+        .that(dead_after.is_some_and(|after| after <= latest), actual)
 }
 
+/// Members that share an id, with each other or with the node, must stay ALIVE while they answer.
 fn same_id() -> Case {
     let case = declare("MGP1-LIV-011/same-id", "replaces a member by another one with the same id");
     case.over_udp(|harness| {
@@ -257,7 +267,9 @@ fn same_id() -> Case {
         harness.sleep_ms(node.timing.failure_timeout + node.timing.gossip_interval);
         let are_alive = harness.wait_until(|| {
             // On a busy machine, a late answer can make a member DEAD. A GOSSIP lets it join again.
-            twins.iter().try_for_each(|twin| twin.ask_if_member().map(drop))?;
+            for twin in &twins {
+                twin.ask_if_member()?;
+            }
             let answer = watcher.fetch_heartbeats()?;
             Ok(twins.iter().all(|twin| answer.heartbeat(twin.address()).is_some()))
         })?;
@@ -266,6 +278,8 @@ fn same_id() -> Case {
     })
 }
 
+/// Pauses the node's process for twice `failureTimeout`. A correct node does not count the pause,
+/// so its members are still ALIVE afterward, and an unverified member is not yet DEAD.
 fn paused_process() -> Case {
     let case = declare(
         "MGP1-LIV-013/paused-process",
@@ -274,6 +288,7 @@ fn paused_process() -> Case {
     case.over_udp(relying_on_probe_types(|harness| {
         let node = harness.start_node(NodeSettings::default())?;
         let members = [harness.join_member("one", &node)?, harness.join_member("other", &node)?];
+        let [one, other] = &members;
         // This member has some of its `verifyTimeout` left when the node is paused.
         let unverified = harness.join_member("unverified", &node)?;
         unverified.stop_answering();
@@ -282,6 +297,7 @@ fn paused_process() -> Case {
         unverified.send("MEMBERSHIP", json!({}));
         unverified.wait_until_handled();
         unverified.wait_since(seen, ReceivedDatagram::is_probe);
+
         if !node.process().stop() {
             let reason = match cfg!(unix) {
                 true => "SIGSTOP does not reach the node behind a client such as `docker run`",
@@ -290,26 +306,24 @@ fn paused_process() -> Case {
             return Err(CaseError::Skipped(reason.to_owned()));
         }
         harness.sleep_ms(2 * node.timing.failure_timeout);
-        let marks = members.each_ref().map(UdpPeer::received_count);
+        let seen_by_one = one.received_count();
+        let seen_by_other = other.received_count();
         let seen = unverified.received_count();
         node.process().go_on();
+
+        let is_ping = |probe: &ReceivedDatagram| probe.kind() == "PING";
         let resumed = Instant::now();
         while resumed.elapsed() < Duration::from_millis(node.timing.suspect_timeout / 2) {
-            let is_alive = members[0].ask_if_alive(&members[1])?;
-            let is_ping = |received: &ReceivedDatagram| received.kind() == "PING";
-            let is_dead = members
-                .iter()
-                .zip(marks)
-                .any(|(member, seen)| member.probes_since(seen).iter().any(is_ping));
+            let is_alive = one.ask_if_alive(other)?;
+            let is_dead = one.probes_since(seen_by_one).iter().any(is_ping)
+                || other.probes_since(seen_by_other).iter().any(is_ping);
             let expected = "ALIVE members when the process of the node resumes after SIGSTOP";
             let actual =
                 if is_dead { "a PING, as to a DEAD member" } else { "no heartbeat of one" };
             expect("MGP1-LIV-013", expected).that(!is_dead && is_alive, actual)?;
         }
         let expected = "a GOSSIP to a member that left just before the pause";
-        expect("MGP1-LIV-013", expected).that(
-            !unverified.probes_since(seen).iter().all(|probe| probe.kind() == "PING"),
-            "none, as to a DEAD member",
-        )
+        let got_gossip = !unverified.probes_since(seen).iter().all(is_ping);
+        expect("MGP1-LIV-013", expected).that(got_gossip, "none, as to a DEAD member")
     }))
 }

@@ -25,6 +25,8 @@ pub(crate) fn cases() -> Vec<Case> {
     vec![silent_seeds(), no_members_left(), candidates(), sigterm(), sigint(), before_joining()]
 }
 
+/// One seed is silent, and one answers without `heartbeats`. The node must probe both every half
+/// interval. After an answer with `heartbeats`, it must still reconnect to the silent seed.
 fn silent_seeds() -> Case {
     let case = declare(
         "MGP1-LIV-014/silent-seeds",
@@ -60,8 +62,7 @@ fn silent_seeds() -> Case {
         if !harness.claims("membership") {
             return Ok(());
         }
-        let seen = incomplete.received_count();
-        incomplete.wait_since(seen, ReceivedDatagram::is_probe);
+        incomplete.wait_for_next(ReceivedDatagram::is_probe);
         check_seed_is_reconnected(harness, &silent, times)
     })
 }
@@ -73,7 +74,7 @@ fn check_seed_is_reconnected(
     times: Timing,
 ) -> Result<(), CaseError> {
     let time = 2 * (times.reconnect_interval + 2 * times.gossip_interval);
-    let watch = || {
+    let wait_for_probes = || {
         let seen = seed.received_count();
         harness.sleep_ms(time);
         seed.probes_since(seen)
@@ -85,7 +86,7 @@ fn check_seed_is_reconnected(
             .showing(seed)
             .that(count >= 2 && !is_too_often, format!("{count} in {time} ms"))
     };
-    let probes = watch();
+    let probes = wait_for_probes();
     // The count can include one late probe from before the answer.
     let is_too_often = probes.len() > 4;
     if !(is_too_often && has_joining_rate(&probes, times)) {
@@ -101,10 +102,12 @@ fn check_seed_is_reconnected(
     seed.stop_answering();
     harness.sleep_ms(latest_time(times.failure_timeout, times.gossip_interval));
     // A DEAD seed is also the random DEAD address, and MGP1-REC-008 can shorten the interval.
-    let count = watch().len();
+    let count = wait_for_probes().len();
     check(count, count as u64 > time / times.gossip_interval, "that has answered and is now DEAD")
 }
 
+/// The node's seed and its only other member fall silent. Even after the node has removed them, it
+/// must keep probing both addresses, and its seed every `gossipInterval`.
 fn no_members_left() -> Case {
     let case = declare(
         "MGP1-LIV-018/no-members-left",
@@ -124,67 +127,81 @@ fn no_members_left() -> Case {
         // Until the seed has answered a GOSSIP, the node probes it in any case (MGP1-LIV-014).
         seed.wait_for(|received| received.is_gossip_probe());
         let member = harness.join_member("member", &node)?;
+
         seed.stop_answering();
         member.stop_answering();
-        let (silent, times, interval) = (wall_ms(), node.timing, node.timing.gossip_interval);
+        let silent_at = wall_ms();
+        let times = node.timing;
+        let interval = times.gossip_interval;
         // Without {dead_retention_ms}, the member stays DEAD for longer than this case waits.
         let is_removed = times.dead_retention <= times.failure_timeout;
         let retention = times.dead_retention.min(times.failure_timeout);
-        let removed = silent + times.failure_timeout + retention + 2 * interval;
+        let removed_at = silent_at + times.failure_timeout + retention + 2 * interval;
+        let isolation = Isolation { silent_at, removed_at, interval, timeout: harness.timeout() };
 
-        let check_is_probed = |peer: &UdpPeer, name: &str, if_forgotten: &str| {
-            let expected = format!("a PING to {name} every {interval} ms while no member answers");
-            let next_probe = |seen| {
-                let left =
-                    Duration::from_millis((removed + 8 * interval).saturating_sub(wall_ms()));
-                let is_late = |received: &ReceivedDatagram| {
-                    received.is_probe() && received.sent_at() > removed
-                };
-                peer.wait_within(seen, left.max(harness.timeout()), is_late)
-            };
-            let check = |requirement: &str, is_probed: bool, count: usize| {
-                expect(requirement, &expected)
-                    .showing(peer)
-                    .that(is_probed, format!("{count} after all members were DEAD"))
-            };
-            let is_probed = next_probe(0).is_some();
-            // A node that only forgets the address has at least probed it while the member was DEAD.
-            let is_ping =
-                |probe: &ReceivedDatagram| probe.kind() == "PING" && probe.sent_at() > silent;
-            check("MGP1-LIV-017", is_probed || peer.all_probes().iter().any(is_ping), 0)?;
-            check(if_forgotten, is_probed, 0)?;
-            (1..3).try_for_each(|count| {
-                check("MGP1-LIV-018", next_probe(peer.received_count()).is_some(), count)
-            })
-        };
-        // The rate comes before the former member, whom a node that probes seldom may not pick in time.
-        check_is_probed(&seed, "its seed", "MGP1-LIV-018")?;
-        check_probe_rate(&seed, removed, interval)?;
-        check_is_probed(
-            &member,
-            "a former member",
-            if is_removed { "MGP1-LIV-016" } else { "MGP1-LIV-018" },
-        )?;
-        check_probe_rate(&seed, removed, interval)?;
-        if is_removed {
-            Ok(())
-        } else {
-            Err(CaseError::Skipped("the command has no {dead_retention_ms}".to_owned()))
+        // The rate comes before the member, whom a node that probes seldom may not pick in time.
+        isolation.check_is_probed(&seed, "its seed", "MGP1-LIV-018")?;
+        isolation.check_probe_rate(&seed)?;
+        let if_forgotten = if is_removed { "MGP1-LIV-016" } else { "MGP1-LIV-018" };
+        isolation.check_is_probed(&member, "a former member", if_forgotten)?;
+        isolation.check_probe_rate(&seed)?;
+        if !is_removed {
+            return Err(CaseError::Skipped("the command has no {dead_retention_ms}".to_owned()));
         }
+        Ok(())
     })
 }
 
-fn check_probe_rate(seed: &UdpPeer, since: u64, interval: u64) -> Result<(), CaseError> {
-    let probes: Vec<_> = seed.all_probes().into_iter().filter(|it| it.sent_at() > since).collect();
-    let gap = median_gap(&probes).unwrap_or_default();
-    expect(
-        "MGP1-LIV-018",
-        format!("a PING to its seed every {interval} ms while no member answers"),
-    )
-    .showing(&probes)
-    .that(gap <= 4 * interval, format!("mostly {gap} ms apart"))
+/// The times of a node whose members have all fallen silent.
+struct Isolation {
+    silent_at: u64,
+    removed_at: u64,
+    interval: u64,
+    timeout: Duration,
 }
 
+impl Isolation {
+    /// Waits for three probes after `removed_at`. A node that sends none violates `if_none`.
+    fn check_is_probed(&self, peer: &UdpPeer, name: &str, if_none: &str) -> Result<(), CaseError> {
+        let expected =
+            format!("a PING to {name} every {} ms while no member answers", self.interval);
+        let check = |requirement: &str, is_probed: bool, count: usize| {
+            expect(requirement, &expected)
+                .showing(peer)
+                .that(is_probed, format!("{count} after all members were DEAD"))
+        };
+        let is_probed = self.wait_for_probe(peer, 0);
+        // A node that only forgets the address has at least probed it while the member was DEAD.
+        let is_ping = |it: &ReceivedDatagram| it.kind() == "PING" && it.sent_at() > self.silent_at;
+        check("MGP1-LIV-017", is_probed || peer.all_probes().iter().any(is_ping), 0)?;
+        check(if_none, is_probed, 0)?;
+        for count in 1..3 {
+            check("MGP1-LIV-018", self.wait_for_probe(peer, peer.received_count()), count)?;
+        }
+        Ok(())
+    }
+
+    fn wait_for_probe(&self, peer: &UdpPeer, seen: usize) -> bool {
+        let deadline = self.removed_at + 8 * self.interval;
+        let time = Duration::from_millis(deadline.saturating_sub(wall_ms())).max(self.timeout);
+        peer.wait_within(seen, time, |it| it.is_probe() && it.sent_at() > self.removed_at).is_some()
+    }
+
+    fn check_probe_rate(&self, seed: &UdpPeer) -> Result<(), CaseError> {
+        let Self { interval, removed_at, .. } = *self;
+        let mut probes = seed.all_probes();
+        probes.retain(|probe| probe.sent_at() > removed_at);
+        let gap = median_gap(&probes).unwrap_or_default();
+        let expected = format!("a PING to its seed every {interval} ms while no member answers");
+        expect("MGP1-LIV-018", expected)
+            .showing(&probes)
+            .that(gap <= 4 * interval, format!("mostly {gap} ms apart"))
+    }
+}
+
+/// A member names 33 silent addresses in the heartbeats of an answer. The node must probe them, 32
+/// at a time, until `failureTimeout`. It may probe an address from a GOSSIP only once, and must
+/// ignore its own address and an address whose port has a leading zero.
 fn candidates() -> Case {
     let case = declare(
         "MGP1-LIV-015/candidates",
@@ -194,7 +211,7 @@ fn candidates() -> Case {
     .also(&["MGP1-MSG-003", "MGP1-ENV-007"]);
     case.over_udp(relying_on_probe_types(|harness| {
         let node = harness.shared_node()?;
-        let (interval, limit) = (node.timing.gossip_interval, node.timing.failure_timeout);
+        let Timing { gossip_interval: interval, failure_timeout: limit, .. } = node.timing;
         let member = harness.join_member("member", &node)?;
         let in_gossip = harness.silent_peer("in-gossip", node.address)?;
         let named = (0..NAMED).map(|_| harness.silent_peer("candidate", node.address));
@@ -219,12 +236,8 @@ fn candidates() -> Case {
             std::thread::sleep(Duration::from_millis(interval / 8));
         }
 
-        check_candidates_are_probed(
-            &named,
-            started,
-            delay_by_pauses(&member, started, 0, interval),
-            node.timing,
-        )?;
+        let paused = delay_by_pauses(&member, started, 0, interval);
+        check_candidates_are_probed(&named, started, paused, node.timing)?;
         let expected = "no PING to 127.0.0.1:0…, which is not an address in its only valid form";
         expect("MGP1-MSG-003", expected)
             .showing(&misnamed)
@@ -247,14 +260,14 @@ fn check_candidates_are_probed(
     paused: u64,
     times: Timing,
 ) -> Result<(), CaseError> {
-    let (interval, limit) = (times.gossip_interval, times.failure_timeout);
-    let sent: Vec<Vec<u64>> = named
+    let Timing { gossip_interval: interval, failure_timeout: limit, .. } = times;
+    let probe_times: Vec<Vec<u64>> = named
         .iter()
         .map(|peer| peer.all_probes().iter().map(ReceivedDatagram::sent_at).collect())
         .collect();
     // A busy node misses some probes, so a quarter of the required number is enough.
     let least = usize::try_from(limit / interval / 2).unwrap_or_default();
-    let probed = sent.iter().filter(|times| times.len() >= least).count();
+    let probed = probe_times.iter().filter(|times| times.len() >= least).count();
     let expected = format!(
         "a PING every {} ms for {limit} ms to {AT_A_TIME} of {NAMED} new addresses in the \
              heartbeats of an answer",
@@ -262,54 +275,52 @@ fn check_candidates_are_probed(
     );
     let actual = format!("at least {least} PINGs to {probed} addresses only");
     expect("MGP1-LIV-015", expected).that(probed >= AT_A_TIME, actual)?;
+
     // A node may send 32 PINGs for the answer and the rest in its next tick, however soon that is,
     // so the first round does not count. One step of a node can take a few milliseconds.
-    let at_once = |time: &u64| {
+    let addresses_probed_at = |time: &u64| {
         let is_near = |other: &u64| (*time..time + 3).contains(other);
-        sent.iter().filter(|times| times.iter().any(is_near)).count()
+        probe_times.iter().filter(|times| times.iter().any(is_near)).count()
     };
-    let repeated = sent.iter().flat_map(|times| times.iter().skip(1));
-    let count = repeated.map(at_once).find(|count| *count > AT_A_TIME);
+    let repeated = probe_times.iter().flat_map(|times| times.iter().skip(1));
+    let count = repeated.map(addresses_probed_at).find(|count| *count > AT_A_TIME);
     let expected = format!("PINGs to at most {AT_A_TIME} new addresses at a time");
     expect("MGP1-LIV-015", expected).none(count, |count| format!("{count} addresses at a time"))?;
-    let last = sent.iter().flatten().max().copied().unwrap_or_default().saturating_sub(started);
+
+    let last_at = probe_times.iter().flatten().max().copied().unwrap_or_default();
+    let last = last_at.saturating_sub(started);
     let expected = format!("no PING to an address that has not answered for {limit} ms");
     expect("MGP1-LIV-015", expected)
         .that(last <= latest_time(limit, interval) + paused, format!("one after {last} ms"))
 }
 
-/// Runs `action` while the peer sends PINGs. A node that is about to exit has no reason of its own to
-/// send anything after its MEMBERSHIP message, so the PINGs give it one.
-fn while_pinging<T>(peer: &UdpPeer, action: impl FnOnce() -> T) -> T {
-    const MAX_PINGS: usize = 2_000;
-    // A few unanswered PINGs keep the node busy without overflowing a socket buffer.
-    const UNANSWERED: usize = 8;
-    let (is_done, first) = (AtomicBool::new(false), peer.received_count());
-    std::thread::scope(|scope| {
-        scope.spawn(|| {
-            for count in (0..MAX_PINGS).take_while(|_| !is_done.load(Ordering::Relaxed)) {
-                peer.send_probe("PING", json!({}));
-                if let Some(answered) = count.checked_sub(UNANSWERED) {
-                    peer.wait_within(first + answered, Duration::from_millis(20), |_| true);
-                }
-            }
-        });
-        peer.wait_since(first + UNANSWERED, |_| true);
-        let result = action();
-        is_done.store(true, Ordering::Relaxed);
-        result
-    })
+fn sigterm() -> Case {
+    let case = declare(
+        "MGP1-LIV-019/sigterm",
+        "leaves without telling its members, or sends more afterwards",
+    )
+    .also(&["MGP1-LIV-020"]);
+    case.over_udp(|harness| check_leaves(harness, "SIGTERM"))
 }
 
-fn leaves(harness: &UdpHarness<'_>, signal: &str) -> Result<(), CaseError> {
+fn sigint() -> Case {
+    let case = declare("MGP1-LIV-020/sigint", "does not leave on SIGINT").also(&["MGP1-LIV-019"]);
+    case.over_udp(|harness| check_leaves(harness, "SIGINT"))
+}
+
+/// Sends the signal to a node with an ALIVE and a SUSPECT member. A correct node sends each member
+/// a MEMBERSHIP message and nothing afterward, and exits with status 0.
+fn check_leaves(harness: &UdpHarness<'_>, signal: &str) -> Result<(), CaseError> {
     if cfg!(not(unix)) {
         return Err(CaseError::Skipped(format!("this system has no {signal}")));
     }
     let node = harness.start_node(NodeSettings::default())?;
-    let (alive, joins) = (harness.join_member("alive", &node)?, wall_ms());
+    let alive = harness.join_member("alive", &node)?;
+    let earliest_death = wall_ms() + node.timing.failure_timeout;
     let suspect = harness.join_member("suspect", &node)?;
     suspect.stop_answering();
     harness.wait_until(|| alive.ask_if_alive(&suspect).map(|is_alive| !is_alive))?;
+
     // A node that has only just joined may wait before it leaves, even if it has written nothing.
     let deadline = Duration::from_millis(LEAVE_TIMEOUT) + harness.timeout();
     let status = harness.in_any_order(|| {
@@ -319,28 +330,26 @@ fn leaves(harness: &UdpHarness<'_>, signal: &str) -> Result<(), CaseError> {
         })
     });
     // `go run` ignores SIGINT, and SIGTERM ends it without the node.
-    let has_ended = status.is_some() || node.process().terminate(deadline).is_some();
-    if has_ended && still_answers(node.address) {
+    let has_exited = status.is_some() || node.process().terminate(deadline).is_some();
+    if has_exited && still_answers(node.address) {
         return Err(CaseError::Suite(format!("{signal} does not reach the node: {NO_SIGNAL}")));
     }
 
     let status = expect("MGP1-LIV-020", format!("exit status 0 after {signal}"))
         .some(status, "it still runs")?;
     let is_leave = |received: &ReceivedDatagram| received.kind() == "MEMBERSHIP";
-    let name =
-        |peer: &UdpPeer| if peer.address() == alive.address() { "an ALIVE" } else { "a SUSPECT" };
-    let mut left = None;
-    for peer in [&alive, &suspect] {
+    let mut left_at = None;
+    for (peer, state) in [(&alive, "an ALIVE"), (&suspect, "a SUSPECT")] {
         // The process has exited, so its message has already been sent.
         let leave = peer.wait_within(0, harness.timeout() / 4, is_leave);
         // On a busy machine, the SUSPECT member can be DEAD by the time the node leaves.
-        let may_be_dead = left.is_some_and(|left| left >= joins + node.timing.failure_timeout);
-        if left.is_none() && leave.is_none() {
+        let may_be_dead = left_at.is_some_and(|time| time >= earliest_death);
+        if left_at.is_none() && leave.is_none() {
             check_signal_was_handled(signal, status)?;
         }
-        let expected = format!("a MEMBERSHIP message to {} member after {signal}", name(peer));
+        let expected = format!("a MEMBERSHIP message to {state} member after {signal}");
         expect("MGP1-LIV-019", expected).that(leave.is_some() || may_be_dead, "none")?;
-        left = leave.map(|leave| leave.sent_at());
+        left_at = leave.map(|leave| leave.sent_at());
         let received = peer.all_received();
         let next = received.iter().skip_while(|message| !is_leave(message)).nth(1);
         let expected = "no datagram after the MEMBERSHIP message";
@@ -352,10 +361,35 @@ fn leaves(harness: &UdpHarness<'_>, signal: &str) -> Result<(), CaseError> {
     expect("MGP1-LIV-020", expected).that(status == 0, format!("status {status}"))
 }
 
+/// Runs `action` while the peer sends PINGs. A node that is about to exit has no reason of its own
+/// to send anything after its MEMBERSHIP message, so the PINGs give it one.
+fn while_pinging<T>(peer: &UdpPeer, action: impl FnOnce() -> T) -> T {
+    const MAX_PINGS: usize = 2_000;
+    // A few unanswered PINGs keep the node busy without overflowing a socket buffer.
+    const UNANSWERED: usize = 8;
+    let is_done = AtomicBool::new(false);
+    let seen = peer.received_count();
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            for count in (0..MAX_PINGS).take_while(|_| !is_done.load(Ordering::Relaxed)) {
+                peer.send_probe("PING", json!({}));
+                if let Some(answered) = count.checked_sub(UNANSWERED) {
+                    peer.wait_within(seen + answered, Duration::from_millis(20), |_| true);
+                }
+            }
+        });
+        peer.wait_since(seen + UNANSWERED, |_| true);
+        let result = action();
+        is_done.store(true, Ordering::Relaxed);
+        result
+    })
+}
+
 /// A node that the signal kills has no chance to send its MEMBERSHIP message.
 fn check_signal_was_handled(signal: &str, status: i32) -> Result<(), CaseError> {
     // As in a shell, death by a signal is the status 128 plus the signal's number.
-    if status != 128 + if signal == "SIGINT" { 2 } else { 15 } {
+    let signal_number = if signal == "SIGINT" { 2 } else { 15 };
+    if status != 128 + signal_number {
         return Ok(());
     }
     let expected = format!("a node that handles {signal}, leaves and exits with status 0");
@@ -363,20 +397,7 @@ fn check_signal_was_handled(signal: &str, status: i32) -> Result<(), CaseError> 
     Err(Violation { symptom: Some(RequirementId::new("MGP1-LIV-019")), ..killed }.into())
 }
 
-fn sigterm() -> Case {
-    let case = declare(
-        "MGP1-LIV-019/sigterm",
-        "leaves without telling its members, or sends more afterwards",
-    )
-    .also(&["MGP1-LIV-020"]);
-    case.over_udp(|harness| leaves(harness, "SIGTERM"))
-}
-
-fn sigint() -> Case {
-    let case = declare("MGP1-LIV-020/sigint", "does not leave on SIGINT").also(&["MGP1-LIV-019"]);
-    case.over_udp(|harness| leaves(harness, "SIGINT"))
-}
-
+/// Sends SIGTERM to a node whose only seed is silent. The node must still exit with status 0.
 fn before_joining() -> Case {
     let case = declare("MGP1-LIV-020/before-joining", "does not exit while no seed has answered");
     case.conditional().over_udp(|harness| {
@@ -387,11 +408,12 @@ fn before_joining() -> Case {
         let seed = harness.silent_peer("seed", listen)?;
         // A node may wait for a member to take this entry, but not for long (MGP1-REC-002).
         let set =
-            Vec::from_iter(harness.has_placeholder("set").then(|| ("k".to_owned(), json!(1))));
+            if harness.has_placeholder("set") { vec![("k".to_owned(), json!(1))] } else { vec![] };
         let seeds = vec![seed.address()];
         let node = harness.start_node(NodeSettings { listen, seeds, set, ..Default::default() })?;
         // A program may install its signal handlers only after it has opened its socket.
         harness.pacer(&node)?.wait(10 * node.timing.gossip_interval)?;
+
         let status = node.process().terminate(Duration::from_millis(3 * LEAVE_TIMEOUT));
         expect("MGP1-LIV-020", "exit status 0 after SIGTERM, even without a member").that(
             status == Some(0),

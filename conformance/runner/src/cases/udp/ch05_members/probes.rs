@@ -15,6 +15,8 @@ pub(crate) fn cases() -> Vec<Case> {
     vec![answers(), unsolicited_answers(), unverified_senders()]
 }
 
+/// A peer sends probes that name another peer's `address`. The node must answer to the source, and
+/// probe the `address`. Its answers to a member must have recent entries and newer heartbeats.
 fn answers() -> Case {
     let case = declare(
         "MGP1-LIV-001/answers",
@@ -24,10 +26,11 @@ fn answers() -> Case {
     .also(&["MGP1-LIV-002", "MGP1-LIV-005"]);
     case.over_udp(|harness| {
         let node = harness.uncrowded_node()?;
-        let (member, other) =
-            (harness.join_member("member", &node)?, harness.join_member("other", &node)?);
+        let member = harness.join_member("member", &node)?;
+        let other = harness.join_member("other", &node)?;
         let elsewhere = harness.silent_peer("elsewhere", node.address)?;
         let sender = harness.silent_peer("sender", node.address)?;
+
         sender.configure(|behaviour| behaviour.address = elsewhere.address());
         sender.ping_and_wait()?;
         sender.probe_and_wait("GOSSIP", json!({}))?;
@@ -71,9 +74,10 @@ fn check_answer_has_newer_heartbeats(
     other: &UdpPeer,
 ) -> Result<(), CaseError> {
     let address = other.address().to_string();
-    for (sent, is_wanted) in
-        [(json!({}), true), (json!({&address: 99_999}), true), (json!({&address: 1}), false)]
-    {
+    let newest = json!({&address: 1});
+    for sent in [json!({}), json!({&address: 99_999}), newest.clone()] {
+        // The answer must have the heartbeat only if it is missing or older in the probe.
+        let is_wanted = sent != newest;
         // A busy machine can make the other member SUSPECT for a moment.
         let mut data = Value::Null;
         let is_right = harness.wait_until(|| {
@@ -88,15 +92,18 @@ fn check_answer_has_newer_heartbeats(
         );
         expect("MGP1-LIV-002", expected).that(is_right, data.to_string())?;
     }
+
     // No heartbeat is less than 1, so the traffic checker reports the member's heartbeat in the
     // answer to this probe, although the probe seems to have been in transit for ten seconds.
     other.send("GOSSIP", json!({}));
     let probe =
         member.build_message("GOSSIP", json!({"pingId": "delayed", "heartbeats": {&address: 1}}));
-    member.send_bytes(with(probe, "timestamp", json!(wall_ms() - 10_000)).to_string().as_bytes());
+    member.send_message(&with(probe, "timestamp", json!(wall_ms() - 10_000)));
     member.wait_for_answer("delayed").map(drop)
 }
 
+/// Peers send PONGs with an unknown `pingId`, from the wrong source, with the wrong `address`, and
+/// too late. A correct node adds no member, and stores none of the entries in these PONGs.
 fn unsolicited_answers() -> Case {
     let case = declare(
         "MGP1-LIV-004/unsolicited-answers",
@@ -109,21 +116,18 @@ fn unsolicited_answers() -> Case {
         let member = harness.join_member("member", &node)?;
         let probed = harness.silent_peer("probed", node.address)?;
         let other = harness.silent_peer("other", node.address)?;
-        let send_pong = |peer: &UdpPeer, ping_id: &Value, which: &str| {
-            let entries = json!({"unsolicited": entry(json!(1), wall_ms(), "other")});
-            peer.send("PONG", json!({"pingId": ping_id, "heartbeats": {}, "localData": entries}));
-            let is_member = peer.ask_if_member()?;
-            expect("MGP1-LIV-004", format!("{which} to be rejected"))
-                .that(!is_member, "its sender is a member")
-        };
-        send_pong(&other, &json!("never-sent"), "a PONG with a `pingId` that the node never sent")?;
+
+        let unknown = "a PONG with a `pingId` that the node never sent";
+        check_pong_is_rejected(&other, &json!("never-sent"), unknown)?;
+
         let seen = probed.received_count();
         probed.ping_and_wait()?;
         let ping = probed.wait_since(seen, ReceivedDatagram::is_probe);
         let ping = expect("MGP1-LIV-005", "a PING to a new sender after its PING")
             .some(ping, "no probe")?;
         let ping_id = ping.get("data/pingId");
-        send_pong(&other, ping_id, "a PONG from another address than the probed one")?;
+        check_pong_is_rejected(&other, ping_id, "a PONG from another address than the probed one")?;
+
         // A valid `pingId` proves only the address that was probed.
         let impostor = harness.silent_peer("impostor", node.address)?;
         impostor.ping_and_wait()?;
@@ -134,16 +138,28 @@ fn unsolicited_answers() -> Case {
             let expected = "no new member by a PONG whose `address` is not its source";
             expect("MGP1-LIV-003", expected).that(!is_member, "the `address` is a member")?;
         }
+
         let limit = node.timing.failure_timeout;
         harness.sleep_until(ping.sent_at() + limit + node.timing.gossip_interval);
         let late = format!("a PONG more than {limit} ms (failureTimeout) after the probe");
-        send_pong(&probed, ping_id, &late)?;
+        check_pong_is_rejected(&probed, ping_id, &late)?;
         let is_ignored = member.fetch_entry("unsolicited")?.is_none();
         expect("MGP1-ERR-002", "the entries of rejected PONGs to be ignored")
             .that(is_ignored, "an entry")
     })
 }
 
+/// Sends a PONG with an entry, and checks that its sender has not become a member.
+fn check_pong_is_rejected(peer: &UdpPeer, ping_id: &Value, which: &str) -> Result<(), CaseError> {
+    let entries = json!({"unsolicited": entry(json!(1), wall_ms(), "other")});
+    peer.send("PONG", json!({"pingId": ping_id, "heartbeats": {}, "localData": entries}));
+    let is_member = peer.ask_if_member()?;
+    expect("MGP1-LIV-004", format!("{which} to be rejected"))
+        .that(!is_member, "its sender is a member")
+}
+
+/// Four unknown peers each send one type of message, and answer no probe. A correct node probes
+/// each peer at once, long before its next gossip round, and ignores their entries.
 fn unverified_senders() -> Case {
     let case = declare(
         "MGP1-LIV-005/unverified-senders",
@@ -164,9 +180,9 @@ fn unverified_senders() -> Case {
             sender.wait_until_handled();
             let sent = wall_ms();
             sender.send(kind, data);
-            let delay = sender
-                .wait_for(ReceivedDatagram::is_probe)
-                .map(|probe| probe.sent_at().saturating_sub(sent));
+
+            let probe = sender.wait_for(ReceivedDatagram::is_probe);
+            let delay = probe.map(|probe| probe.sent_at().saturating_sub(sent));
             let limit = node.timing.gossip_interval / 10;
             let expected = format!("a PING to a new sender within {limit} ms of its {kind}");
             let actual = delay.map_or("no PING".to_owned(), |delay| format!("after {delay} ms"));
@@ -179,6 +195,7 @@ fn unverified_senders() -> Case {
     })
 }
 
+/// Sends forged messages in the name of members that keep answering. No member may become DEAD.
 pub(crate) fn forged_datagrams() -> Case {
     let case = declare(
         "MGP1-LIV-003/forged-datagrams",
@@ -189,18 +206,20 @@ pub(crate) fn forged_datagrams() -> Case {
     case.over_udp(relying_on_probe_types(|harness| {
         let attacked = AttackedNode::new(harness, harness.uncrowded_node()?)?;
         for (sender, what, message) in attacked.forged() {
-            let marks = attacked.victims.each_ref().map(UdpPeer::received_count);
+            let seen = attacked.victims.each_ref().map(UdpPeer::received_count);
             sender.send_bytes(&datagram(&message));
-            for (victim, seen) in attacked.victims.iter().zip(marks) {
+            for (victim, seen) in attacked.victims.iter().zip(seen) {
                 if !attacked.watcher.ask_if_alive(victim)? {
                     // The next probe shows whether it is DEAD.
                     victim.wait_since(seen, ReceivedDatagram::is_probe);
                 }
             }
-            let (named, source) = (&message["address"], sender.address());
+            let named = &message["address"];
+            let source = sender.address();
             attacked.check_members(&format!("{what} with the address {named} from {source}"))?;
         }
-        // Until an unverified or silent member would be DEAD.
+
+        // Wait until an unverified or silent member would be DEAD.
         let times = attacked.node.timing;
         harness.sleep_ms(times.failure_timeout + times.gossip_interval);
         attacked.check_all_alive(harness, "forged datagrams")

@@ -20,6 +20,8 @@ pub(crate) fn cases() -> Vec<Case> {
     vec![silent_member(), probe_rate()]
 }
 
+/// One member falls silent while another keeps reading the node's heartbeats. The silent member
+/// must be SUSPECT after `suspectTimeout`, DEAD after `failureTimeout`, and ALIVE once it answers.
 fn silent_member() -> Case {
     let case = declare(
         "MGP1-LIV-008/silent-member",
@@ -47,77 +49,10 @@ fn silent_member() -> Case {
         };
         match check_all() {
             // A node that gets too little CPU time can be late with anything.
-            Err(CaseError::Violated(_)) if !silence.was_steady => Err(busy()),
+            Err(CaseError::Violated(_)) if !silence.was_steady => Err(too_busy()),
             result => result,
         }
     }))
-}
-
-/// These cases tell delays apart that differ by a quarter of an interval. With the usual interval,
-/// that is less than the delays which the other cases cause while they start their nodes.
-fn slow_node(harness: &UdpHarness<'_>) -> Result<Arc<Node>, CaseError> {
-    match harness.start_node(NodeSettings { gossip_interval_ms: 300, ..NodeSettings::default() }) {
-        // With `--target`, there is only one node.
-        Err(CaseError::Skipped(_)) => harness.shared_node(),
-        node => node,
-    }
-}
-
-/// A periodic GOSSIP between two slow probes makes them look fast. At most three periodic GOSSIPs
-/// fall into a measurement, so they cannot do that for most of six members.
-fn probe_rate() -> Case {
-    let case = declare(
-        "MGP1-LIV-012/probe-rate",
-        "probes silent or unverified members less often than every half gossipInterval",
-    );
-    case.over_udp(relying_on_probe_types(|harness| {
-        let node = slow_node(harness)?;
-        let (times, interval) = (node.timing, node.timing.gossip_interval);
-        let silent = harness.join_members(&["s1", "s2", "s3", "s4", "s5", "s6"], &node)?;
-        let leaving = harness.join_members(&["u1", "u2", "u3", "u4", "u5", "u6"], &node)?;
-        // Each member has a last message, and the time of the node's answer to it.
-        let last_message = |peer: &UdpPeer, kind| {
-            harness.join(peer)?;
-            peer.stop_answering();
-            peer.send(kind, json!({}));
-            peer.ping_and_wait().map(|answer| answer.sent_at())
-        };
-        let mut groups = Vec::new();
-        for (state, peers, kind, delay) in [
-            ("unverified", &leaving, "MEMBERSHIP", 0),
-            ("silent", &silent, "GOSSIP", times.suspect_timeout),
-        ] {
-            let starts = peers.iter().map(|peer| Ok(last_message(peer, kind)? + delay));
-            groups.push((state, peers, starts.collect::<Result<Vec<u64>, CaseError>>()?));
-        }
-        let duration = interval * 5 / 2;
-        harness.pacer(&node)?.wait(times.suspect_timeout + duration)?;
-        for (state, peers, starts) in groups {
-            let shortest_gap = |(peer, start): (&UdpPeer, u64)| {
-                let mut probes = peer.all_probes();
-                // The probe of MGP1-LIV-005 comes before the start or right after it.
-                let window = start + 3..start + duration;
-                probes.retain(|it| it.kind() == "GOSSIP" && window.contains(&it.sent_at()));
-                sorted_gaps(&probes).first().copied()
-            };
-            let gaps = peers.iter().zip(starts).filter_map(shortest_gap);
-            // Each probe may be a quarter interval late.
-            let limit = interval * 7 / 8;
-            let fast = gaps.filter(|gap| *gap < limit).count();
-            let expected = format!("a probe every {} ms to each {state} member", interval / 2);
-            let actual = format!("only {fast} of 6 members got two probes within {limit} ms");
-            expect("MGP1-LIV-012", expected).showing(&peers[0]).that(fast > 3, actual)?;
-        }
-        Ok(())
-    }))
-}
-
-fn busy() -> CaseError {
-    CaseError::disturbed("an answer of the node in time")
-}
-
-fn is_for_a_member(answer: &ReceivedDatagram) -> bool {
-    !answer.get("data/heartbeats").is_null()
 }
 
 /// What the node sent from the last sign of life of the member `lost` until well after its death.
@@ -144,28 +79,18 @@ struct Silence {
 impl Silence {
     fn observe(harness: &UdpHarness<'_>) -> Result<Self, CaseError> {
         let node = slow_node(harness)?;
-        let (times, interval) = (node.timing, node.timing.gossip_interval);
+        let times = node.timing;
+        let interval = times.gossip_interval;
         let watcher = harness.join_member("watcher", &node)?;
-        let (lost, late) =
-            (harness.join_member("lost", &node)?, harness.join_member("late", &node)?);
+        let lost = harness.join_member("lost", &node)?;
+        let late = harness.join_member("late", &node)?;
         harness.join(&lost)?;
         lost.stop_answering();
         late.stop_answering();
-        // Both members send their last signs of life between two answers that are close together.
-        let (mut earliest, mut start) = (0, watcher.fetch_heartbeats()?.sent_at());
-        for _ in 0..20 {
-            let answer = harness.in_any_order(|| {
-                late.send("GOSSIP", json!({}));
-                lost.fetch_heartbeats()
-            })?;
-            let answer = Some(answer).filter(is_for_a_member);
-            (earliest, start) = (start, answer.ok_or_else(busy)?.sent_at());
-            if start <= earliest + interval / 10 {
-                break;
-            }
-        }
+        let (earliest, start) = send_last_gossips(harness, &watcher, &lost, &late, interval)?;
 
-        let (seen, first_probe) = (watcher.received_count(), lost.received_count());
+        let seen_by_watcher = watcher.received_count();
+        let seen_by_lost = lost.received_count();
         // This heartbeat is too old to be a sign of life, unless the node reads it as milliseconds.
         let old =
             json!({"heartbeats": {lost.address().to_string(): times.suspect_timeout * 3 / 4}});
@@ -181,7 +106,7 @@ impl Silence {
             std::thread::sleep(Duration::from_millis(interval / 10));
         }
 
-        let mut answers = watcher.received_since(seen);
+        let mut answers = watcher.received_since(seen_by_watcher);
         answers.retain(|answer| answer.kind() == "PONG" && is_for_a_member(answer));
         let was_steady = sorted_gaps(&answers).last().is_some_and(|gap| *gap <= interval / 2);
         let has_heartbeat = |answer: &ReceivedDatagram| answer.heartbeat(lost.address()).is_some();
@@ -189,7 +114,7 @@ impl Silence {
         answers.retain(|answer| has_heartbeat(answer) || answer.sent_at() >= start + interval / 2);
         let (while_alive, afterward) = answers.into_iter().partition(has_heartbeat);
         let (gossips, pings) =
-            lost.probes_since(first_probe).into_iter().partition(|it| it.kind() == "GOSSIP");
+            lost.probes_since(seen_by_lost).into_iter().partition(|it| it.kind() == "GOSSIP");
         let late_answer = late_probe.and_then(|id| late.wait_for_answer(&id).ok());
         Ok(Self {
             times,
@@ -219,7 +144,7 @@ impl Silence {
         match elapsed.saturating_sub(timeout + margin(self.times)) {
             0 => Ok(true),
             delay if delay > paused => Ok(false),
-            _ => Err(busy()),
+            _ => Err(too_busy()),
         }
     }
 
@@ -237,14 +162,15 @@ impl Silence {
 
     /// Returns the time of the first answer that shows the member as SUSPECT.
     fn check_becomes_suspect(&self) -> Result<u64, CaseError> {
-        let (limit, last) = (self.times.suspect_timeout, self.while_alive.last());
+        let limit = self.times.suspect_timeout;
+        let last = self.while_alive.last();
         let elapsed = self.elapsed(last);
         let expected = format!("no heartbeat of a member that has been silent for {limit} ms");
         expect("MGP1-LIV-008", expected)
             .showing(&last)
             .that(self.is_in_time(elapsed, limit)?, format!("a heartbeat after {elapsed} ms"))?;
 
-        let first = self.afterward.first().ok_or_else(busy)?;
+        let first = self.afterward.first().ok_or_else(too_busy)?;
         let elapsed = self.elapsed(Some(first));
         let is_early = first.sent_at() + self.times.gossip_interval / 10 < self.earliest + limit;
         let expected = format!("a heartbeat of a member until it has been silent for {limit} ms");
@@ -252,34 +178,35 @@ impl Silence {
             .showing(first)
             .that(!is_early, format!("no heartbeat after {elapsed} ms"))?;
         // An answer about a member that is already DEAD says nothing about the state SUSPECT.
-        if elapsed > self.times.failure_timeout { Err(busy()) } else { Ok(first.sent_at()) }
+        if elapsed > self.times.failure_timeout { Err(too_busy()) } else { Ok(first.sent_at()) }
     }
 
     fn check_becomes_dead(&self) -> Result<(), CaseError> {
         let Timing { gossip_interval, suspect_timeout, failure_timeout, .. } = self.times;
         let expected = format!("DEAD after {failure_timeout} ms of silence (failureTimeout)");
-        let (gossip, answer) = (self.gossips.last(), self.late_answer.as_ref());
+        let gossip = self.gossips.last();
         let elapsed = self.elapsed(gossip);
         expect("MGP1-LIV-009", &expected).showing(&gossip).that(
             self.is_in_time(elapsed, failure_timeout)?,
             format!("a GOSSIP to it after {elapsed} ms"),
         )?;
-        let elapsed = self.elapsed(Some(answer.ok_or_else(busy)?));
-        let is_dead =
-            !answer.is_some_and(is_for_a_member) || self.is_in_time(elapsed, failure_timeout)?;
+
+        let answer = self.late_answer.as_ref().ok_or_else(too_busy)?;
+        let elapsed = self.elapsed(Some(answer));
+        let is_dead = !is_for_a_member(answer) || self.is_in_time(elapsed, failure_timeout)?;
         expect("MGP1-LIV-009", expected)
-            .showing(&answer)
+            .showing(answer)
             .that(is_dead, format!("heartbeats for it after {elapsed} ms"))?;
 
         // With such coarse measurements, a node that is a whole interval late would pass too.
         let is_coarse = self.elapsed(self.afterward.first()) >= suspect_timeout + gossip_interval
             || elapsed >= failure_timeout + gossip_interval
             || self.start > self.earliest + gossip_interval / 4;
-        if is_coarse { Err(busy()) } else { Ok(()) }
+        if is_coarse { Err(too_busy()) } else { Ok(()) }
     }
 
     fn check_is_probed_until_dead(&self, suspect_at: u64) -> Result<(), CaseError> {
-        let (interval, limit) = (self.times.gossip_interval, self.times.failure_timeout);
+        let Timing { gossip_interval: interval, failure_timeout: limit, .. } = self.times;
         let last = self.gossips.last();
         let elapsed = self.elapsed(last);
         let count =
@@ -289,35 +216,32 @@ impl Silence {
         // which the second assertion reports.
         let stops_at_suspect =
             count == 0 && elapsed + interval * 3 / 4 > self.times.suspect_timeout;
+        let is_probed = count >= while_suspect / interval || stops_at_suspect;
         expect("MGP1-LIV-012", format!("a GOSSIP to a SUSPECT member every {} ms", interval / 2))
             .showing(&last)
-            .that(
-                count >= while_suspect / interval || stops_at_suspect,
-                format!("{count} in {while_suspect} ms"),
-            )?;
+            .that(is_probed, format!("{count} in {while_suspect} ms"))?;
+
         let uncertainty = self.start.saturating_sub(self.earliest);
-        expect(
-            "MGP1-LIV-011",
-            format!("GOSSIPs to a member until it has been silent for {limit} ms"),
-        )
-        .showing(&last)
-        .that(
-            elapsed + uncertainty + interval * 3 / 2 >= limit,
-            format!("the last one after {elapsed} ms"),
-        )
+        let stops_early = elapsed + uncertainty + interval * 3 / 2 < limit;
+        let expected = format!("GOSSIPs to a member until it has been silent for {limit} ms");
+        expect("MGP1-LIV-011", expected)
+            .showing(&last)
+            .that(!stops_early, format!("the last one after {elapsed} ms"))
     }
 
     fn check_only_new_heartbeats_cause_probes(
         &self,
         harness: &UdpHarness<'_>,
     ) -> Result<(), CaseError> {
-        let (Self { watcher, lost, pings, .. }, interval) = (self, self.times.gossip_interval);
-        // MGP1-LIV-017 also causes occasional PINGs to a DEAD member, so a single PING proves nothing.
+        let Self { watcher, lost, pings, .. } = self;
+        let interval = self.times.gossip_interval;
+        // MGP1-LIV-017 also causes occasional PINGs to a DEAD member, so one PING proves nothing.
         expect("MGP1-LIV-024", "no PING to a DEAD member because of an old heartbeat")
             .showing(pings)
             .that(pings.len() <= 2, format!("{} in {} ms", pings.len(), 3 * interval))?;
         for _ in 0..3 {
-            let (seen, started) = (lost.received_count(), wall_ms());
+            let seen = lost.received_count();
+            let started = wall_ms();
             harness.wait_until(|| {
                 let news = json!({"heartbeats": {lost.address().to_string(): 1}});
                 harness.in_any_order(|| watcher.send_probe("GOSSIP", news));
@@ -326,11 +250,9 @@ impl Silence {
             })?;
             let due = started + 2 * interval + delay_by_pauses(watcher, started, 0, interval);
             let is_probed = lost.probes_since(seen).first().is_some_and(|it| it.sent_at() <= due);
-            expect(
-                "MGP1-LIV-024",
-                "a PING to a DEAD member after another sent a new heartbeat of it",
-            )
-            .that(is_probed, format!("no PING for {} ms", 2 * interval))?;
+            let expected = "a PING to a DEAD member after another sent a new heartbeat of it";
+            expect("MGP1-LIV-024", expected)
+                .that(is_probed, format!("no PING for {} ms", 2 * interval))?;
             harness.sleep_until(started + 3 * interval);
         }
         Ok(())
@@ -348,7 +270,106 @@ impl Silence {
     }
 }
 
+/// Lets both members send their last signs of life between two answers, and returns the times of
+/// these answers. Tries up to 20 times to get answers that are close together.
+fn send_last_gossips(
+    harness: &UdpHarness<'_>,
+    watcher: &UdpPeer,
+    lost: &UdpPeer,
+    late: &UdpPeer,
+    interval: u64,
+) -> Result<(u64, u64), CaseError> {
+    let mut before = 0;
+    let mut after = watcher.fetch_heartbeats()?.sent_at();
+    for _ in 0..20 {
+        let answer = harness.in_any_order(|| {
+            late.send("GOSSIP", json!({}));
+            lost.fetch_heartbeats()
+        })?;
+        if !is_for_a_member(&answer) {
+            return Err(too_busy());
+        }
+        before = after;
+        after = answer.sent_at();
+        if after <= before + interval / 10 {
+            break;
+        }
+    }
+    Ok((before, after))
+}
+
 /// How late a node may act on a timeout without a pause, because states change only in a tick.
 fn margin(times: Timing) -> u64 {
     times.gossip_interval * 3 / 4
+}
+
+fn is_for_a_member(answer: &ReceivedDatagram) -> bool {
+    !answer.get("data/heartbeats").is_null()
+}
+
+fn too_busy() -> CaseError {
+    CaseError::disturbed("an answer of the node in time")
+}
+
+/// Six members announce that they leave, and six fall silent. The node must probe each of them
+/// every half interval. A periodic GOSSIP between two slow probes makes them look fast, but at most
+/// three fall into a measurement, so more than three members of each group must get fast probes.
+fn probe_rate() -> Case {
+    let case = declare(
+        "MGP1-LIV-012/probe-rate",
+        "probes silent or unverified members less often than every half gossipInterval",
+    );
+    case.over_udp(relying_on_probe_types(|harness| {
+        let node = slow_node(harness)?;
+        let times = node.timing;
+        let interval = times.gossip_interval;
+        let silent = harness.join_members(&["s1", "s2", "s3", "s4", "s5", "s6"], &node)?;
+        let leaving = harness.join_members(&["u1", "u2", "u3", "u4", "u5", "u6"], &node)?;
+
+        let mut groups = Vec::new();
+        for (state, peers, last_message, probes_due_after) in [
+            ("unverified", &leaving, "MEMBERSHIP", 0),
+            ("silent", &silent, "GOSSIP", times.suspect_timeout),
+        ] {
+            let mut starts = Vec::new();
+            for peer in peers {
+                harness.join(peer)?;
+                peer.stop_answering();
+                peer.send(last_message, json!({}));
+                starts.push(peer.ping_and_wait()?.sent_at() + probes_due_after);
+            }
+            groups.push((state, peers, starts));
+        }
+        let duration = interval * 5 / 2;
+        harness.pacer(&node)?.wait(times.suspect_timeout + duration)?;
+
+        for (state, peers, starts) in groups {
+            // Each probe may be a quarter interval late.
+            let limit = interval * 7 / 8;
+            let mut fast = 0;
+            for (peer, start) in peers.iter().zip(starts) {
+                let mut probes = peer.all_probes();
+                // The probe of MGP1-LIV-005 comes before the start or right after it.
+                let window = start + 3..start + duration;
+                probes.retain(|it| it.kind() == "GOSSIP" && window.contains(&it.sent_at()));
+                if sorted_gaps(&probes).iter().any(|gap| *gap < limit) {
+                    fast += 1;
+                }
+            }
+            let expected = format!("a probe every {} ms to each {state} member", interval / 2);
+            let actual = format!("only {fast} of 6 members got two probes within {limit} ms");
+            expect("MGP1-LIV-012", expected).showing(&peers[0]).that(fast > 3, actual)?;
+        }
+        Ok(())
+    }))
+}
+
+/// These cases tell delays apart that differ by a quarter of an interval. With the usual interval,
+/// that is less than the delays which the other cases cause while they start their nodes.
+fn slow_node(harness: &UdpHarness<'_>) -> Result<Arc<Node>, CaseError> {
+    match harness.start_node(NodeSettings { gossip_interval_ms: 300, ..NodeSettings::default() }) {
+        // With `--target`, there is only one node.
+        Err(CaseError::Skipped(_)) => harness.shared_node(),
+        node => node,
+    }
 }

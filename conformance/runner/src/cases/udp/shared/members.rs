@@ -1,4 +1,4 @@
-//! Steps of a peer that is a member.
+//! Steps in which a peer sends signs of life or PINGs, or waits for a GOSSIP.
 
 use serde_json::{Value, json};
 
@@ -9,7 +9,7 @@ use crate::verdict::CaseError;
 
 /// Sends a sign of life from each member.
 pub(crate) fn keep_alive(harness: &UdpHarness<'_>, members: &[UdpPeer]) {
-    let send = |member: &UdpPeer| member.send("GOSSIP", serde_json::json!({}));
+    let send = |member: &UdpPeer| member.send("GOSSIP", json!({}));
     harness.in_any_order(|| members.iter().for_each(send));
 }
 
@@ -19,8 +19,8 @@ pub(crate) fn is_ping_answered_with(
     field: &str,
     value: Value,
 ) -> Result<bool, CaseError> {
-    let (ping, seen) =
-        (peer.build_message("PING", json!({"pingId": "changed"})), peer.received_count());
+    let ping = peer.build_message("PING", json!({"pingId": "changed"}));
+    let seen = peer.received_count();
     let ping = if value.is_null() { without(ping, field) } else { with(ping, field, value) };
     peer.send_message(&ping);
     // A node that answers nothing must not pass.

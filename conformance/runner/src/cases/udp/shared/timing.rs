@@ -3,6 +3,10 @@
 use crate::implementation::Timing;
 use crate::udp::{ReceivedDatagram, UdpPeer};
 
+/// How long a leaving node waits for an answer (MGP1-REC-002), in milliseconds.
+pub(crate) const LEAVE_TIMEOUT: u64 = 5_000;
+pub(crate) const HOUR: u64 = 3_600_000;
+
 /// Returns the milliseconds between consecutive messages by the node's clock, in ascending order. A
 /// busy machine changes only a few of these gaps, but a wrong interval changes most of them.
 pub(crate) fn sorted_gaps(received: &[ReceivedDatagram]) -> Vec<u64> {
@@ -10,6 +14,11 @@ pub(crate) fn sorted_gaps(received: &[ReceivedDatagram]) -> Vec<u64> {
     let mut gaps: Vec<u64> = received.windows(2).map(gap).collect();
     gaps.sort_unstable();
     gaps
+}
+
+pub(crate) fn median_gap(probes: &[ReceivedDatagram]) -> Option<u64> {
+    let gaps = sorted_gaps(probes);
+    gaps.get(gaps.len() / 2).copied()
 }
 
 /// The latest time at which a node may show what is due after `time`.
@@ -26,28 +35,24 @@ pub(crate) fn delay_by_pauses(
     limit: u64,
     gossip_interval: u64,
 ) -> u64 {
-    let sent = prober.all_received();
-    let sent = sent.iter().map(ReceivedDatagram::sent_at).filter(|sent| *sent >= since);
+    let mut delay = 0;
     // The time until the first answer counts as a gap too.
-    let times: Vec<u64> = std::iter::once(since).chain(sent).collect();
-    let gaps =
-        times.windows(2).map(|pair| (pair[1] > since + limit, pair[1].saturating_sub(pair[0])));
-    let shortest = |is_due| if is_due { gossip_interval / 2 } else { gossip_interval };
-    gaps.filter(|(is_due, gap)| *gap > shortest(*is_due)).map(|(_, gap)| gap).sum()
+    let mut previous = since;
+    let received = prober.all_received();
+    for sent in received.iter().map(ReceivedDatagram::sent_at).filter(|sent| *sent >= since) {
+        let gap = sent.saturating_sub(previous);
+        let is_due = sent > since + limit;
+        let harmless_gap = if is_due { gossip_interval / 2 } else { gossip_interval };
+        if gap > harmless_gap {
+            delay += gap;
+        }
+        previous = sent;
+    }
+    delay
 }
 
 /// Returns whether probes come every half `gossipInterval`, as MGP1-LIV-014 demands. Each probe may
 /// be a quarter interval late. The next slower rate is that of MGP1-LIV-018, a whole interval.
 pub(crate) fn has_joining_rate(probes: &[ReceivedDatagram], times: Timing) -> bool {
     median_gap(probes).is_some_and(|gap| gap < times.gossip_interval * 9 / 10)
-}
-
-/// How long a leaving node waits for an answer (MGP1-REC-002), in milliseconds.
-pub(crate) const LEAVE_TIMEOUT: u64 = 5_000;
-
-pub(crate) const HOUR: u64 = 3_600_000;
-
-pub(crate) fn median_gap(probes: &[ReceivedDatagram]) -> Option<u64> {
-    let gaps = sorted_gaps(probes);
-    gaps.get(gaps.len() / 2).copied()
 }
