@@ -1,0 +1,301 @@
+//! The golden vectors, sent to a node: all that decode datagrams, and those that merge entries.
+//!
+//! This file selects the vectors of each case from `fixtures/`, and sends them in batches.
+//! `sender.rs` says what the node must do with each kind of vector.
+//!
+//! Most vectors are probes, so an answer shows whether the node accepted them. Many vectors have
+//! the same `pingId`, so each vector of a batch comes from a socket of its own, which identifies
+//! the answer. A PING follows each vector, so that a silent node does not pass.
+
+mod sender;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use serde_json::json;
+
+use self::sender::{LaterCheck, Reads, SentVector, VectorSender, unique_time};
+use crate::cases::{Case, Level, OVER_UDP, declare};
+use crate::checks::expect;
+use crate::implementation::NodeSettings;
+use crate::oracle::frame;
+use crate::oracle::sealed::OVERHEAD;
+use crate::spec::fixtures::{Decode, Merge, Vector, load};
+use crate::spec::requirements::{self, Requirement, RequirementId};
+use crate::udp::{Node, UdpHarness, UdpPeer};
+use crate::verdict::{CaseError, Violation};
+
+/// The longest datagram of UDP over IPv4, in bytes.
+const MAX_UDP_PAYLOAD: usize = 65_507;
+/// Requirements about rejection reasons and the `decode` command, which a peer cannot observe.
+const NOT_VISIBLE: [&str; 2] = ["MGP1-ERR-001", "MGP1-ERR-005"];
+/// Vectors that are sent without waiting for answers in between.
+const BATCH_SIZE: usize = 6;
+/// How many further failing vectors a failure names. The case ends there, because each
+/// failure can take a timeout.
+const MAX_NAMED: usize = 20;
+/// The start of the `pingId` of each PING that follows a vector in [`next_datagram`].
+const NEXT_PREFIX: &str = "next-";
+
+/// One case for each requirement that has vectors, and one for what follows a rejected vector.
+pub(crate) fn cases() -> Vec<Case> {
+    let (decode, _) = load::<Decode>();
+    let (merge, _) = load::<Merge>();
+    let mut cases = Vec::new();
+    for rule in visible_rules() {
+        let vectors = Vectors::of(rule, &decode, &merge);
+        let count = vectors.decode.len() + vectors.merge.len();
+        let fault = format!("decides differently about one of {count} golden vectors");
+        if count > 0 {
+            cases.push(vectors.into_case(&format!("{}/datagrams", rule.id), &fault, rule));
+        }
+    }
+    cases.push(next_datagram(decode));
+    cases
+}
+
+/// Returns a case for each vector that [`cases`] send, which sends only that vector.
+pub(crate) fn single_vectors() -> Vec<Case> {
+    let (decode, _) = load::<Decode>();
+    let (merge, _) = load::<Merge>();
+    let mut cases = Vec::new();
+    for rule in visible_rules() {
+        let all = Vectors::of(rule, &decode, &merge);
+        for vector in all.decode {
+            let single = Vectors { decode: vec![vector.clone()], merge: Vec::new() };
+            cases.push(single.into_case(&format!("{}{OVER_UDP}", vector.id), &vector.fault, rule));
+        }
+        for vector in all.merge {
+            let single = Vectors { decode: Vec::new(), merge: vec![vector.clone()] };
+            cases.push(single.into_case(&format!("{}{OVER_UDP}", vector.id), &vector.fault, rule));
+        }
+    }
+    cases
+}
+
+fn visible_rules() -> impl Iterator<Item = &'static Requirement> {
+    requirements::all().iter().filter(|rule| !NOT_VISIBLE.contains(&rule.id.as_str()))
+}
+
+/// A member sends invalid vectors, each followed by one compressed PING that the node must answer.
+/// The other cases repeat a probe that gets no answer, so they forgive the loss of one datagram.
+fn next_datagram(mut vectors: Vec<Vector<Decode>>) -> Case {
+    // Keep each vector that fails to inflate, and one vector for each other rejection reason.
+    let mut reasons = BTreeSet::new();
+    vectors.retain(|Vector { data, .. }| {
+        let Some(reason) = data.expect["reason"].as_str() else { return false };
+        data.keys.is_none()
+            && data.datagram.len() + OVERHEAD <= MAX_UDP_PAYLOAD
+            && (reason.starts_with("inflate.") || reasons.insert(reason.to_owned()))
+    });
+    let case = declare(
+        "MGP1-ERR-004/next-datagram",
+        "does not reset its inflater or its parser after a rejected datagram",
+    );
+    case.conditional().over_udp(move |harness| {
+        // A datagram of another case would meet the stale state first.
+        let peer = harness.join_member("next", &*harness.start_node(NodeSettings::patient())?)?;
+        expect("MGP1-FRM-009", "an answer to a compressed PING")
+            .that(is_compressed_ping_answered(&peer), "none")?;
+
+        for (index, Vector { id, data, .. }) in vectors.iter().enumerate() {
+            let (rejected, is_answered) = harness.in_any_order(|| {
+                peer.send_bytes(&data.datagram);
+                let rejected = peer.last_sent();
+                (rejected, is_compressed_ping_answered(&peer))
+            });
+
+            let expected = format!("an answer to the compressed PING right after the vector {id}");
+            expect("MGP1-ERR-004", expected)
+                .showing(&rejected)
+                .showing(&peer.last_sent())
+                .that(is_answered, "none")?;
+            if has_answered_vector(&peer, 0) {
+                // A concurrent node may have answered an earlier vector late.
+                for suspect in vectors[..=index].iter().rev() {
+                    check_rejected(&peer, suspect)?;
+                }
+                break;
+            }
+        }
+        Ok(())
+    })
+}
+
+/// Sends one compressed PING, and waits for its answer.
+fn is_compressed_ping_answered(peer: &UdpPeer) -> bool {
+    let id = format!("{NEXT_PREFIX}{}", unique_time());
+    let seen = peer.received_count();
+    let ping = peer.build_message("PING", json!({"pingId": id})).to_string();
+    peer.send_bytes(&frame::deflate(ping.as_bytes(), 6));
+    peer.wait_since(seen, |answer| answer.get("data/pingId") == &*id).is_some()
+}
+
+fn has_answered_vector(peer: &UdpPeer, seen: usize) -> bool {
+    peer.received_since(seen).iter().any(|it| {
+        it.answers_handmade_probe()
+            && it.get("data/pingId").as_str().is_some_and(|id| !id.starts_with(NEXT_PREFIX))
+    })
+}
+
+/// Sends an invalid vector alone, and blames an answer on the rule that the vector breaks. The
+/// traffic checker cannot read the vector's `pingId`, so it sees only a PONG without a probe.
+fn check_rejected(peer: &UdpPeer, vector: &Vector<Decode>) -> Result<(), CaseError> {
+    peer.wait_until_handled();
+    let seen = peer.received_count();
+    peer.send_bytes(&vector.data.datagram);
+    let sent = SentVector::last_from(peer, vector);
+    sent.check_node_answers(peer, "PING")?;
+    peer.wait_until_handled();
+    match sent.check_effect("PONG", has_answered_vector(peer, seen)) {
+        Err(CaseError::Violated(cause)) => {
+            Err(Violation { symptom: Some(RequirementId::new("MGP1-LIV-001")), ..*cause }.into())
+        }
+        result => result,
+    }
+}
+
+fn level(requirement: &Requirement) -> Level {
+    /// The vectors of these requirements are any message in any form, so they rely on other rules.
+    const BROAD: [&str; 7] = [
+        "MGP1-FRM-001",
+        "MGP1-FRM-004",
+        "MGP1-FRM-009",
+        "MGP1-FRM-010",
+        "MGP1-JSN-008",
+        "MGP1-STO-002",
+        "MGP1-STO-004",
+    ];
+    match requirement.chapter {
+        _ if BROAD.contains(&requirement.id.as_str()) => Level::BroadVectors,
+        // Framing, JSON and the envelope.
+        2..=4 => Level::Texts,
+        _ => Level::Entries,
+    }
+}
+
+/// The vectors that one case sends.
+struct Vectors {
+    decode: Vec<Vector<Decode>>,
+    merge: Vec<Vector<Merge>>,
+}
+
+impl Vectors {
+    /// Selects the vectors of a requirement that need no special settings.
+    fn of(rule: &Requirement, decode: &[Vector<Decode>], merge: &[Vector<Merge>]) -> Self {
+        let decode = decode.iter().filter(|it| it.requirements[0] == rule.id);
+        let merge = merge.iter().filter(|it| it.requirements[0] == rule.id);
+        Self {
+            decode: decode.filter(|it| it.data.keys.is_none()).cloned().collect(),
+            merge: merge.filter(|it| it.data.config.is_empty()).cloned().collect(),
+        }
+    }
+
+    fn into_case(self, id: &str, fault: &str, rule: &Requirement) -> Case {
+        declare(id, fault).at_level(level(rule)).over_udp(move |harness| {
+            let node = vectors_node(harness)?;
+            // These cases use the same keys.
+            let _exclusive = node.exclusive();
+            let mut run = VectorRun { harness, failures: Vec::new(), has_lost_node: false };
+            run.send_all(&self.decode, |sender, vector| sender.send_datagram(vector))?;
+            run.send_all(&self.merge, |sender, vector| {
+                Ok(Box::new(|| sender.check_merge(vector)))
+            })?;
+            run.finish()
+        })
+    }
+}
+
+fn vectors_node(harness: &UdpHarness<'_>) -> Result<Arc<Node>, CaseError> {
+    harness.shared_node_with("vectors", NodeSettings::default())
+}
+
+type SendVector<D> =
+    for<'t> fn(&'t VectorSender<'_>, &'t Vector<D>) -> Result<LaterCheck<'t>, CaseError>;
+
+/// Sends the vectors of one case, and collects those that fail.
+struct VectorRun<'a> {
+    harness: &'a UdpHarness<'a>,
+    /// The id of each vector that has failed, with its violation.
+    failures: Vec<(String, Box<Violation>)>,
+    /// Whether a failing vector has made the node crash or hang.
+    has_lost_node: bool,
+}
+
+impl VectorRun<'_> {
+    /// Sends the vectors in batches until one fails. A node can lose datagrams of a batch, so only
+    /// the failure of a vector that is sent alone counts.
+    fn send_all<D>(&mut self, vectors: &[Vector<D>], send: SendVector<D>) -> Result<(), CaseError> {
+        let mut senders = Vec::new();
+        for batch in vectors.chunks(BATCH_SIZE) {
+            if self.harness.is_retry() || !self.failures.is_empty() {
+                self.send_each_alone(batch, send)?;
+                continue;
+            }
+            while senders.len() < batch.len() {
+                senders.push(VectorSender::join(self.harness, Reads::UntilDeadline)?);
+            }
+            let Err(error) = send_batch(&senders, batch, send) else { continue };
+            senders[0].node.kill_if_hung(self.harness.timeout());
+            self.send_each_alone(batch, send)?;
+            if self.failures.is_empty() {
+                return Err(CaseError::disturbed(format!(
+                    "a batch of vectors without loss ({error})"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives each vector a new peer, so that a failure cannot come from an earlier vector.
+    fn send_each_alone<D>(
+        &mut self,
+        vectors: &[Vector<D>],
+        send: SendVector<D>,
+    ) -> Result<(), CaseError> {
+        for vector in vectors {
+            if self.has_lost_node || self.failures.len() > MAX_NAMED {
+                break;
+            }
+            let reads = if self.failures.is_empty() { Reads::UntilDeadline } else { Reads::Once };
+            let sender = VectorSender::join(self.harness, reads)?;
+            match send(&sender, vector).and_then(|check| check()) {
+                Err(CaseError::Violated(violation)) => {
+                    self.failures.push((vector.id.clone(), violation));
+                    sender.node.kill_if_hung(self.harness.timeout());
+                    self.has_lost_node = !sender.node.process().is_running();
+                }
+                result => result?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the first violation, with the names of the other failing vectors.
+    fn finish(self) -> Result<(), CaseError> {
+        let mut failures = self.failures.into_iter();
+        let Some((_, mut first)) = failures.next() else { return Ok(()) };
+        let count = failures.len();
+        let names = Vec::from_iter(failures.map(|(id, _)| id)).join(", ");
+        first.actual += &match count {
+            0 => String::new(),
+            1 => format!("; 1 more vector fails: {names}"),
+            2..MAX_NAMED => format!("; {count} more vectors fail: {names}"),
+            _ => format!("; at least {count} more vectors fail: {names}"),
+        };
+        Err(CaseError::Violated(first))
+    }
+}
+
+fn send_batch<D>(
+    senders: &[VectorSender<'_>],
+    batch: &[Vector<D>],
+    send: SendVector<D>,
+) -> Result<(), CaseError> {
+    let sent = senders.iter().zip(batch).map(|(sender, vector)| send(sender, vector));
+    let checks: Vec<_> = senders[0].harness.in_any_order(|| sent.collect::<Result<_, _>>())?;
+    for check in checks {
+        check()?;
+    }
+    Ok(())
+}
