@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::crowd::Crowd;
 use super::expected::{Effect, Limits};
 use super::generator::{Carrier, Generator};
-use super::{Run, describe, invalid, limit_of};
+use super::{Run, describe, invalid, limit_requirement};
 use crate::cases::seed::Seed;
 use crate::cases::udp::shared::sync::starts_exchange;
 use crate::cases::{Case, declare};
@@ -37,6 +37,8 @@ const MIN_TIME: Duration = Duration::from_secs(8);
 const COPIES: usize = 4;
 /// How many of the last steps a failure shows.
 const SHOWN_STEPS: usize = 6;
+/// How many members on each side of the node get every broadcast (MGP1-DIS-003).
+const NEIGHBORS: usize = 2;
 /// The members that never leave.
 const SENDERS: usize = 3;
 
@@ -47,33 +49,33 @@ enum Setup {
     Keys,
 }
 
+/// Peers send entries, SYNC requests and invalid datagrams at random, while members come and go.
+/// The node must keep storing, broadcasting and answering correctly. See [`BusyNode::play`].
 pub(crate) fn cases(seed: Seed, steps: u32) -> Vec<Case> {
-    let setups = [
-        (
-            "MGP1-STO-006/busy-node",
-            "makes a rare mistake with entries or members under load",
-            Setup::Usual,
-            steps,
-        ),
-        (
-            "MGP1-STO-012/busy-node",
-            "miscounts its full store or member list after a while",
-            Setup::SmallLimits,
-            steps / 2,
-        ),
-        (
-            "MGP1-SEA-001/busy-node",
-            "makes a rare mistake under load only if it has keys",
-            Setup::Keys,
-            steps / 2,
-        ),
-    ];
-    Vec::from(setups.map(|(id, fault, setup, steps)| {
+    let case = |id: &'static str, fault: &str, setup: Setup| {
+        let steps = if setup == Setup::Usual { steps } else { steps / 2 };
         declare(id, fault).watching_slow_timers().over_udp(move |harness| {
             let mut node = BusyNode::start(harness, setup, seed, id)?;
             harness.in_any_order(|| node.play(steps)).map_err(|error| node.explain(error))
         })
-    }))
+    };
+    vec![
+        case(
+            "MGP1-STO-006/busy-node",
+            "makes a rare mistake with entries or members under load",
+            Setup::Usual,
+        ),
+        case(
+            "MGP1-STO-012/busy-node",
+            "miscounts its full store or member list after a while",
+            Setup::SmallLimits,
+        ),
+        case(
+            "MGP1-SEA-001/busy-node",
+            "makes a rare mistake under load only if it has keys",
+            Setup::Keys,
+        ),
+    ]
 }
 
 struct BusyNode<'a> {
@@ -105,13 +107,18 @@ impl<'a> BusyNode<'a> {
             dead_retention_ms: Some(2_000),
             ..NodeSettings::patient()
         };
-        let crowd = if setup == Setup::Usual { 10 } else { 3 };
-        let limits =
-            (setup == Setup::SmallLimits).then_some(Limits { max_entries: 3, max_tombstones: 4 });
+        let crowd_size = if setup == Setup::Usual { 10 } else { 3 };
+        let mut limits = None;
         settings.limits.push(("remembered_retention_ms", 1_000));
-        settings.limits.extend(limits.map(|_| ("max_members", (SENDERS + crowd) as u64)));
+        match setup {
+            Setup::Usual => {}
+            Setup::SmallLimits => {
+                limits = Some(Limits { max_entries: 3, max_tombstones: 4 });
+                settings.limits.push(("max_members", (SENDERS + crowd_size) as u64));
+            }
+            Setup::Keys => settings.key_file = Some(KeyFile::new(&[0, 1])),
+        }
         settings.limits.retain(|(name, _)| harness.has_placeholder(name));
-        settings.key_file = (setup == Setup::Keys).then(|| KeyFile::new(&[0, 1]));
         if harness.has_placeholder("cluster") {
             settings.cluster = "0".to_owned();
         }
@@ -119,7 +126,7 @@ impl<'a> BusyNode<'a> {
         run.senders.answerer.configure(|it| it.answers = limits.is_some());
         Ok(Self {
             run,
-            crowd: Crowd::new(crowd),
+            crowd: Crowd::new(crowd_size),
             generator: Generator::new(seed, name),
             random: seed.rng(&format!("steps of {name}")),
             steps: Vec::new(),
@@ -131,7 +138,8 @@ impl<'a> BusyNode<'a> {
     }
 
     fn play(&mut self, steps: u32) -> Result<(), CaseError> {
-        let (harness, began) = (self.run.harness, Instant::now());
+        let harness = self.run.harness;
+        let began = Instant::now();
         // A retry must see the same timeouts expire, although its timers are slower.
         let pace = PACE * if harness.is_retry() { harness.slowdown().min(4) as u32 } else { 1 };
         let limit = MIN_TIME.max(pace * steps * TIME_FACTOR);
@@ -139,13 +147,16 @@ impl<'a> BusyNode<'a> {
             self.crowd.lose_members(&self.run)?;
         }
         self.write()?;
+
         for step in 1..steps {
             harness.ensure_unblocked()?;
-            if let Some(violation) =
-                harness.history_violations().into_iter().min_by_key(|it| !it.is_certain())
-            {
-                return self.check_rejections().and(Err(violation.into()));
-            } else if began.elapsed() > limit {
+            // An answer to an invalid datagram is reported first, then a violation that is certain.
+            let violations = harness.history_violations();
+            if let Some(violation) = violations.into_iter().min_by_key(|it| !it.is_certain()) {
+                self.check_rejections()?;
+                return Err(violation.into());
+            }
+            if began.elapsed() > limit {
                 warn(
                     "a `busy-node` case reached its time limit before its last step, because the node or the machine is slow; \
                      to check the remaining steps, run `--case '*/busy-node'` on an idle machine",
@@ -154,9 +165,9 @@ impl<'a> BusyNode<'a> {
             }
             match self.random.random_range(0..100) {
                 0..30 => self.write()?,
-                30..50 => self.compare()?,
+                30..50 => self.request_prefix()?,
                 50..80 if self.crowd.is_complete() => self.send_invalid(),
-                80..88 => self.read_heartbeats()?,
+                80..88 => self.check_heartbeats()?,
                 88..96 => self.steps.extend(self.crowd.send_stale(&self.run, &mut self.random)),
                 _ => self.change_members()?,
             }
@@ -166,6 +177,7 @@ impl<'a> BusyNode<'a> {
         self.check_exchanges()
     }
 
+    /// Adds the last steps to a failure.
     fn explain(&self, mut error: CaseError) -> CaseError {
         if let CaseError::Violated(violation) = &mut error {
             let last =
@@ -187,15 +199,17 @@ impl<'a> BusyNode<'a> {
     fn write_rivals(&mut self) -> Result<(), CaseError> {
         let burst = self.generator.burst();
         let keys = Vec::from_iter(burst[0].entries.keys().cloned());
-        let (mut carriers, mut synced) = (Vec::new(), false);
+        let mut carriers = Vec::new();
+        let mut has_sync_response = false;
         for mut operation in burst {
-            operation.carrier = self.run.offered(operation.carrier);
+            operation.carrier = self.run.supported_carrier(operation.carrier);
             carriers.push(operation.carrier.description());
-            synced |= operation.carrier == Carrier::SyncResponse;
+            has_sync_response |= operation.carrier == Carrier::SyncResponse;
             let datagram = self.run.senders.deliver(self.run.harness, &operation)?;
-            for (key, sent) in
-                operation.entries.iter().filter(|_| operation.carrier.ignored_under().is_none())
-            {
+            if operation.carrier.ignored_under().is_some() {
+                continue;
+            }
+            for (key, sent) in &operation.entries {
                 if self.run.store.merge(key, sent) == Effect::New {
                     self.run.origins.insert(key.clone(), datagram.clone());
                     self.unrelayed.insert(key.clone());
@@ -203,11 +217,14 @@ impl<'a> BusyNode<'a> {
             }
         }
         self.steps.push(format!("entries in {}", carriers.join(", then in ")));
-        self.unrelayed.retain(|key| !(synced && keys.contains(key)));
-        keys.iter().try_for_each(|key| {
-            let winner = self.run.store.get(key).map(Entry::to_value);
-            self.wait_for_entry(key, "MGP1-STO-006", winner.map(|it| json!({key: it})))
-        })
+        // A node need not broadcast an entry that it has from a SYNC response.
+        self.unrelayed.retain(|key| !(has_sync_response && keys.contains(key)));
+
+        for key in &keys {
+            let winner = self.run.store.get(key).map(|entry| json!({key: entry.to_value()}));
+            self.check_entry(key, "MGP1-STO-006", winner)?;
+        }
+        Ok(())
     }
 
     /// In a full store, the result depends on the order of the entries. So the step waits for
@@ -215,7 +232,7 @@ impl<'a> BusyNode<'a> {
     fn write_to_full_store(&mut self, limits: Limits) -> Result<(), CaseError> {
         const KEYS: usize = 20;
         let mut operation = self.generator.single_entry(KEYS, self.run.harness.claims("recovery"));
-        operation.carrier = self.run.offered(operation.carrier);
+        operation.carrier = self.run.supported_carrier(operation.carrier);
         for (key, sent) in &operation.entries {
             let before = self.run.store.get(key).cloned();
             self.run.store.merge(key, sent);
@@ -226,36 +243,34 @@ impl<'a> BusyNode<'a> {
                 self.run.senders.member.wait_until_handled();
             }
             self.run.origins.insert(key.clone(), datagram.clone());
-            self.wait_for_entry(
-                key,
-                limit_of(Entry::read(sent).as_ref()),
-                Some(json!({key: sent})),
-            )?;
-            evicted.map_or(Ok(()), |(key, requirement)| {
-                self.run.check_dropped(&key, requirement, &datagram)
-            })?;
+
+            let requirement = limit_requirement(Entry::read(sent).as_ref());
+            self.check_entry(key, requirement, Some(json!({key: sent})))?;
+            if let Some((evicted_key, requirement)) = evicted {
+                self.run.check_dropped(&evicted_key, requirement, &datagram)?;
+            }
             self.run.check_all_entries_fit()?;
         }
         Ok(())
     }
 
-    /// Waits until a key has its expected entry. `copy` is sent if the original seems to be lost.
-    fn wait_for_entry(
+    /// Checks that a key gets its expected entry. `copy` is sent if the original seems to be lost.
+    fn check_entry(
         &self,
         key: &str,
         requirement: &str,
         copy: Option<Value>,
     ) -> Result<(), CaseError> {
-        let (member, wanted) =
-            (&self.run.senders.member, self.run.store.get(key).map(Entry::to_value));
+        let member = &self.run.senders.member;
+        let wanted = self.run.store.get(key).map(Entry::to_value);
         let is_right = |it: &ReceivedDatagram| json_equal(&json!(it.entry(key)), &json!(wanted));
-        let mut response = member.poll_until(|| self.run.read(key), is_right)?;
-        let copy = copy.filter(|_| !is_right(&response) && !self.has_received(key));
-        for copy in std::iter::repeat_n(&copy, COPIES - 1).flatten() {
-            if !is_right(&response) {
-                member.probe_and_wait("GOSSIP", json!({"localData": copy}))?;
-                response = member.poll_until(|| self.run.read(key), is_right)?;
-            }
+        let mut response = member.poll_until(|| self.run.fetch_key(key), is_right)?;
+        let may_be_lost = copy.is_some() && !is_right(&response) && !self.has_received(key);
+        let mut copies_sent = 1;
+        while may_be_lost && !is_right(&response) && copies_sent < COPIES {
+            member.probe_and_wait("GOSSIP", json!({"localData": copy}))?;
+            response = member.poll_until(|| self.run.fetch_key(key), is_right)?;
+            copies_sent += 1;
         }
         expect(requirement, format!("{} for the key {key:?}", describe(wanted.as_ref())))
             .showing(&self.run.origins.get(key))
@@ -276,18 +291,21 @@ impl<'a> BusyNode<'a> {
     }
 
     /// Requests a prefix as a peer would that lacks some digits, or that has an older store.
-    fn compare(&mut self) -> Result<(), CaseError> {
+    fn request_prefix(&mut self) -> Result<(), CaseError> {
         // The number of draws must not depend on the store, whose ties depend on the date.
-        let [place, mask] = self.random.random::<[u32; 2]>();
+        let [key_index, mask] = self.random.random::<[u32; 2]>();
         let entries = self.run.store.entries();
-        let key = entries.keys().nth(place as usize % entries.len().max(1));
-        let prefix =
-            path(key.map_or("", String::as_str))[..self.random.random_range(0..5)].to_owned();
+        let key = entries.keys().nth(key_index as usize % entries.len().max(1));
+        let prefix_length = self.random.random_range(0..5);
+        let prefix = path(key.map_or("", String::as_str))[..prefix_length].to_owned();
         let mut digests = self.run.store.digests(&prefix);
+        // The mask has two bits for each digit, so about a quarter of the digits are left out.
         digests.retain(|digit, _| {
             u32::from_str_radix(digit, 16).is_ok_and(|it| mask >> (2 * it) & 3 != 0)
         });
         self.requests.push((prefix, json!(digests)));
+
+        // The peer sends this request half of the time, and otherwise an earlier request.
         let age = if self.random.random_bool(0.5) { 1 } else { self.random.random_range(2..30) };
         let (prefix, digests) = &self.requests[self.requests.len().saturating_sub(age)];
         let peer = self.crowd.live().choose(&mut self.random).unwrap_or(&self.run.senders.member);
@@ -295,14 +313,15 @@ impl<'a> BusyNode<'a> {
         peer.fetch_sync_response(|| peer.send_sync_request(prefix, digests)).map(drop)
     }
 
+    /// Sends an invalid probe, which the node must not answer ([`Self::check_rejections`]).
     fn send_invalid(&mut self) {
-        let (member, id) = (&self.run.senders.member, format!("invalid-{}", self.steps.len()));
+        let member = &self.run.senders.member;
+        let id = format!("invalid-{}", self.steps.len());
         let data =
             json!({"pingId": id, "localData": {"invalid": entry(json!(id), wall_ms(), "w")}});
         let key = member.has_keys().then(|| sealed::own_key(0));
-        if let Some((datagram, requirement)) =
-            invalid::spoil(&mut self.random, &member.build_message("GOSSIP", data), key)
-        {
+        let probe = member.build_message("GOSSIP", data);
+        if let Some((datagram, requirement)) = invalid::spoil(&mut self.random, &probe, key) {
             self.steps.push(format!("a datagram that {requirement} rejects"));
             member.send_unsealed(&datagram);
             self.invalid.insert(id, (requirement, member.last_sent()));
@@ -310,23 +329,18 @@ impl<'a> BusyNode<'a> {
     }
 
     /// Checks that an answer has the heartbeat of a live member, if the probe's is old or invalid.
-    fn read_heartbeats(&mut self) -> Result<(), CaseError> {
+    fn check_heartbeats(&mut self) -> Result<(), CaseError> {
         let Some(peer) = self.crowd.live().choose(&mut self.random) else { return Ok(()) };
-        let ages = [
-            json!(0),
-            json!(-1),
-            json!(0.5),
-            json!(true),
-            json!("1"),
-            Value::Null,
-            json!(1_u64 << 32),
-        ];
+        let ages = json!([0, -1, 0.5, true, "1", null, 1_u64 << 32]);
+        let age = ages.as_array().and_then(|ages| ages.choose(&mut self.random));
         let heartbeats = json!({
-            peer.address().to_string(): ages.choose(&mut self.random),
+            peer.address().to_string(): age,
             self.run.senders.stranger.address().to_string(): 1,
         });
         self.steps.push(format!("a probe with the heartbeats {heartbeats}"));
-        let (member, mut answer) = (&self.run.senders.member, None);
+
+        let member = &self.run.senders.member;
+        let mut answer = None;
         let is_listed = self.run.harness.wait_until(|| {
             peer.send("GOSSIP", json!({}));
             let answer =
@@ -339,6 +353,7 @@ impl<'a> BusyNode<'a> {
             .that(is_listed, "none")
     }
 
+    /// Checks the inboxes, changes one member, and empties the inboxes.
     fn change_members(&mut self) -> Result<(), CaseError> {
         self.check_inboxes()?;
         self.steps.push(self.crowd.change(&self.run, &mut self.random)?);
@@ -358,79 +373,65 @@ impl<'a> BusyNode<'a> {
     /// Checks the datagrams since the last change of the members.
     fn check_inboxes(&mut self) -> Result<(), CaseError> {
         self.check_rejections()?;
-        std::mem::take(&mut self.unrelayed).iter().try_for_each(|key| self.check_broadcast(key))
+        for key in std::mem::take(&mut self.unrelayed) {
+            self.check_broadcast(&key)?;
+        }
+        Ok(())
     }
 
     fn check_rejections(&self) -> Result<(), CaseError> {
         for answer in self.run.senders.member.all_received() {
-            if let Some((requirement, probe)) =
-                answer.get("data/pingId").as_str().and_then(|it| self.invalid.get(it))
-            {
-                expect(requirement, "no answer to an invalid datagram")
-                    .showing(probe)
-                    .showing(&answer)
-                    .that(false, "a PONG")?;
-            }
+            let Some(ping_id) = answer.get("data/pingId").as_str() else { continue };
+            let Some((requirement, probe)) = self.invalid.get(ping_id) else { continue };
+            expect(requirement, "no answer to an invalid datagram")
+                .showing(probe)
+                .showing(&answer)
+                .that(false, "a PONG")?;
         }
         Ok(())
     }
 
     fn peers(&self) -> impl Iterator<Item = &UdpPeer> {
         let senders = &self.run.senders;
-        self.crowd.live().chain(self.crowd.gone()).chain([
-            &senders.member,
-            &senders.agent,
-            &senders.answerer,
-        ])
+        let crowd = self.crowd.live().chain(self.crowd.gone());
+        crowd.chain([&senders.member, &senders.agent, &senders.answerer])
     }
 
     /// Returns the live members that are next to the node, whichever other members are DEAD by now.
     fn neighbors(&self) -> Vec<&UdpPeer> {
         let senders = &self.run.senders;
-        let live = self.crowd.live().chain([&senders.member, &senders.agent]).map(|it| (it, true));
-        let gone = self.crowd.gone().filter(|it| !self.dead.contains(&it.address()));
-        let mut ring =
-            Vec::from_iter(live.chain(gone.chain([&senders.answerer]).map(|it| (it, false))));
-        let own = NodeSettings::default().id;
-        ring.sort_by_key(|(peer, _)| {
-            (peer.behaviour().id < own, peer.behaviour().id, peer.address().to_string())
+        let live = Vec::from_iter(self.crowd.live().chain([&senders.member, &senders.agent]));
+        let mut ring = live.clone();
+        ring.extend(self.crowd.gone().filter(|peer| !self.dead.contains(&peer.address())));
+        ring.push(&senders.answerer);
+        // The ring starts after the node, so the neighbors are at its two ends.
+        let node_id = NodeSettings::default().id;
+        ring.sort_by_key(|peer| {
+            (peer.behaviour().id < node_id, peer.behaviour().id, peer.address().to_string())
         });
-        ring.drain(2..ring.len().saturating_sub(2).max(2));
-        ring.into_iter().filter_map(|(peer, is_live)| is_live.then_some(peer)).collect()
+        ring.drain(NEIGHBORS..ring.len().saturating_sub(NEIGHBORS).max(NEIGHBORS));
+        ring.retain(|peer| live.iter().any(|it| it.address() == peer.address()));
+        ring
     }
 
     /// Loss hardly explains that an entry reaches no member, or that a neighbor gets no entry.
     fn check_broadcast(&self, key: &str) -> Result<(), CaseError> {
-        let (senders, harness) = (&self.run.senders, self.run.harness);
-        let has_got = |peer: &UdpPeer, key: &str, entry: &Value| {
-            let has_entry = |it: &ReceivedDatagram| {
-                it.is_broadcast() && it.entry(key).is_some_and(|it| json_equal(it, entry))
-            };
-            peer.wait_within(0, Duration::ZERO, has_entry).is_some()
-        };
+        let harness = self.run.harness;
         let wanted = json!(self.run.store.get(key).map(Entry::to_value));
         let is_relayed =
             harness.wait_until(|| Ok(self.peers().any(|peer| has_got(peer, key, &wanted))))?;
         expect("MGP1-DIS-003", format!("a broadcast of the new entry {wanted} for {key:?}"))
             .showing(&self.run.origins.get(key))
             .that(is_relayed, "none to any member")?;
+
         for peer in self.neighbors() {
             if harness.wait_briefly(|| has_got(peer, key, &wanted)) {
                 continue;
             }
-            // A neighbor that has lost its place can still be one of the random members.
-            let misses = (0..4 * COPIES as u64).filter(|number| {
-                let sent = entry(json!(1), wall_ms() + number, "w");
-                senders.member.send_entries(json!({"ring entry": sent}));
-                let sent = json!(Entry::read(&sent).map(|it| it.to_value()));
-                !harness.wait_briefly(|| has_got(peer, "ring entry", &sent))
-            });
-            let is_left_out = misses.take(COPIES + 1).count() > COPIES;
-            let expected = format!(
-                "each broadcast to reach the neighbor {:?} at {}",
-                peer.behaviour().id,
-                peer.address()
-            );
+            let is_left_out = self.misses_further_broadcasts(peer);
+            let id = peer.behaviour().id;
+            let expected =
+                format!("each broadcast to reach the neighbor {id:?} at {}", peer.address());
             expect("MGP1-DIS-003", expected)
                 .showing(&self.run.origins.get(key))
                 .that(!is_left_out, "it misses many")?;
@@ -438,12 +439,30 @@ impl<'a> BusyNode<'a> {
         Ok(())
     }
 
+    /// Sends new entries, and returns whether a neighbor misses more of them than loss explains.
+    fn misses_further_broadcasts(&self, neighbor: &UdpPeer) -> bool {
+        let mut misses = 0;
+        // A neighbor that has lost its place can still be one of the random members.
+        for number in 0..4 * COPIES as u64 {
+            let sent = entry(json!(1), wall_ms() + number, "w");
+            self.run.senders.member.send_entries(json!({"ring entry": sent}));
+            let wanted = json!(Entry::read(&sent).map(|it| it.to_value()));
+            if !self.run.harness.wait_briefly(|| has_got(neighbor, "ring entry", &wanted)) {
+                misses += 1;
+            }
+            if misses > COPIES {
+                return true;
+            }
+        }
+        false
+    }
+
     /// Checks that no step has stopped the node's exchanges.
     fn check_exchanges(&self) -> Result<(), CaseError> {
         let Run { harness, timing, .. } = &self.run;
-        let marks = Vec::from_iter(self.peers().map(|peer| (peer, peer.received_count())));
+        let counts = Vec::from_iter(self.peers().map(|peer| (peer, peer.received_count())));
         let has_request = || {
-            marks.iter().any(|(peer, seen)| peer.received_since(*seen).iter().any(starts_exchange))
+            counts.iter().any(|(peer, seen)| peer.received_since(*seen).iter().any(starts_exchange))
         };
         if !harness.claims("anti-entropy") {
             return Ok(());
@@ -452,4 +471,12 @@ impl<'a> BusyNode<'a> {
         expect("MGP1-SYN-001", "further exchanges after members have come and gone")
             .that(harness.wait_longer(delay, || Ok(has_request()))?, "no request")
     }
+}
+
+/// Returns whether a broadcast with this entry has reached the peer.
+fn has_got(peer: &UdpPeer, key: &str, entry: &Value) -> bool {
+    let has_entry = |message: &ReceivedDatagram| {
+        message.is_broadcast() && message.entry(key).is_some_and(|it| json_equal(it, entry))
+    };
+    peer.wait_within(0, Duration::ZERO, has_entry).is_some()
 }

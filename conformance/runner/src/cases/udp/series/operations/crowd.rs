@@ -19,7 +19,7 @@ enum State {
     /// The node has shown that the peer is a verified member, and the peer answers every probe.
     Live,
     /// The peer has stopped answering, and may send the answer to this probe again.
-    Gone { answered: Value },
+    Gone { last_ping_id: Value },
 }
 
 struct Member {
@@ -76,16 +76,16 @@ impl Crowd {
             return Ok(format!("{id:?} joins"));
         }
         let Member { peer, state } = &mut self.members[random.random_range(0..self.size)];
-        let (name, choice) = (
-            format!("{:?} at {}", peer.behaviour().id, peer.address()),
-            random.random_range(0..10),
-        );
+        let name = format!("{:?} at {}", peer.behaviour().id, peer.address());
+        let choice = random.random_range(0..10);
+
+        // Of ten live members, three crash, four leave, one moves and two restart.
         if matches!(state, State::Live) && choice < 7 {
-            let answered = peer
-                .all_probes()
-                .last()
-                .map_or(json!("unknown"), |it| it.get("data/pingId").clone());
-            *state = State::Gone { answered };
+            let last_ping_id = match peer.all_probes().last() {
+                Some(probe) => probe.get("data/pingId").clone(),
+                None => json!("unknown"),
+            };
+            *state = State::Gone { last_ping_id };
             peer.stop_answering();
             if choice < 3 {
                 return Ok(format!("{name} crashes"));
@@ -93,6 +93,8 @@ impl Crowd {
             send_copies(peer, "MEMBERSHIP");
             return Ok(format!("{name} leaves"));
         }
+
+        // Of ten members that are gone, three return, two move and five restart.
         let what = match choice {
             0..3 => "returns".to_owned(),
             3 | 7 => {
@@ -104,69 +106,80 @@ impl Crowd {
                 format!("moves to {}", peer.address())
             }
             _ => {
-                // A restart can correct a clock, so `updated` need not grow.
-                let (step, is_renamed) =
-                    (random.random_range(-60_000..600_000), random.random_bool(0.5));
-                peer.configure(|it| {
-                    it.updated = it.updated.saturating_add_signed(step);
-                    it.run = json!(format!("run-{}", it.updated));
-                    it.id = if is_renamed { id.to_owned() } else { it.id.clone() };
-                });
+                restart(peer, id, random);
                 format!("restarts as {:?}", peer.behaviour().id)
             }
         };
         peer.wait_until_handled();
         peer.start_answering();
         *state = State::Live;
-        join(run, peer).map(|()| format!("{name} {what}"))
+        join(run, peer)?;
+        Ok(format!("{name} {what}"))
     }
 
     /// Sends a late datagram of a member that is gone, or about that member.
     pub(super) fn send_stale(&self, run: &Run<'_>, random: &mut ChaCha8Rng) -> Option<String> {
         let Member { peer, state } = self.members.get(random.random_range(0..self.size))?;
-        let State::Gone { answered } = state else { return None };
+        let State::Gone { last_ping_id } = state else { return None };
         // The node may store this entry for as long as it takes the member for verified.
-        let entries = run
-            .limits
-            .is_none()
-            .then(|| json!({"stale entry": entry(json!(1), wall_ms(), "gone")}));
+        let entries = match run.limits {
+            None => json!({"stale entry": entry(json!(1), wall_ms(), "gone")}),
+            Some(_) => Value::Null,
+        };
+        let reporter = &run.senders.member;
         match random.random_range(0..4) {
-            0 => peer.send("PONG", json!({"pingId": answered})),
+            0 => peer.send("PONG", json!({"pingId": last_ping_id})),
             1 => peer.send("GOSSIP", json!({"pingId": "stale", "localData": entries})),
             2 => peer.send("SYNC", json!({"prefix": "dead00", "digests": {}})),
-            _ => run
-                .senders
-                .member
-                .send("GOSSIP", json!({"heartbeats": {peer.address().to_string(): 1}})),
+            _ => reporter.send("GOSSIP", json!({"heartbeats": {peer.address().to_string(): 1}})),
         }
         Some(format!("a late datagram from or about {}", peer.address()))
     }
 }
 
-/// The history expects a leave message to arrive.
+/// Gives the peer a new `updated` and `run`, and half of the time `new_id`.
+fn restart(peer: &UdpPeer, new_id: &str, random: &mut ChaCha8Rng) {
+    // A restart can correct a clock, so `updated` need not grow.
+    let shift_ms = random.random_range(-60_000..600_000);
+    let is_renamed = random.random_bool(0.5);
+    peer.configure(|behaviour| {
+        behaviour.updated = behaviour.updated.saturating_add_signed(shift_ms);
+        behaviour.run = json!(format!("run-{}", behaviour.updated));
+        if is_renamed {
+            behaviour.id = new_id.to_owned();
+        }
+    });
+}
+
+/// Sends a message three times, because the history expects a leave message to arrive.
 fn send_copies(peer: &UdpPeer, kind: &str) {
-    (0..3).for_each(|_| peer.send(kind, json!({})));
+    for _ in 0..3 {
+        peer.send(kind, json!({}));
+    }
 }
 
 fn new_member(run: &Run<'_>, id: &str) -> Result<UdpPeer, CaseError> {
     let peer = run.harness.peer(id, run.senders.member.node())?;
-    peer.configure(|it| {
-        (it.sync, it.run) = (Some(json!({})), json!(format!("run-{}", it.updated)))
+    peer.configure(|behaviour| {
+        behaviour.sync = Some(json!({}));
+        behaviour.run = json!(format!("run-{}", behaviour.updated));
     });
-    join(run, &peer).map(|()| peer)
+    join(run, &peer)?;
+    Ok(peer)
 }
 
-/// A full member list has no room until another member is DEAD.
+/// Waits until the peer is a member. A full member list has no room until another member is DEAD.
 fn join(run: &Run<'_>, peer: &UdpPeer) -> Result<(), CaseError> {
     let pause = Duration::from_millis(run.timing.gossip_interval / 5);
-    let has_joined =
-        run.harness.wait_longer(Duration::from_millis(run.timing.failure_timeout), || {
-            let (seen, is_member) = (peer.received_count(), peer.ask_if_member()?);
-            if !is_member {
-                peer.wait_within(seen, pause, ReceivedDatagram::is_probe);
-            }
-            Ok(is_member)
-        })?;
+    let time_until_room = Duration::from_millis(run.timing.failure_timeout);
+    let has_joined = run.harness.wait_longer(time_until_room, || {
+        let seen = peer.received_count();
+        let is_member = peer.ask_if_member()?;
+        if !is_member {
+            peer.wait_within(seen, pause, ReceivedDatagram::is_probe);
+        }
+        Ok(is_member)
+    })?;
     let expected =
         format!("{}, which answers every probe, to become a verified member", peer.address());
     expect("MGP1-LIV-003", expected).showing(peer).that(has_joined, "answers without `heartbeats`")

@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 
 use crate::cases::udp::shared::entries::reason_to_skip;
 use crate::cases::udp::shared::sync::{HashedEntry, PeerStore};
-use crate::oracle::reasons::REASONS;
+use crate::oracle::reasons::requirement_of;
 use crate::oracle::store::Entry;
 
 /// The limits of a node with a small store.
@@ -27,7 +27,9 @@ pub(super) enum Effect {
 }
 
 #[derive(Default)]
-pub(super) struct ExpectedStore(PeerStore);
+pub(super) struct ExpectedStore {
+    store: PeerStore,
+}
 
 impl ExpectedStore {
     pub(super) fn get(&self, key: &str) -> Option<&Entry> {
@@ -35,26 +37,23 @@ impl ExpectedStore {
     }
 
     pub(super) fn entries(&self) -> &BTreeMap<String, HashedEntry> {
-        &self.0.0
+        &self.store.0
     }
 
     pub(super) fn digests(&self, prefix: &str) -> Map<String, Value> {
-        self.0.digests(prefix)
+        self.store.digests(prefix)
     }
 
     pub(super) fn merge(&mut self, key: &str, sent: &Value) -> Effect {
         let checked =
             Entry::check(key, sent).and_then(|entry| reason_to_skip(&entry).map_or(Ok(entry), Err));
         match checked {
-            Err(reason) => {
-                let known = REASONS.iter().find(|(name, _)| *name == reason);
-                Effect::Skipped(known.expect("a reason of chapter 10").1)
-            }
+            Err(reason) => Effect::Skipped(requirement_of(reason).expect("a reason of chapter 10")),
             Ok(entry) if self.get(key).is_some_and(|held| entry.order(held, key).is_le()) => {
                 Effect::Lost
             }
             Ok(entry) => {
-                self.0.0.insert(key.to_owned(), HashedEntry::new(key, entry));
+                self.store.0.insert(key.to_owned(), HashedEntry::new(key, entry));
                 Effect::New
             }
         }
@@ -66,18 +65,19 @@ impl ExpectedStore {
         let (tombstones, others): (Vec<_>, Vec<_>) =
             self.entries().iter().partition(|(_, held)| held.entry.deleted);
         let (key, requirement) = if others.len() > 2 * limits.max_entries {
-            (others.iter().max_by_key(|(_, held)| &held.path)?.0, "MGP1-STO-012")
+            let (key, _) = others.iter().max_by_key(|(_, held)| &held.path)?;
+            (*key, "MGP1-STO-012")
         } else if tombstones.len() > limits.max_tombstones {
             let (key, oldest) =
                 tombstones.iter().min_by_key(|(_, held)| (held.entry.timestamp, &held.path))?;
-            let tied =
-                tombstones.iter().filter(|it| it.1.entry.timestamp == oldest.entry.timestamp);
+            let timestamp = oldest.entry.timestamp;
+            let tied = tombstones.iter().filter(|(_, held)| held.entry.timestamp == timestamp);
             (*key, if tied.count() > 1 { "MGP1-REC-004" } else { "MGP1-STO-013" })
         } else {
             return None;
         };
         let key = key.clone();
-        self.0.0.remove(&key);
+        self.store.0.remove(&key);
         Some((key, requirement))
     }
 }

@@ -75,14 +75,14 @@ pub(super) struct Operation {
     /// For how many milliseconds the message was in transit, while later messages overtook it.
     pub(super) delay: u64,
     /// The length of the prefix whose digests are compared afterwards.
-    pub(super) depth: usize,
+    pub(super) prefix_length: usize,
 }
 
 pub(super) struct Generator {
     random: ChaCha8Rng,
     runner: TestRunner,
     /// The last full hour, so that a random seed gives the same digests when a run is repeated.
-    base: u64,
+    full_hour: u64,
     /// All entries so far, the latest last.
     history: Vec<(String, Value)>,
 }
@@ -92,7 +92,7 @@ impl Generator {
         Self {
             random: seed.rng(name),
             runner: TestRunner::new(seeded(seed.number(name))),
-            base: wall_ms() / HOUR * HOUR,
+            full_hour: wall_ms() / HOUR * HOUR,
             history: Vec::new(),
         }
     }
@@ -119,7 +119,7 @@ impl Generator {
         // Timestamps rise slowly, so that most entries win but some arrive too late.
         let step = self.history.len() as u64;
         let second = step / 8 + self.random.random_range(0..3);
-        let timestamp = self.base - HOUR + 1_000 * second + if has_ties { 0 } else { step };
+        let timestamp = self.full_hour - HOUR + 1_000 * second + if has_ties { 0 } else { step };
         let writer = self.pick(&WRITERS);
         let sent = match self.random.random_range(0..5) {
             0 | 1 => tombstone(timestamp, writer),
@@ -133,55 +133,61 @@ impl Generator {
 
     /// Draws one to three messages with rival entries for the same keys, in any order of age.
     pub(super) fn burst(&mut self) -> Vec<Operation> {
+        use Carrier::*;
         let mut burst = vec![self.any_message()];
         for _ in 0..self.pick(&[0, 1, 1, 2]) {
-            let rivals = burst[0].entries.iter().map(|(key, sent)| {
-                let timestamp = sent["timestamp"].as_u64().unwrap_or(self.base);
+            let mut rivals = Map::new();
+            for (key, sent) in &burst[0].entries {
+                let timestamp = sent["timestamp"].as_u64().unwrap_or(self.full_hour);
                 let timestamp = timestamp.saturating_add_signed(self.pick(&[-1, -1, 0, 1]));
-                (key.clone(), self.new_entry(key, timestamp))
-            });
-            let rivals = rivals.collect();
-            let carrier = self.pick(&[
-                Carrier::Broadcast,
-                Carrier::Broadcast,
-                Carrier::Probe,
-                Carrier::SyncResponse,
-            ]);
+                rivals.insert(key.clone(), self.new_entry(key, timestamp));
+            }
+            let carrier = self.pick(&[Broadcast, Broadcast, Probe, SyncResponse]);
             burst.push(self.operation(carrier, rivals));
         }
         burst
     }
 
     fn operation(&mut self, carrier: Carrier, entries: Map<String, Value>) -> Operation {
-        let depth = self.pick(&[0, 0, 0, 1, 1, 2, 3, 4, 8, 63]);
+        let prefix_length = self.pick(&[0, 0, 0, 1, 1, 2, 3, 4, 8, 63]);
         let delay = match carrier {
             Carrier::Broadcast => DELAYS[self.history.len() % DELAYS.len()],
             _ => 0,
         };
-        Operation { carrier, entries, is_scrambled: self.random.random_ratio(1, 3), delay, depth }
+        let is_scrambled = self.random.random_ratio(1, 3);
+        Operation { carrier, entries, is_scrambled, delay, prefix_length }
     }
 
     /// Draws an entry that often competes with one of the last few entries.
     fn any_entry(&mut self) -> (String, Value) {
         let last_few = &self.history[self.history.len().saturating_sub(12)..];
         let earlier = last_few.choose(&mut self.random).cloned();
-        let (key, sent) = match (earlier, self.random.random_range(0..10)) {
-            (Some(repeated), 0) => repeated,
-            // Only the writer differs, so only the digest can decide.
-            (Some((key, sent)), 1) => (key, with(sent, "sourceNode", json!(self.pick(&WRITERS)))),
-            (Some((key, sent)), 2 | 3) => {
-                let rival = self.new_entry(&key, sent["timestamp"].as_u64().unwrap_or(self.base));
+        let choice = self.random.random_range(0..10);
+        let (key, sent) = match earlier {
+            Some((key, sent)) if choice < 6 => {
+                let same_time = sent["timestamp"].as_u64().unwrap_or(self.full_hour);
+                let rival = match choice {
+                    0 => sent,
+                    // Only the writer differs, so only the digest can decide.
+                    1 => with(sent, "sourceNode", json!(self.pick(&WRITERS))),
+                    2 | 3 => self.new_entry(&key, same_time),
+                    _ => self.entry_at_any_time(&key),
+                };
                 (key, rival)
             }
-            (earlier, choice) => {
-                let key = earlier.filter(|_| choice < 6).map_or_else(|| self.new_key(), |it| it.0);
-                let timestamp = self.timestamp();
-                let sent = self.new_entry(&key, timestamp);
+            _ => {
+                let key = self.new_key();
+                let sent = self.entry_at_any_time(&key);
                 (key, sent)
             }
         };
         self.history.push((key.clone(), sent.clone()));
         (key, sent)
+    }
+
+    fn entry_at_any_time(&mut self, key: &str) -> Value {
+        let timestamp = self.timestamp();
+        self.new_entry(key, timestamp)
     }
 
     fn new_key(&mut self) -> String {
@@ -197,7 +203,7 @@ impl Generator {
     /// Most timestamps are close together. The others stay at least an hour away from the limits of
     /// MGP1-STO-007 and MGP1-STO-010.
     fn timestamp(&mut self) -> u64 {
-        let base = self.base;
+        let base = self.full_hour;
         if self.random.random_ratio(4, 5) {
             return base + self.random.random_range(0..4);
         }
@@ -208,7 +214,8 @@ impl Generator {
     }
 
     fn new_entry(&mut self, key: &str, timestamp: u64) -> Value {
-        let (writer, value) = (self.pick(&WRITERS), self.draw(values()));
+        let writer = self.pick(&WRITERS);
+        let value = self.draw(values());
         let plain = entry(value.clone(), timestamp, writer);
         match self.random.random_range(0..24) {
             0..4 => tombstone(timestamp, writer),

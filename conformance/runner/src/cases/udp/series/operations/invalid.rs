@@ -38,12 +38,14 @@ pub(super) fn spoil(
         None => spoil_frame(random, message)?,
         Some(key) if random.random_bool(0.5) => spoil_seal(random, message, key)?,
         Some(key) => {
-            spoil_frame(random, message).map(|(it, reason)| (key.seal(&it, wall_ms()), reason))?
+            let (frame, reason) = spoil_frame(random, message)?;
+            (key.seal(&frame, wall_ms()), reason)
         }
     };
     Some((datagram, requirement_of(reason)?))
 }
 
+/// Omits the seal, truncates the sealed datagram, or flips a bit near its start or its end.
 fn spoil_seal(
     random: &mut ChaCha8Rng,
     message: &Value,
@@ -51,21 +53,24 @@ fn spoil_seal(
 ) -> Option<(Vec<u8>, &'static str)> {
     let text = message.to_string().into_bytes();
     let frame = if random.random_bool(0.5) { frame::deflate(&text, 6) } else { text };
-    let (mut datagram, place) = (key.seal(&frame, wall_ms()), random.random_range(0..40));
+    let mut datagram = key.seal(&frame, wall_ms());
+    let offset = random.random_range(0..40);
     match random.random_range(0..4) {
         0 => datagram = frame,
-        1 => datagram.truncate(place + 1),
-        2 => datagram[place] ^= 1,
-        _ => *datagram.iter_mut().nth_back(place)? ^= 1,
+        1 => datagram.truncate(offset + 1),
+        2 => datagram[offset] ^= 1,
+        _ => *datagram.iter_mut().nth_back(offset)? ^= 1,
     }
     let keyring = Keyring { keys: vec![key], plain: Plain::Refuse, window: u64::MAX };
     let reason = keyring.open(&datagram, 0).err()?;
     Some((datagram, reason))
 }
 
+/// Truncates the frame, appends a byte, removes or replaces an envelope field, or breaks the JSON.
 fn spoil_frame(random: &mut ChaCha8Rng, message: &Value) -> Option<(Vec<u8>, &'static str)> {
     let bytes = |message: Value| message.to_string().into_bytes();
-    let (text, level) = (bytes(message.clone()), random.random_range(0..10));
+    let text = bytes(message.clone());
+    let level = random.random_range(0..10);
     let stream = frame::deflate(&text, level);
     let datagram = match random.random_range(0..12) {
         0 => text[..text.len() - random.random_range(1..100)].to_vec(),
@@ -87,6 +92,7 @@ fn spoil_frame(random: &mut ChaCha8Rng, message: &Value) -> Option<(Vec<u8>, &'s
 fn with_invalid_json(random: &mut ChaCha8Rng, message: &Value) -> Option<Vec<u8>> {
     let string = [b"\"", *STRINGS.choose(random)?, b"\""].concat();
     let value = match random.random_range(0..12) {
+        // Inside a message, these arrays exceed the limit of 32 levels.
         0 => ["[", "]"].map(|it| it.repeat(32)).concat().into_bytes(),
         1..4 => string,
         4..6 => [b"{", &string[..], b":1}"].concat(),

@@ -31,6 +31,8 @@ pub(crate) fn cases(seed: Seed) -> Vec<Case> {
     vec![any_messages(seed), full_store(seed)]
 }
 
+/// Peers send random entries, valid or not, in each kind of message ([`Carrier`]). The node must
+/// merge only the valid entries of verified members, and only from messages that carry entries.
 fn any_messages(seed: Seed) -> Case {
     const MESSAGES: usize = 120;
     let case = declare(
@@ -42,12 +44,14 @@ fn any_messages(seed: Seed) -> Case {
         let mut generator = Generator::new(seed, "generated messages");
         let mut run = Run::start(harness, NodeSettings::patient(), None)?;
         for _ in 0..MESSAGES {
-            run.apply(generator.any_message())?;
+            run.send_and_check(generator.any_message())?;
         }
         run.check_all_entries()
     })
 }
 
+/// A member sends entries and tombstones, one at a time, for more keys than the store can hold. The
+/// node must drop exactly the entries that MGP1-STO-012 and MGP1-STO-013 name.
 fn full_store(seed: Seed) -> Case {
     const MESSAGES: usize = 100;
     const KEYS: usize = 14;
@@ -58,24 +62,23 @@ fn full_store(seed: Seed) -> Case {
     .also(&["MGP1-STO-013"]);
     case.over_udp(move |harness| {
         let mut generator = Generator::new(seed, "generated messages for a full store");
-        let mut run = Run::start(
-            harness,
-            NodeSettings::patient(),
-            Some(Limits { max_entries: 2, max_tombstones: 3 }),
-        )?;
+        let limits = Limits { max_entries: 2, max_tombstones: 3 };
+        let mut run = Run::start(harness, NodeSettings::patient(), Some(limits))?;
         // Only this profile says which of two equally old tombstones is dropped (MGP1-REC-004).
         let has_ties = harness.claims("recovery");
-        let result = (0..MESSAGES).try_for_each(|_| {
-            run.apply(generator.single_entry(KEYS, has_ties))?;
-            run.check_all_entries_fit()
-        });
-        result
-            .and_then(|()| run.check_all_entries())
-            .map_err(|error| run.allow_for_own_writes(error))
+
+        let mut check_messages = || {
+            for _ in 0..MESSAGES {
+                run.send_and_check(generator.single_entry(KEYS, has_ties))?;
+                run.check_all_entries_fit()?;
+            }
+            run.check_all_entries()
+        };
+        check_messages().map_err(|error| run.allow_for_own_writes(error))
     })
 }
 
-/// A node of its own, and what it must hold.
+/// A node that only one case uses, its peers, and the entries that the node must hold.
 struct Run<'a> {
     harness: &'a UdpHarness<'a>,
     senders: Senders,
@@ -99,10 +102,10 @@ impl<'a> Run<'a> {
         mut settings: NodeSettings,
         limits: Option<Limits>,
     ) -> Result<Self, CaseError> {
-        let placeholders = limits.iter().flat_map(|it| {
-            [("max_entries", it.max_entries as u64), ("max_tombstones", it.max_tombstones as u64)]
-        });
-        settings.limits.extend(placeholders);
+        if let Some(limits) = limits {
+            settings.limits.push(("max_entries", limits.max_entries as u64));
+            settings.limits.push(("max_tombstones", limits.max_tombstones as u64));
+        }
         let node = harness.start_node(settings)?;
         let senders = Senders::join(harness, &node)?;
         let own_entries = senders.member.own_activity().entries;
@@ -126,31 +129,30 @@ impl<'a> Run<'a> {
         })
     }
 
-    /// Turns a violation into a skip if the node has written to its small store during the case. What
-    /// a full store keeps depends on the order of all writes, which no peer can see.
+    /// Turns a violation into a skip if the node has written to its small store during the case.
+    /// What a full store keeps depends on the order of all writes, which no peer can see.
     fn allow_for_own_writes(&self, error: CaseError) -> CaseError {
         let CaseError::Violated(violation) = &error else { return error };
         if self.limits.is_none() || violation.is_certain() {
             return error;
         }
         let own = self.senders.member.own_activity().entries;
-        match own.iter().find(|(key, entry)| self.own_entries.get(*key) != Some(entry)) {
-            Some((key, _)) => {
-                let reason = format!(
-                    "the case failed, possibly only because the node writes keys of its own; for a \
-                     real result, turn off its writes of {key:?}"
-                );
-                CaseError::skipped_despite(violation, &reason)
-            }
-            None => error,
-        }
+        let written = own.iter().find(|(key, entry)| self.own_entries.get(*key) != Some(entry));
+        let Some((key, _)) = written else { return error };
+        let reason = format!(
+            "the case failed, possibly only because the node writes keys of its own; for a \
+             real result, turn off its writes of {key:?}"
+        );
+        CaseError::skipped_despite(violation, &reason)
     }
 
     /// Sends one message, and checks all that the node must do with its entries.
-    fn apply(&mut self, mut operation: Operation) -> Result<(), CaseError> {
-        operation.carrier = self.offered(operation.carrier);
-        let (carrier, seen) = (operation.carrier, self.senders.agent.received_count());
+    fn send_and_check(&mut self, mut operation: Operation) -> Result<(), CaseError> {
+        operation.carrier = self.supported_carrier(operation.carrier);
+        let carrier = operation.carrier;
+        let seen = self.senders.agent.received_count();
         let datagram = self.senders.deliver(self.harness, &operation)?;
+
         for (key, sent) in &operation.entries {
             let effect = match carrier.ignored_under() {
                 Some(requirement) => Effect::Skipped(requirement),
@@ -161,9 +163,10 @@ impl<'a> Run<'a> {
                 self.check_dropped(evicted, requirement, &datagram)?;
             }
             self.check_entry(key, sent, effect, carrier, &datagram)?;
-            let Some(entry) = self.store.get(key).filter(|_| effect == Effect::New).cloned() else {
+            if effect != Effect::New {
                 continue;
-            };
+            }
+            let Some(entry) = self.store.get(key).cloned() else { continue };
             self.origins.insert(key.clone(), datagram.clone());
             self.new_entries.insert(entry.canonical(key));
             self.check_digest(key, &entry)?;
@@ -172,20 +175,22 @@ impl<'a> Run<'a> {
             }
         }
         let last_key = operation.entries.keys().next_back().map_or("", String::as_str);
-        self.check_digests(&path(last_key)[..operation.depth], &datagram)
+        self.check_digests(&path(last_key)[..operation.prefix_length], &datagram)
     }
 
-    /// A node that sends no requests may ignore responses.
-    fn offered(&self, carrier: Carrier) -> Carrier {
+    /// A node that sends no requests may ignore responses, so it gets a broadcast instead.
+    fn supported_carrier(&self, carrier: Carrier) -> Carrier {
         let is_ignored = carrier == Carrier::SyncResponse && !self.harness.claims("anti-entropy");
         if is_ignored { Carrier::Broadcast } else { carrier }
     }
 
-    fn read(&self, key: &str) -> Result<ReceivedDatagram, CaseError> {
+    /// Returns the SYNC response to a request for one key.
+    fn fetch_key(&self, key: &str) -> Result<ReceivedDatagram, CaseError> {
         let member = &self.senders.member;
         member.fetch_sync_response(|| member.send_entry_request(key))
     }
 
+    /// Checks that the node holds the expected entry for a key after it has received `sent`.
     fn check_entry(
         &self,
         key: &str,
@@ -198,18 +203,19 @@ impl<'a> Run<'a> {
         let is_right = |it: &ReceivedDatagram| {
             json_equal(&json!(it.entry(key)), &json!(wanted.map(Entry::to_value)))
         };
-        let response = self.senders.member.poll_until(|| self.read(key), is_right)?;
+        let response = self.senders.member.poll_until(|| self.fetch_key(key), is_right)?;
         let held = response.entry(key);
+
         // A node that holds the right write with another value has merged correctly.
-        let is_changed = held.and_then(Entry::read).zip(wanted).is_some_and(|(held, wanted)| {
+        let is_altered = held.and_then(Entry::read).zip(wanted).is_some_and(|(held, wanted)| {
             let is_rival = Entry::read(sent).is_some_and(|it| json_equal(&it.value, &held.value));
             let is_earlier = self.new_entries.contains(&held.canonical(key));
             !is_rival && !is_earlier && Entry { value: wanted.value.clone(), ..held } == *wanted
         });
         let requirement = match effect {
             Effect::Skipped(requirement) => requirement,
-            _ if is_changed => "MGP1-JSN-014",
-            _ if held.is_none() && self.limits.is_some() => limit_of(wanted),
+            _ if is_altered => "MGP1-JSN-014",
+            _ if held.is_none() && self.limits.is_some() => limit_requirement(wanted),
             _ => "MGP1-STO-006",
         };
         let wanted = wanted.map(Entry::to_value);
@@ -226,14 +232,15 @@ impl<'a> Run<'a> {
         self.check_lease(key, &response)
     }
 
-    /// Checks that a response with a registration names its writer only if the writer has a lease.
+    /// Checks that `leases` names the writer of a registration if and only if it has a lease.
     fn check_lease(&self, key: &str, response: &ReceivedDatagram) -> Result<(), CaseError> {
-        let registration = self.store.get(key).filter(|entry| entry.registered);
-        let Some(entry) = registration.filter(|_| self.harness.claims("leases")) else {
+        let Some(entry) = self.store.get(key) else { return Ok(()) };
+        if !entry.registered || !self.harness.claims("leases") {
             return Ok(());
-        };
-        let (writer, cutoff) = (&entry.source_node, self.senders.agent.behaviour().updated);
-        let wanted = (writer == AGENT).then_some(LeaseItem { time: LEASE, cutoff });
+        }
+        let writer = &entry.source_node;
+        let cutoff = self.senders.agent.behaviour().updated;
+        let wanted = if writer == AGENT { Some(LeaseItem { time: LEASE, cutoff }) } else { None };
         let item = response.extensions.leases.get(writer).copied().filter(|item| item.time > 0);
         let shown = |item: Option<LeaseItem>| {
             item.map_or("no item".to_owned(), |item| format!("the item {item}"))
@@ -253,16 +260,14 @@ impl<'a> Run<'a> {
         // A node may apply its limits in its next tick.
         let is_dropped = self
             .harness
-            .wait_until(|| Ok(response.insert(self.read(key)?).entry(key).is_none()))?;
+            .wait_until(|| Ok(response.insert(self.fetch_key(key)?).entry(key).is_none()))?;
         let held = response.as_ref().and_then(|it| it.entry(key));
         // A tombstone replaces the value of its key even if the tombstone is dropped at once.
         let has_ignored_tombstone =
             requirement != "MGP1-STO-012" && held.is_some_and(|entry| entry["deleted"] == false);
-        let requirement = match (has_ignored_tombstone, self.harness.claims("recovery")) {
-            (true, true) => "MGP1-REC-003",
-            (true, false) => "MGP1-STO-006",
-            (false, _) => requirement,
-        };
+        let tombstone_rule =
+            if self.harness.claims("recovery") { "MGP1-REC-003" } else { "MGP1-STO-006" };
+        let requirement = if has_ignored_tombstone { tombstone_rule } else { requirement };
         let kept = Vec::from_iter(self.store.entries().keys());
         expect(requirement, format!("a full store to drop {key:?} and keep {kept:?}"))
             .showing(datagram)
@@ -270,9 +275,10 @@ impl<'a> Run<'a> {
             .that(is_dropped, describe(held))
     }
 
+    /// Checks that the node has hashed the canonical form of an entry, if a peer can see that.
     fn check_digest(&mut self, key: &str, entry: &Entry) -> Result<(), CaseError> {
-        let (canonical, hashed) =
-            (entry.canonical(key), hashed_text(&self.senders.member, key, entry)?);
+        let canonical = entry.canonical(key);
+        let hashed = hashed_text(&self.senders.member, key, entry)?;
         self.compares_digests |= hashed.is_some();
         let is_right = hashed.as_ref().map_or(!self.compares_digests, |text| *text == canonical);
         let expected =
@@ -282,8 +288,8 @@ impl<'a> Run<'a> {
         expect("MGP1-SYN-003", expected).showing(&self.origins.get(key)).that(is_right, actual)
     }
 
-    /// Requests a prefix with the right digests, so the response must be empty, except for the digits
-    /// of the node's own keys.
+    /// Requests a prefix with the right digests, so the response must be empty, except for the
+    /// digits of the node's own keys.
     fn check_digests(
         &self,
         prefix: &str,
@@ -321,30 +327,33 @@ impl<'a> Run<'a> {
         let member = &self.senders.member;
         let response = member.fetch_sync_response(|| member.send_sync_request("", &json!({})))?;
         let more = response.get("data/more").as_str().unwrap_or_default();
-        self.store.entries().iter().try_for_each(|(key, held)| {
+        for (key, held) in self.store.entries() {
             let is_held = response.entry(key).is_some() || more.contains(&held.path[..1]);
-            expect(limit_of(Some(&held.entry)), format!("a full store to keep {key:?}"))
+            expect(limit_requirement(Some(&held.entry)), format!("a full store to keep {key:?}"))
                 .showing(&self.origins.get(key))
                 .showing(&response)
-                .that(is_held, "no entry")
-        })
+                .that(is_held, "no entry")?;
+        }
+        Ok(())
     }
 
     /// Checks that no message has changed the entry of another key.
     fn check_all_entries(&self) -> Result<(), CaseError> {
-        self.store.entries().iter().try_for_each(|(key, wanted)| {
-            let (response, wanted) = (self.read(key)?, wanted.entry.to_value());
+        for (key, stored) in self.store.entries() {
+            let wanted = stored.entry.to_value();
+            let response = self.fetch_key(key)?;
             let held = response.entry(key);
             expect("MGP1-STO-006", format!("the key {key:?} to keep the entry {wanted}"))
                 .showing(&self.origins.get(key))
                 .showing(&response)
-                .that(held.is_some_and(|held| json_equal(held, &wanted)), describe(held))
-        })
+                .that(held.is_some_and(|held| json_equal(held, &wanted)), describe(held))?;
+        }
+        Ok(())
     }
 }
 
 /// Returns the requirement that limits the number of such entries.
-fn limit_of(entry: Option<&Entry>) -> &'static str {
+fn limit_requirement(entry: Option<&Entry>) -> &'static str {
     if entry.is_some_and(|entry| entry.deleted) { "MGP1-STO-013" } else { "MGP1-STO-012" }
 }
 

@@ -13,13 +13,6 @@ use crate::verdict::{CaseError, LoggedDatagram};
 /// The lease that the agent announces.
 pub(super) const LEASE: u64 = HOUR;
 
-/// Returns the message as it was sent this many milliseconds ago, or at its sender's start.
-fn delayed(message: Value, ms: u64) -> Value {
-    let [now, start] = ["timestamp", "updated"].map(|name| message[name].as_u64().unwrap_or(0));
-    let uptime = now.saturating_sub(start);
-    with(message, "timestamp", json!(now - ms.min(uptime)))
-}
-
 pub(super) struct Senders {
     /// A member that also reads the store.
     pub(super) member: UdpPeer,
@@ -27,13 +20,14 @@ pub(super) struct Senders {
     pub(super) agent: UdpPeer,
     /// Answers a probe only to deliver entries in that answer.
     pub(super) answerer: UdpPeer,
+    /// Has the id of `member`, but never joins.
     pub(super) stranger: UdpPeer,
 }
 
 impl Senders {
     pub(super) fn join(harness: &UdpHarness<'_>, node: &Node) -> Result<Self, CaseError> {
-        let (member, agent) =
-            (harness.peer(SENDER, node.address)?, harness.peer(AGENT, node.address)?);
+        let member = harness.peer(SENDER, node.address)?;
+        let agent = harness.peer(AGENT, node.address)?;
         agent.configure(|behaviour| behaviour.lease = json!(LEASE));
         for peer in [&member, &agent] {
             peer.start_responding_to_sync();
@@ -73,11 +67,8 @@ impl Senders {
                 (&self.answerer, self.answerer.build_message("PONG", data))
             }
         };
-        let message = with(
-            delayed(message, operation.delay),
-            "data/localData",
-            Value::Object(operation.entries.clone()),
-        );
+        let entries = Value::Object(operation.entries.clone());
+        let message = with(delayed(message, operation.delay), "data/localData", entries);
         if operation.is_scrambled {
             sender.send_bytes(&frame::deflate(REVERSED.text(&message).as_bytes(), 6));
         } else {
@@ -91,10 +82,19 @@ impl Senders {
         self.answerer.configure(|behaviour| behaviour.updated += 1);
         let seen = self.answerer.received_count();
         // The node may have to wait before it probes the same address again (MGP1-DIS-005).
-        let probe = (0..40).find_map(|_| {
+        const ATTEMPTS: u32 = 40;
+        let timeout = harness.timeout() / ATTEMPTS;
+        let probe = (0..ATTEMPTS).find_map(|_| {
             self.answerer.send("GOSSIP", json!({}));
-            self.answerer.wait_within(seen, harness.timeout() / 40, ReceivedDatagram::is_probe)
+            self.answerer.wait_within(seen, timeout, ReceivedDatagram::is_probe)
         });
         expect("MGP1-LIV-005", "a probe to a member with a new `updated`").some(probe, "none")
     }
+}
+
+/// Returns the message as it was sent this many milliseconds ago, or at its sender's start.
+fn delayed(message: Value, ms: u64) -> Value {
+    let [now, start] = ["timestamp", "updated"].map(|name| message[name].as_u64().unwrap_or(0));
+    let uptime = now.saturating_sub(start);
+    with(message, "timestamp", json!(now - ms.min(uptime)))
 }
