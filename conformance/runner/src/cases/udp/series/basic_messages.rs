@@ -13,6 +13,8 @@ pub(crate) fn cases() -> Vec<Case> {
     vec![plain_ping(), plain_pong(), plain_sync(), plain_gossip()]
 }
 
+/// A stranger sends a PING, and another peer sends a PING whose `address` names a third socket. The
+/// node must answer each PING at its UDP source address.
 fn plain_ping() -> Case {
     let case = declare(
         "MGP1-LIV-001/plain-ping",
@@ -24,14 +26,14 @@ fn plain_ping() -> Case {
         let node = harness.shared_node()?;
         // A sender that never becomes a member must get an answer too.
         harness.silent_peer("stranger", node.address)?.ping_and_wait()?;
+
         let peer = harness.peer("ping", node.address)?;
         let elsewhere = harness.silent_peer("elsewhere", node.address)?;
         peer.configure(|behaviour| behaviour.address = elsewhere.address());
         let answered = peer.ping_and_wait();
-        let misdirected = elsewhere
-            .all_received()
-            .into_iter()
-            .find(|it| it.kind() == "PONG" && answered.is_err());
+
+        let pong_elsewhere = elsewhere.all_received().into_iter().find(|it| it.kind() == "PONG");
+        let misdirected = if answered.is_err() { pong_elsewhere } else { None };
         let expected = format!("the answer to a PING at its UDP source address {}", peer.address());
         let actual = format!("an answer at {}, the `address` in the PING", elsewhere.address());
         expect("MGP1-LIV-001", expected)
@@ -42,6 +44,15 @@ fn plain_ping() -> Case {
     })
 }
 
+/// A new peer sends a GOSSIP and answers the node's probe. The node must make the peer a member.
+fn plain_pong() -> Case {
+    let case = declare("MGP1-LIV-003/plain-pong", "does not add a peer that answers its probe")
+        .also(&["MGP1-LIV-001", "MGP1-LIV-002", "MGP1-LIV-005"])
+        .at_level(Level::Basic);
+    case.over_udp(|harness| harness.join_member("pong", &*harness.shared_node()?).map(drop))
+}
+
+/// A member requests a key that nobody wrote. The node must respond, without an entry for the key.
 fn plain_sync() -> Case {
     let case = declare("MGP1-SYN-002/plain-sync", "does not respond to SYNC")
         .basic_for(Scope::SyncRequests);
@@ -53,6 +64,8 @@ fn plain_sync() -> Case {
     })
 }
 
+/// A member sends an entry and then a tombstone, each in a GOSSIP. The node must store them, and
+/// return them when the member requests their keys by SYNC.
 fn plain_gossip() -> Case {
     let case = declare(
         "MGP1-STO-006/plain-gossip",
@@ -63,17 +76,20 @@ fn plain_gossip() -> Case {
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
         let peer = harness.join_member("gossip", &node)?;
-        let (now, id) = (wall_ms(), "gossip");
-        for (key, sent) in [("plain", entry(json!(1), now, id)), ("deleted", tombstone(now, id))] {
+        let now = wall_ms();
+        let plain = entry(json!(1), now, "gossip");
+
+        for (key, sent) in [("plain", plain), ("deleted", tombstone(now, "gossip"))] {
             peer.send_entries(json!({key: sent}));
             let gossip = peer.last_sent();
             let read = || peer.fetch_sync_response(|| peer.send_entry_request(key));
             let response = peer.poll_for_effect(read, |response| response.entry(key).is_some())?;
+
             let is_in_response = response.entry(key).is_some();
             // A node that has stored the entry passes it on in its broadcast or its probes.
             let is_stored = is_in_response
                 || peer.all_received().iter().any(|message| message.entry(key).is_some());
-            // Few cases need tombstones, so a node that ignores them must not block all other cases.
+            // Few cases need tombstones, so a node that ignores them must not block the rest.
             if !is_stored && key == "deleted" {
                 continue;
             }
@@ -93,11 +109,4 @@ fn plain_gossip() -> Case {
         }
         Ok(())
     })
-}
-
-fn plain_pong() -> Case {
-    let case = declare("MGP1-LIV-003/plain-pong", "does not add a peer that answers its probe")
-        .also(&["MGP1-LIV-001", "MGP1-LIV-002", "MGP1-LIV-005"])
-        .at_level(Level::Basic);
-    case.over_udp(|harness| harness.join_member("pong", &*harness.shared_node()?).map(drop))
 }

@@ -22,49 +22,8 @@ pub(crate) fn cases() -> Vec<Case> {
     vec![reconnect_interval(), sync_interval(), failure_detection()]
 }
 
-fn failure_detection() -> Case {
-    let case = declare(
-        "MGP1-LIV-009/default-timeouts",
-        "has other defaults for failure detection than chapter 11",
-    )
-    .also(&["MGP1-DIS-001", "MGP1-LIV-008", "MGP1-LIV-010"])
-    .watching_slow_timers()
-    .optional();
-    case.over_udp(relying_on_probe_types(only_warning(|harness| {
-        let node = harness.start_with_default_timing(NodeSettings::default())?;
-        let watcher = Watcher::new(harness.join_member("watcher", &node)?);
-        watcher.check_interval("MGP1-DIS-001", "gossipInterval", &watcher.member, is_gossip)?;
-
-        let (lost, left) =
-            (harness.join_member("lost", &node)?, harness.join_member("left", &node)?);
-        lost.stop_answering();
-        left.stop_answering();
-        left.send("MEMBERSHIP", json!({}));
-        let since = lost.fetch_heartbeats()?.sent_at();
-        let end = since + node.timing.failure_timeout + 2 * node.timing.gossip_interval;
-        watcher.watch(end, || false)?;
-        let last = |peer: &UdpPeer, is_match: &dyn Fn(&ReceivedDatagram) -> bool| {
-            let last = peer.all_received().into_iter().rfind(is_match);
-            last.map_or(0, |message| message.sent_at().saturating_sub(since))
-        };
-        // Only an ALIVE member has a heartbeat, and a member gets GOSSIPs until it is DEAD.
-        let alive = last(&watcher.member, &|answer| answer.heartbeat(lost.address()).is_some());
-        for (requirement, parameter, measured) in [
-            ("MGP1-LIV-008", "suspectTimeout", alive),
-            ("MGP1-LIV-009", "failureTimeout", last(&lost, &is_gossip)),
-            ("MGP1-LIV-010", "verifyTimeout", last(&left, &is_gossip)),
-        ] {
-            let is_still_running = since + measured + node.timing.gossip_interval > end;
-            let bound = if is_still_running { "more than" } else { "about" };
-            // States change only in a tick, and probes are half a `gossipInterval` apart.
-            let is_default =
-                measured.abs_diff(parameters::default(parameter)) < node.timing.gossip_interval;
-            watcher.check(requirement, parameter, is_default, format!("{bound} {measured} ms"))?;
-        }
-        Ok(())
-    })))
-}
-
+/// One seed answers and another stays silent. Once the node has joined, it should probe the silent
+/// seed every `reconnectInterval`.
 fn reconnect_interval() -> Case {
     let case = declare(
         "MGP1-LIV-017/default-interval",
@@ -74,37 +33,34 @@ fn reconnect_interval() -> Case {
     .optional();
     case.over_udp(only_warning(|harness| {
         let listen = harness.free_address()?;
-        let (live, silent) =
-            (harness.peer("live", listen)?, harness.silent_peer("silent", listen)?);
+        let live = harness.peer("live", listen)?;
+        let silent = harness.silent_peer("silent", listen)?;
         let seeds = vec![live.address(), silent.address()];
-        let node = harness.start_with_default_timing(NodeSettings {
-            listen,
-            seeds,
-            ..NodeSettings::default()
-        })?;
+        let settings = NodeSettings { listen, seeds, ..NodeSettings::default() };
+        let node = harness.start_with_default_timing(settings)?;
         let probe = silent.wait_for(ReceivedDatagram::is_probe);
         expect("MGP1-LIV-014", "a probe to each seed at the start").some(probe, "none")?;
+
         harness.join(&live)?;
         // Until an answer has had heartbeats, the node probes its seeds more often (MGP1-LIV-014).
         live.wait_within(0, Duration::from_millis(2 * node.timing.gossip_interval), is_gossip);
         harness.sleep_ms(node.timing.gossip_interval);
-        let (watcher, seen) = (Watcher::new(live), silent.received_count());
-        watcher.watch(wall_ms() + 2 * node.timing.gossip_interval, || false)?;
+
+        let watcher = Watcher::new(live);
+        let seen = silent.received_count();
+        watcher.probe_until(wall_ms() + 2 * node.timing.gossip_interval, || false)?;
         if has_joining_rate(&silent.probes_since(seen), node.timing) {
             // Only a remembered address would show the interval, and that takes over a minute.
             let reason =
                 "the node probes each seed until it answers, which hides reconnectInterval";
             return Err(CaseError::Skipped(reason.to_owned()));
         }
-        watcher.check_interval(
-            "MGP1-LIV-017",
-            "reconnectInterval",
-            &silent,
-            ReceivedDatagram::is_probe,
-        )
+        let is_probe = ReceivedDatagram::is_probe;
+        watcher.check_interval("MGP1-LIV-017", "reconnectInterval", &silent, is_probe)
     }))
 }
 
+/// The node should start an exchange with its only member every `syncInterval`.
 fn sync_interval() -> Case {
     let case = declare(
         "MGP1-SYN-001/default-interval",
@@ -121,9 +77,58 @@ fn sync_interval() -> Case {
         member.fetch_entry("nothing")?;
         // The first exchange may start early (MGP1-SYN-008), so it is not measured.
         harness.sleep_ms(2 * node.timing.gossip_interval);
+
         let watcher = Watcher::new(member);
         watcher.check_interval("MGP1-SYN-001", "syncInterval", &watcher.member, starts_exchange)
     }))
+}
+
+/// A member should get a GOSSIP every `gossipInterval`. Then a second member falls silent, and a
+/// third leaves. The node should give them up after the default timeouts.
+fn failure_detection() -> Case {
+    let case = declare(
+        "MGP1-LIV-009/default-timeouts",
+        "has other defaults for failure detection than chapter 11",
+    )
+    .also(&["MGP1-DIS-001", "MGP1-LIV-008", "MGP1-LIV-010"])
+    .watching_slow_timers()
+    .optional();
+    case.over_udp(relying_on_probe_types(only_warning(|harness| {
+        let node = harness.start_with_default_timing(NodeSettings::default())?;
+        let watcher = Watcher::new(harness.join_member("watcher", &node)?);
+        watcher.check_interval("MGP1-DIS-001", "gossipInterval", &watcher.member, is_gossip)?;
+
+        let lost = harness.join_member("lost", &node)?;
+        let left = harness.join_member("left", &node)?;
+        lost.stop_answering();
+        left.stop_answering();
+        left.send("MEMBERSHIP", json!({}));
+        let since = lost.fetch_heartbeats()?.sent_at();
+        let end = since + node.timing.failure_timeout + 2 * node.timing.gossip_interval;
+        watcher.probe_until(end, || false)?;
+
+        // Only an ALIVE member has a heartbeat, and a member gets GOSSIPs until it is DEAD.
+        let lists_lost = |answer: &ReceivedDatagram| answer.heartbeat(lost.address()).is_some();
+        for (requirement, parameter, measured) in [
+            ("MGP1-LIV-008", "suspectTimeout", time_to_last(&watcher.member, since, lists_lost)),
+            ("MGP1-LIV-009", "failureTimeout", time_to_last(&lost, since, is_gossip)),
+            ("MGP1-LIV-010", "verifyTimeout", time_to_last(&left, since, is_gossip)),
+        ] {
+            let is_still_running = since + measured + node.timing.gossip_interval > end;
+            let bound = if is_still_running { "more than" } else { "about" };
+            // States change only in a tick, and probes are half a `gossipInterval` apart.
+            let is_default =
+                measured.abs_diff(parameters::default(parameter)) < node.timing.gossip_interval;
+            watcher.check(requirement, parameter, is_default, format!("{bound} {measured} ms"))?;
+        }
+        Ok(())
+    })))
+}
+
+/// Returns how long after `since` the node sent `peer` its last matching message, or else 0.
+fn time_to_last(peer: &UdpPeer, since: u64, is_match: impl Fn(&ReceivedDatagram) -> bool) -> u64 {
+    let last = peer.all_received().into_iter().rfind(is_match);
+    last.map_or(0, |message| message.sent_at().saturating_sub(since))
 }
 
 fn is_gossip(message: &ReceivedDatagram) -> bool {
@@ -158,7 +163,7 @@ impl Watcher {
     }
 
     /// Probes the node until the wall clock shows `end` or the case has seen enough.
-    fn watch(&self, end: u64, has_seen_enough: impl Fn() -> bool) -> Result<(), CaseError> {
+    fn probe_until(&self, end: u64, has_seen_enough: impl Fn() -> bool) -> Result<(), CaseError> {
         while wall_ms() < end && !has_seen_enough() {
             std::thread::sleep(Self::PROBE_INTERVAL);
             self.member.fetch_heartbeats()?;
@@ -175,7 +180,8 @@ impl Watcher {
         recipient: &UdpPeer,
         is_match: fn(&ReceivedDatagram) -> bool,
     ) -> Result<(), CaseError> {
-        let (default, seen) = (parameters::default(parameter), recipient.received_count());
+        let default = parameters::default(parameter);
+        let seen = recipient.received_count();
         let gaps = || {
             let messages = recipient.received_since(seen).into_iter().filter(is_match);
             sorted_gaps(&Vec::from_iter(messages))
@@ -183,13 +189,14 @@ impl Watcher {
         // The jitter of MGP1-DIS-001 is 10%, and longer timers expire only in a tick.
         let is_default = || gaps().iter().any(|gap| gap.abs_diff(default) <= default / 4);
         let limit = 3 * default;
-        self.watch(wall_ms() + limit, is_default)?;
+        self.probe_until(wall_ms() + limit, is_default)?;
         let actual = gaps()
             .pop()
             .map_or(format!("no two such messages in {limit} ms"), |gap| format!("about {gap} ms"));
         self.check(requirement, parameter, is_default(), actual)
     }
 
+    /// Reports a time that is not the default, unless a pause of the node can explain it.
     fn check(
         &self,
         requirement: &str,

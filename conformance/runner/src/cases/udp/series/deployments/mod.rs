@@ -9,6 +9,7 @@ mod settings;
 mod start;
 
 use self::key_changes::KeyChanges;
+use self::settings::Deployed;
 use self::start::Network;
 use crate::cases::seed::Seed;
 use crate::cases::udp::ch10_errors::{self, BATCHES, DUTIES};
@@ -30,12 +31,12 @@ struct Deployment {
     /// Further requirements of the case.
     also: &'static [&'static str],
     network: Network,
-    /// How its key file changes before the checks, if it has keys.
+    /// How the key file changes before the repeated cases, if the node has keys.
     keys: Option<KeyChanges>,
-    /// Whether it accepts version 0 instead of having a cluster name, which version 0 lacks.
+    /// Whether the node accepts version 0 instead of having a cluster name, which version 0 lacks.
     is_legacy: bool,
-    /// The cases that it repeats in addition to [`COMMON`].
-    checks: &'static [&'static str],
+    /// The cases to repeat in addition to [`COMMON`].
+    extra_cases: &'static [&'static str],
 }
 
 const USUAL: Deployment = Deployment {
@@ -45,7 +46,7 @@ const USUAL: Deployment = Deployment {
     network: Network::Loopback,
     keys: None,
     is_legacy: false,
-    checks: &[],
+    extra_cases: &[],
 };
 
 const OWN_ADDRESS: &str = "MGP1-ENV-006/own-address";
@@ -59,7 +60,7 @@ const DEPLOYMENTS: [Deployment; 7] = [
             plain: Plain::Refuse,
             invalid: ("empty", String::new),
         }),
-        checks: &["MGP1-SEA-003/message-types"],
+        extra_cases: &["MGP1-SEA-003/message-types"],
         ..USUAL
     },
     Deployment {
@@ -95,14 +96,14 @@ const DEPLOYMENTS: [Deployment; 7] = [
         fault: "confuses the address on which it listens with the address that it advertises",
         network: Network::ForwardedPort,
         is_legacy: true,
-        checks: &[OWN_ADDRESS],
+        extra_cases: &[OWN_ADDRESS],
         ..USUAL
     },
     Deployment {
         id: "MGP1-ENV-002/wildcard",
         fault: "listens on all addresses, and lets the system choose another source than the advertised address",
         network: Network::Wildcard,
-        checks: &[OWN_ADDRESS],
+        extra_cases: &[OWN_ADDRESS],
         ..USUAL
     },
     Deployment {
@@ -110,7 +111,7 @@ const DEPLOYMENTS: [Deployment; 7] = [
         fault: "listens on an IPv6 address, but cannot send to one or writes it in another form",
         also: &["MGP1-LIV-002", "MGP1-LIV-015", "MGP1-DIS-003"],
         network: Network::Ipv6,
-        checks: &[OWN_ADDRESS, BATCHES],
+        extra_cases: &[OWN_ADDRESS, BATCHES],
         ..USUAL
     },
 ];
@@ -135,6 +136,7 @@ const WITH_KEYS: [&str; 4] = [
     "MGP1-SEA-009/invalid-frames",
 ];
 
+/// This case stops the node, so each deployment repeats it last.
 const LAST: &str = "MGP1-LIV-019/sigterm";
 
 pub(crate) fn cases(seed: Seed) -> Vec<Case> {
@@ -145,6 +147,7 @@ pub(crate) fn cases(seed: Seed) -> Vec<Case> {
     DEPLOYMENTS.iter().map(case).collect()
 }
 
+/// The cases that a deployment can repeat, or use as a control run for a failure.
 fn repeatable_cases(seed: Seed) -> Vec<Case> {
     let cases = [
         series::basic_messages::cases(),
@@ -167,27 +170,16 @@ fn repeatable_cases(seed: Seed) -> Vec<Case> {
 }
 
 impl Deployment {
-    fn case_ids(&self) -> impl Iterator<Item = &'static str> {
-        let with_keys = WITH_KEYS.into_iter().filter(|_| self.keys.is_some());
-        COMMON.into_iter().chain(self.checks.iter().copied()).chain(with_keys).chain([LAST])
+    fn case_ids(&self) -> Vec<&'static str> {
+        let with_keys: &[&str] = if self.keys.is_some() { &WITH_KEYS } else { &[] };
+        [&COMMON, self.extra_cases, with_keys, &[LAST]].concat()
     }
 
+    /// Starts the node, which must join, follow its settings and pass each repeated case.
     fn check(&self, harness: &UdpHarness<'_>, cases: &[Case]) -> Result<(), CaseError> {
-        let deployed = settings::Deployed::start(harness, self)?;
-        let check_setup = || {
-            deployed.check_joining()?;
-            deployed.check_settings()?;
-            self.keys.as_ref().map_or(Ok(()), |changes| changes.check(&deployed))
-        };
-        check_setup().map_err(|error| {
-            let is_control = |case: &&Case| {
-                matches!(&error, CaseError::Violated(it) if *it.requirement == *case.requirements[0])
-            };
-            match cases.iter().find(is_control) {
-                Some(control) if fails_anyway(harness, control) => skipped_for(harness, error, control),
-                _ => error,
-            }
-        })?;
+        let deployed = Deployed::start(harness, self)?;
+        self.check_setup(&deployed).map_err(|error| skip_if_unrelated(harness, error, cases))?;
+
         let mut result = Ok(());
         for id in self.case_ids() {
             let case = cases.iter().find(|case| case.id == id).expect("a unit test checks the ids");
@@ -209,6 +201,22 @@ impl Deployment {
             }
         }
         result
+    }
+
+    fn check_setup(&self, deployed: &Deployed<'_>) -> Result<(), CaseError> {
+        deployed.check_joining()?;
+        deployed.check_settings()?;
+        let Some(key_changes) = &self.keys else { return Ok(()) };
+        key_changes.check(deployed)
+    }
+}
+
+/// Turns a violation into a skip if the first case for that requirement [`fails_anyway`].
+fn skip_if_unrelated(harness: &UdpHarness<'_>, error: CaseError, cases: &[Case]) -> CaseError {
+    let CaseError::Violated(violation) = &error else { return error };
+    match cases.iter().find(|case| *violation.requirement == *case.requirements[0]) {
+        Some(control) if fails_anyway(harness, control) => skipped_for(harness, error, control),
+        _ => error,
     }
 }
 

@@ -35,13 +35,14 @@ impl<'a> Deployed<'a> {
     ) -> Result<Self, CaseError> {
         let (mut settings, _proxy) = deployment.network.addresses()?;
         let seed = harness.peer("seed", settings.address())?;
+
         let offers = |placeholder| harness.has_placeholder(placeholder);
-        let pair = |placeholder, key: &str| {
+        let pair_if_offered = |placeholder, key: &str| {
             Vec::from_iter(offers(placeholder).then(|| (key.to_owned(), json!({"port": 80}))))
         };
         if let Some(keys) = &deployment.keys {
             settings.key_file = Some(KeyFile::replaced_by(keys.replacement, &[0]));
-            // Without `{plain}`, the link is still worth a process, but a rewritten file is not.
+            // Without `{plain}`, only the row that rewrites its key file in place is skipped.
             let is_optional = keys.replacement != Replacement::InPlace;
             settings.plain =
                 if is_optional && !offers("plain") { Plain::Refuse } else { keys.plain };
@@ -53,12 +54,19 @@ impl<'a> Deployed<'a> {
         if offers("cluster") && !settings.legacy {
             settings.cluster = "production.eu-west-1".to_owned();
         }
-        settings.seeds.extend(offers("seed").then(|| seed.address()));
-        settings.lease_ms = (offers("lease_ms") && harness.claims("leases")).then_some(HOUR);
-        settings.metadata = pair("metadata", "http");
-        (settings.set, settings.register) = (pair("set", "config"), pair("register", "service"));
+        if offers("seed") {
+            settings.seeds.push(seed.address());
+        }
+        if offers("lease_ms") && harness.claims("leases") {
+            settings.lease_ms = Some(HOUR);
+        }
+        settings.metadata = pair_if_offered("metadata", "http");
+        settings.set = pair_if_offered("set", "config");
+        settings.register = pair_if_offered("register", "service");
+
         seed.configure(|behaviour| {
-            (behaviour.cluster, behaviour.sync) = (settings.cluster.clone(), Some(json!({})));
+            behaviour.cluster = settings.cluster.clone();
+            behaviour.sync = Some(json!({}));
         });
         // An exit says something about the deployment only if the node starts without it.
         harness.shared_node()?;
@@ -66,7 +74,8 @@ impl<'a> Deployed<'a> {
         Ok(Self { harness, node, seed, _proxy })
     }
 
-    /// Checks that the node uses its seed, which must still be its only member.
+    /// Checks that the node uses its seed, which must still be its only member, and that the node
+    /// probes an address that the seed names in its heartbeats.
     pub(super) fn check_joining(&self) -> Result<(), CaseError> {
         let Self { harness, node, seed, .. } = self;
         if !node.settings().seeds.is_empty() {
@@ -79,6 +88,7 @@ impl<'a> Deployed<'a> {
             expect("MGP1-SYN-001", "a SYNC request to the only member")
                 .some(seed.wait_within(0, timeout, starts_exchange), "none")?;
         }
+
         let candidate = harness.silent_peer("candidate", node.address)?;
         seed.configure(|it| it.heartbeats = json!({candidate.address().to_string(): 1}));
         let probe = candidate.wait_for(ReceivedDatagram::is_probe);
@@ -90,8 +100,26 @@ impl<'a> Deployed<'a> {
     /// The traffic checker compares each datagram with the node's address, cluster name, metadata
     /// and keys. This checks the other settings.
     pub(super) fn check_settings(&self) -> Result<(), CaseError> {
-        let (seed, settings) = (&self.seed, self.node.settings());
+        let seed = &self.seed;
+        let settings = self.node.settings();
         self.harness.join(seed)?;
+        self.check_own_entries(settings)?;
+        if let Some(lease) = settings.lease_ms {
+            let answer = seed.ping_and_wait()?;
+            expect("MGP1-LEA-001", format!("the configured `lease` {lease} in each PONG"))
+                .showing(&answer)
+                .that(answer.extensions.lease == lease, answer.extensions.lease.to_string())?;
+        }
+        let other_cluster = if settings.cluster.is_empty() { json!("other") } else { json!(null) };
+        expect("MGP1-ENV-004", "no answer to a PING of another cluster")
+            .that(!is_ping_answered_with(seed, "cluster", other_cluster)?, "a PONG")?;
+        self.check_version_0(settings)?;
+        if settings.key_file.is_some() { self.check_plaintext(settings.plain) } else { Ok(()) }
+    }
+
+    /// The node must hold the entries of its command line.
+    fn check_own_entries(&self, settings: &NodeSettings) -> Result<(), CaseError> {
+        let seed = &self.seed;
         for (key, value) in settings.set.iter().chain(&settings.register) {
             let held = json!(seed.poll_until(|| seed.fetch_entry(key), Option::is_some)?);
             expect("MGP1-STO-008", format!("the entry {key:?} of the command line"))
@@ -100,26 +128,16 @@ impl<'a> Deployed<'a> {
                 // The node can have changed its metadata, and so its `updated`, since the write.
                 let received = seed.all_received();
                 let updated = received.iter().filter_map(|it| it.get("updated").as_u64()).min();
-                expect(
-                    "MGP1-LEA-003",
-                    format!("a `timestamp` of at least its `updated`, {}", json!(updated)),
-                )
-                .that(held["timestamp"].as_u64() >= updated, held.to_string())?;
+                let expected =
+                    format!("a `timestamp` of at least its `updated`, {}", json!(updated));
+                expect("MGP1-LEA-003", expected)
+                    .that(held["timestamp"].as_u64() >= updated, held.to_string())?;
             }
         }
-        if let Some(lease) = settings.lease_ms {
-            let answer = seed.ping_and_wait()?;
-            expect("MGP1-LEA-001", format!("the configured `lease` {lease} in each PONG"))
-                .showing(&answer)
-                .that(answer.extensions.lease == lease, answer.extensions.lease.to_string())?;
-        }
-        let other = (settings.cluster.is_empty()).then_some("other");
-        expect("MGP1-ENV-004", "no answer to a PING of another cluster")
-            .that(!is_ping_answered_with(seed, "cluster", json!(other))?, "a PONG")?;
-        self.check_version_0(settings)?;
-        if settings.key_file.is_some() { self.check_plaintext(settings.plain) } else { Ok(()) }
+        Ok(())
     }
 
+    /// The node must answer a PING of version 0 if and only if it runs in legacy mode.
     fn check_version_0(&self, settings: &NodeSettings) -> Result<(), CaseError> {
         let old = self.harness.silent_peer("old", self.node.address)?;
         let ping = json!({
@@ -134,11 +152,12 @@ impl<'a> Deployed<'a> {
         expect(requirement, expected).showing(&old).that(is_answered == settings.legacy, actual)
     }
 
+    /// A node with keys must accept a plaintext PING and entry if and only if `plain` allows them.
     fn check_plaintext(&self, plain: Plain) -> Result<(), CaseError> {
         let peer = self.harness.peer("plaintext", self.node.address)?;
         peer.configure(|behaviour| behaviour.seals = false);
-        let (ping, accepts) =
-            (peer.build_message("PING", json!({"pingId": "p"})), plain != Plain::Refuse);
+        let ping = peer.build_message("PING", json!({"pingId": "p"}));
+        let accepts = plain != Plain::Refuse;
         let is_answered = self.is_plaintext_answered(&peer, &ping.to_string(), accepts)?;
         let (expected, actual) = match accepts {
             true => ("an answer to a plain PING, because `plain` is send or accept", "none"),

@@ -18,11 +18,11 @@ const SECOND_HOST: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Network {
     Loopback,
-    /// It listens on all addresses, and advertises one that its host lacks, as in a container.
+    /// The node listens on all addresses, and advertises one that its host lacks, as in Docker.
     Nat,
-    /// It advertises another port, which a proxy occupies.
+    /// The node advertises another port, which a proxy occupies.
     ForwardedPort,
-    /// It listens on all addresses, and advertises one of them.
+    /// The node listens on all addresses, and advertises one of them.
     Wildcard,
     Ipv6,
 }
@@ -47,12 +47,15 @@ impl Network {
         };
         let port = free_port((host, 0).into()).map_err(CaseError::Suite)?;
         let no_proxy = |error| CaseError::Suite(format!("no socket for a proxy: {error}"));
-        let proxy = (self == Self::ForwardedPort).then(|| shortage::bind((host, 0)));
-        let proxy = proxy.transpose().map_err(no_proxy)?;
+        let mut proxy = None;
         let advertise = match self {
             Self::Nat => Some((PUBLIC_HOST, port).into()),
             Self::Wildcard => Some((SECOND_HOST, port).into()),
-            _ => proxy.as_ref().map(UdpSocket::local_addr).transpose().map_err(no_proxy)?,
+            Self::ForwardedPort => {
+                let socket = proxy.insert(shortage::bind((host, 0)).map_err(no_proxy)?);
+                Some(socket.local_addr().map_err(no_proxy)?)
+            }
+            Self::Loopback | Self::Ipv6 => None,
         };
         Ok((NodeSettings { listen: (host, port).into(), advertise, ..Default::default() }, proxy))
     }
@@ -66,9 +69,12 @@ impl Network {
         if self == Self::Loopback {
             return harness.start_node(settings);
         }
-        let (address, mut place) =
-            (settings.address(), format!("listen on {}", settings.listen.ip()));
-        place.extend(settings.advertise.map(|it| format!(" while it advertises {it}")));
+        let address = settings.address();
+        let mut task = format!("listen on {}", settings.listen.ip());
+        if let Some(advertised) = settings.advertise {
+            task += &format!(" while it advertises {advertised}");
+        }
+
         let (started, has_listened) = std::thread::scope(|scope| {
             let starting = scope.spawn(|| harness.try_to_start(settings));
             let mut has_listened = false;
@@ -78,19 +84,20 @@ impl Network {
             }
             (starting.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), has_listened)
         });
+
         // Without the profile `networks`, MGP1-ENV-002 forbids sending from any other address.
         let is_relocated = matches!(self, Self::Nat | Self::ForwardedPort);
         let requirement = if is_relocated { "MGP1-NET-003" } else { "MGP1-LIV-001" };
         match started {
             Ok(node) => Ok(node),
             Err(NotLaunched::Silent(why)) if has_listened && harness.applies(requirement) => {
-                let expected = format!("a valid PONG from a node that has begun to {place}");
+                let expected = format!("a valid PONG from a node that has begun to {task}");
                 Err(CaseError::violated(requirement, expected, why))
             }
             Err(NotLaunched::Crashed(exit)) if has_listened => Err(crashed_at_start(&exit)),
             Err(NotLaunched::NotOffered(reason)) => Err(CaseError::Skipped(reason)),
             Err(NotLaunched::Failed(why)) => Err(CaseError::Suite(why)),
-            Err(error) => Err(crate::udp::unsupported_start(&error, &place)),
+            Err(error) => Err(crate::udp::unsupported_start(&error, &task)),
         }
     }
 }
