@@ -1,5 +1,7 @@
-//! Chapter 6: the canonical form of entries. A node that hashes another text never agrees with the
-//! others, although every datagram of it is valid.
+//! The digests of entries. A node that does not hash the canonical form (chapter 6) never has the
+//! same digests as its peers, although all its datagrams are valid.
+
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
@@ -11,7 +13,7 @@ use crate::checks::expect;
 use crate::implementation::NodeSettings;
 use crate::oracle::REVERSED;
 use crate::oracle::store::{Entry, digest, path};
-use crate::spec::fixtures::{Digest, load};
+use crate::spec::fixtures::{Digest, Vector, load};
 use crate::spec::message::{entry, wall_ms, with};
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
@@ -24,47 +26,49 @@ pub(crate) fn cases() -> Vec<Case> {
 
 /// Returns a case for each vector that has entries.
 pub(crate) fn single_vectors() -> impl Iterator<Item = Case> {
-    let vectors =
-        load::<Digest>().0.into_iter().enumerate().filter(|(_, it)| !it.data.local_data.is_empty());
+    let (vectors, _) = load::<Digest>();
+    let vectors = vectors.into_iter().enumerate().filter(|(_, it)| !it.data.local_data.is_empty());
     vectors
         .map(|(index, it)| canonical_form(&format!("{}{OVER_UDP}", it.id), &it.fault, Some(index)))
 }
 
-/// Sends the entries of the golden vectors, or `only` of one, and compares the node's digest of
-/// each.
+/// A member sends the entries of the golden vectors, or `only` of one, with their fields reversed.
+/// It then requests each entry with the canonical digest, and the node's response omits the entry.
 fn canonical_form(id: &str, fault: &str, only: Option<usize>) -> Case {
     declare(id, fault).at_level(Level::Entries).over_udp(move |harness| {
         let peer = harness.join_member("digests", &*harness.shared_node()?)?;
-        let mut has_digests = false;
-        for (index, vector) in load::<Digest>().0.iter().enumerate() {
+        let (vectors, _) = load::<Digest>();
+
+        let mut compares_digests = false;
+        for (index, vector) in vectors.iter().enumerate() {
             // An earlier vector must first show that the node compares digests at all.
-            if has_digests && only.is_some_and(|only| only != index) {
+            if compares_digests && only.is_some_and(|only| only != index) {
                 continue;
             }
-            // Vectors with more entries only test how digests are combined, so two entries are enough.
+            // Two entries are enough, because further entries only test how digests are combined.
             for (key, sent) in vector.data.local_data.iter().take(2) {
                 let key = format!("{key}-digest-{index}");
                 let sent = with(sent.clone(), "timestamp", json!(wall_ms()));
                 let Ok(entry) = Entry::check(&key, &sent) else { continue };
                 send_until_stored(&peer, &key, || send_reversed(&peer, &key, &sent))?;
-                let (canonical, hashed) =
-                    (entry.canonical(&key), hashed_text(&peer, &key, &entry)?);
-                let actual = match &hashed {
+
+                let canonical = entry.canonical(&key);
+                let hashed = hashed_text(&peer, &key, &entry)?;
+                let wrong_digest = match &hashed {
                     Some(text) if *text == canonical => None,
                     Some(text) => Some(format!("{}, because the node hashed {text}", digest(text))),
                     // A node may return all entries, whatever the digests in the request.
-                    None if !has_digests => None,
-                    None => Some(
-                        shown_digest(harness, &key, &sent).unwrap_or("another digest".to_owned()),
-                    ),
+                    None if !compares_digests => None,
+                    None => observe_digest(harness, &key, &sent).or(Some("another digest".into())),
                 };
-                has_digests |= hashed.is_some();
-                let (id, fault, digest) = (&vector.id, &vector.fault, digest(&canonical));
+                compares_digests |= hashed.is_some();
+                let Vector { id, fault, .. } = vector;
+                let digest = digest(&canonical);
                 let expected = format!(
                     "the digest {digest} of the canonical form {canonical} (vector {id}: a node \
                      that {fault})"
                 );
-                expect("MGP1-SYN-003", expected).none(actual, |actual| actual)?;
+                expect("MGP1-SYN-003", expected).none(wrong_digest, |actual| actual)?;
             }
         }
         Ok(())
@@ -77,21 +81,23 @@ fn send_reversed(peer: &UdpPeer, key: &str, entry: &Value) {
     peer.send_bytes(REVERSED.text(&message).as_bytes());
 }
 
-/// The digest in the SYNC requests of a node that holds only this entry, if it sends any.
-fn shown_digest(harness: &UdpHarness<'_>, key: &str, entry: &Value) -> Option<String> {
+/// Starts a node, gives it only this entry, and waits for a SYNC request that shows its digest.
+fn observe_digest(harness: &UdpHarness<'_>, key: &str, entry: &Value) -> Option<String> {
     let node = harness.start_node(NodeSettings::default()).ok()?;
     let peer = harness.join_member("digests", &node).ok()?;
     if !peer.own_activity().entries.is_empty() {
         return None;
     }
     send_reversed(&peer, key, entry);
-    let shown = |received: &ReceivedDatagram| {
+    let first_digest = |received: &ReceivedDatagram| {
         Some(received.get("data/digests").as_object()?.values().next()?.clone())
     };
-    peer.wait_for(|message| shown(message).is_some())
-        .and_then(|request| shown(&request)?.as_str().map(str::to_owned))
+    let request = peer.wait_for(|message| first_digest(message).is_some())?;
+    first_digest(&request)?.as_str().map(str::to_owned)
 }
 
+/// A member sends an entry, and replaces it with an entry whose digest begins with `00`. The node's
+/// SYNC requests then have exactly that digest, with all 16 digits.
 pub(crate) fn digests_in_requests() -> Case {
     let case = declare(
         "MGP1-SYN-001/digests-in-requests",
@@ -108,26 +114,29 @@ pub(crate) fn digests_in_requests() -> Case {
             let reason = "the node writes keys of its own below all 16 digits";
             return Err(CaseError::Skipped(reason.to_owned()));
         };
+
         let now = wall_ms();
         let digest =
             |sent: &Value| Entry::check(key, sent).map(|it| it.digest(key)).unwrap_or_default();
         let mut values = (0..10_000).map(|value| entry(json!(value), now, "member"));
-        let last = values.find(|sent| digest(sent).starts_with("00")).unwrap_or_default();
-        send_until_stored(&member, key, || {
-            member.send_entries(json!({key: entry(json!(0), now - 1, "w")}))
-        })?;
+        let newer = values.find(|sent| digest(sent).starts_with("00")).unwrap_or_default();
+        let older = entry(json!(0), now - 1, "w");
+        send_until_stored(&member, key, || member.send_entries(json!({key: older})))?;
         let is_replaced = harness.wait_until(|| {
-            member.send_entries(json!({key: last}));
+            member.send_entries(json!({key: newer}));
             Ok(member.fetch_entry(key)?.is_some_and(|held| held["timestamp"] == now))
         })?;
         expect("MGP1-STO-006", "the entry with the greater timestamp")
             .that(is_replaced, "the older one")?;
-        let wanted = json!({&path(key)[..1]: digest(&last)});
+
+        let first_digit = &path(key)[..1];
+        let wanted = json!({first_digit: digest(&newer)});
         let is_right =
             |digests: &Value| OwnDigits::of(&member, "").agree_elsewhere(digests, &wanted);
+        let timeout = Duration::from_millis(node.timing.sync_interval) + harness.timeout();
         // A repeated request may still have the digests of its first copy (chapter 8).
         let request = member.poll_until(
-            || Ok(next_request(harness, &member, node.timing.sync_interval)),
+            || Ok(member.wait_within(member.received_count(), timeout, is_request)),
             |request| request.as_ref().is_some_and(|it| is_right(it.get("data/digests"))),
         )?;
         let digests = request.as_ref().map(|request| request.get("data/digests"));
@@ -135,13 +144,4 @@ pub(crate) fn digests_in_requests() -> Case {
         expect("MGP1-SYN-001", format!("a request with the digests {wanted}"))
             .that(digests.is_some_and(is_right), actual)
     })
-}
-
-fn next_request(
-    harness: &UdpHarness<'_>,
-    member: &UdpPeer,
-    sync_interval: u64,
-) -> Option<ReceivedDatagram> {
-    let timeout = std::time::Duration::from_millis(sync_interval) + harness.timeout();
-    member.wait_within(member.received_count(), timeout, is_request)
 }

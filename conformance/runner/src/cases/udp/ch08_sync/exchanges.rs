@@ -1,14 +1,13 @@
-//! Chapter 8: the course of an exchange. The suite is the node's partner, and chooses each response
-//! so that only certain requests may follow.
+//! The course of an exchange: which requests may follow a response, and when a node gives up.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use crate::cases::udp::shared::members::keep_alive;
 use crate::cases::udp::shared::own_data::OwnDigits;
-use crate::cases::udp::shared::sync::{HashedEntry, PeerStore, is_request, starts_exchange};
+use crate::cases::udp::shared::sync::{PeerStore, is_request, starts_exchange};
 use crate::cases::{Case, declare};
 use crate::checks::expect;
 use crate::implementation::{NodeSettings, Timing};
@@ -21,59 +20,8 @@ pub(crate) fn cases() -> Vec<Case> {
     vec![another_partner(), endless_exchange(), next_requests(), only_requests()]
 }
 
-/// Returns keys whose paths begin with this short prefix.
-fn keys_below(prefix: &str) -> impl Iterator<Item = String> {
-    let keys = (0..1_000_000).map(|number| format!("key-{number}"));
-    keys.filter(move |key| path(key).starts_with(prefix))
-}
-
-fn key_below(prefix: &str) -> String {
-    keys_below(prefix).next().expect("a prefix of a few digits")
-}
-
-fn prefix_of(request: &ReceivedDatagram) -> &str {
-    request.get("data/prefix").as_str().unwrap_or_default()
-}
-
-/// Waits for the request with which the node starts an exchange with a member.
-fn first_request(
-    harness: &UdpHarness<'_>,
-    member: &UdpPeer,
-    times: Timing,
-) -> Result<ReceivedDatagram, CaseError> {
-    let timeout = Duration::from_millis(times.sync_interval) + harness.timeout();
-    let expected = format!("a SYNC request every {} ms (syncInterval)", times.sync_interval);
-    expect("MGP1-SYN-001", expected).some(member.wait_within(0, timeout, starts_exchange), "none")
-}
-
-/// A response that the partner gives once.
-struct ScriptedResponse {
-    prefix: &'static str,
-    entries: Value,
-    /// Whether the entries change the node's store.
-    is_new: bool,
-    more: &'static str,
-}
-
-fn script() -> Vec<ScriptedResponse> {
-    let now = wall_ms();
-    let value = |below: &str, time: u64| json!({key_below(below): entry(json!(1), time, "w")});
-    let response =
-        |prefix, entries, is_new, more| ScriptedResponse { prefix, entries, is_new, more };
-    vec![
-        response("", value("1", now), true, "3a"),
-        response("", json!({key_below("2"): tombstone(now, "w")}), true, "3a"),
-        response("", value("1", now + 1), true, "3a"),
-        response("", value("1", now), false, "3a"),
-        response("3", value("30", now), true, "7"),
-        response("3", value("30", now), false, "7"),
-        response("37", value("37", now), true, ""),
-        response("a", json!({}), false, "0f"),
-        response("a0", json!({}), false, ""),
-        response("af", value("af", now), true, ""),
-    ]
-}
-
+/// The partner responds as [`script`] says. After a response with a new entry and digits in `more`,
+/// the node requests the same prefix again. Otherwise it descends into each digit of `more`.
 fn next_requests() -> Case {
     let case = declare(
         "MGP1-SYN-005/next-requests",
@@ -84,10 +32,10 @@ fn next_requests() -> Case {
         let settings = NodeSettings { sync_intervals: Some(30), ..NodeSettings::patient() };
         let node = harness.start_node(settings)?;
         let partner = harness.join_member("partner", &node)?;
-        let started = first_request(harness, &partner, node.timing)?.sent_at();
+        let started = wait_for_first_request(harness, &partner, node.timing)?.sent_at();
         let mut exchange = Exchange {
             harness,
-            times: node.timing,
+            timing: node.timing,
             started,
             partner,
             open: BTreeSet::from([String::new()]),
@@ -95,12 +43,14 @@ fn next_requests() -> Case {
             last_response: None,
             cause: "its first request".to_owned(),
         };
-        let (other, mut script) = (harness.join_member("other", &node)?, script());
+        let other = harness.join_member("other", &node)?;
+        let mut script = script();
+
         // Each round takes one response from the script, in the order of the node's requests.
         while !exchange.open.is_empty() {
             let prefix = exchange.check_next_request()?;
             if prefix == "3" {
-                exchange.check_stray_responses_are_ignored(&other, &prefix)?;
+                exchange.check_stray_responses(&other, &prefix)?;
             }
             let place = script.iter().position(|response| response.prefix == prefix);
             exchange.respond(script.remove(place.expect("a response for each open prefix")));
@@ -109,10 +59,37 @@ fn next_requests() -> Case {
     })
 }
 
+/// A response that the partner gives once.
+struct Response {
+    prefix: &'static str,
+    entries: Value,
+    /// Whether the entries change the node's store.
+    is_new: bool,
+    more: &'static str,
+}
+
+fn script() -> Vec<Response> {
+    let now = wall_ms();
+    let entry_below = |prefix, time| json!({key_below(prefix): entry(json!(1), time, "w")});
+    let deletion = json!({key_below("2"): tombstone(now, "w")});
+    vec![
+        Response { prefix: "", entries: entry_below("1", now), is_new: true, more: "3a" },
+        Response { prefix: "", entries: deletion, is_new: true, more: "3a" },
+        Response { prefix: "", entries: entry_below("1", now + 1), is_new: true, more: "3a" },
+        Response { prefix: "", entries: entry_below("1", now), is_new: false, more: "3a" },
+        Response { prefix: "3", entries: entry_below("30", now), is_new: true, more: "7" },
+        Response { prefix: "3", entries: entry_below("30", now), is_new: false, more: "7" },
+        Response { prefix: "37", entries: entry_below("37", now), is_new: true, more: "" },
+        Response { prefix: "a", entries: json!({}), is_new: false, more: "0f" },
+        Response { prefix: "a0", entries: json!({}), is_new: false, more: "" },
+        Response { prefix: "af", entries: entry_below("af", now), is_new: true, more: "" },
+    ]
+}
+
 /// An exchange from the partner's side.
 struct Exchange<'a> {
     harness: &'a UdpHarness<'a>,
-    times: Timing,
+    timing: Timing,
     /// The `timestamp` of the first request.
     started: u64,
     partner: UdpPeer,
@@ -126,15 +103,15 @@ struct Exchange<'a> {
 }
 
 impl Exchange<'_> {
-    fn respond(&mut self, ScriptedResponse { prefix, entries, is_new, more }: ScriptedResponse) {
+    fn respond(&mut self, Response { prefix, entries, is_new, more }: Response) {
         self.partner.send("SYNC", json!({"prefix": prefix, "localData": entries, "more": more}));
         self.last_response = self.partner.last_sent();
         let news = if is_new { "a new entry" } else { "no new entry" };
         self.cause = format!("a response for {prefix:?} with {news} and the `more` {more:?}");
-        for (key, sent) in entries.as_object().into_iter().flat_map(Map::iter).filter(|_| is_new) {
-            self.loaded
-                .0
-                .extend(Entry::read(sent).map(|it| (key.clone(), HashedEntry::new(key, it))));
+        for (key, sent) in entries.as_object().into_iter().flatten() {
+            if is_new && let Some(entry) = Entry::read(sent) {
+                self.loaded.insert(key, entry);
+            }
         }
         if more.is_empty() || !is_new {
             self.open.remove(prefix);
@@ -153,14 +130,14 @@ impl Exchange<'_> {
         };
         let is_final = |request: &Option<ReceivedDatagram>| {
             self.check_request(request.as_ref()).is_ok()
-                || wall_ms() + self.times.gossip_interval > self.next_exchange()
+                || wall_ms() + self.timing.gossip_interval > self.next_exchange()
         };
         self.check_request(self.partner.poll_until(next_request, is_final)?.as_ref())
     }
 
     /// From this time on, the node may start its next exchange although this one is still running.
     fn next_exchange(&self) -> u64 {
-        self.started + self.times.sync_interval - self.times.gossip_interval
+        self.started + self.timing.sync_interval - self.timing.gossip_interval
     }
 
     fn check_request(&self, request: Option<&ReceivedDatagram>) -> Result<String, CaseError> {
@@ -175,9 +152,10 @@ impl Exchange<'_> {
         let request = expect("MGP1-SYN-005", expected)
             .showing(&self.last_response)
             .showing(&request)
-            .some(request.filter(|_| is_open), actual)?;
+            .some(if is_open { request } else { None }, actual)?;
 
-        let (prefix, digests) = (prefix_of(request), request.get("data/digests"));
+        let prefix = prefix_of(request);
+        let digests = request.get("data/digests");
         let wanted = Value::Object(self.loaded.digests(prefix));
         let own = OwnDigits::of(&self.partner, prefix);
         let expected = format!("the digests {wanted} of its entries in a request for {prefix:?}");
@@ -189,27 +167,23 @@ impl Exchange<'_> {
     }
 
     /// Sends responses that do not belong to the exchange. The request for `prefix` must stay open.
-    fn check_stray_responses_are_ignored(
-        &mut self,
-        other: &UdpPeer,
-        prefix: &str,
-    ) -> Result<(), CaseError> {
+    fn check_stray_responses(&mut self, other: &UdpPeer, prefix: &str) -> Result<(), CaseError> {
         other.send("SYNC", json!({"prefix": prefix, "more": "c"}));
         self.last_response = other.last_sent();
         self.cause = "a response from a member that is not the partner".to_owned();
         self.check_all_requests_are_open()?;
+
         self.partner.send("SYNC", json!({"prefix": "5", "more": "c"}));
         self.last_response = self.partner.last_sent();
         self.cause = "a response for a prefix that the node did not request".to_owned();
         self.check_all_requests_are_open()
     }
 
-    /// Checks that the node keeps repeating its requests, and ignores the `more` of a stray
-    /// response.
+    /// Checks that the node keeps repeating its requests, and ignores the stray digit `c`.
     fn check_all_requests_are_open(&self) -> Result<(), CaseError> {
         let seen = self.partner.received_count();
         self.check_next_request()?;
-        self.harness.sleep_ms(self.times.gossip_interval / 4);
+        self.harness.sleep_ms(self.timing.gossip_interval / 4);
         let is_stray = |it: &ReceivedDatagram| is_request(it) && prefix_of(it).ends_with('c');
         let stray = self.partner.received_since(seen).into_iter().find(is_stray);
         expect("MGP1-SYN-005", format!("no new request after {}", self.cause))
@@ -219,6 +193,8 @@ impl Exchange<'_> {
     }
 }
 
+/// Two members stay ALIVE, but never respond to a SYNC request. The node gives up each exchange
+/// after `suspectTimeout`, and starts the next exchange with the other member.
 fn another_partner() -> Case {
     let case = declare(
         "MGP1-SYN-006/another-partner",
@@ -229,49 +205,60 @@ fn another_partner() -> Case {
         const EXCHANGES: usize = 10;
         let node =
             harness.start_node(NodeSettings { sync_intervals: Some(5), ..Default::default() })?;
-        let (times, members) = (node.timing, harness.join_members(&["one", "other"], &node)?);
-        let (joined, period) = (wall_ms(), times.sync_interval.max(times.suspect_timeout));
-        let longest = times.suspect_timeout + 3 * times.gossip_interval / 2;
+        let timing = node.timing;
+        let members = harness.join_members(&["one", "other"], &node)?;
+        let joined = wall_ms();
+        let limit = timing.suspect_timeout;
+        let period = timing.sync_interval.max(limit);
+        // The node may give up one and a half intervals late.
+        let longest = limit + 3 * timing.gossip_interval / 2;
         // Without the timing placeholders, the case settles for fewer exchanges.
-        let end = joined + (70 * times.gossip_interval).min(20_000).max(3 * period);
+        let end = joined + (70 * timing.gossip_interval).min(20_000).max(3 * period);
+
         let mut turns = Vec::new();
         while turns.len() < EXCHANGES && wall_ms() < end {
-            // Both members stay ALIVE, but never respond to a request.
             keep_alive(harness, &members);
-            harness.sleep_ms(times.gossip_interval);
+            harness.sleep_ms(timing.gossip_interval);
             turns = turns_since(&members, joined);
-            let too_long =
-                turns.iter().find(|(first, last)| last.sent_at() > first.sent_at() + longest);
-            let expected = format!(
-                "a change of partner after {} ms (suspectTimeout) without a response",
-                times.suspect_timeout
-            );
+            let too_long = turns.iter().find(|turn| turn.duration > longest);
+            let expected =
+                format!("a change of partner after {limit} ms (suspectTimeout) without a response");
             expect("MGP1-SYN-006", expected)
-                .showing(&too_long.map(|(first, last)| vec![first, last]))
-                .none(too_long, |(first, last)| {
-                    format!(
-                        "requests to the same member for {} ms",
-                        last.sent_at() - first.sent_at()
-                    )
+                .showing(&too_long.map(|turn| vec![&turn.first, &turn.last]))
+                .none(too_long, |it| {
+                    format!("requests to the same member for {} ms", it.duration)
                 })?;
         }
-        expect("MGP1-SYN-001", format!("a SYNC exchange every {} ms", times.sync_interval))
+        expect("MGP1-SYN-001", format!("a SYNC exchange every {} ms", timing.sync_interval))
             .that(turns.len() >= 2, format!("{} in {} ms", turns.len(), end - joined))
     })
 }
 
-/// Returns the first and the last request of each series of requests to one member.
-fn turns_since(members: &[UdpPeer], time: u64) -> Vec<(ReceivedDatagram, ReceivedDatagram)> {
+/// The first and the last of consecutive requests to one member.
+struct Turn {
+    first: ReceivedDatagram,
+    last: ReceivedDatagram,
+    duration: u64,
+}
+
+fn turns_since(members: &[UdpPeer], time: u64) -> Vec<Turn> {
     let mut requests = Vec::new();
     for member in members {
         let received = member.all_received().into_iter().filter(is_request);
         requests.extend(received.filter(|it| it.sent_at() > time).map(|it| (member.address(), it)));
     }
     requests.sort_by_key(|(_, request)| request.sent_at());
-    let turns = requests.chunk_by(|one, next| one.0 == next.0);
-    turns.map(|turn| (turn[0].1.clone(), turn[turn.len() - 1].1.clone())).collect()
+    let mut turns = Vec::new();
+    for series in requests.chunk_by(|(member, _), (next_member, _)| member == next_member) {
+        let (_, first) = series[0].clone();
+        let (_, last) = series[series.len() - 1].clone();
+        turns.push(Turn { duration: last.sent_at() - first.sent_at(), first, last });
+    }
+    turns
 }
 
+/// The partner keeps responding with new entries, so the exchange never completes. The node
+/// continues it for ten `syncInterval`s, and then gives it up.
 fn endless_exchange() -> Case {
     let case = declare(
         "MGP1-SYN-006/endless-exchange",
@@ -282,29 +269,32 @@ fn endless_exchange() -> Case {
         const SYNC_INTERVALS: u64 = 2;
         let settings = NodeSettings { sync_intervals: Some(SYNC_INTERVALS), ..Default::default() };
         let node = harness.start_node(settings)?;
-        let times = node.timing;
-        if times.sync_interval > SYNC_INTERVALS * times.gossip_interval {
+        let timing = node.timing;
+        if timing.sync_interval > SYNC_INTERVALS * timing.gossip_interval {
             return Err(CaseError::Skipped("the command has no {sync_interval_ms}".to_owned()));
         }
         let partner = harness.join_member("partner", &node)?;
-        let first = first_request(harness, &partner, times)?;
+        let first = wait_for_first_request(harness, &partner, timing)?;
         partner.send("SYNC", json!({"prefix": "", "more": "0"}));
 
-        // Each response has a new key, so the node has to request the prefix "0" again, even if one
-        // response overtakes another. Later exchanges get no response, so they never reach "0".
-        let (mut keys, limit) = (keys_below("0"), 10 * times.sync_interval);
+        // Each response has a new key, so the node has to request the prefix "0" again, even if
+        // responses are reordered. Later exchanges get no response, so they never reach "0".
+        let mut keys = keys_below("0");
+        let limit = 10 * timing.sync_interval;
         let mut responded = wall_ms();
-        while responded < first.sent_at() + limit + 6 * times.gossip_interval {
-            harness.sleep_until(responded + times.gossip_interval / 2);
+        while responded < first.sent_at() + limit + 6 * timing.gossip_interval {
+            harness.sleep_until(responded + timing.gossip_interval / 2);
             let entries = json!({keys.next().unwrap_or_default(): entry(json!(1), responded, "w")});
             let response = json!({"prefix": "0", "localData": entries, "more": "f"});
             harness.in_any_order(|| partner.send("SYNC", response));
             responded = wall_ms();
         }
+
         let is_further = |it: &ReceivedDatagram| is_request(it) && !prefix_of(it).is_empty();
         let last = partner.all_received().into_iter().rfind(is_further);
         let lasted = last.as_ref().map_or(0, |last| last.sent_at().saturating_sub(first.sent_at()));
-        let is_early = lasted < limit - 6 * times.gossip_interval;
+        // The last request may be six intervals early, or three intervals late.
+        let is_early = lasted < limit - 6 * timing.gossip_interval;
         let actual = format!("its last request after {lasted} ms");
         let expected = format!("an exchange to continue for {limit} ms while its partner responds");
         expect("MGP1-SYN-005", expected).showing(&first).showing(&last).that(!is_early, &actual)?;
@@ -312,10 +302,12 @@ fn endless_exchange() -> Case {
         expect("MGP1-SYN-006", expected)
             .showing(&first)
             .showing(&last)
-            .that(lasted <= limit + 3 * times.gossip_interval, actual)
+            .that(lasted <= limit + 3 * timing.gossip_interval, actual)
     })
 }
 
+/// Three members send SYNC messages. The node responds at most once to the request of a verified
+/// member. It does not respond to a response, or to a member that has restarted or left.
 fn only_requests() -> Case {
     let case = declare(
         "MGP1-SYN-002/only-requests",
@@ -324,13 +316,14 @@ fn only_requests() -> Case {
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
         let members = harness.join_members(&["verified", "restarted", "left"], &node)?;
-        let (verified, restarted, left) = (&members[0], &members[1], &members[2]);
+        let [verified, restarted, left] = &members[..] else { unreachable!() };
         restarted.stop_answering();
         restarted.configure(|behaviour| behaviour.updated += 1);
         left.stop_answering();
         left.send("MEMBERSHIP", json!({}));
         // The request must not overtake this message. Other cases report a node that ignores it.
         left.poll_for_effect(|| left.ask_if_member(), |is_member| !is_member)?;
+
         let request = |prefix: &str| json!({"prefix": prefix, "digests": {}});
         // Each message has a prefix of its own, and this many responses at most.
         let messages = [
@@ -346,14 +339,40 @@ fn only_requests() -> Case {
         // A node that responds to nothing must not pass.
         verified.fetch_entry("any key")?;
         harness.sleep_ms(node.timing.gossip_interval);
-        for ((member, data, most, expected), sent) in messages.iter().zip(sent) {
+
+        for ((member, data, max_responses, expected), sent) in messages.iter().zip(sent) {
             let mut responses = member.all_received();
             responses.retain(|it| !is_request(it) && *it.get("data/prefix") == data["prefix"]);
             expect("MGP1-SYN-002", *expected)
                 .showing(&sent)
                 .showing(&responses)
-                .that(responses.len() <= *most, format!("{} of them", responses.len()))?;
+                .that(responses.len() <= *max_responses, format!("{} of them", responses.len()))?;
         }
         Ok(())
     })
+}
+
+/// Returns keys whose paths begin with this short prefix.
+fn keys_below(prefix: &str) -> impl Iterator<Item = String> {
+    let keys = (0..1_000_000).map(|number| format!("key-{number}"));
+    keys.filter(move |key| path(key).starts_with(prefix))
+}
+
+fn key_below(prefix: &str) -> String {
+    keys_below(prefix).next().expect("a prefix of a few digits")
+}
+
+fn prefix_of(request: &ReceivedDatagram) -> &str {
+    request.get("data/prefix").as_str().unwrap_or_default()
+}
+
+/// Waits for the request with which the node starts an exchange with a member.
+fn wait_for_first_request(
+    harness: &UdpHarness<'_>,
+    member: &UdpPeer,
+    timing: Timing,
+) -> Result<ReceivedDatagram, CaseError> {
+    let timeout = Duration::from_millis(timing.sync_interval) + harness.timeout();
+    let expected = format!("a SYNC request every {} ms (syncInterval)", timing.sync_interval);
+    expect("MGP1-SYN-001", expected).some(member.wait_within(0, timeout, starts_exchange), "none")
 }

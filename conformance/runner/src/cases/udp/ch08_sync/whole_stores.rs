@@ -1,74 +1,32 @@
-//! Chapter 8: how two stores become equal. The suite requests the whole store of a node, and
-//! responds to its requests.
+//! A peer loads the whole store of a node, and a node loads the whole store of a peer.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use crate::cases::seed::Seed;
 use crate::cases::udp::shared::entries::send_until_stored;
 use crate::cases::udp::shared::own_data::OwnDigits;
-use crate::cases::udp::shared::sync::{ENTRIES, PeerStore, is_request, starts_exchange};
-use crate::cases::{Case, declare};
+use crate::cases::udp::shared::sync::{PeerStore, is_request, starts_exchange};
+use crate::cases::{Case, declare, noise};
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
-use crate::spec::message::wall_ms;
+use crate::oracle::store::Entry;
+use crate::spec::message::{entry, tombstone, wall_ms};
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
+
+/// Enough entries for several below each first digit, and for two datagrams below some digits.
+const ENTRIES: usize = 80;
 
 pub(crate) fn cases(seed: Seed) -> Vec<Case> {
     vec![loads_store(seed), responses(seed)]
 }
 
-/// Checks what chapter 8 demands of the response to a request for a prefix. Returns the keys of
-/// `store` that the response has.
-fn check_response(
-    peer: &UdpPeer,
-    store: &PeerStore,
-    prefix: &str,
-    digests: &Value,
-    response: &ReceivedDatagram,
-) -> Result<Vec<String>, CaseError> {
-    let more = response.get("data/more").as_str().unwrap_or_default();
-    let entries = response.get("data/localData");
-    let request = format!("a SYNC request for {prefix:?} with the digests {digests}");
-    let data = response.get("data").to_string();
-    let (own_entries, own_digits) = (peer.own_activity().entries, OwnDigits::of(peer, prefix));
-    let (own, received): (Vec<_>, Vec<_>) = entries
-        .as_object()
-        .into_iter()
-        .flatten()
-        .partition(|(key, _)| own_entries.contains_key(*key));
-    // The digit that the node has chosen can be one that differs only in its own entries.
-    let (mut has_complete_digit, mut fits) = (!own.is_empty(), false);
-    for digit in store.differing_digits(prefix, digests) {
-        let below = store.below(&format!("{prefix}{digit}"));
-        // A single entry always fits into a datagram, but two entries may not.
-        fits |= below.len() == 1 && !own_digits.cover(&digit);
-        let is_complete = below.iter().all(|(key, entry)| entries[key] == *entry);
-        has_complete_digit |= is_complete;
-        let count = below.len();
-        let expected = format!(
-            "all {count} entries below \"{prefix}{digit}\", or {digit} in `more`, in the response \
-             to {request}"
-        );
-        expect("MGP1-SYN-003", expected).that(is_complete || more.contains(&digit), &data)?;
-    }
-    let expected = format!("all entries below at least one digit in the response to {request}");
-    expect("MGP1-SYN-004", expected).that(!fits || has_complete_digit, data)?;
-    for &(key, held) in &received {
-        let expected = format!("the entry {key:?} exactly as the node received it");
-        expect("MGP1-JSN-014", expected).that(
-            store.0.get(key).is_some_and(|sent| sent.entry.to_value() == *held),
-            held.to_string(),
-        )?;
-    }
-    Ok(received.into_iter().map(|(key, _)| key.clone()).collect())
-}
-
-/// Loads the whole store of a node, as chapter 8 describes it.
+/// A member gives the node 80 entries, and loads them back by SYNC. For each digit whose digest
+/// differs, the node's response has all entries below that digit, or names the digit in `more`.
 fn responses(seed: Seed) -> Case {
     let case = declare(
         "MGP1-SYN-003/responses",
@@ -83,50 +41,96 @@ fn responses(seed: Seed) -> Case {
             send_until_stored(&peer, &key, || peer.send_entries(json!({&key: entry})))?;
         }
 
-        // Datagrams can be lost.
-        let request = |prefix: &str, digests: &Value| {
+        // Datagrams can be lost, so this sends a request up to four times.
+        let fetch_response = |prefix: &str, digests: &Value| {
             let seen = peer.received_count();
             (0..4).find_map(|_| {
-                peer.wait_for_sync_response(
-                    &peer.send_sync_request(prefix, digests),
-                    seen,
-                    harness.timeout() / 4,
-                )
+                peer.send_sync_request(prefix, digests);
+                peer.wait_for_sync_response(prefix, seen, harness.timeout() / 4)
             })
         };
+        // Responses that pass the checks lead to the whole store.
         let mut loaded = PeerStore::default();
         let mut prefixes = vec![String::new()];
-        // Responses that pass the checks lead to the whole store.
         while let Some(prefix) = prefixes.pop() {
             let digests = Value::Object(loaded.digests(&prefix));
-            let response = request(&prefix, &digests);
+            let reply = fetch_response(&prefix, &digests);
             let expected = format!("a response to a SYNC request for {prefix:?} with {digests}");
-            let response =
-                expect("MGP1-SYN-002", expected).some(response, "none for this prefix")?;
-            let (before, more) = (loaded.0.len(), response.get("data/more").as_str());
+            let response = expect("MGP1-SYN-002", expected).some(reply, "none for this prefix")?;
+            let count_before = loaded.entries().len();
             for key in check_response(&peer, &store, &prefix, &digests, &response)? {
-                loaded.0.insert(key.clone(), store.0[&key].clone());
+                loaded.insert(&key, store.entries()[&key].entry.clone());
             }
-            match more.unwrap_or_default() {
-                "" => {}
-                _ if loaded.0.len() > before => prefixes.push(prefix),
-                more => prefixes.extend(more.chars().map(|digit| format!("{prefix}{digit}"))),
+            let more = more_of(&response);
+            if !more.is_empty() && loaded.entries().len() > count_before {
+                prefixes.push(prefix);
+            } else {
+                prefixes.extend(more.chars().map(|digit| format!("{prefix}{digit}")));
             }
         }
+
         // A response to an earlier request can be late.
-        let names_none = harness.wait_until(|| {
-            let response = request("", &Value::Object(store.digests("")));
-            Ok(response.is_some_and(|received| {
-                let more = received.get("data/more").as_str().unwrap_or_default();
-                OwnDigits::of(&peer, "").cover(more)
-            }))
+        let names_no_digit = harness.wait_until(|| {
+            let response = fetch_response("", &Value::Object(store.digests("")));
+            Ok(response.is_some_and(|response| OwnDigits::of(&peer, "").cover(more_of(&response))))
         })?;
         let expected =
             "no digit in `more` in the response to a request with the digests of all entries";
-        expect("MGP1-SYN-003", expected).that(names_none, "digits whose digests are equal")
+        expect("MGP1-SYN-003", expected).that(names_no_digit, "digits whose digests are equal")
     })
 }
 
+fn more_of(response: &ReceivedDatagram) -> &str {
+    response.get("data/more").as_str().unwrap_or_default()
+}
+
+/// Checks what chapter 8 demands of the response to a request for a prefix. Returns the keys of
+/// `store` that the response has.
+fn check_response(
+    peer: &UdpPeer,
+    store: &PeerStore,
+    prefix: &str,
+    digests: &Value,
+    response: &ReceivedDatagram,
+) -> Result<Vec<String>, CaseError> {
+    let more = more_of(response);
+    let entries = response.get("data/localData");
+    let request = format!("a SYNC request for {prefix:?} with the digests {digests}");
+    let data = response.get("data").to_string();
+    let own_entries = peer.own_activity().entries;
+    let own_digits = OwnDigits::of(peer, prefix);
+    let items = entries.as_object().into_iter().flatten();
+    let (own, received) = items.partition::<Vec<_>, _>(|(key, _)| own_entries.contains_key(*key));
+
+    // The digit that the node has chosen can be one that differs only in its own entries.
+    let mut has_complete_digit = !own.is_empty();
+    let mut any_digit_fits = false;
+    for digit in store.differing_digits(prefix, digests) {
+        let below = store.below(&format!("{prefix}{digit}"));
+        // A single entry always fits into a datagram, but two entries may not.
+        any_digit_fits |= below.len() == 1 && !own_digits.cover(&digit);
+        let is_complete = below.iter().all(|(key, entry)| entries[key] == *entry);
+        has_complete_digit |= is_complete;
+        let count = below.len();
+        let expected = format!(
+            "all {count} entries below \"{prefix}{digit}\", or {digit} in `more`, in the response \
+             to {request}"
+        );
+        expect("MGP1-SYN-003", expected).that(is_complete || more.contains(&digit), &data)?;
+    }
+    let expected = format!("all entries below at least one digit in the response to {request}");
+    expect("MGP1-SYN-004", expected).that(!any_digit_fits || has_complete_digit, data)?;
+
+    for &(key, held) in &received {
+        let expected = format!("the entry {key:?} exactly as the node received it");
+        let is_intact = store.entries().get(key).is_some_and(|sent| sent.entry.to_value() == *held);
+        expect("MGP1-JSN-014", expected).that(is_intact, held.to_string())?;
+    }
+    Ok(received.into_iter().map(|(key, _)| key.clone()).collect())
+}
+
+/// One seed node never responds to SYNC, and the other loses the first request for each prefix. The
+/// node gives up on the first, loads all 80 entries of the second, and keeps starting exchanges.
 fn loads_store(seed: Seed) -> Case {
     let case = declare(
         "MGP1-SYN-005/loads-store",
@@ -159,7 +163,8 @@ struct Partners {
 impl Partners {
     fn start(harness: &UdpHarness<'_>, store: PeerStore) -> Result<Self, CaseError> {
         let listen = harness.free_address()?;
-        let (mute, lossy) = (harness.peer("mute", listen)?, harness.silent_peer("lossy", listen)?);
+        let mute = harness.peer("mute", listen)?;
+        let lossy = harness.silent_peer("lossy", listen)?;
         let seeds = vec![mute.address(), lossy.address()];
         let node = harness.start_node(NodeSettings { listen, seeds, ..NodeSettings::default() })?;
         // The first exchange is with `mute`, so that the node has to give up an exchange.
@@ -173,25 +178,26 @@ impl Partners {
     fn respond(&mut self) {
         for request in self.lossy.received_since(self.handled) {
             self.handled += 1;
-            if is_request(&request) && !self.lost.insert(request.get("data/prefix").to_string()) {
+            let prefix = request.get("data/prefix").to_string();
+            // `insert` returns false if a request for this prefix has been lost already.
+            if is_request(&request) && !self.lost.insert(prefix) {
                 self.lossy.send("SYNC", self.store.response(&request));
             }
         }
     }
 
     fn check_store_is_loaded(&mut self, harness: &UdpHarness<'_>) -> Result<(), CaseError> {
-        let keys: Vec<String> = self.store.0.keys().cloned().collect();
+        let keys: Vec<String> = self.store.entries().keys().cloned().collect();
         let mut held = 0;
-        let is_loaded = harness.wait_longer(
-            Duration::from_millis(5 * self.node.timing.sync_interval),
-            || {
-                self.respond();
-                while held < keys.len() && self.lossy.fetch_entry(&keys[held])?.is_some() {
-                    held += 1;
-                }
-                Ok(held == keys.len())
-            },
-        )?;
+        let delay = Duration::from_millis(5 * self.node.timing.sync_interval);
+        let is_loaded = harness.wait_longer(delay, || {
+            self.respond();
+            while held < keys.len() && self.lossy.fetch_entry(&keys[held])?.is_some() {
+                held += 1;
+            }
+            Ok(held == keys.len())
+        })?;
+
         let has_asked_lossy = !self.lost.is_empty();
         let has_asked_mute = self.mute.all_received().iter().any(is_request);
         let expected = format!("a node that loads all {ENTRIES} entries of a member by SYNC");
@@ -209,21 +215,20 @@ impl Partners {
         let expected = "an exchange that begins with a request for the empty prefix";
         let [lost, repeated] = expect("MGP1-SYN-001", expected)
             .some(requests.first_chunk(), "requests for longer prefixes only")?;
-        let (delay, half) = (
-            repeated.sent_at().saturating_sub(lost.sent_at()),
-            self.node.timing.gossip_interval / 2,
-        );
-        expect(
-            "MGP1-SYN-005",
-            format!("a request without a response to be repeated after {half} ms"),
-        )
-        .showing(lost)
-        .showing(repeated)
-        .that(delay <= self.node.timing.suspect_timeout - half, format!("after {delay} ms"))
+
+        let delay = repeated.sent_at().saturating_sub(lost.sent_at());
+        let half = self.node.timing.gossip_interval / 2;
+        let expected = format!("a request without a response to be repeated after {half} ms");
+        // Any delay passes that is too short for the node to have given up the exchange.
+        expect("MGP1-SYN-005", expected)
+            .showing(lost)
+            .showing(repeated)
+            .that(delay <= self.node.timing.suspect_timeout - half, format!("after {delay} ms"))
     }
 
     fn check_exchanges_continue(&mut self, harness: &UdpHarness<'_>) -> Result<(), CaseError> {
-        let (now, interval) = (wall_ms(), self.node.timing.sync_interval);
+        let now = wall_ms();
+        let interval = self.node.timing.sync_interval;
         // The next exchange starts early because of the new entries (MGP1-SYN-008), so only the
         // exchange after it shows `syncInterval`.
         let continues = harness.wait_longer(Duration::from_millis(9 * interval), || {
@@ -244,4 +249,41 @@ impl Partners {
 fn first_requests(peer: &UdpPeer, after: u64) -> Vec<ReceivedDatagram> {
     let received = peer.all_received().into_iter();
     received.filter(|request| starts_exchange(request) && request.sent_at() > after).collect()
+}
+
+impl PeerStore {
+    /// Tombstones, and entries of different sizes with values that hardly compress.
+    fn random(seed: Seed) -> Self {
+        let mut random = seed.rng("peer store");
+        let mut store = Self::default();
+        for index in 0..ENTRIES {
+            let value = json!(noise(&mut random, 100 + index * 5));
+            let key = format!("key-{index}");
+            let now = wall_ms();
+            let sent = if index % 10 == 0 { tombstone(now, "p") } else { entry(value, now, "p") };
+            store.insert(&key, Entry::check(&key, &sent).expect("a valid entry"));
+        }
+        store
+    }
+
+    fn below(&self, prefix: &str) -> Map<String, Value> {
+        let below = self.entries().iter().filter(|(_, held)| held.path.starts_with(prefix));
+        below.map(|(key, held)| (key.clone(), held.entry.to_value())).collect()
+    }
+
+    /// The digits below which this store has entries, and for which `digests` differs.
+    fn differing_digits(&self, prefix: &str, digests: &Value) -> Vec<String> {
+        let own = self.digests(prefix).into_iter();
+        own.filter(|(digit, own)| digests[digit] != *own).map(|(digit, _)| digit).collect()
+    }
+
+    /// Returns the entries below one digit if they are few, and names the other digits in `more`.
+    fn response(&self, request: &ReceivedDatagram) -> Value {
+        let prefix = request.get("data/prefix").as_str().unwrap_or_default();
+        let mut more = self.differing_digits(prefix, request.get("data/digests"));
+        let is_small = |digit: &String| self.below(&format!("{prefix}{digit}")).len() <= 2;
+        let digit = more.iter().position(is_small).map(|place| more.remove(place));
+        let entries = digit.map_or(Map::new(), |digit| self.below(&format!("{prefix}{digit}")));
+        json!({"prefix": prefix, "localData": entries, "more": more.concat()})
+    }
 }

@@ -9,6 +9,9 @@ use crate::spec::message::wall_ms;
 use crate::udp::UdpPeer;
 use crate::verdict::{CaseError, LoggedDatagram};
 
+const MAX_FUTURE_SKEW: u64 = 24 * HOUR;
+const TOMBSTONE_RETENTION: u64 = 24 * HOUR;
+
 /// Sends an entry until the node holds it, because datagrams can be lost. Returns the last datagram
 /// that `send` has sent from `peer`.
 pub(crate) fn send_until_stored(
@@ -18,8 +21,10 @@ pub(crate) fn send_until_stored(
 ) -> Result<Option<LoggedDatagram>, CaseError> {
     const ATTEMPTS: usize = 4;
     // A node that was already running can have the key from an earlier run of the suite.
-    let (before, mut held, mut datagram) = (peer.fetch_entry(key)?, None, None);
+    let before = peer.fetch_entry(key)?;
     let is_new = |held: &Option<Value>| held.is_some() && *held != before;
+    let mut held = None;
+    let mut datagram = None;
     for _ in 0..ATTEMPTS {
         send();
         datagram = peer.last_sent();
@@ -29,7 +34,8 @@ pub(crate) fn send_until_stored(
         }
     }
     expect("MGP1-STO-006", format!("the entry {key:?} that a member sent"))
-        .some(held.map(|_| datagram), "no entry")
+        .some(held, "no entry")?;
+    Ok(datagram)
 }
 
 /// What a node holds for a key after it received an entry (MGP1-STO-006, MGP1-STO-007,
@@ -38,9 +44,8 @@ pub(crate) fn expected_entry(key: &str, held: Option<Value>, sent: &Value) -> Op
     let Ok(sent) = Entry::check(key, sent) else {
         return held;
     };
-    let is_beaten = held.as_ref().is_some_and(|held| {
-        Entry::check(key, held).is_ok_and(|held| sent.order(&held, key).is_le())
-    });
+    let held_entry = held.as_ref().and_then(|held| Entry::check(key, held).ok());
+    let is_beaten = held_entry.is_some_and(|held| sent.order(&held, key).is_le());
     if reason_to_skip(&sent).is_some() || is_beaten {
         return held;
     }
@@ -50,9 +55,12 @@ pub(crate) fn expected_entry(key: &str, held: Option<Value>, sent: &Value) -> Op
 /// Returns why a node with the default parameters skips a valid entry that arrives now.
 pub(crate) fn reason_to_skip(entry: &Entry) -> Option<&'static str> {
     let now = wall_ms();
-    if entry.timestamp > now + 24 * HOUR {
+    if entry.timestamp > now + MAX_FUTURE_SKEW {
         return Some("entry.future");
     }
     let can_expire = entry.deleted || entry.registered;
-    (can_expire && entry.timestamp + 24 * HOUR < now).then_some("entry.expired")
+    if can_expire && entry.timestamp + TOMBSTONE_RETENTION < now {
+        return Some("entry.expired");
+    }
+    None
 }

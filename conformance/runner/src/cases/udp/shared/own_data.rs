@@ -14,8 +14,8 @@ use crate::oracle::store::path;
 use crate::udp::{Node, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
-/// The digits after a prefix below which the node has keys of its own. The node can write those keys
-/// again at any time, so a case cannot predict the digests of these digits.
+/// The digits after a prefix below which the node has keys of its own. The node can write those
+/// keys again at any time, so a case cannot predict the digests of these digits.
 pub(crate) struct OwnDigits {
     prefix: String,
     digits: BTreeSet<char>,
@@ -33,7 +33,7 @@ impl OwnDigits {
         digit_after(&self.prefix, key).is_some_and(|digit| self.digits.contains(&digit))
     }
 
-    /// Returns whether a text, such as the `more` of a response, has only these digits.
+    /// Returns whether a string, such as the `more` of a response, has only these digits.
     pub(crate) fn cover(&self, digits: &str) -> bool {
         digits.chars().all(|digit| self.digits.contains(&digit))
     }
@@ -52,8 +52,8 @@ fn digit_after(prefix: &str, key: &str) -> Option<char> {
     path(key).strip_prefix(prefix)?.chars().next()
 }
 
-/// Passes on the result of a check that counts tombstones, or skips the case if the node has deleted
-/// a key of its own.
+/// Passes on the result of a check that counts tombstones, or skips the case if the node has
+/// deleted a key of its own.
 pub(crate) fn unless_own_tombstones(
     peer: &UdpPeer,
     result: Result<(), CaseError>,
@@ -61,16 +61,14 @@ pub(crate) fn unless_own_tombstones(
     let own = peer.own_activity().entries;
     let Some((key, _)) = own.iter().find(|(_, entry)| entry.deleted) else { return result };
     let advice = format!("for a real result, turn off its deletions of {key:?}");
+    let excuse = format!(
+        "the case failed, possibly only because the node deletes keys of its own; {advice}"
+    );
     Err(match result {
         Ok(()) => CaseError::Skipped(format!(
             "the case counts tombstones, but the node deletes keys of its own; {advice}"
         )),
-        Err(CaseError::Violated(failure)) => CaseError::skipped_despite(
-            &failure,
-            &format!(
-                "the case failed, possibly only because the node deletes keys of its own; {advice}"
-            ),
-        ),
+        Err(CaseError::Violated(failure)) => CaseError::skipped_despite(&failure, &excuse),
         Err(error) => error,
     })
 }
@@ -81,7 +79,8 @@ pub(crate) fn start_with_largest_metadata(
     settings: &NodeSettings,
     mut text: impl FnMut(usize) -> String,
 ) -> Result<Arc<Node>, CaseError> {
-    const ROOM: usize = 512 - r#"{"m":""}"#.len();
+    const MAX_METADATA_SIZE: usize = 512;
+    const ROOM: usize = MAX_METADATA_SIZE - r#"{"m":""}"#.len();
     let mut with_text = |size| NodeSettings {
         metadata: vec![("m".to_owned(), json!(text(size)))],
         ..settings.clone()
@@ -89,9 +88,10 @@ pub(crate) fn start_with_largest_metadata(
     if let Some(node) = harness.start_unless_refused(with_text(ROOM))? {
         return Ok(node);
     }
+
     // The refusal was right if the program adds fields of its own, so leave room for those fields.
     let node = harness.start_node(with_text(0))?;
     let answer = harness.silent_peer("stranger", node.address)?.ping_and_wait()?;
     let used = canonical(answer.get("data/metadata")).len();
-    harness.start_node(with_text(ROOM.min(512 - used)))
+    harness.start_node(with_text(ROOM.min(MAX_METADATA_SIZE - used)))
 }
