@@ -1,4 +1,4 @@
-//! Chapter 6: entries that a node writes or drops itself. `vectors.rs` tests how it merges.
+//! Entries that a node writes, replaces or drops. `series/vectors.rs` tests merging in detail.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::cases::udp::shared::entries::send_until_stored;
 use crate::cases::udp::shared::own_data::OwnDigits;
-use crate::cases::udp::shared::sync::{HashedEntry, PeerStore, starts_exchange};
+use crate::cases::udp::shared::sync::{PeerStore, starts_exchange};
 use crate::cases::udp::shared::timing::HOUR;
 use crate::cases::{Case, declare};
 use crate::checks::expect;
@@ -21,30 +21,52 @@ pub(crate) fn cases() -> Vec<Case> {
     vec![newer_entry(), registrations(), expiry()]
 }
 
+fn newer_entry() -> Case {
+    let case =
+        declare("MGP1-STO-006/newer-entry", "keeps the first entry that it receives for a key");
+    case.over_udp(|harness| {
+        let peer = harness.join_member("newer", &*harness.shared_node()?)?;
+        let key = format!("newer-{}", peer.address().port());
+
+        let now = wall_ms();
+        peer.send_entries(json!({&key: entry(json!("older"), now - 1, "newer")}));
+        peer.send_entries(json!({&key: entry(json!("newer"), now, "newer")}));
+
+        let fetch = || Ok(peer.fetch_entry(&key)?.unwrap_or_default());
+        let held = peer.poll_for_effect(fetch, |held| held["value"] == "newer")?;
+        expect("MGP1-STO-006", format!("the newer of two entries for the key {key:?}"))
+            .that(held["value"] == "newer", held.to_string())
+    })
+}
+
+/// A member sends a tombstone and a registration that are almost 24 hours old
+/// (`tombstoneRetention`). The node stores both, and drops them when they reach that age.
 fn expiry() -> Case {
     let case = declare(
         "MGP1-STO-010/expiry",
         "keeps tombstones and registrations forever, or drops them too early",
     );
     case.over_udp(|harness| {
-        const KEYS: [&str; 2] = ["old-tombstone", "old-registration"];
         let node = harness.shared_node()?;
-        let (peer, interval) = (harness.join_member("expiry", &node)?, node.timing.gossip_interval);
+        let peer = harness.join_member("expiry", &node)?;
+        let interval = node.timing.gossip_interval;
+
         // Both entries reach the age of a day while the case waits.
         let expires = wall_ms() + 10 * interval;
         let written = expires - 24 * HOUR;
         peer.send_entries(json!({
-            KEYS[0]: tombstone(written, "expiry"),
-            KEYS[1]: registration(json!(1), written, "expiry"),
+            "old-tombstone": tombstone(written, "expiry"),
+            "old-registration": registration(json!(1), written, "expiry"),
         }));
         // A node may drop entries only in its next tick.
         harness.sleep_ms(2 * interval);
-        for key in KEYS {
+
+        for key in ["old-tombstone", "old-registration"] {
             let is_held = peer.poll_until(|| peer.fetch_entry(key), Option::is_some)?.is_some();
             expect("MGP1-STO-010", format!("the entry {key:?} until it is 24 hours old"))
                 .that(is_held, "no entry")?;
         }
-        for key in KEYS {
+        for key in ["old-tombstone", "old-registration"] {
             let is_dropped = harness.wait_until(|| Ok(peer.fetch_entry(key)?.is_none()))?;
             expect("MGP1-STO-010", format!("no entry {key:?} once it is more than 24 hours old"))
                 .that(is_dropped, "the entry")?;
@@ -53,6 +75,8 @@ fn expiry() -> Case {
     })
 }
 
+/// A member sends registrations that seem to come from the node's previous run. The node deletes
+/// those that it has not registered in this run, and writes its current registration again.
 fn registrations() -> Case {
     let case = declare(
         "MGP1-STO-015/registrations",
@@ -101,40 +125,12 @@ impl<'a> Writer<'a> {
         Ok(Self { harness, node, peer, started })
     }
 
-    /// Waits until the node's entry for `key` satisfies `is_right`.
-    fn check_eventually(
-        &self,
-        requirement: &str,
-        expected: &str,
-        key: &str,
-        is_right: impl Fn(&Value) -> bool,
-    ) -> Result<Value, CaseError> {
-        let mut held = Value::Null;
-        let holds = self.harness.wait_until(|| {
-            held = self.peer.fetch_entry(key)?.unwrap_or_default();
-            Ok(is_right(&held))
-        })?;
-        expect(requirement, expected).that(holds, describe(&held)).map(|()| held)
-    }
-
-    fn check_now(
-        &self,
-        requirement: &str,
-        expected: &str,
-        key: &str,
-        is_right: impl Fn(&Value) -> bool,
-    ) -> Result<(), CaseError> {
-        let held = self.peer.fetch_entry(key)?.unwrap_or_default();
-        expect(requirement, expected).that(is_right(&held), describe(&held))
-    }
-
     fn check_entries_of_command(&self) -> Result<(), CaseError> {
         let is_broadcast = |it: &ReceivedDatagram| it.is_broadcast() && it.entry("plain").is_some();
         let expected = "a broadcast of the entries of the command as soon as there is a member";
         expect("MGP1-DIS-004", expected).some(self.peer.wait_for(is_broadcast), "none")?;
-        for (key, value, registered) in
-            [("plain", Self::plain_value(), false), ("service", json!("new"), true)]
-        {
+        for (key, value) in [("plain", Self::plain_value()), ("service", json!("new"))] {
+            let registered = key == "service";
             let expected = format!(
                 "an entry {key:?} with the value {value}, the sourceNode \"iut\", registered \
                  {registered} and the time of the start, as the command line says"
@@ -151,9 +147,11 @@ impl<'a> Writer<'a> {
 
     fn check_previous_registration_is_deleted(&self) -> Result<(), CaseError> {
         let before = self.started - HOUR;
-        self.peer.send_entries(
-            json!({"old": previous(before), "value": entry(json!(1), before, "iut")}),
-        );
+        self.peer.send_entries(json!({
+            "old": previous_registration(before),
+            "value": entry(json!(1), before, "iut"),
+        }));
+
         let expected = "a tombstone for a registration that the node wrote before it restarted";
         self.check_eventually("MGP1-STO-015", expected, "old", is_deleted)?;
         let expected = "an entry of an earlier start that is not a registration to stay";
@@ -166,15 +164,12 @@ impl<'a> Writer<'a> {
         for (old, requirement) in [(own + 1, "MGP1-STO-016"), (self.started + HOUR, "MGP1-STO-008")]
         {
             let now = wall_ms();
-            self.peer.send_entries(json!({"service": previous(old)}));
+            self.peer.send_entries(json!({"service": previous_registration(old)}));
+
             let expected = format!("its registration again, dated after the old one {old}");
             let is_restored = |held: &Value| held["value"] == "new" && timestamp(held) > old;
-            let written = timestamp(&self.check_eventually(
-                requirement,
-                &expected,
-                "service",
-                is_restored,
-            )?);
+            let restored = self.check_eventually(requirement, &expected, "service", is_restored)?;
+            let written = timestamp(&restored);
             let expected = format!("the wall clock, at least {now}, as the timestamp of a write");
             expect("MGP1-STO-008", expected).that(written >= now, written.to_string())?;
         }
@@ -186,51 +181,81 @@ impl<'a> Writer<'a> {
         if !self.harness.claims("anti-entropy") {
             return Ok(());
         }
-        let (peer, mut store) = (&self.peer, PeerStore::default());
+        let mut store = PeerStore::default();
         for key in ["plain", "service", "old", "value"] {
-            let entry = peer.fetch_entry(key)?.as_ref().and_then(Entry::read);
-            store.0.extend(entry.map(|entry| (key.to_owned(), HashedEntry::new(key, entry))));
+            if let Some(entry) = self.peer.fetch_entry(key)?.as_ref().and_then(Entry::read) {
+                store.insert(key, entry);
+            }
         }
-        let (wanted, mut sent) = (Value::Object(store.digests("")), Value::Null);
+        let wanted = Value::Object(store.digests(""));
+
         // A repeated request may have the digests of its first copy, so the next exchange counts.
-        let times = self.node.timing;
-        let delay = Duration::from_millis(times.suspect_timeout + times.sync_interval);
+        let timing = self.node.timing;
+        let delay = Duration::from_millis(timing.suspect_timeout + timing.sync_interval);
+        let mut sent = Value::Null;
         let is_right = self.harness.wait_longer(delay, || {
-            let request = peer.all_received().into_iter().rfind(starts_exchange);
+            let request = self.peer.all_received().into_iter().rfind(starts_exchange);
             sent = json!(request.as_ref().map(|it| it.get("data/digests")));
-            Ok(OwnDigits::of(peer, "").agree_elsewhere(&sent, &wanted))
+            Ok(OwnDigits::of(&self.peer, "").agree_elsewhere(&sent, &wanted))
         })?;
-        expect(
-            "MGP1-SYN-001",
-            format!("a request with the digests {wanted}, including its own writes"),
-        )
-        .that(is_right, sent.to_string())
+        let expected = format!("a request with the digests {wanted}, including its own writes");
+        expect("MGP1-SYN-001", expected).that(is_right, sent.to_string())
     }
 
     fn check_only_holder_deletes(&self) -> Result<(), CaseError> {
         let before = self.started - HOUR;
         let theirs = entry(json!("theirs"), self.started + 2 * HOUR, "peer");
-        send_until_stored(&self.peer, "service", || {
-            self.peer.send_entries(json!({"service": theirs}))
-        })?;
+        let overwrite = || self.peer.send_entries(json!({"service": theirs}));
+        send_until_stored(&self.peer, "service", overwrite)?;
+
         // A member with the same id that started earlier is the holder of the id.
         let holder = self.harness.peer("iut", self.node.address)?;
         holder.configure(|behaviour| behaviour.updated = before);
         self.harness.join(&holder)?;
-        self.peer.send_entries(json!({"of-holder": previous(before)}));
+        self.peer.send_entries(json!({"of-holder": previous_registration(before)}));
         self.harness.sleep_ms(3 * self.node.timing.gossip_interval);
         let expected = "a registration to stay while another member is the holder of its id";
         self.check_now("MGP1-LIV-022", expected, "of-holder", |held| !is_deleted(held))?;
         let expected = "a registration to stay as another node overwrote it";
         self.check_now("MGP1-STO-016", expected, "service", |held| held["value"] == "theirs")?;
+
         holder.stop_answering();
         let expected = "a tombstone for an old registration once the holder of its id is DEAD";
-        self.check_eventually("MGP1-LIV-022", expected, "of-holder", is_deleted).map(drop)
+        self.check_eventually("MGP1-LIV-022", expected, "of-holder", is_deleted)?;
+        Ok(())
+    }
+
+    /// Waits until the node's entry for `key` satisfies `is_right`, and returns that entry.
+    fn check_eventually(
+        &self,
+        requirement: &str,
+        expected: &str,
+        key: &str,
+        is_right: impl Fn(&Value) -> bool,
+    ) -> Result<Value, CaseError> {
+        let mut held = Value::Null;
+        let holds = self.harness.wait_until(|| {
+            held = self.peer.fetch_entry(key)?.unwrap_or_default();
+            Ok(is_right(&held))
+        })?;
+        expect(requirement, expected).that(holds, describe(&held))?;
+        Ok(held)
+    }
+
+    fn check_now(
+        &self,
+        requirement: &str,
+        expected: &str,
+        key: &str,
+        is_right: impl Fn(&Value) -> bool,
+    ) -> Result<(), CaseError> {
+        let held = self.peer.fetch_entry(key)?.unwrap_or_default();
+        expect(requirement, expected).that(is_right(&held), describe(&held))
     }
 }
 
 /// A registration that a previous run of the node wrote at this time.
-fn previous(timestamp: u64) -> Value {
+fn previous_registration(timestamp: u64) -> Value {
     registration(json!("old"), timestamp, "iut")
 }
 
@@ -244,23 +269,4 @@ fn timestamp(entry: &Value) -> u64 {
 
 fn describe(entry: &Value) -> String {
     if entry.is_null() { "no entry".to_owned() } else { entry.to_string() }
-}
-
-fn newer_entry() -> Case {
-    let case =
-        declare("MGP1-STO-006/newer-entry", "keeps the first entry that it receives for a key");
-    case.over_udp(|harness| {
-        let peer = harness.join_member("newer", &*harness.shared_node()?)?;
-        let (key, now) = (format!("newer-{}", peer.address().port()), wall_ms());
-        for (value, timestamp) in [("older", now - 1), ("newer", now)] {
-            peer.send_entries(json!({&key: entry(json!(value), timestamp, "newer")}));
-        }
-        let held =
-            json!(peer.poll_for_effect(
-                || peer.fetch_entry(&key),
-                |held| json!(held)["value"] == "newer"
-            )?);
-        expect("MGP1-STO-006", format!("the newer of two entries for the key {key:?}"))
-            .that(held["value"] == "newer", held.to_string())
-    })
 }

@@ -1,4 +1,4 @@
-//! Chapter 6: a registration that another node replaces or deletes no longer belongs to its first
+//! A registration that another node replaces or deletes no longer belongs to its first
 //! writer, so that writer must never write it again.
 
 use std::sync::Arc;
@@ -13,20 +13,63 @@ use crate::udp::{Node, UdpHarness, UdpPeer};
 use crate::verdict::{CaseError, LoggedDatagram};
 
 /// For each case, the registrations that a member deletes, overwrites and registers itself.
-const KEYS: [[&str; 3]; 2] =
-    [["deleted", "overwritten", "registered"], ["evicted", "replaced", "expired"]];
-
+const TAKEN_OVER_KEYS: [&str; 3] = ["deleted", "overwritten", "registered"];
+const DROPPED_KEYS: [&str; 3] = ["evicted", "replaced", "expired"];
 /// The value of the node's own registrations.
 const OWN: &str = "own";
 /// The `tombstoneRetention` of [`forgetful_node`], in `gossipInterval`s.
 const RETENTION_INTERVALS: u64 = 16;
+/// The time between two reads of the registrations, in `gossipInterval`s.
+const READ_INTERVALS: u64 = 3;
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![taken_over(), dropped_tombstone()]
 }
 
+/// A member takes over three registrations of the node, and then sends entries of the node's
+/// previous run for the same keys. The node writes none of these registrations again.
+fn taken_over() -> Case {
+    let case = declare(
+        "MGP1-STO-016/taken-over",
+        "writes its registration again after another node has replaced or deleted it",
+    );
+    case.over_udp(|harness| {
+        // This case needs no limits, but sharing a node saves a start.
+        let node = match forgetful_node(harness) {
+            Err(CaseError::Skipped(_)) => harness.start_node(settings())?,
+            node => node?,
+        };
+
+        let takeover = Takeover::send(harness, &node, TAKEN_OVER_KEYS)?;
+        takeover.check_stay_gone(READ_INTERVALS, "another node replaced or deleted it")?;
+
+        // The node has no registration left to restore, so these entries must not bring one back.
+        let previous = registration(json!("previous"), takeover.time + 1, "iut");
+        let entries = TAKEN_OVER_KEYS.iter().map(|key| (*key, previous.clone())).collect();
+        takeover.member.send_entries(entries);
+        let cause = "another node took the key over, and an entry of an earlier run followed";
+        takeover.check_stay_gone(READ_INTERVALS, cause)
+    })
+}
+
+/// A member takes over three registrations of the node. The node writes none of them again, even
+/// after it has evicted the member's tombstone, or the member's registration has expired.
+fn dropped_tombstone() -> Case {
+    let case = declare(
+        "MGP1-STO-016/dropped-tombstone",
+        "brings a deleted registration back when the tombstone is gone, or at its next renewal",
+    );
+    case.over_udp(|harness| {
+        let node = forgetful_node(harness)?;
+        let takeover = Takeover::send(harness, &node, DROPPED_KEYS)?;
+        let cause = "another node replaced or deleted it, even if that entry has been dropped";
+        takeover.check_stay_gone(RETENTION_INTERVALS + 6, cause)
+    })
+}
+
 fn settings() -> NodeSettings {
-    let register = KEYS.as_flattened().iter().map(|key| ((*key).to_owned(), json!(OWN))).collect();
+    let keys = TAKEN_OVER_KEYS.into_iter().chain(DROPPED_KEYS);
+    let register = keys.map(|key| (key.to_owned(), json!(OWN))).collect();
     NodeSettings { register, ..NodeSettings::patient() }
 }
 
@@ -41,40 +84,7 @@ fn forgetful_node(harness: &UdpHarness<'_>) -> Result<Arc<Node>, CaseError> {
     harness.shared_node_with("takeovers", NodeSettings { limits, ..settings() })
 }
 
-fn taken_over() -> Case {
-    let case = declare(
-        "MGP1-STO-016/taken-over",
-        "writes its registration again after another node has replaced or deleted it",
-    );
-    case.over_udp(|harness| {
-        // This case needs no limits, but sharing a node saves a start.
-        let node = match forgetful_node(harness) {
-            Err(CaseError::Skipped(_)) => harness.start_node(settings())?,
-            node => node?,
-        };
-        let takeover = Takeover::new(harness, &node, KEYS[0])?;
-        takeover.check_stay_gone(3, "another node replaced or deleted it")?;
-        // The node has no registration left to restore, so these entries must not bring one back.
-        let previous = registration(json!("previous"), takeover.time + 1, "iut");
-        takeover.member.send_entries(KEYS[0].iter().map(|key| (*key, previous.clone())).collect());
-        let cause = "another node took the key over, and an entry of an earlier run followed";
-        takeover.check_stay_gone(3, cause)
-    })
-}
-
-fn dropped_tombstone() -> Case {
-    let case = declare(
-        "MGP1-STO-016/dropped-tombstone",
-        "brings a deleted registration back when the tombstone is gone, or at its next renewal",
-    );
-    case.over_udp(|harness| {
-        let node = forgetful_node(harness)?;
-        let cause = "another node replaced or deleted it, even if that entry has been dropped";
-        Takeover::new(harness, &node, KEYS[1])?.check_stay_gone(RETENTION_INTERVALS + 6, cause)
-    })
-}
-
-/// A member that has replaced or deleted each registration of the node.
+/// A member that has replaced or deleted three registrations of the node.
 struct Takeover<'a> {
     harness: &'a UdpHarness<'a>,
     node: &'a Node,
@@ -86,7 +96,7 @@ struct Takeover<'a> {
 }
 
 impl<'a> Takeover<'a> {
-    fn new(
+    fn send(
         harness: &'a UdpHarness<'a>,
         node: &'a Node,
         keys: [&'static str; 3],
@@ -98,14 +108,16 @@ impl<'a> Takeover<'a> {
             expect("MGP1-STO-008", format!("the registration {key:?} of the command line"))
                 .that(is_written, "none")?;
         }
+
+        let [deleted, overwritten, registered] = keys;
         // These entries must also beat a renewal that happens before they arrive.
         let time = wall_ms() + 3 * node.timing.gossip_interval;
         member.send_entries(json!({
-            keys[0]: tombstone(time, "member"),
-            keys[1]: entry(json!(1), time, "member"),
-            keys[2]: registration(json!(1), time, "member"),
+            deleted: tombstone(time, "member"),
+            overwritten: entry(json!(1), time, "member"),
+            registered: registration(json!(1), time, "member"),
             // With room for one tombstone, this tombstone evicts the first one in the same step.
-            format!("after {}", keys[0]): tombstone(time + 1, "member"),
+            format!("after {deleted}"): tombstone(time + 1, "member"),
         }));
         let datagram = member.last_sent();
         if member.ping_and_wait()?.sent_at() >= time {
@@ -116,9 +128,10 @@ impl<'a> Takeover<'a> {
 
     /// Checks for this many `gossipInterval`s that the node holds none of its registrations.
     fn check_stay_gone(&self, intervals: u64, cause: &str) -> Result<(), CaseError> {
-        let (member, pacer) = (&self.member, self.harness.pacer(self.node)?);
-        for _ in 0..intervals.div_ceil(3) {
-            pacer.wait(3 * self.node.timing.gossip_interval)?;
+        let member = &self.member;
+        let pacer = self.harness.pacer(self.node)?;
+        for _ in 0..intervals.div_ceil(READ_INTERVALS) {
+            pacer.wait(READ_INTERVALS * self.node.timing.gossip_interval)?;
             for key in self.keys {
                 let response = member.fetch_sync_response(|| member.send_entry_request(key))?;
                 let expected = format!("the registration {key:?} to stay gone after {cause}");
