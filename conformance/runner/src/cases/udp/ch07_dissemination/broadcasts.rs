@@ -1,6 +1,7 @@
 //! Which members get a new entry, and how soon.
 
 use std::collections::BTreeSet;
+use std::iter::repeat_n;
 use std::time::Duration;
 
 use serde_json::json;
@@ -15,20 +16,8 @@ use crate::spec::parameters;
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
-/// How often the node broadcast an entry to a peer.
-fn broadcasts(peer: &UdpPeer, key: &str) -> usize {
-    let received = peer.all_received();
-    let is_broadcast = |(index, gossip): &(usize, &ReceivedDatagram)| {
-        // A node with keys sends recent entries right after its probes and answers, too.
-        let before = index.checked_sub(1).map(|index| &received[index]);
-        let belongs_to = |other: &ReceivedDatagram| {
-            peer.has_keys() && gossip.follows(other) && !other.get("data/pingId").is_null()
-        };
-        gossip.is_broadcast() && gossip.entry(key).is_some() && !before.is_some_and(belongs_to)
-    };
-    received.iter().enumerate().filter(is_broadcast).count()
-}
-
+/// One of twelve members sends new entries. The node broadcasts each entry once, to its four live
+/// neighbors and up to `fanout` random members. It does not broadcast an entry of a SYNC response.
 pub(crate) fn broadcast_recipients() -> Case {
     let case = declare(
         "MGP1-DIS-003/broadcast-recipients",
@@ -38,11 +27,15 @@ pub(crate) fn broadcast_recipients() -> Case {
     case.over_udp(|harness| {
         const KEYS: [&str; 4] = ["new-1", "new-2", "new-3", "new-4"];
         let node = harness.start_node(NodeSettings::default())?;
-        let ring = Ring(harness.join_members(&Ring::IDS, &node)?);
-        KEYS.iter().try_for_each(|key| ring.write_twice(harness, key))?;
+        let ring = Ring { members: harness.join_members(&Ring::IDS, &node)? };
+
+        for key in KEYS {
+            ring.check_new_entry(harness, key)?;
+        }
         let entries = json!({"in-sync": entry(json!(1), wall_ms(), "a1")});
-        ring.0[0].send("SYNC", json!({"prefix": "", "localData": entries}));
+        ring.member("a1").send("SYNC", json!({"prefix": "", "localData": entries}));
         harness.sleep_ms(2 * node.timing.gossip_interval);
+
         ring.check_recipients(&KEYS)?;
         ring.check_dead_neighbor_is_replaced(harness, node.timing)?;
         let synced = ring.recipients("in-sync");
@@ -52,17 +45,23 @@ pub(crate) fn broadcast_recipients() -> Case {
 }
 
 /// Twelve members. In the order of ids, the node `iut` is between `a6` and `m1`.
-struct Ring(Vec<UdpPeer>);
+struct Ring {
+    members: Vec<UdpPeer>,
+}
 
 impl Ring {
     const IDS: [&str; 12] =
         ["a1", "a2", "a3", "a4", "a5", "a6", "m1", "m2", "m3", "m4", "m5", "m6"];
     const NEIGHBORS: [&str; 4] = ["a5", "a6", "m1", "m2"];
 
+    fn member(&self, id: &str) -> &UdpPeer {
+        &self.members[Self::IDS.iter().position(|it| *it == id).expect("an id of the ring")]
+    }
+
     /// Returns the id of the recipient of each broadcast of a key.
     fn recipients(&self, key: &str) -> Vec<&'static str> {
-        let members = Self::IDS.into_iter().zip(&self.0);
-        members.flat_map(|(id, peer)| std::iter::repeat_n(id, broadcasts(peer, key))).collect()
+        let members = Self::IDS.into_iter().zip(&self.members);
+        members.flat_map(|(id, peer)| repeat_n(id, count_broadcasts(peer, key))).collect()
     }
 
     fn has_reached(&self, key: &str, ids: [&str; 4]) -> bool {
@@ -71,16 +70,16 @@ impl Ring {
 
     /// Sends a new entry and waits for its broadcast, so that the next entry gets its own random
     /// recipients. Then sends the entry again, which must not cause a second broadcast.
-    fn write_twice(&self, harness: &UdpHarness<'_>, key: &str) -> Result<(), CaseError> {
+    fn check_new_entry(&self, harness: &UdpHarness<'_>, key: &str) -> Result<(), CaseError> {
         let entries = json!({key: entry(json!(1), wall_ms(), "a1")});
-        self.0[0].send_entries(entries.clone());
+        self.member("a1").send_entries(entries.clone());
         let is_sent = harness.wait_briefly(|| self.has_reached(key, Self::NEIGHBORS));
         let expected =
             format!("a new entry to be broadcast to the neighbors {:?}", Self::NEIGHBORS);
         expect("MGP1-DIS-003", expected)
-            .showing(&self.0[0].last_sent())
+            .showing(&self.member("a1").last_sent())
             .that(is_sent, format!("it went to {:?}", self.recipients(key)))?;
-        self.0[0].send_entries(entries);
+        self.member("a1").send_entries(entries);
         Ok(())
     }
 
@@ -110,12 +109,13 @@ impl Ring {
     fn check_dead_neighbor_is_replaced(
         &self,
         harness: &UdpHarness<'_>,
-        times: Timing,
+        timing: Timing,
     ) -> Result<(), CaseError> {
-        let dead = &self.0[5];
+        let dead = self.member("a6");
         dead.stop_answering();
-        harness.sleep_ms(times.failure_timeout + 3 * times.gossip_interval);
-        self.0[0].send_entries(json!({"later": entry(json!(1), wall_ms(), "a1")}));
+        harness.sleep_ms(timing.failure_timeout + 3 * timing.gossip_interval);
+        self.member("a1").send_entries(json!({"later": entry(json!(1), wall_ms(), "a1")}));
+
         let is_sent =
             harness.wait_until(|| Ok(self.has_reached("later", ["a4", "a5", "m1", "m2"])))?;
         let recipients = self.recipients("later");
@@ -127,6 +127,26 @@ impl Ring {
     }
 }
 
+fn count_broadcasts(peer: &UdpPeer, key: &str) -> usize {
+    let received = peer.all_received();
+    let mut count = 0;
+    for (index, gossip) in received.iter().enumerate() {
+        // A node with keys sends recent entries right after its probes and answers, too.
+        let previous = received[..index].last().filter(|it| !it.get("data/pingId").is_null());
+        let is_attached = peer.has_keys() && previous.is_some_and(|it| gossip.follows(it));
+        if is_broadcast_of(gossip, key) && !is_attached {
+            count += 1;
+        }
+    }
+    count
+}
+
+fn is_broadcast_of(message: &ReceivedDatagram, key: &str) -> bool {
+    message.is_broadcast() && message.entry(key).is_some()
+}
+
+/// A member sends two entries in quick succession. The node broadcasts the second entry as soon as
+/// `broadcastInterval` has passed, long before its next periodic GOSSIP.
 pub(crate) fn broadcast_at_once() -> Case {
     let case = declare(
         "MGP1-DIS-004/broadcast-at-once",
@@ -135,41 +155,25 @@ pub(crate) fn broadcast_at_once() -> Case {
     case.over_udp(|harness| {
         // The datagrams of another case would wake a node that has forgotten its timer.
         let node = harness.start_node(slow_settings())?;
-        let (writer, reader) =
-            (harness.join_member("writer", &node)?, harness.join_member("reader", &node)?);
+        let writer = harness.join_member("writer", &node)?;
+        let reader = harness.join_member("reader", &node)?;
         // `broadcastInterval` is 10 ms, however long the rounds are.
         let limit = (node.timing.gossip_interval / 10).min(500);
         let send = |key: &str| {
             let entries = json!({key: entry(json!(1), wall_ms(), "writer")});
             harness.in_any_order(|| writer.send_entries(entries));
         };
-        // Each round sends two entries and then stays silent. A prompt broadcast of the second entry
-        // counts only if it had to wait for `broadcastInterval`.
-        let measure = |round: u64| {
-            let key = format!("second-{round}");
-            send(&format!("first-{round}"));
-            std::thread::sleep(Duration::from_millis(round % 3));
-            send(&key);
-            let sent = wall_ms();
-            let has_key = |it: &ReceivedDatagram| it.is_broadcast() && it.entry(&key).is_some();
-            let broadcast = reader.wait_for(has_key);
-            let delay = broadcast.map_or(wall_ms(), |it| it.sent_at()).saturating_sub(sent);
-            let had_to_wait = reader.all_received().iter().any(|it| {
-                it.is_broadcast()
-                    && !has_key(it)
-                    && sent < it.sent_at() + parameters::default("broadcastInterval")
-            });
-            (had_to_wait || delay > limit).then_some(delay)
-        };
-        let mut delays = Vec::from_iter((0..100).filter_map(measure).take(5));
+
+        let mut delays = measure_broadcast_delays(send, &reader, limit);
         // The median counts, because a busy machine can delay one broadcast.
         delays.sort_unstable();
-        let median = delays.get(delays.len() / 2);
-        let median = median
-            .ok_or_else(|| CaseError::disturbed("an entry that arrives just after a broadcast"))?;
+        let Some(median) = delays.get(delays.len() / 2) else {
+            return Err(CaseError::disturbed("an entry that arrives just after a broadcast"));
+        };
         let expected = format!("a broadcast of each new entry within {limit} ms");
         expect("MGP1-DIS-004", expected)
             .that(*median <= limit, format!("delays of {delays:?} ms"))?;
+
         // The traffic checker measures the time between the broadcasts of these entries.
         for index in 0..30 {
             send(&format!("quick-{index}"));
@@ -181,6 +185,35 @@ pub(crate) fn broadcast_at_once() -> Case {
     })
 }
 
+/// In each round, sends two entries and then stays silent. Returns up to five delays of the second
+/// entry's broadcast. A delay within `limit` counts only if it waited for `broadcastInterval`.
+fn measure_broadcast_delays(send: impl Fn(&str), reader: &UdpPeer, limit: u64) -> Vec<u64> {
+    let mut delays = Vec::new();
+    for round in 0..100 {
+        let key = format!("second-{round}");
+        send(&format!("first-{round}"));
+        std::thread::sleep(Duration::from_millis(round % 3));
+        send(&key);
+        let sent = wall_ms();
+
+        let broadcast = reader.wait_for(|message| is_broadcast_of(message, &key));
+        let delay = broadcast.map_or(wall_ms(), |it| it.sent_at()).saturating_sub(sent);
+        let mut others = reader.all_received();
+        others.retain(|other| other.is_broadcast() && other.entry(&key).is_none());
+        let interval = parameters::default("broadcastInterval");
+        let had_to_wait = others.iter().any(|other| sent < other.sent_at() + interval);
+        if had_to_wait || delay > limit {
+            delays.push(delay);
+        }
+        if delays.len() == 5 {
+            break;
+        }
+    }
+    delays
+}
+
+/// The ids of twelve members all sort after the node's id, and then all before it. Both times, the
+/// node broadcasts to the first two and the last two members, because they are its neighbors.
 pub(crate) fn ring_wraps_around() -> Case {
     let case =
         declare("MGP1-DIS-003/ring-wraps-around", "does not connect the ends of the member order");
@@ -189,25 +222,29 @@ pub(crate) fn ring_wraps_around() -> Case {
         let node = harness.start_node(NodeSettings::patient())?;
         let peers = (0..MEMBERS).map(|_| harness.peer("member", node.address));
         let peers = peers.collect::<Result<Vec<_>, _>>()?;
+        let writer = &peers[5]; // This member is never a neighbor of the node.
+
         // The id of the node, `iut`, sorts before `m` and after `a`.
         for (letter, place) in [('m', "first"), ('a', "last")] {
             let id = |index: usize| format!("{letter}{index:02}");
             for (index, peer) in peers.iter().enumerate() {
-                peer.configure(|it| (it.id, it.updated) = (id(index), it.updated + 1));
+                peer.configure(|behaviour| {
+                    behaviour.id = id(index);
+                    behaviour.updated += 1;
+                });
                 harness.join(peer)?;
             }
-            // The random recipients may happen to include the neighbors once, but not three times.
+            // The random recipients may include the neighbors by chance once, but not three times.
             for round in 0..3 {
                 let key = format!("{place}-{round}");
                 let entries = json!({&key: entry(json!(1), wall_ms(), "writer")});
-                send_until_stored(&peers[5], &key, || peers[5].send_entries(entries.clone()))?;
-                let is_broadcast =
-                    |it: &ReceivedDatagram| it.is_broadcast() && it.entry(&key).is_some();
+                send_until_stored(writer, &key, || writer.send_entries(entries.clone()))?;
+
                 for index in [0, 1, MEMBERS - 2, MEMBERS - 1] {
-                    let broadcast = peers[index].wait_for(is_broadcast);
+                    let broadcast = peers[index].wait_for(|message| is_broadcast_of(message, &key));
                     let expected = format!(
                         "a node that comes {place} in the order of ids to broadcast to the \
-                             first two and the last two members"
+                         first two and the last two members"
                     );
                     expect("MGP1-DIS-003", expected)
                         .some(broadcast, format!("no broadcast to {}", id(index)))?;

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::cases::udp::shared::forgery::{AttackedNode, HOSTS, datagram};
+use crate::cases::udp::shared::forgery::{AttackedNode, HOSTS, OUTSIDER_PORTS, datagram};
 use crate::cases::{Case, Level, declare};
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
@@ -12,6 +12,13 @@ use crate::spec::message::{entry, wall_ms};
 use crate::udp::{Node, UdpHarness, UdpPeer, relying_on_probe_types};
 use crate::verdict::CaseError;
 
+const DATAGRAMS: usize = 2_000;
+const BATCH_SIZE: usize = 20;
+/// Bytes that may reach hosts that never answered, for each byte that the attacker sends.
+const MAX_AMPLIFICATION: usize = 10;
+
+/// Peers send 2,000 forged datagrams, many of which name a host that never answers. The node sends
+/// little to such hosts, keeps its members ALIVE, and still stores an entry afterwards.
 pub(crate) fn flood() -> Case {
     let case = declare(
         "MGP1-DIS-006/flood",
@@ -20,46 +27,23 @@ pub(crate) fn flood() -> Case {
     .also(&["MGP1-DIS-005", "MGP1-DIS-007", "MGP1-LIV-011", "MGP1-ERR-004"])
     .at_level(Level::Flood);
     case.over_udp(relying_on_probe_types(|harness| {
-        const DATAGRAMS: usize = 2_000;
-        /// Bytes that may reach hosts that never answered, for each byte that the attacker sends.
-        const LARGEST_GAIN: usize = 10;
         let node = harness.start_node(NodeSettings::default())?;
-        // The only host of such a system is without a member only until the first peer joins.
-        let _strangers = if harness.lacks_hosts(&HOSTS, &node) {
-            ask_for_probes_to_many_ports(harness, &node)?
-        } else {
-            Vec::new()
-        };
+        // If the system has only one host, MGP1-DIS-006 applies only until the first peer joins.
+        let has_one_host = harness.lacks_hosts(&HOSTS, &node);
+        let _strangers = if has_one_host { provoke_probes(harness, &node)? } else { Vec::new() };
         let attacked = AttackedNode::new(harness, node)?;
-        // 1,000 datagrams per second at a `gossipInterval` of 100 ms.
-        let pause = Duration::from_micros(attacked.node.timing.gossip_interval * 10);
-        let forged = attacked.forged();
-        let (started, mut sent) = (Instant::now(), 0);
-        for (index, (sender, _, message)) in forged.iter().cycle().take(DATAGRAMS).enumerate() {
-            // Every second datagram names a host that never answers.
-            let mut message = message.clone();
-            if index % 2 == 1 {
-                message["address"] = json!(attacked.outsiders[index % 8].address().to_string());
-            }
-            let bytes = datagram(&message);
-            sent += bytes.len();
-            harness.in_any_order(|| sender.send_bytes(&bytes));
-            if index % 20 == 19 {
-                // Wait until the node has read the datagrams, because a full socket would drop answers.
-                harness.in_any_order(|| attacked.watcher.ping_and_wait())?;
-                attacked.check_members("a flood of forged datagrams")?;
-            }
-            let due = pause * u32::try_from(index).unwrap_or(0);
-            std::thread::sleep(due.saturating_sub(started.elapsed()));
-        }
+
+        let sent = send_flood(harness, &attacked)?;
+
         let received = attacked.outsiders.iter().flat_map(|peer| peer.all_received());
         let received: usize = received.map(|datagram| datagram.bytes.len()).sum();
         let expected = format!(
-            "at most {LARGEST_GAIN} bytes to hosts that never answered for each byte of forged \
-             datagrams"
+            "at most {MAX_AMPLIFICATION} bytes to hosts that never answered for each byte of \
+             forged datagrams"
         );
         expect("MGP1-DIS-006", expected)
-            .that(received <= LARGEST_GAIN * sent, format!("{received} bytes for {sent}"))?;
+            .that(received <= MAX_AMPLIFICATION * sent, format!("{received} bytes for {sent}"))?;
+
         attacked.watcher.send_entries(json!({"afterwards": entry(json!(1), wall_ms(), "watcher")}));
         let is_stored =
             harness.wait_until(|| Ok(attacked.watcher.fetch_entry("afterwards")?.is_some()))?;
@@ -69,12 +53,37 @@ pub(crate) fn flood() -> Case {
     }))
 }
 
+/// Sends the forged datagrams, checks the members after each batch, and returns the bytes sent.
+fn send_flood(harness: &UdpHarness<'_>, attacked: &AttackedNode) -> Result<usize, CaseError> {
+    // 1,000 datagrams per second at a `gossipInterval` of 100 ms.
+    let pause = Duration::from_micros(attacked.node.timing.gossip_interval * 10);
+    let forged = attacked.forged();
+    let started = Instant::now();
+    let mut sent = 0;
+    for (index, (sender, _, message)) in forged.iter().cycle().take(DATAGRAMS).enumerate() {
+        // Every second datagram names a host that never answers.
+        let mut message = message.clone();
+        if index % 2 == 1 {
+            let outsider = &attacked.outsiders[index % OUTSIDER_PORTS];
+            message["address"] = json!(outsider.address().to_string());
+        }
+        let bytes = datagram(&message);
+        sent += bytes.len();
+        harness.in_any_order(|| sender.send_bytes(&bytes));
+        if (index + 1) % BATCH_SIZE == 0 {
+            // Wait until the node has read the batch, because a full socket would drop answers.
+            harness.in_any_order(|| attacked.watcher.ping_and_wait())?;
+            attacked.check_members("a flood of forged datagrams")?;
+        }
+        let due = pause * u32::try_from(index).unwrap_or(0);
+        std::thread::sleep(due.saturating_sub(started.elapsed()));
+    }
+    Ok(sent)
+}
+
 /// Gives a node without members a reason to probe eight ports of one host at once, several times.
-/// The checker of its traffic applies MGP1-DIS-006 to the probes. Returns the peers at these ports.
-fn ask_for_probes_to_many_ports(
-    harness: &UdpHarness<'_>,
-    node: &Node,
-) -> Result<Vec<UdpPeer>, CaseError> {
+/// The traffic checker applies MGP1-DIS-006 to the probes. Returns the peers at these ports.
+fn provoke_probes(harness: &UdpHarness<'_>, node: &Node) -> Result<Vec<UdpPeer>, CaseError> {
     let strangers = (0..8).map(|_| harness.silent_peer("stranger", node.address));
     let strangers = strangers.collect::<Result<Vec<_>, _>>()?;
     for _ in 0..4 {

@@ -1,7 +1,7 @@
-//! Chapter 7: which heartbeats and recent entries a node puts into its probes and answers.
+//! Which heartbeats a node puts into its probes and answers, and in which unit.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
 
 use rand::RngExt;
@@ -15,6 +15,11 @@ use crate::spec::message::wall_ms;
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer, relying_on_probe_types};
 use crate::verdict::CaseError;
 
+/// A heartbeat is an age in tenths of a second.
+pub(super) const HEARTBEAT_UNIT: u64 = 100;
+
+/// More members join than a GOSSIP has room for, and only 30 of them stay active. The node's
+/// GOSSIPs must not omit the heartbeat of an active member while they contain older heartbeats.
 pub(crate) fn newest_heartbeats(seed: Seed) -> Case {
     let case = declare(
         "MGP1-DIS-002/newest-heartbeats",
@@ -22,65 +27,45 @@ pub(crate) fn newest_heartbeats(seed: Seed) -> Case {
     );
     case.over_udp(relying_on_probe_types(move |harness| {
         let node = harness.start_node(NodeSettings::patient())?;
-        let times = node.timing;
-        if times.suspect_timeout < 3_000 {
+        let timing = node.timing;
+        if timing.suspect_timeout < 3_000 {
             return Err(CaseError::Skipped("the command has no {failure_timeout_ms}".to_owned()));
         }
         let watcher = harness.join_member("watcher", &node)?;
-        let Crowd { active, silent } =
-            harness.in_any_order(|| join_crowd(harness, &node, &watcher, seed))?;
+        let crowd = harness.in_any_order(|| join_crowd(harness, &node, &watcher, seed))?;
+
         // Heartbeats count tenths of a second, so the two groups must be several tenths apart.
         harness.sleep_ms(400);
         let refreshed = wall_ms();
-        active.iter().try_for_each(|member| harness.join(member))?;
+        for member in &crowd.active {
+            harness.join(member)?;
+        }
         // A member that was SUSPECT is ALIVE again only after the node's next tick.
-        let window = wall_ms() + times.gossip_interval / 2
-            ..refreshed + times.suspect_timeout - times.gossip_interval;
-        harness.sleep_until(window.start);
+        let alive_from = wall_ms() + timing.gossip_interval / 2;
+        let alive_until = refreshed + timing.suspect_timeout - timing.gossip_interval;
+        harness.sleep_until(alive_from);
 
-        // Periodic GOSSIPs can go to closed ports. Most nodes send the same GOSSIP to an
-        // unverified member, but that probe may also have no heartbeats at all.
-        let mut gossips = Vec::new();
-        let has_heartbeats = |(_, gossip): &(SocketAddr, ReceivedDatagram)| {
-            gossip.get("data/heartbeats").as_object().is_some_and(|ages| !ages.is_empty())
-        };
-        watcher.configure(|behaviour| behaviour.updated += 1);
-        harness.wait_longer(Duration::from_millis(times.suspect_timeout), || {
-            watcher.send("GOSSIP", json!({}));
-            harness.sleep_ms(times.gossip_interval / 2);
-            gossips.clear();
-            for member in active.iter().chain(&silent).chain([&watcher]) {
-                let probes = member.all_probes().into_iter();
-                let probes =
-                    probes.filter(|it| it.kind() == "GOSSIP" && window.contains(&it.sent_at()));
-                gossips.extend(probes.map(|gossip| (member.address(), gossip)));
-            }
-            Ok(gossips.iter().any(has_heartbeats) || wall_ms() > window.end)
-        })?;
-        if gossips.is_empty() {
-            return Err(CaseError::disturbed("a GOSSIP while the members are still ALIVE"));
-        }
-        gossips.retain(has_heartbeats);
-        if gossips.is_empty() {
-            let why = "no periodic GOSSIP arrived, and the node's other probes have no heartbeats";
-            return Err(CaseError::Skipped(why.to_owned()));
-        }
-        gossips.iter().try_for_each(|(recipient, gossip)| {
-            let mut others = active.iter().map(UdpPeer::address).filter(|it| it != recipient);
-            let missing = others.find(|address| gossip.heartbeat(*address).is_none());
+        let gossips = wait_for_gossips(harness, &node, &watcher, &crowd, alive_from..alive_until)?;
+        for (recipient, gossip) in gossips {
             let ages = gossip.get("data/heartbeats").as_object().into_iter().flatten();
             let oldest = ages.filter_map(|(_, age)| age.as_u64()).max().unwrap_or_default();
-            let newest_missing = (gossip.sent_at() - refreshed) / 100 + 1;
-            let is_wrong = oldest > newest_missing + 1;
+            let active_age = (gossip.sent_at() - refreshed) / HEARTBEAT_UNIT + 1;
+            let mut missing = None;
+            // Rounding can make heartbeats of the same age differ by one.
+            if oldest > active_age + 1 {
+                let mut active = crowd.active.iter().map(UdpPeer::address);
+                missing = active.find(|it| *it != recipient && gossip.heartbeat(*it).is_none());
+            }
             expect("MGP1-DIS-002", "the newest heartbeats in a GOSSIP that has no room for all")
-                .showing(gossip)
-                .none(missing.filter(|_| is_wrong), |missing| {
+                .showing(&gossip)
+                .none(missing, |missing| {
                     format!(
-                        "none of {missing}, which would be at most {newest_missing}, but \
+                        "none of {missing}, which would be at most {active_age}, but \
                          heartbeats of up to {oldest}"
                     )
-                })
-        })
+                })?;
+        }
+        Ok(())
     }))
 }
 
@@ -93,15 +78,6 @@ struct Crowd {
     silent: Vec<UdpPeer>,
 }
 
-/// Where the members of a crowd are.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Addresses {
-    /// Random hosts keep the heartbeats from compressing well, so few members fill a GOSSIP.
-    RandomHosts,
-    /// The system has only one loopback host. Even consecutive ports take two bytes for each member.
-    Ports,
-}
-
 /// Adds more members than a GOSSIP has room for.
 fn join_crowd(
     harness: &UdpHarness<'_>,
@@ -110,13 +86,14 @@ fn join_crowd(
     seed: Seed,
 ) -> Result<Crowd, CaseError> {
     const ACTIVE: usize = 30;
-    let (addresses, members) = if harness.lacks_hosts(&[Ipv4Addr::new(127, 10, 10, 10)], node) {
-        (Addresses::Ports, 660)
-    } else {
-        (Addresses::RandomHosts, 180)
-    };
-    let (mut random, mut crowd) = (seed.rng("crowd"), Crowd::default());
-    let (mut heartbeats, mut refreshed) = (json!({}), wall_ms());
+    // Random hosts keep the heartbeats from compressing well, so few members fill a GOSSIP. With
+    // only one loopback host, even consecutive ports take two bytes for each member.
+    let has_one_host = harness.lacks_hosts(&[Ipv4Addr::new(127, 10, 10, 10)], node);
+    let members = if has_one_host { 660 } else { 180 };
+    let mut random = seed.rng("crowd");
+    let mut crowd = Crowd::default();
+    let mut heartbeats = json!({});
+    let mut refreshed = wall_ms();
     for index in 0..members {
         // If the crowd fell silent while it is still joining, a slow node would have no time for
         // anything but the probes of MGP1-LIV-012.
@@ -124,12 +101,12 @@ fn join_crowd(
             watcher.send("GOSSIP", json!({"heartbeats": heartbeats}));
             refreshed = wall_ms();
         }
-        let host = match addresses {
-            Addresses::RandomHosts => {
-                let [a, b, c] = [(); 3].map(|()| random.random_range(10..=254));
-                IpAddr::V4(Ipv4Addr::new(127, a, b, c))
-            }
-            Addresses::Ports => node.address.ip(),
+
+        let host = if has_one_host {
+            node.address.ip()
+        } else {
+            let mut octet = || random.random_range(10..=254);
+            IpAddr::V4(Ipv4Addr::new(127, octet(), octet(), octet()))
         };
         let member =
             harness.peer_on(host, &format!("m{}", random.random::<u16>()), node.address)?;
@@ -140,11 +117,12 @@ fn join_crowd(
         });
         expect("MGP1-LIV-005", "a PING to a new sender after its PING").some(probe, "no probe")?;
         heartbeats[member.address().to_string()] = json!(1);
-        // About 30 periodic GOSSIPs go to random members, and one of them must reach an open socket.
+
+        // About 30 periodic GOSSIPs go to random members, and one must reach an open socket.
         if index % (members / ACTIVE) == 3 {
             crowd.active.push(member);
-        } else if addresses == Addresses::Ports {
-            // If the socket were closed, a peer of another case could get its port and its datagrams.
+        } else if has_one_host {
+            // If the socket were closed, a peer of another case could get its port and datagrams.
             member.stop_answering();
             crowd.silent.push(member);
         }
@@ -152,7 +130,45 @@ fn join_crowd(
     Ok(crowd)
 }
 
-/// Needs long timeouts, because with the usual ones a member is SUSPECT before its heartbeat exceeds 4.
+/// Waits for GOSSIPs with heartbeats sent within `window`. Returns each with its recipient.
+fn wait_for_gossips(
+    harness: &UdpHarness<'_>,
+    node: &Node,
+    watcher: &UdpPeer,
+    crowd: &Crowd,
+    window: Range<u64>,
+) -> Result<Vec<(SocketAddr, ReceivedDatagram)>, CaseError> {
+    let has_heartbeats = |(_, gossip): &(SocketAddr, ReceivedDatagram)| {
+        gossip.get("data/heartbeats").as_object().is_some_and(|ages| !ages.is_empty())
+    };
+    // Periodic GOSSIPs can go to closed ports, so the watcher restarts. Most nodes send the same
+    // GOSSIP to an unverified member, but that probe may also have no heartbeats at all.
+    watcher.configure(|behaviour| behaviour.updated += 1);
+    let mut gossips = Vec::new();
+    harness.wait_longer(Duration::from_millis(node.timing.suspect_timeout), || {
+        watcher.send("GOSSIP", json!({}));
+        harness.sleep_ms(node.timing.gossip_interval / 2);
+        gossips.clear();
+        for member in crowd.active.iter().chain(&crowd.silent).chain([watcher]) {
+            gossips.extend(member.all_probes().into_iter().map(|probe| (member.address(), probe)));
+        }
+        gossips.retain(|(_, probe)| probe.kind() == "GOSSIP" && window.contains(&probe.sent_at()));
+        Ok(gossips.iter().any(has_heartbeats) || wall_ms() > window.end)
+    })?;
+
+    if gossips.is_empty() {
+        return Err(CaseError::disturbed("a GOSSIP while the members are still ALIVE"));
+    }
+    gossips.retain(has_heartbeats);
+    if gossips.is_empty() {
+        let why = "no periodic GOSSIP arrived, and the node's other probes have no heartbeats";
+        return Err(CaseError::Skipped(why.to_owned()));
+    }
+    Ok(gossips)
+}
+
+/// A member is silent for a second, so the node reports a heartbeat of about 10 for it. Then
+/// another member reports the heartbeat 5 for the silent member, and the node adopts that age.
 pub(crate) fn heartbeat_units() -> Case {
     let case = declare(
         "MGP1-DIS-002/heartbeat-units",
@@ -162,13 +178,15 @@ pub(crate) fn heartbeat_units() -> Case {
     case.over_udp(|harness| {
         /// The silence after which the heartbeats are read, in milliseconds.
         const SILENCE: u64 = 1_000;
+        // With the usual timeouts, a member is SUSPECT before its heartbeat exceeds 4.
         let node = harness.start_node(NodeSettings::patient())?;
-        let times = node.timing;
-        if times.suspect_timeout < 3 * SILENCE {
+        let timing = node.timing;
+        if timing.suspect_timeout < 3 * SILENCE {
             return Err(CaseError::Skipped("the command has no {failure_timeout_ms}".to_owned()));
         }
-        let (watcher, quiet) =
-            (harness.join_member("watcher", &node)?, harness.join_member("quiet", &node)?);
+        let watcher = harness.join_member("watcher", &node)?;
+        let quiet = harness.join_member("quiet", &node)?;
+
         quiet.stop_answering();
         let heard = wall_ms()..=quiet.fetch_heartbeats()?.sent_at();
         let due = heard.end() + SILENCE;
@@ -176,24 +194,24 @@ pub(crate) fn heartbeat_units() -> Case {
         check_heartbeat("MGP1-LIV-002", &watcher.fetch_heartbeats()?, &quiet, &heard)?;
 
         // A node need not name the recipient of a GOSSIP, so the case may wait for several rounds.
-        let periodic = || {
+        let find_gossip = || {
             let mut probes = watcher.all_probes().into_iter().chain(quiet.all_probes());
-            probes
-                .find(|probe| probe.sent_at() >= due && probe.heartbeat(quiet.address()).is_some())
+            probes.find(|it| it.sent_at() >= due && it.heartbeat(quiet.address()).is_some())
         };
-        let nearly_suspect = heard.start() + times.suspect_timeout - times.gossip_interval;
-        harness.wait_until(|| Ok(periodic().is_some() || wall_ms() > nearly_suspect))?;
-        if let Some(gossip) = periodic() {
+        let nearly_suspect = heard.start() + timing.suspect_timeout - timing.gossip_interval;
+        harness.wait_until(|| Ok(find_gossip().is_some() || wall_ms() > nearly_suspect))?;
+        if let Some(gossip) = find_gossip() {
             check_heartbeat("MGP1-DIS-002", &gossip, &quiet, &heard)?;
         }
 
-        // This heartbeat is newer than the member's own last message, unless it is read as seconds.
-        let earliest = wall_ms() - 500;
+        // This heartbeat is newer than the member's last message, unless it is read as seconds.
+        let earliest = wall_ms() - 5 * HEARTBEAT_UNIT;
         let answer = watcher
             .probe_and_wait("GOSSIP", json!({"heartbeats": {quiet.address().to_string(): 5}}))?;
-        let heard = earliest..=answer.sent_at() - 500;
+        let heard = earliest..=answer.sent_at() - 5 * HEARTBEAT_UNIT;
         let check = |it: &ReceivedDatagram| check_heartbeat("MGP1-LIV-008", it, &quiet, &heard);
-        check(&watcher.poll_until(|| watcher.fetch_heartbeats(), |it| check(it).is_ok())?)
+        let answer = watcher.poll_until(|| watcher.fetch_heartbeats(), |it| check(it).is_ok())?;
+        check(&answer)
     })
 }
 
@@ -204,8 +222,10 @@ fn check_heartbeat(
     member: &UdpPeer,
     heard: &RangeInclusive<u64>,
 ) -> Result<(), CaseError> {
-    let tenths = |since: &u64| message.sent_at().saturating_sub(*since) / 100 + 1;
-    let (least, most) = (tenths(heard.end()) - 1, tenths(heard.start()) + 1);
+    let tenths = |since: &u64| message.sent_at().saturating_sub(*since) / HEARTBEAT_UNIT + 1;
+    // Rounding can change a heartbeat by one in either direction.
+    let least = tenths(heard.end()) - 1;
+    let most = tenths(heard.start()) + 1;
     let age = message.heartbeat(member.address());
     let expected = format!(
         "a heartbeat from {least} to {most} in a {}, for a sign of life {} ms earlier",

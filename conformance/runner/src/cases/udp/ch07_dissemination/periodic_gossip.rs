@@ -1,11 +1,10 @@
-//! Chapter 7: which members get a GOSSIP, when, and with what.
+//! The periodic GOSSIP: how often a node sends it, to which members, and with what content.
 
-use std::net::SocketAddr;
-use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
 
+use super::heartbeats::HEARTBEAT_UNIT;
 use crate::cases::udp::shared::members::keep_alive;
 use crate::cases::udp::shared::timing::sorted_gaps;
 use crate::cases::{Case, declare};
@@ -15,33 +14,71 @@ use crate::spec::message::{entry, wall_ms};
 use crate::udp::{ReceivedDatagram, Timeout, UdpHarness, UdpPeer, relying_on_probe_types};
 use crate::verdict::CaseError;
 
-/// The GOSSIPs with a `pingId` since that time, oldest first, and who received each.
-fn gossips_since(peers: &[UdpPeer], time: u64) -> (Vec<&UdpPeer>, Vec<ReceivedDatagram>) {
-    let probes = |peer| UdpPeer::probes_since(peer, 0).into_iter().map(move |probe| (peer, probe));
-    let mut gossips: Vec<_> = peers.iter().flat_map(probes).collect();
-    gossips.retain(|(_, received)| received.kind() == "GOSSIP" && received.sent_at() > time);
-    gossips.sort_by_key(|(_, received)| received.sent_at());
-    gossips.into_iter().unzip()
-}
-
+/// Four members stay ALIVE for up to 40 rounds. The node sends a GOSSIP to a random member every
+/// `gossipInterval`, and varies that interval by up to 10 % at random.
 pub(crate) fn periodic_gossip() -> Case {
     let case = declare(
         "MGP1-DIS-001/periodic-gossip",
         "sends its periodic GOSSIPs too often, too seldom, without jitter, or strictly in turn",
     );
     case.over_udp(|harness| {
-        // A coarse timer hides jitter, so the second node has a longer interval. That interval also
-        // shows the jitter of a node that only lengthens its gaps.
-        let slower = NodeSettings { gossip_interval_ms: 300, ..NodeSettings::default() };
-        let mut gaps = periodic_gaps(harness, NodeSettings::default())?;
-        let has_jitter = gaps.has_short_ones() || {
-            gaps = periodic_gaps(harness, slower)?;
-            gaps.has_short_ones() || gaps.are_scattered()
-        };
+        let mut gaps = check_rounds(harness, NodeSettings::default())?;
+        let mut has_jitter = gaps.has_short_ones();
+        if !has_jitter {
+            // A coarse timer hides jitter, so the second node has a longer interval. That interval
+            // also shows the jitter of a node that only lengthens its gaps.
+            let slower = NodeSettings { gossip_interval_ms: 300, ..NodeSettings::default() };
+            gaps = check_rounds(harness, slower)?;
+            has_jitter = gaps.has_short_ones() || gaps.are_scattered();
+        }
+
         let (least, most) = gaps.quartiles();
         expect("MGP1-DIS-001", format!("gaps of {} ms, ± 10 % at random", gaps.interval))
             .that(has_jitter, format!("most gaps between GOSSIPs are from {least} to {most} ms"))
     })
+}
+
+/// Checks the rate and the recipients of a new node's periodic GOSSIPs, and returns their gaps.
+fn check_rounds(harness: &UdpHarness<'_>, settings: NodeSettings) -> Result<Gaps, CaseError> {
+    let node = harness.start_node(settings)?;
+    let interval = node.timing.gossip_interval;
+    let peers = harness.join_members(&["first", "second", "third", "fourth"], &node)?;
+
+    let started = wall_ms() + interval;
+    let mut gaps = Gaps { interval, sorted: Vec::new(), answer_delays: Vec::new() };
+    let mut is_random = false;
+    for rounds in 1..=40 {
+        let asked = wall_ms();
+        let answer = harness.in_any_order(|| peers[0].ping_and_wait())?;
+        gaps.answer_delays.push(answer.sent_at().saturating_sub(asked));
+        gaps.answer_delays.sort_unstable();
+        // Members that are not silent get no other probes.
+        keep_alive(harness, &peers);
+        harness.sleep_until(started + rounds * interval);
+        let (recipients, gossips) = gossips_since(&peers, started);
+        gaps.sorted = sorted_gaps(&gossips);
+        // A node that takes its four members in turn picks the same member as four rounds earlier.
+        let is_out_of_turn = |turn: &&[&UdpPeer]| turn[0].address() != turn[4].address();
+        is_random = recipients.windows(5).filter(is_out_of_turn).count() >= 12;
+        // Stop early once there are enough samples to rule out chance.
+        if rounds >= 24 && is_random && gaps.sorted.len() >= 12 && gaps.has_short_ones() {
+            break;
+        }
+    }
+
+    let expected = format!("a GOSSIP every {interval} ms, ± 10 %, to a random one of 4 members");
+    let count = gaps.sorted.len();
+    let median = quartile(&gaps.sorted, 2);
+    let actual = format!("{count} gaps between GOSSIPs, with a median of {median} ms");
+    // The median may be 10 % and 3 ms too short, or 20 % too long because of a busy machine.
+    let tolerated = interval * 9 / 10 - 3..=interval * 6 / 5;
+    expect("MGP1-DIS-001", &expected).that(tolerated.contains(&median), actual)?;
+    let (least, most) = gaps.quartiles();
+    expect("MGP1-DIS-001", &expected)
+        .that(most - least <= interval / 4, format!("most gaps are from {least} to {most} ms"))?;
+    expect("MGP1-DIS-001", expected)
+        .that(is_random, "the members in turn, or always the same one")?;
+    Ok(gaps)
 }
 
 /// The times between the periodic GOSSIPs of a node.
@@ -49,12 +86,7 @@ struct Gaps {
     interval: u64,
     sorted: Vec<u64>,
     /// How long the node took to answer PINGs in the meantime, in ascending order.
-    delays: Vec<u64>,
-}
-
-/// Returns the time that this many quarters of the times do not exceed, or 0 without times.
-fn quartile(sorted: &[u64], quarters: usize) -> u64 {
-    sorted.get(sorted.len() * quarters / 4).copied().unwrap_or_default()
+    answer_delays: Vec<u64>,
 }
 
 impl Gaps {
@@ -73,50 +105,29 @@ impl Gaps {
     /// Returns whether the gaps differ by more than the delays of a busy machine can explain.
     fn are_scattered(&self) -> bool {
         let (least, most) = self.quartiles();
-        most - least >= self.interval / 60 && most - least > 2 * quartile(&self.delays, 3)
+        most - least >= self.interval / 60 && most - least > 2 * quartile(&self.answer_delays, 3)
     }
 }
 
-/// Checks the rate and the recipients of a new node's periodic GOSSIPs, and returns their gaps.
-fn periodic_gaps(harness: &UdpHarness<'_>, settings: NodeSettings) -> Result<Gaps, CaseError> {
-    let node = harness.start_node(settings)?;
-    let interval = node.timing.gossip_interval;
-    let peers = harness.join_members(&["first", "second", "third", "fourth"], &node)?;
-    let started = wall_ms() + interval;
-    let (mut gaps, mut is_random) =
-        (Gaps { interval, sorted: Vec::new(), delays: Vec::new() }, false);
-    for rounds in 1..=40 {
-        let asked = wall_ms();
-        let answer = harness.in_any_order(|| peers[0].ping_and_wait())?;
-        gaps.delays.push(answer.sent_at().saturating_sub(asked));
-        gaps.delays.sort_unstable();
-        // Members that are not silent get no other probes.
-        keep_alive(harness, &peers);
-        harness.sleep_until(started + rounds * interval);
-        let (recipients, gossips) = gossips_since(&peers, started);
-        gaps.sorted = sorted_gaps(&gossips);
-        // A node that takes its four members in turn picks the same member as four rounds earlier.
-        let is_other = |turn: &&[&UdpPeer]| turn[0].address() != turn[4].address();
-        is_random = recipients.windows(5).filter(is_other).count() >= 12;
-        // Stop early once there are enough samples to rule out chance.
-        if rounds >= 24 && is_random && gaps.sorted.len() >= 12 && gaps.has_short_ones() {
-            break;
-        }
-    }
-    let expected = format!("a GOSSIP every {interval} ms, ± 10 %, to a random one of 4 members");
-    let (count, median) = (gaps.sorted.len(), quartile(&gaps.sorted, 2));
-    let actual = format!("{count} gaps between GOSSIPs, with a median of {median} ms");
-    expect("MGP1-DIS-001", &expected)
-        .that((interval * 9 / 10 - 3..=interval * 6 / 5).contains(&median), actual)?;
-    let (least, most) = gaps.quartiles();
-    expect("MGP1-DIS-001", &expected)
-        .that(most - least <= interval / 4, format!("most gaps are from {least} to {most} ms"))?;
-    expect("MGP1-DIS-001", expected)
-        .that(is_random, "the members in turn, or always the same one")?;
-    Ok(gaps)
+/// Returns the time that this many quarters of the times do not exceed, or 0 without times.
+fn quartile(sorted: &[u64], quarters: usize) -> u64 {
+    sorted.get(sorted.len() * quarters / 4).copied().unwrap_or_default()
 }
 
-/// Six members get too few periodic GOSSIPs to stay ALIVE, so the node must send further probes.
+/// Returns the recipients of the GOSSIP probes since that time, and those probes, oldest first.
+fn gossips_since(peers: &[UdpPeer], time: u64) -> (Vec<&UdpPeer>, Vec<ReceivedDatagram>) {
+    let mut gossips = Vec::new();
+    for peer in peers {
+        gossips.extend(peer.all_probes().into_iter().map(|probe| (peer, probe)));
+    }
+    gossips.retain(|(_, received)| received.kind() == "GOSSIP" && received.sent_at() > time);
+    gossips.sort_by_key(|(_, received)| received.sent_at());
+    gossips.into_iter().unzip()
+}
+
+/// One of six members sends two entries. The node's periodic GOSSIPs carry both entries and the
+/// members' heartbeats. Then the members only answer. They get too few periodic GOSSIPs to stay
+/// ALIVE, so the node must send further probes.
 pub(crate) fn six_members() -> Case {
     let case = declare(
         "MGP1-DIS-002/six-members",
@@ -127,79 +138,65 @@ pub(crate) fn six_members() -> Case {
         let node = harness.start_node(NodeSettings::default())?;
         let ids = ["first", "second", "third", "fourth", "fifth", "sixth"];
         let peers = harness.join_members(&ids, &node)?;
+
         let started = wall_ms();
         let recent = entry(json!(1), started, "second");
-        peers[1].send_entries(json!({"recent-1": recent, "recent-2": recent}));
-        // Only a periodic GOSSIP must have content, and members that are not silent get no other
-        // probes.
+        let second = &peers[1];
+        second.send_entries(json!({"recent-1": recent, "recent-2": recent}));
+        // Only a periodic GOSSIP must have content, and active members get no other probes.
         for half_intervals in 1..=24 {
             keep_alive(harness, &peers);
             harness.sleep_until(started + half_intervals * node.timing.gossip_interval / 2);
         }
-        check_heartbeats_are_complete(&peers, started, node.timing)?;
+
+        check_heartbeats(&peers, started, node.timing)?;
         check_recent_entries(&peers, started, node.timing)?;
+
         let silent_since = wall_ms();
         harness.sleep_until(silent_since + 20 * node.timing.gossip_interval);
-        check_members_are_probed(&peers, silent_since, node.timing)
+        check_probe_gaps(&peers, silent_since, node.timing)
     }))
 }
 
-/// A busy machine delays a few datagrams, but a node with a bug violates a rule frequently.
-fn is_frequent(count: usize, all: usize) -> bool {
-    count * 4 > all
-}
-
-fn check_members_are_probed(peers: &[UdpPeer], since: u64, times: Timing) -> Result<(), CaseError> {
-    let gaps = |peer| sorted_gaps(&gossips_since(std::slice::from_ref(peer), since).1);
-    let gaps: Vec<u64> = peers.iter().flat_map(gaps).collect();
-    let limit = times.suspect_timeout;
-    let long = gaps.iter().filter(|gap| **gap > limit).count();
-    let expected = format!("a probe to each of 6 members before it is silent for {limit} ms");
-    let actual = format!("{long} of {} gaps between probes are longer", gaps.len());
-    expect("MGP1-LIV-012", expected)
-        .showing(&peers[0])
-        .that(!gaps.is_empty() && !is_frequent(long, gaps.len()), actual)
-}
-
-fn check_heartbeats_are_complete(
-    peers: &[UdpPeer],
-    since: u64,
-    times: Timing,
-) -> Result<(), CaseError> {
+fn check_heartbeats(peers: &[UdpPeer], since: u64, timing: Timing) -> Result<(), CaseError> {
     let (recipients, gossips) = gossips_since(peers, since);
-    // Each heartbeat proves that its member is ALIVE from the node's next tick until `suspectTimeout`.
-    let alive: Vec<(SocketAddr, Range<u64>)> = gossips
-        .iter()
-        .flat_map(|gossip| peers.iter().map(move |peer| (gossip, peer.address())))
-        .filter_map(|(gossip, address)| {
-            let heard = gossip.sent_at().saturating_sub(100 * gossip.heartbeat(address)?);
-            Some((address, heard + 100 + times.gossip_interval / 2..heard + times.suspect_timeout))
-        })
-        .collect();
-    let is_incomplete = |(to, gossip): &(&&UdpPeer, &ReceivedDatagram)| {
-        let is_missing = |(of, period): &(SocketAddr, Range<u64>)| {
-            *of != to.address()
-                && period.contains(&gossip.sent_at())
-                && gossip.heartbeat(*of).is_none()
-        };
-        alive.is_empty() || alive.iter().any(is_missing)
-    };
-    let incomplete: Vec<_> = recipients.iter().zip(&gossips).filter(is_incomplete).collect();
+    // A heartbeat proves that its member is ALIVE from the node's next tick until `suspectTimeout`.
+    let mut alive_periods = Vec::new();
+    for gossip in &gossips {
+        for peer in peers {
+            let Some(age) = gossip.heartbeat(peer.address()) else { continue };
+            let heard = gossip.sent_at().saturating_sub(age * HEARTBEAT_UNIT);
+            let next_tick = heard + HEARTBEAT_UNIT + timing.gossip_interval / 2;
+            alive_periods.push((peer.address(), next_tick..heard + timing.suspect_timeout));
+        }
+    }
+
+    let mut incomplete = Vec::new();
+    for (recipient, gossip) in recipients.iter().zip(&gossips) {
+        let omits_member = alive_periods.iter().any(|(member, period)| {
+            let is_due = *member != recipient.address() && period.contains(&gossip.sent_at());
+            is_due && gossip.heartbeat(*member).is_none()
+        });
+        if alive_periods.is_empty() || omits_member {
+            incomplete.push(gossip);
+        }
+    }
     let is_often = is_frequent(incomplete.len(), gossips.len());
-    let culprit = incomplete.first().filter(|_| is_often).map(|(_, gossip)| *gossip);
+    let culprit = if is_often { incomplete.first() } else { None };
     expect("MGP1-DIS-002", "the heartbeats of all ALIVE members in each periodic GOSSIP")
         .showing(&culprit)
         .none(culprit, |gossip| format!("{} for 6 members", gossip.get("data/heartbeats")))
 }
 
-fn check_recent_entries(peers: &[UdpPeer], written: u64, times: Timing) -> Result<(), CaseError> {
+fn check_recent_entries(peers: &[UdpPeer], written: u64, timing: Timing) -> Result<(), CaseError> {
     // The entries are recent from some time between `written` and the first message that has them.
     let messages = peers.iter().flat_map(|peer| peer.all_received());
     let stored = messages.filter(|it| it.entry("recent-1").is_some()).map(|it| it.sent_at()).min();
     let (recipients, gossips) = gossips_since(peers, written.max(stored.unwrap_or_default()));
     for (peer, gossip) in recipients.iter().zip(&gossips) {
         let age = gossip.sent_at() - written;
-        if (times.gossip_interval / 2..5 * times.gossip_interval / 2).contains(&age) {
+        // An entry is recent for three intervals. Half an interval at each end is not checked.
+        if (timing.gossip_interval / 2..5 * timing.gossip_interval / 2).contains(&age) {
             let has_both =
                 ["recent-1", "recent-2"].iter().all(|key| peer.wait_for_entry_with(gossip, key));
             let expected = format!("two entries that the node received {age} ms ago in its GOSSIP");
@@ -211,6 +208,27 @@ fn check_recent_entries(peers: &[UdpPeer], written: u64, times: Timing) -> Resul
     Ok(())
 }
 
+fn check_probe_gaps(peers: &[UdpPeer], since: u64, timing: Timing) -> Result<(), CaseError> {
+    let mut gaps = Vec::new();
+    for peer in peers {
+        let (_, gossips) = gossips_since(std::slice::from_ref(peer), since);
+        gaps.extend(sorted_gaps(&gossips));
+    }
+    let limit = timing.suspect_timeout;
+    let long = gaps.iter().filter(|gap| **gap > limit).count();
+    let expected = format!("a probe to each of 6 members before it is silent for {limit} ms");
+    let actual = format!("{long} of {} gaps between probes are longer", gaps.len());
+    expect("MGP1-LIV-012", expected)
+        .showing(&peers[0])
+        .that(!gaps.is_empty() && !is_frequent(long, gaps.len()), actual)
+}
+
+/// A busy machine delays a few datagrams, but a node with a bug violates a rule frequently.
+fn is_frequent(count: usize, all: usize) -> bool {
+    count * 4 > all
+}
+
+/// A member sends a PING every few milliseconds. The node still sends its periodic GOSSIPs.
 pub(crate) fn steady_traffic() -> Case {
     let case = declare(
         "MGP1-DIS-001/steady-traffic",
@@ -221,23 +239,28 @@ pub(crate) fn steady_traffic() -> Case {
             .start_node(NodeSettings { gossip_interval_ms: 400, ..NodeSettings::patient() })?;
         let peer = harness.join_member("steady", &node)?;
         let interval = Duration::from_millis(node.timing.gossip_interval);
-        let (timeout, mut steady, mut gossips) = (Timeout::after(30 * interval), Duration::ZERO, 0);
-        let (mut seen, mut last) = (peer.received_count(), Instant::now());
-        while gossips < 2 && steady < 8 * interval {
+
+        let timeout = Timeout::after(30 * interval);
+        let mut steady_time = Duration::ZERO;
+        let mut gossips = 0;
+        let mut seen = peer.received_count();
+        let mut last_answer = Instant::now();
+        while gossips < 2 && steady_time < 8 * interval {
             if timeout.is_over() {
                 return Err(CaseError::disturbed("PINGs without long gaps"));
             }
             std::thread::sleep(Duration::from_millis(2));
             peer.ping_and_wait()?;
             let received = peer.received_since(seen);
-            let gap = std::mem::replace(&mut last, Instant::now()).elapsed();
+            let gap = std::mem::replace(&mut last_answer, Instant::now()).elapsed();
             seen += received.len();
             // A busy machine causes gaps, in which even a broken node runs its timers.
             if gap < interval / 8 {
-                steady += gap;
+                steady_time += gap;
                 gossips += received.iter().filter(|it| it.is_gossip_probe()).count();
             }
         }
+
         expect("MGP1-DIS-001", "periodic GOSSIPs while a PING arrives every few milliseconds")
             .that(gossips >= 2, format!("{gossips} in 8 gossipIntervals"))
     })

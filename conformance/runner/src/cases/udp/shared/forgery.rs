@@ -1,7 +1,6 @@
-//! Chapter 12: what an attacker achieves that can send from any address, but receive nothing.
+//! The datagrams of an attacker that can send from any address, but receive nothing (chapter 12).
 //!
-//! The victims are peers of the suite. A datagram from the socket of a victim is one with a forged
-//! source address.
+//! The victims are peers of the suite, so sending from a victim's socket forges the source address.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -21,16 +20,19 @@ pub(crate) const HOSTS: [Ipv4Addr; 4] = [
     Ipv4Addr::new(127, 0, 0, 4),
     Ipv4Addr::new(127, 0, 0, 5),
 ];
+/// The number of outsiders that share one host.
+pub(crate) const OUTSIDER_PORTS: usize = 8;
 
 /// A node with members on hosts of their own, and hosts that are not members. If the system lacks
 /// these hosts, all peers are ports of 127.0.0.1. Only MGP1-DIS-006 tells hosts and ports apart.
 pub(crate) struct AttackedNode {
     pub(crate) node: Arc<Node>,
+    /// The member that reads the node's state.
     pub(crate) watcher: UdpPeer,
     pub(crate) victims: [UdpPeer; 2],
-    /// The probes to each victim that came before it was a member.
-    joined: [usize; 2],
-    /// Peers that never answer: eight ports of one host, and then the attacker.
+    /// How many datagrams each victim had received when both were members.
+    seen_at_join: [usize; 2],
+    /// Peers that never answer: [`OUTSIDER_PORTS`] ports of one host, and then the attacker.
     pub(crate) outsiders: Vec<UdpPeer>,
 }
 
@@ -41,13 +43,17 @@ impl AttackedNode {
             if harness.lacks_hosts(&HOSTS, &node) { [Ipv4Addr::LOCALHOST; 4] } else { HOSTS };
         let peer_on = |host, id: &str| harness.peer_on(IpAddr::V4(host), id, node.address);
         let victims = [peer_on(first, "victim-2")?, peer_on(second, "victim-3")?];
-        victims.iter().try_for_each(|victim| harness.join(victim))?;
-        let joined = victims.each_ref().map(UdpPeer::received_count);
-        let outsiders = [outside; 8].into_iter().chain([attacker]);
-        let outsiders =
-            outsiders.map(|host| peer_on(host, "outsider")).collect::<Result<Vec<_>, _>>()?;
+        for victim in &victims {
+            harness.join(victim)?;
+        }
+        let seen_at_join = victims.each_ref().map(UdpPeer::received_count);
+        let mut outsiders = Vec::new();
+        for host in [outside; OUTSIDER_PORTS].into_iter().chain([attacker]) {
+            outsiders.push(peer_on(host, "outsider")?);
+        }
         outsiders.iter().for_each(UdpPeer::stop_answering);
-        let attacked = Self { node, watcher, victims, joined, outsiders };
+
+        let attacked = Self { node, watcher, victims, seen_at_join, outsiders };
         // Otherwise the cases would wait in vain for a probe after each forged datagram.
         attacked.check_all_alive(harness, "it joined")?;
         Ok(attacked)
@@ -56,22 +62,21 @@ impl AttackedNode {
     /// Datagrams in the name of a victim: their sender, what is wrong with them, and the message.
     pub(crate) fn forged(&self) -> Vec<(&UdpPeer, &'static str, Value)> {
         let [victim, other] = &self.victims;
-        let (outsider, attacker) = (&self.outsiders[0], &self.outsiders[8]);
+        let outsider = &self.outsiders[0];
+        let outsider_address = outsider.address().to_string();
+        let attacker = &self.outsiders[OUTSIDER_PORTS];
         let ping_id = || json!(format!("{:016x}", rand::random::<u64>()));
         let message = |kind: &str, data: Value| victim.build_message(kind, data);
-        let heartbeats =
-            json!({other.address().to_string(): 99_999, outsider.address().to_string(): 1});
+        let heartbeats = json!({other.address().to_string(): 99_999, &outsider_address: 1});
+        let leave = || message("MEMBERSHIP", json!({}));
         let gossip = |data: Value| message("GOSSIP", data);
         let gossip_with = |field: &str, value: Value| with(gossip(json!({})), field, value);
         let numbers = entry(json!(vec![0.5; 4_000]), wall_ms(), "victim-2");
         let forged = [
-            ("a MEMBERSHIP message", message("MEMBERSHIP", json!({}))),
+            ("a MEMBERSHIP message", leave()),
             ("a GOSSIP with another `updated`", gossip_with("updated", json!(wall_ms() + 1))),
             ("a GOSSIP with another id", gossip_with("senderId", json!("attacker"))),
-            (
-                "a GOSSIP with another address",
-                gossip_with("address", json!(outsider.address().to_string())),
-            ),
+            ("a GOSSIP with another address", gossip_with("address", json!(outsider_address))),
             ("a GOSSIP from the far future", gossip_with("timestamp", json!((1_u64 << 53) - 1))),
             ("a GOSSIP from 1970", gossip_with("timestamp", json!(0))),
             ("a GOSSIP with false heartbeats", gossip(json!({"heartbeats": heartbeats}))),
@@ -80,10 +85,7 @@ impl AttackedNode {
             ("a GOSSIP with a `pingId`", gossip(json!({"pingId": ping_id()}))),
             ("a SYNC request", message("SYNC", json!({"prefix": "", "digests": {}}))),
             ("a GOSSIP with 16 kB of numbers", gossip(json!({"localData": {"numbers": numbers}}))),
-            (
-                "a MEMBERSHIP message of another cluster",
-                with(message("MEMBERSHIP", json!({})), "cluster", json!("x")),
-            ),
+            ("a MEMBERSHIP message of another cluster", with(leave(), "cluster", json!("x"))),
         ];
         let from = |sender| forged.clone().map(|(what, message)| (sender, what, message));
         [victim, attacker, outsider].into_iter().flat_map(from).collect()
@@ -91,9 +93,9 @@ impl AttackedNode {
 
     /// Checks that no victim was DEAD, not even for a moment: a DEAD member gets a PING.
     pub(crate) fn check_members(&self, after: &str) -> Result<(), CaseError> {
-        for (victim, joined) in self.victims.iter().zip(self.joined) {
+        for (victim, seen) in self.victims.iter().zip(self.seen_at_join) {
             let expected = format!("{} to stay a member after {after}", victim.address());
-            let ping = victim.probes_since(joined).into_iter().find(|probe| probe.kind() == "PING");
+            let ping = victim.probes_since(seen).into_iter().find(|probe| probe.kind() == "PING");
             expect("MGP1-LIV-011", expected)
                 .showing(&victim.last_sent())
                 .showing(&ping)
@@ -102,7 +104,7 @@ impl AttackedNode {
         Ok(())
     }
 
-    /// Checks that all victims are ALIVE at the end.
+    /// Checks that all victims have stayed members, and waits until each is ALIVE.
     pub(crate) fn check_all_alive(
         &self,
         harness: &UdpHarness<'_>,
@@ -118,7 +120,7 @@ impl AttackedNode {
     }
 }
 
-/// Encodes a message. A long text is compressed, so that a small datagram costs the node much work.
+/// Encodes a message. A long text is compressed, so that a small datagram causes much work.
 pub(crate) fn datagram(message: &Value) -> Vec<u8> {
     let text = message.to_string().into_bytes();
     if text.len() > 1_400 { frame::deflate(&text, 9) } else { text }
